@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from typing import Generic, Literal, Protocol, TypeVar
+from typing import Generic, Literal, NamedTuple, Protocol, TypeVar
 
 A = TypeVar("A", bound=Mapping[str, object])
 """The request (argument) type of a command."""
@@ -84,16 +84,13 @@ class Command(Generic[A, R]):
         return Call(self.name, non_null, self.timeout_seconds, self.complete)
 
 
-class Call(Generic[R]):
+class Call(NamedTuple, Generic[R]):
     """A command bound to its arguments. `R` is the type of its response."""
 
-    def __init__(
-        self, name: str, arguments: Mapping[str, object], timeout_seconds: float, complete: Callable[[R], None]
-    ) -> None:
-        self.name = name
-        self.arguments = arguments
-        self.complete = complete
-        self.timeout_seconds = timeout_seconds
+    name: str
+    arguments: Mapping[str, object]
+    timeout_seconds: float
+    complete: Callable[[R], None]
 
 
 class Ask(Protocol):

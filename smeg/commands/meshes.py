@@ -26,8 +26,8 @@ class MeshRow(MeshName, DnsName):
     via: list[NodeName]
     """If this node is a client: its relay, then the peers with a direct tunnel."""
     members: int
-    alive: int
-    online: int
+    alive: int  # The members whose daemon answers.
+    online: int  # Also counts the members whose host still answers although their daemon is down.
     """The number of members whose `presence` is `online`, including this node."""
     devices: int
     devices_online: int
@@ -39,7 +39,7 @@ class MeshRow(MeshName, DnsName):
     epoch: int  # The number of the leader's latest roll call.
     rules_trial_until: int | None
     """If new rules are on trial: when they are rolled back, in seconds since 1970."""
-    state: str
+    state: str  # `joining`, `starting`, `restarting`, `paused` or `active`.
 
 
 class MeshList(TypedDict):

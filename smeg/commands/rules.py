@@ -1,7 +1,9 @@
 """Declares the commands that show, check, apply and query a mesh's access rules (ACL).
 
 Rules "on trial" are commit-confirmed: they are rolled back unless an admin confirms them in time. "Lost" rules were
-overridden by another admin's concurrent change.
+overridden by another admin's concurrent change. After the daemon's start, a command that `requires` the `members` waits
+until they are loaded, and one that requires the `documents`, the mesh's replicated state, is refused until that has
+been synced. Commands with `access="viewers"` are also open to users with read-only access.
 """
 
 from typing import Annotated, NotRequired, TypedDict
@@ -185,6 +187,7 @@ class Allowed(AccessVerdict):
     version: int
 
 
+# `smeg-cli why` shares this name with the path trace in `routes.py`. A `source` or `port` argument selects this one.
 ALLOWED = Command(
     "why", Connection, Allowed, "Whether the rules let one member reach another, and which rule does.",
     actor="control", access="viewers", requires=("members",), selected_by=("source", "port"),

@@ -131,7 +131,8 @@ class Config(FileConfig):
         return RoutePolicy(
             behind=frozenset(advertised),
             weight=self.weight,
-            shard_bits=self.shards.bit_length() - 1,  # log2, since `shards` is a power of two.
+            # To balance load, a prefix that several members advertise is split into `shards` subnets, a power of two.
+            shard_bits=self.shards.bit_length() - 1,
             probed=bool(self.exit_probe),
             general=_mesh_policy(self),
             meshes={mesh: _mesh_policy(replace(self, **overrides)) for mesh, overrides in self.meshes.items()},

@@ -29,11 +29,8 @@ def lint(text: str, source: str, meshes: Mapping[str, str] | None) -> list[str]:
             warnings.append((parsed.lines[name], f"{name}: has no effect without exitUse"))
     if meshes is not None:
         for name in unmatched_keys(parsed.meshes, meshes):
-            warning = f"{MESHES}.{name}: this node is in no mesh with this name or id{_did_you_mean(name, meshes)}"
+            near = get_close_matches(name, meshes.values(), 1)
+            suggestion = f" (did you mean {near[0]}?)" if near else ""
+            warning = f"{MESHES}.{name}: this node is in no mesh with this name or id{suggestion}"
             warnings.append((parsed.mesh_lines[name], f"{warning}; the settings will apply if it joins one"))
     return [f"{source}:{line}: {warning}" for line, warning in sorted(warnings)]
-
-
-def _did_you_mean(name: str, meshes: Mapping[str, str]) -> str:
-    near = get_close_matches(name, meshes.values(), 1)
-    return f" (did you mean {near[0]}?)" if near else ""

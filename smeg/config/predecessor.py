@@ -122,18 +122,12 @@ def _translate_key(name: str, node: Node) -> _NewKey:
 def _parse_value(key: Key, node: Node) -> Any:
     """Validate a YAML node as the value of `key`. Raises `ValueError`."""
     if isinstance(node, SequenceNode) and key.max_values:
-        return tuple(key.type.check(_scalar_text(item)) for item in node.value)
-    return key.type.check(_scalar_text(node))
+        return tuple(key.type.check(scalar(item)) for item in node.value)
+    return key.type.check(scalar(node))
 
 
 def _is_one_of(node: Node, *words: str) -> bool:
     return isinstance(node, ScalarNode) and node.value.lower() in words
-
-
-def _scalar_text(node: Node) -> str | None:
-    if not isinstance(node, ScalarNode):
-        raise ValueError(f"is {describe_node(node)}")
-    return scalar(node)
 
 
 def _display_value(node: Node) -> str:

@@ -92,8 +92,7 @@ class ParsedFile(YamlReader):
                 self._report_non_mapping(item, path, f"a mapping of some of {names}")
 
     def _read_key(self, key: Key, path: str, node: Node, values: dict[str, Any]) -> None:
-        is_list = key.max_values > 0
-        if is_list:
+        if key.max_values > 0:
             values[key.field] = self._read_list(key, path, node)
         elif valid := self._value(node, path, key.type.expected, key.type.check):
             values[key.field] = valid[0]

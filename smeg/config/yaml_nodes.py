@@ -45,6 +45,7 @@ def compose(text: str, max_length: int, report: ReportMistake) -> Node | None:
         return None
     try:
         node: Node | None = loader.get_single_node()
+        return node
     except yaml.MarkedYAMLError as error:
         _report_syntax_error(text, error, loader.line, report)
     except (ValueError, OverflowError) as error:
@@ -52,8 +53,6 @@ def compose(text: str, max_length: int, report: ReportMistake) -> Node | None:
         report(loader.line + 1, f"the line cannot be read: {error}", "")
     except RecursionError:
         report(loader.line + 1, "the file is nested too deeply", ONE_KEY_PER_LINE)
-    else:
-        return node
     finally:
         loader.dispose()
     return None
@@ -91,8 +90,10 @@ def explain_non_mapping(text: str, node: Node, expected: str, subject: str = "")
     return index + 1, what, instead
 
 
-def scalar(node: ScalarNode) -> str | None:
+def scalar(node: Node) -> str | None:
     """The text of a scalar as the user wrote it, ignoring YAML's implicit types. None for null. Raises `ValueError`."""
+    if not isinstance(node, ScalarNode):
+        raise ValueError(f"is {describe_node(node)}")
     if is_empty(node):
         return None
     if node.tag not in _SCALARS:

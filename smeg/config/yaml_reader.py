@@ -16,7 +16,6 @@ from smeg.config.yaml_diagnostics import normalise_whitespace
 from smeg.config.yaml_nodes import (
     ONE_KEY_PER_LINE,
     compose,
-    describe_node,
     explain_non_mapping,
     last_line,
     line_of,
@@ -79,8 +78,6 @@ class YamlReader:
     def _value(self, node: Node, path: str, expected: str, check: Callable[[str | None], _T]) -> list[_T]:
         """A list with the validated value of a scalar, which may be None. After recording an error, an empty list."""
         try:
-            if not isinstance(node, ScalarNode):
-                raise ValueError(f"is {describe_node(node)}")
             return [check(scalar(node))]
         except ValueError as error:
             self.add_mistake(line_of(node), path, str(error), expected)

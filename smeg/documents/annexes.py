@@ -26,8 +26,6 @@ MAX_COUNTER_LEAD = 2**31
 
 @dataclass(frozen=True, slots=True)
 class Annex:
-    """The data that a node publishes under one label."""
-
     mesh: str
     hash: bytes
     raw: bytes = field(repr=False)

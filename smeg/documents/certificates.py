@@ -131,11 +131,11 @@ class Renewal(Struct, frozen=True):
     host: bytes = b""
     """The key of the countersigner (the peer that admitted the node); empty if no peer did."""
     former: FormerKey | None = None
-    """The former WireGuard key, if the node has replaced it."""
 
 
 class NodeCertificate(Struct, frozen=True):
-    """Binds the three keys of a node together. It is signed by the invite's key, or by an admin."""
+    """Binds together a node's identity key, its WireGuard key and its CURVE key (ZeroMQ's transport key). It is signed
+    by the invite's key, or by an admin."""
 
     document: Document
     issuer: bytes

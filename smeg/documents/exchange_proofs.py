@@ -1,4 +1,4 @@
-"""Creates and verifies non-interactive proofs that a node holds the X25519 keys (WireGuard, CURVE) in its certificate.
+"""Creates and verifies non-interactive proofs that a node holds its certified X25519 keys (WireGuard, ZeroMQ CURVE).
 
 X25519 keys cannot sign by themselves. XEdDSA (Signal, revision 1, section 2.3) makes an Ed25519 signature with one. For
 this it converts the key to the corresponding point of the Edwards curve with an even x. A proof names the mesh and the

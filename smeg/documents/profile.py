@@ -2,6 +2,7 @@
 
 A profile is validated both when it is created and when it is read. It is part of the node's signed record and of its
 `mesh.json`, and empty fields are omitted in both. Alias conflicts between nodes are not detected here.
+A description may contain zero-width "shaping" characters: joiners, bidirectional marks and emoji tag letters.
 """
 
 from __future__ import annotations
@@ -82,7 +83,6 @@ class Service:
         return fields
 
     def json(self) -> members.ServiceRow:
-        """The service in the form that users see."""
         return {"name": self.name, "port": self.port, "protocol": self.protocol, "text": list(self.text)}
 
 
@@ -127,14 +127,13 @@ class NodeProfile(Struct, frozen=True):
         return fields
 
     def json(self) -> members.MemberProfile:
-        """The profile in the form that users see, with its empty fields."""
         services = [service.json() for service in self.services]
         return {"alias": self.alias, "description": self.description, "services": services}
 
 
 def _printable_in_all_releases(description: str) -> str:
     """The part of a description that all releases consider printable. A release refuses a whole record for one
-    character that its version of Unicode does not know."""
+    character that its version of Unicode does not know, and some also refuse shaping characters."""
     if description.isascii():
         return description
     return "".join(each for each in without_shaping(description) if each.isprintable() and _is_old_character(each))

@@ -119,6 +119,7 @@ class CertifiedNode:
     node: NodeKey
     wireguard: bytes
     curve: bytes
+    """The node's CURVE key (ZeroMQ's transport key)."""
     serial: int
     grant: Grant
     credential: bytes
@@ -137,7 +138,6 @@ class CertifiedNode:
     original_countersigner: NodeKey | None = None
     """If an admin has renewed the certificate: the peer that admitted the node."""
     former: FormerKey | None = None
-    """The former WireGuard key, if the node has replaced it."""
     admitted_at: int = 0
     """The time of the countersignature, or else the serial number. In seconds since 1970."""
     sponsor: NodeKey = NO_SPONSOR
@@ -188,8 +188,6 @@ class CertifiedNode:
 
 
 class Member(Struct, frozen=True):
-    """A member of the mesh, with its record and what its certificates prove."""
-
     key: NodeKey
     record: Record
     certified: CertifiedNode

@@ -325,7 +325,6 @@ def _remove_attributes(document: Document, fields: Fields) -> dict[str, Any]:
 
 
 def _admin_attributes(document: AdminDocument) -> dict[str, Any]:
-    """The attributes that all types of `AdminDocument` share."""
     return {name: getattr(document, name) for name in AdminDocument.__struct_fields__}
 
 

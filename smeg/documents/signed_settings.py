@@ -57,7 +57,8 @@ def seal_setting(
     token: TokenSummary | None = None,
 ) -> list[Document]:
     """Sign a version of a setting. The value has at most `MAX_VALUE_BYTES` bytes. Without a `causal_context`, the
-    documents are those of release 1.2. With a `token`, they are garbage-collected along with that token."""
+    documents are those of release 1.2. A setting that describes a join `token`, such as the ACL tags that the token
+    assigns, is garbage-collected along with that token."""
     chunks = [value[start : start + PART_BYTES] for start in range(0, max(1, len(value)), PART_BYTES)]
     documents = []
     for part, chunk in enumerate(chunks):

@@ -70,7 +70,6 @@ class Document:
 
 
 def signed_part(kind: Kind, body: bytes) -> bytes:
-    """The bytes that a signature of this kind covers."""
     return b"smegmesh/1/" + kind.value.encode() + b"\0" + body
 
 

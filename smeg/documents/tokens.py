@@ -39,7 +39,7 @@ class Contact:
     """A member's last known endpoints, by which a node finds the mesh again if it loses its database."""
 
     curve: bytes
-    """32 bytes."""
+    """The member's CURVE key (ZeroMQ's transport key), 32 bytes."""
     endpoints: tuple[Endpoint, ...]
     """The endpoints that the member publishes."""
     found: Endpoint | None = None

@@ -16,7 +16,7 @@ from smeg.documents.signing import Document, Fields, Kind, document_hash, parse
 from smeg.errors import RemoteError
 
 Statement = Certificate | Record | Leave | AdminDocument | Annex
-"""A parsed document of any kind."""
+"""A parsed document of any kind. An annex is further signed data that a node publishes beside its record."""
 
 
 class Verifier:

@@ -153,17 +153,21 @@ def _networkd_removes_rules() -> bool:
 
 def networkd_keeps_rules(configuration: str) -> bool:
     """`configuration` is the content of all configuration files, one after the other. The last setting counts."""
-    found = ""
-    for line in configuration.splitlines():
-        key, _, value = line.partition("=")
-        if key.strip() == _NETWORKD_KEY:
-            found = value.strip().lower()
-    return found in _FALSE_SPELLINGS
+    assignments = (line.partition("=") for line in configuration.splitlines())
+    values = [value.strip().lower() for key, _, value in assignments if key.strip() == _NETWORKD_KEY]
+    return bool(values) and values[-1] in _FALSE_SPELLINGS
 
 
 def _lookup_errors(hosts: Iterable[str]) -> dict[str, str]:
+    """Why each name cannot be resolved: the end of the message "cannot resolve NAME: REASON". Empty if it can."""
     names = [host for host in dict.fromkeys(hosts) if any(map(str.isalpha, host)) and ":" not in host]
-    return {name: _lookup_error(name) for name in names[:MAX_NAMES]}
+    errors = dict.fromkeys(names[:MAX_NAMES], "")
+    for name in errors:
+        try:
+            resolve(name, 1, RESOLVE_SECONDS)
+        except LocalError as error:
+            errors[name] = error.problem.message.rpartition(": ")[2]
+    return errors
 
 
 def _own_zone_error(daemon: DaemonFacts) -> str:
@@ -176,12 +180,3 @@ def _own_zone_error(daemon: DaemonFacts) -> str:
         return error.problem.message
     server_hosts = {endpoint.rpartition(":")[0].strip("[]") for endpoint in daemon.dns_addresses}
     return "" if found & server_hosts else f"{name} is {' and '.join(sorted(found))} there"
-
-
-def _lookup_error(name: str) -> str:
-    """Why a name cannot be resolved: the end of the message "cannot resolve NAME: REASON". Empty if it can."""
-    try:
-        resolve(name, 1, RESOLVE_SECONDS)
-    except LocalError as error:
-        return error.problem.message.rpartition(": ")[2]
-    return ""

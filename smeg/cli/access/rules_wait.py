@@ -15,11 +15,6 @@ LOAD_TIMEOUT_SECONDS = 20.0
 STALE_PROBLEM_SECONDS = 2.0
 """For this long, a problem in `status` may still be about the previous rules."""
 _LOAD_FAILURE_CODES = ("rules-open", "rules-closed", "rules-outdated")
-_TIMED_OUT = Problem(
-    "rules-not-loaded",
-    f"this host has not loaded the rules after {LOAD_TIMEOUT_SECONDS:g} s",
-    "see `smeg-cli rules status`",
-)
 
 
 def await_rules_loaded(ask: Ask, mesh: str, version: int) -> Problem | None:
@@ -36,4 +31,5 @@ def await_rules_loaded(ask: Ask, mesh: str, version: int) -> Problem | None:
             return None
         if problem is not None and time.monotonic() - start > STALE_PROBLEM_SECONDS:
             return problem
-    return _TIMED_OUT
+    message = f"this host has not loaded the rules after {LOAD_TIMEOUT_SECONDS:g} s"
+    return Problem("rules-not-loaded", message, "see `smeg-cli rules status`")

@@ -158,7 +158,6 @@ def _show_path_details(result: Trace) -> None:
 
 
 def show_allowed(result: Allowed) -> None:
-    """Print whether the access rules allow a connection, and why."""
     pair = f"{result['from']} to {result['to']}"
     has_rules = bool(result["version"])
     label, colour = ("allowed", "green") if result["allowed"] else ("refused", "red")

@@ -1,7 +1,7 @@
 """Implements `smeg-cli join-mesh`, which joins a mesh with a token, or with a short one-time code that stands for one.
 
 A token is read from a file, standard input or the terminal, and never from arguments or the environment. Only the
-daemon validates it. No error message contains a token.
+daemon validates it. An error may quote the argument, but `program.py` redacts tokens from every message that it prints.
 """
 
 from __future__ import annotations
@@ -139,7 +139,7 @@ def _read_token(source: str | None) -> str:
 
 
 def _reject_other_formats(subject: str, text: str) -> None:
-    """Raise a helpful error if `text` is a known file or key of other software."""
+    """Raise `LocalError` if `text` is a known file or key of other software."""
     if not _CONTAINS_TOKEN.search(text) and (found := detect_foreign_file(text)):
         _, kind = found
         raise LocalError("token-unreadable", f"{subject} is {kind.what}, not a token of smegmesh", kind.advice)

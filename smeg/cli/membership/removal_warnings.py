@@ -12,7 +12,6 @@ from smeg.cli.settings import CliSettings
 from smeg.steps.removal_impact import removal_warnings
 
 CANCEL_WINDOW_SECONDS = 5.0
-"""Seconds in which the user can cancel the command."""
 
 yes_option = click.option(
     "--yes", is_flag=True, help="Do not ask or pause, even if the mesh would lose its last admin or its root key."

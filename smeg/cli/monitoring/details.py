@@ -71,9 +71,9 @@ def show(settings: CliSettings, name: str | None, mesh: str | None) -> None:
 
 
 def show_details(details: Details) -> None:
-    record, row, problem = details["given_name"], details["member"] or details["device"], details["problem"]
+    dns_record, row, problem = details["given_name"], details["member"] or details["device"], details["problem"]
     fields = {
-        **(_record_fields(record) if record else {}),
+        **(_record_fields(dns_record) if dns_record else {}),
         **({"name": row["name"], "dns name": row.get("dns_name"), "state": presence_text(row)} if row else {}),
         "mesh": details["mesh"]["name"],
         "ipv4": details["ipv4"],
@@ -124,6 +124,7 @@ def _member_fields(row: MemberRow) -> Fields:
 
 
 def _device_fields(row: DeviceRow) -> Fields:
+    """`first_peer` is the device's primary peer, `spare` its backup peer, and `via` the one that serves it now."""
     return {
         "tags": ", ".join(row["tags"]),
         "device of": row["first_peer"],

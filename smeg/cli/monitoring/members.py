@@ -185,7 +185,6 @@ def _loss(row: PathFields) -> str:
 
 
 def path_text(row: PathFields) -> str:
-    """The path to a member, with its round-trip time and packet loss."""
     return f"{_path_with_rtt(row)} {_loss(row)} lost" if _loss(row) else _path_with_rtt(row)
 
 

@@ -167,7 +167,6 @@ def _show_accepted(domain: str, records: NameList) -> None:
 
 
 def _typo_warnings(domain: str, records: NameList) -> Iterator[str]:
-    """Warnings that suggest that the user meant another domain."""
     mesh = records["mesh"]["name"]
     if "." not in domain and domain not in _PRIVATE_TOP_LEVEL:
         yield f"{domain} is a top-level domain, so the admins of {mesh} can redirect every name that ends in .{domain}"

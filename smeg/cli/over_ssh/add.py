@@ -164,6 +164,5 @@ def _await_names(request: AddRequest, names: list[str]) -> None:
 
 
 def _report_failure(host: str, error: SmegError) -> dict[str, object]:
-    """Print the error, and return the host's fields for --json."""
     common.report_failure(host, error.problem)
     return {"error": problem_fields(error.problem)}

@@ -12,7 +12,7 @@ import os
 import time
 from collections.abc import Mapping
 from functools import partial
-from typing import Any
+from typing import Any, Literal, NotRequired, cast
 
 import click
 
@@ -33,12 +33,13 @@ from smeg.cli.setup.join_or_create import DEFAULT_MESH, check_not_evicted, find_
 from smeg.cli.sudo import with_sudo
 from smeg.commands.declaration import Ask
 from smeg.commands.members import MEMBERS
-from smeg.commands.meshes import LIST_MESHES
+from smeg.commands.meshes import LIST_MESHES, JoinedMesh
 from smeg.commands.node import RELOAD, STATUS
-from smeg.commands.values import SHORT_ID_LENGTH, MeshName
+from smeg.commands.values import SHORT_ID_LENGTH, MeshName, ProblemRow
 from smeg.config.values import public_endpoint as read_endpoint
 from smeg.dns_labels import label_or_text
 from smeg.edges.serving.control_group import VIEWERS, is_listed
+from smeg.edges.system.argument_types import parse_argument
 from smeg.edges.system.down_marker import SOCKET, is_down
 from smeg.edges.system.interfaces import mesh_interfaces
 from smeg.edges.system.sysctls import ipv6_state
@@ -60,14 +61,34 @@ _FIRST_PING_TIMEOUT = 1.0
 """Seconds to wait for an echo reply. It doubles each round, because the link may be slow."""
 _MAX_PING_TIMEOUT = 4.0
 _HEADLINES = {"made": "This machine has created", "joined": "This machine has joined"}
-"""By the field `did` of the result."""
+
+
+class _Result(JoinedMesh):
+    """The output of `up --json`. A text or a list is empty if it does not apply."""
+
+    did: NotRequired[Literal["made", "joined"]]
+    left: list[dict[str, Any]]  # The empty meshes of the same name that this node left before it joined.
+    started: bool  # Whether this command has started the daemon.
+    at_boot: bool  # Whether the daemon will start at boot.
+    ipv4: NotRequired[str | None]
+    ipv4_refusal: NotRequired[str]  # Why this node did not get the address of --ipv4-address.
+    dns_name: str | None
+    reached: list[str]  # The members that replied to a ping.
+    reached_as: list[str]  # The same members, by their DNS names if they have any.
+    silent: list[str]  # The members that did not reply.
+    problems: list[ProblemRow]  # The daemon's problems, if no member replied.
+    next: str  # The join command for the next machine.
+    note: str  # Advice about that command, or why there is none.
+    closed: list[str]  # The commands that open the firewall.
+    namesake: str  # A hint that another member has this machine's name.
+    name_hints: list[str]  # Hints about member names that do not resolve.
+    confined: str  # A hint that only machines in this LAN can connect.
+    alone: list[str]  # The ids of this node's other meshes that have no other member.
+    viewer: str  # The user who ran sudo, and who could be given read-only access instead.
 
 
 def _endpoint(text: str) -> str:
-    try:
-        return str(read_endpoint(text))
-    except ValueError as error:
-        raise click.BadParameter(str(error)) from None
+    return str(parse_argument(read_endpoint, text))
 
 
 @click.command()
@@ -122,7 +143,7 @@ def up(
         membership = find_or_create_mesh(settings, None if mesh is None else label_or_text(mesh), deadline)
     else:
         membership = join(settings, code_or_token, deadline)
-    mesh_id, mesh_name = str(membership["mesh"]["id"]), str(membership["mesh"]["name"])
+    mesh_id = str(membership["mesh"]["id"])
     ipv4_fields: dict[str, Any] = {}
     if ipv4_address is not None:
         is_mesh_explicit = code_or_token is not None or mesh is not None
@@ -138,31 +159,38 @@ def up(
     is_isolated = bool(unreachable) and not reached
     if code_or_token is not None and not is_isolated:
         remove_cached_token(code_or_token)
+    setup = {**membership, **service, **ipv4_fields, "changed": service["changed"] or not membership.get("already")}
+    wants_invite = not (no_invite or was_down)
+    result = _collect_result(settings, setup, reached, unreachable, wants_invite)
+    settings.show(result, partial(_show_result, wants_invite=wants_invite, ask=settings.ask))
+    return UNHEALTHY if is_isolated else 0
+
+
+def _collect_result(
+    settings: CliSettings, setup: Mapping[str, Any], reached: list[str], unreachable: list[str], wants_invite: bool
+) -> _Result:
+    """Wait for the members' DNS names, and add the pings and the advice to the fields that the `setup` has returned."""
+    mesh_id, mesh_name, has_joined = str(setup["mesh"]["id"]), str(setup["mesh"]["name"]), setup.get("did") == "joined"
     name_hints = await_names(settings, reached, mesh_name)
     await_own_name(settings, mesh_id)
     dns_name_of = dns_names(settings, mesh_id)
     address_of = _other_members(settings, mesh_id) if dns_name_of else {}
-    wants_invite = not (no_invite or was_down)
     result = {
-        **membership,
-        **service,
-        **ipv4_fields,
-        "changed": service["changed"] or not membership.get("already"),
-        "dns_name": dns_name_of.get(str(membership.get("address"))),
+        **setup,
+        "dns_name": dns_name_of.get(str(setup.get("address"))),
         "reached": reached,
         "reached_as": [dns_name_of.get(address_of.get(each, ""), each) for each in reached],
-        "silent": unreachable,  # The members that did not reply.
-        "problems": settings.ask(STATUS({"mesh": mesh_id})).get("problems", []) if is_isolated else [],
-        **(_next_steps(settings, mesh_id) if wants_invite else _without_code(settings)),
-        "namesake": _name_conflict(settings),  # Another member has this name.
+        "silent": unreachable,
+        "problems": settings.ask(STATUS({"mesh": mesh_id})).get("problems", []) if unreachable and not reached else [],
+        **_next_steps(settings, mesh_id, wants_invite),
+        "namesake": _name_conflict(settings),
         "name_hints": name_hints,
-        "confined": lan_only_hint(settings.ask, mesh_id, mesh_name, has_joined),  # Only the LAN can connect.
-        "left": membership.get("left", []),  # Empty meshes of the same name that this node left before it joined.
-        "alone": _other_empty_meshes(settings, mesh_id) if has_joined else [],  # Meshes without other members.
-        "viewer": _user_needing_sudo(),  # Who could be given read-only access.
+        "confined": lan_only_hint(settings.ask, mesh_id, mesh_name, has_joined),
+        "left": setup.get("left", []),
+        "alone": _other_empty_meshes(settings, mesh_id) if has_joined else [],
+        "viewer": _user_needing_sudo(),
     }
-    settings.show(result, partial(_show_result, wants_invite=wants_invite, ask=settings.ask))
-    return UNHEALTHY if is_isolated else 0
+    return cast("_Result", result)
 
 
 def start_daemon(settings: CliSettings, config_values: Mapping[str, str]) -> dict[str, Any]:
@@ -249,21 +277,17 @@ def _ping_members(
     return reached, [name for name in others if name not in reached]
 
 
-def _next_steps(settings: CliSettings, mesh: str) -> dict[str, Any]:
-    """The result fields `next` (the join command for the next machine, if this node may invite), `note` (advice about
-    that command) and `closed` (commands that open the firewall)."""
-    if not may_be_admin(settings.ask, mesh):
-        return _without_code(settings)
-    try:
-        code = new_code(settings.ask, {"mesh": mesh}, settings.socket)
-    except LocalError as error:
-        return _without_code(settings, "" if error.problem.code == "not-an-admin" else str(error))
-    commands = commands_to_open_ports(settings.ask, (code.lan or code.endpoint).port)
-    return {"next": f"smeg-cli up {code}", "note": private_address_note(settings.ask, code), "closed": commands}
-
-
-def _without_code(settings: CliSettings, note: str = "") -> dict[str, Any]:
-    """The fields of `_next_steps` if no join code is created."""
+def _next_steps(settings: CliSettings, mesh: str, wants_invite: bool) -> dict[str, Any]:
+    """The fields `next`, `note` and `closed` of the result. Creates a join code if one is wanted and this node may."""
+    note = ""
+    if wants_invite and may_be_admin(settings.ask, mesh):
+        try:
+            code = new_code(settings.ask, {"mesh": mesh}, settings.socket)
+        except LocalError as error:
+            note = "" if error.problem.code == "not-an-admin" else str(error)
+        else:
+            commands = commands_to_open_ports(settings.ask, (code.lan or code.endpoint).port)
+            return {"next": f"smeg-cli up {code}", "note": private_address_note(settings.ask, code), "closed": commands}
     return {"next": "", "note": note, "closed": commands_to_open_ports(settings.ask) if _has_public_address() else []}
 
 
@@ -286,13 +310,13 @@ def _user_needing_sudo() -> str:
     return "" if user == "root" or is_listed(user, VIEWERS) else user
 
 
-def _show_result(result: Mapping[str, Any], wants_invite: bool, ask: Ask) -> None:
+def _show_result(result: _Result, wants_invite: bool, ask: Ask) -> None:
     _show_membership(result)
     _show_hints(result, ask)
     _show_next_steps(result, wants_invite, ask)
 
 
-def _show_membership(result: Mapping[str, Any]) -> None:
+def _show_membership(result: _Result) -> None:
     mesh = str(result["mesh"]["name"])
     headline = "This machine is in" if result.get("already") else _HEADLINES[result["did"]]
     ending = f" as {sanitise(result['dns_name'])}.\n" if result["dns_name"] else ". "
@@ -311,7 +335,7 @@ def _show_membership(result: Mapping[str, Any]) -> None:
         report("hint", sanitise(problem["hint"]))
 
 
-def _show_hints(result: Mapping[str, Any], ask: Ask) -> None:
+def _show_hints(result: _Result, ask: Ask) -> None:
     report_other_tags(str(result["mesh"]["name"]), result.get("other_tags"), ask)
     for hint in filter(None, (result["confined"], result["namesake"], *result["name_hints"])):
         report("hint", sanitise(hint))
@@ -326,7 +350,7 @@ def _show_hints(result: Mapping[str, Any], ask: Ask) -> None:
         report("hint", NO_AUTOSTART_HINT)
 
 
-def _show_next_steps(result: Mapping[str, Any], wants_invite: bool, ask: Ask) -> None:
+def _show_next_steps(result: _Result, wants_invite: bool, ask: Ask) -> None:
     if firewall_commands := result["closed"]:
         commands = "\n".join(f"    {with_sudo(command)}" for command in firewall_commands)
         firewall, how_to_persist = firewall_of_commands(firewall_commands)

@@ -1,6 +1,8 @@
 """Changes iptables and firewalld in the root helper, on behalf of the unprivileged daemon.
 
 The helper never builds a command from existing firewall rules, because the daemon can put any text into them.
+In firewalld, smegmesh has its own `Policy`. It accepts one `Opening` for each mesh interface and IP version: traffic
+between members, from members to networks `beyond` the meshes, and from subnets `behind` this host into the mesh.
 """
 
 from __future__ import annotations
@@ -25,12 +27,15 @@ def handle_request(request: HasLegacyIptables | ChangeIptables | EnsurePolicy, c
         case HasLegacyIptables(family, table):
             return has_legacy_table(family, table)
         case ChangeIptables(program, action, chain, options):
+            # When the request was decoded, each field was matched against its allowlist pattern in `ChangeIptables`.
             words = [word for option in options for word in option.split(" ", 1)]
             return run([program, "-w", "4", action, chain, *words]).error
         case EnsurePolicy():
             openings = [_decode_opening(each) for each in request.openings]
+            may_change = request.manage and config.packet_filter == "manage"
             with _policy_lock:
-                error = _policy.ensure(openings, request.manage and config.packet_filter == "manage", request.is_alone)
+                # Unknown rules are removed only if the daemon `is_alone`, that is, the only one on this host.
+                error = _policy.ensure(openings, may_change, request.is_alone)
                 return error, [_policy.commands_for_user(opening) for opening in openings]
 
 

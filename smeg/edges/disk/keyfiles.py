@@ -16,7 +16,7 @@ import re
 import shlex
 import stat
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
 from smeg.documents.keys import Secret, from_wireguard_text, wireguard_text
@@ -152,15 +152,16 @@ def read_secret(path: Path) -> Secret:
     - `store-failed`
     """
     quoted = shlex.quote(str(path))
-    try:
-        descriptor = os.open(path, _READ_FLAGS)
-    except FileNotFoundError:
-        raise LocalError("key-file-missing", f"there is no key file {path}", "restore it from a backup") from None
-    except OSError as error:
-        if error.errno in (errno.ELOOP, errno.ENXIO):
-            raise _not_regular_error(path) from None
-        raise store_failed(f"read the key file {path}", error) from error
-    try:
+    with ExitStack() as cleanup, store_errors(f"read the key file {path}"):
+        try:
+            descriptor = os.open(path, _READ_FLAGS)
+        except FileNotFoundError:
+            raise LocalError("key-file-missing", f"there is no key file {path}", "restore it from a backup") from None
+        except OSError as error:
+            if error.errno in (errno.ELOOP, errno.ENXIO):
+                raise _not_regular_error(path) from None
+            raise
+        cleanup.callback(os.close, descriptor)
         status = os.fstat(descriptor)
         if not stat.S_ISREG(status.st_mode):
             raise _not_regular_error(path)
@@ -172,10 +173,6 @@ def read_secret(path: Path) -> Secret:
             message = f"the key file {path} is accessible to other users (mode {mode:04o})"
             raise LocalError("key-file-exposed", message, f"chmod 600 {quoted}")
         return _parse_key(path, os.read(descriptor, KEY_LINE_BYTES + 1))
-    except OSError as error:
-        raise store_failed(f"read the key file {path}", error) from error
-    finally:
-        os.close(descriptor)
 
 
 def _parse_key(path: Path, line: bytes) -> Secret:

@@ -13,7 +13,7 @@ from collections.abc import Iterator
 from contextlib import ExitStack, closing, contextmanager, suppress
 from pathlib import Path
 
-from smeg.edges.disk.keyfiles import PRIVATE_FILE, ensure_private_folder, store_failed
+from smeg.edges.disk.keyfiles import PRIVATE_FILE, ensure_private_folder, store_errors
 from smeg.edges.disk.symlinks import refuse_links
 from smeg.errors import LocalError
 
@@ -56,7 +56,7 @@ def _is_clean_up_process(pid: str) -> bool:
 
 
 def is_locked(folder: Path) -> bool:
-    """The probe holds a free lock for an instant. A daemon that starts just then tries again."""
+    """The probe holds a free lock for an instant, so `StateLock` can fail just then. `actors/daemon.py` retries it."""
     try:
         descriptor = os.open(folder / LOCK_FILE, os.O_RDONLY | os.O_NOFOLLOW | os.O_CLOEXEC)
     except OSError:
@@ -86,23 +86,18 @@ class StateLock:
 
     def _acquire(self) -> int:
         for _ in range(_ATTEMPTS):
-            try:
+            with store_errors(f"open the lock file {self._path}"):
                 descriptor = os.open(self._path, _OPEN_FLAGS, PRIVATE_FILE)
-            except OSError as error:
-                raise store_failed(f"open the lock file {self._path}", error) from error
-            try:
-                fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            with ExitStack() as on_failure, store_errors(f"lock {self._path}"):
+                on_failure.callback(os.close, descriptor)
+                try:
+                    fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+                except BlockingIOError:
+                    raise self._already_running_error(descriptor) from None
                 # The last holder may have removed the file after it was opened here. Then this lock protects nothing.
                 if self._is_at_path(descriptor):
+                    on_failure.pop_all()
                     return descriptor
-            except BlockingIOError:
-                problem = self._already_running_error(descriptor)
-                os.close(descriptor)
-                raise problem from None
-            except OSError as error:
-                os.close(descriptor)
-                raise store_failed(f"lock {self._path}", error) from error
-            os.close(descriptor)
         hint = "find out which program removes it"
         raise LocalError("store-failed", f"cannot lock {self._path}: it keeps disappearing", hint)
 
