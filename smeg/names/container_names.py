@@ -34,4 +34,7 @@ class ContainerZone(Zone):
         found = self.find(name)
         if found is None:
             return False
-        return found.apex != self.apex or found.cname is not None or name[1:] == (SHORT_LABEL, *self.apex)
+        is_in_mesh_zone, is_short_name = found.apex != self.apex, found.cname is not None
+        # `SHORT_LABEL` below the apex, such as `_short.smeg`, is the search domain that completes single-label names.
+        is_in_search_domain = name[1:] == (SHORT_LABEL, *self.apex)
+        return is_in_mesh_zone or is_short_name or is_in_search_domain

@@ -119,7 +119,9 @@ class Responder:
         if query.edns > 0:
             response.set_rcode(dns.rcode.BADVERS)
             return
-        question = _checked_question(query)
+        if len(query.question) != 1 or query.question[0].rdtype in (RdataType.OPT, RdataType.TSIG, RdataType.TKEY):
+            raise dns.exception.FormError
+        (question,) = query.question
         kind, found = question.rdtype, self._zone.find(labels_of(question.name))
         is_transfer = kind in (RdataType.AXFR, RdataType.IXFR, RdataType.MAILA, RdataType.MAILB)
         if found is None or is_transfer or question.rdclass not in (_IN, RdataClass.ANY):
@@ -178,12 +180,6 @@ class Responder:
         server, contact = _name(self._zone.server), _name(CONTACT)
         soa = SOA(_IN, RdataType.SOA, server, contact, serial, refresh=3600, retry=600, expire=86400, minimum=TTL)
         return dns.rrset.from_rdata(_name(apex), TTL, soa)
-
-
-def _checked_question(query: dns.message.Message) -> dns.rrset.RRset:
-    if len(query.question) != 1 or query.question[0].rdtype in (RdataType.OPT, RdataType.TSIG, RdataType.TKEY):
-        raise dns.exception.FormError
-    return query.question[0]
 
 
 def query_flags(raw: bytes) -> dns.flags.Flag | None:

@@ -4,7 +4,7 @@ In each class, `rewrite_answer` takes the server's answer, or None after a timeo
 raises.
 
 A split DNS server answers with addresses in its own LAN, which may overlap the requester's LAN. So A records are
-translated into the mapped subnet (1:1 NAT) of the server's LAN. That invalidates DNSSEC records, which are dropped.
+translated into the 1:1 NAT range that stands for the server's LAN. That invalidates DNSSEC records, which are dropped.
 """
 
 # dnspython's records have no type annotations.
@@ -73,10 +73,14 @@ class ToDeviceDns(_FilteredQuery, frozen=True):
 
 
 class ToExit(_FilteredQuery, frozen=True, kw_only=True):
+    """Forwards to the exit node that this host uses, through `interface`."""
+
     interface: str
 
 
 class ToOriginalServer(_FilteredQuery, frozen=True, kw_only=True):
+    """Forwards to the server that an exit node's user had addressed, before its query was redirected to the daemon."""
+
     server: tuple[str, int]
 
 

@@ -58,7 +58,8 @@ def with_names(
     """
     lines = BytesIO(file).readlines()
     foreign_parts = _foreign_parts(lines, meshes or {}, written - own_lines(file))
-    taken = {*_RESERVED_NAMES, hostname.partition(".")[0].lower(), *_host_names(foreign_parts)}
+    foreign_names = (name.decode("latin-1") for line in foreign_parts for name in line.partition(b"#")[0].split()[1:])
+    taken = {*_RESERVED_NAMES, hostname.partition(".")[0].lower(), *map(str.lower, foreign_names)}
     wanted = list(_new_lines(names, taken, resolvable, zone))
     wanted += [_line(address, name) for name, addresses in long_names if name not in taken for address in addresses]
     return _merge(list(zip(lines, foreign_parts, strict=True)), wanted)
@@ -211,8 +212,3 @@ def _parse_mesh_address(word: bytes) -> Address | None:
             found = ip_address(word.decode("latin-1"))
             return found if found.version == 6 or is_private(IPv4Network(found)) else None
     return None
-
-
-def _host_names(lines: Iterable[bytes]) -> Iterator[str]:
-    for line in lines:
-        yield from (name.decode("latin-1").lower() for name in line.partition(b"#")[0].split()[1:])

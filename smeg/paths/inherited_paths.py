@@ -53,6 +53,7 @@ def _actual_hops(view: View, peers: Collection[WgPeer], default: Hops) -> Iterat
         hop = prefix_owners.get(host_prefix(member.address))
         if hop is None or key in view.pruned or key == view.own:
             continue
+        # `via` is the tunnel that encrypts the member's packets, whereas `first` may be a relay that forwards them.
         has_own_tunnel = hop == key and default.via(key) == key
         if has_own_tunnel and (endpoint := tunnels[key].endpoint) is not None:
             hop = relays.get(endpoint, key)

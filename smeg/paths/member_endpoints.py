@@ -86,7 +86,7 @@ class MemberEndpoints:
         self._inherited: dict[bytes, Endpoint] = {}
         """The endpoints at which an adopted interface reached its peers, by WireGuard key."""
         self._code_endpoints: Mapping[bytes, Endpoint] = {}
-        """The endpoints at which members answered a join by invitation code, by their gossip (CURVE) keys."""
+        """The endpoints at which members answered a join by invitation code, by CURVE key (ZeroMQ's transport key)."""
         self._direct_choices: dict[NodeKey, Endpoint] = {}
         """The current candidate of each member with a negotiated direct path."""
 
@@ -102,7 +102,7 @@ class MemberEndpoints:
 
     def set_code_endpoints(self, endpoints: Mapping[bytes, Endpoint], members: Members) -> bool:
         """Set where members answered a join by invitation code. Returns whether any has changed."""
-        moved = {curve for curve, _ in endpoints.items() ^ self._code_endpoints.items()}
+        moved = {curve_key for curve_key, _ in endpoints.items() ^ self._code_endpoints.items()}
         self._code_endpoints = endpoints
         for key in filter(None, map(members.holder, moved)):
             self._replace_choice(key, None)
@@ -236,6 +236,7 @@ class MemberEndpoints:
 
     def _try_next(self, member: Member, search: Search, view: View, now: float) -> bool:
         """Choose the next endpoint for a member without a relay. Returns False once all have been tried."""
+        # This node waits for a peer behind NAT to initiate. A restart here would only lose that peer's endpoint.
         endpoints = () if view.waits_for(member) else self._possible_endpoints(member, view, now)
         by_tcp = view.by_tcp.get(member.key)
         latest = self._ensure_choice(member, view, now)

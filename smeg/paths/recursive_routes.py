@@ -28,7 +28,6 @@ def table_for(route: Route, endpoints: Sequence[int]) -> Table:
 
 
 def sorted_ipv6_ints(endpoints: Iterable[Endpoint]) -> list[int]:
-    """The IPv6 addresses among these endpoints, as sorted integers."""
     return sorted(number for endpoint in endpoints if (number := _ipv6_int(endpoint.host)) is not None)
 
 
@@ -44,7 +43,6 @@ def _contains_any(prefix: IPv6Network, numbers: Sequence[int]) -> bool:
 
 @lru_cache(maxsize=MAX_CACHED_ADDRESSES)
 def _ipv6_int(host: str) -> int | None:
-    """A literal IPv6 address as a number. None for anything else."""
     try:
         return int(IPv6Address(host.partition("%")[0]))
     except ValueError:

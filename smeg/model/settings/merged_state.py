@@ -55,38 +55,30 @@ class ChangeVersion(Struct, frozen=True):
         return bool(summary(self.setting).until)
 
 
-class MergedState:
+class MergedState(Struct, frozen=True, eq=False, dict=True):
     """The state of one setting. `settings` are its signed versions, the highest number first, and `versions` are the
     same, each with the change that it stands for and with the version vector of its signer."""
 
-    def __init__(
-        self,
-        name: str,
-        settings: Sequence[Setting],
-        removals: Collection[AdminChange],
-        clock: SettingsClock,
-        assumed_verdicts: dict[ChangeId, bool] | None = None,
-    ) -> None:
-        self.name = name
-        self.settings = settings
-        self._removals = removals
-        self._clock = clock
-        self._assumed_verdicts = assumed_verdicts
+    name: str
+    settings: Sequence[Setting]
+    removals: Collection[AdminChange]
+    clock: SettingsClock
+    assumed_verdicts: dict[ChangeId, bool] | None = None
 
     def with_checked_times(self, in_future: dict[ChangeId, bool]) -> MergedState:
         """Preview the state after admins have signed which changes were `in_future`, ignoring this host's clock."""
-        clock = replace(self._clock, in_future=frozenset())
-        return MergedState(self.name, self.settings, self._removals, clock, assumed_verdicts=in_future)
+        clock = replace(self.clock, in_future=frozenset())
+        return MergedState(self.name, self.settings, self.removals, clock, assumed_verdicts=in_future)
 
     def without_trials(self) -> MergedState:
         """Preview the state after all current trials have timed out."""
         trials = {(self.name, id_) for id_, each in self.changes.items() if each.is_trial}
-        clock = replace(self._clock, expired_trials=frozenset(trials))
-        return MergedState(self.name, self.settings, self._removals, clock)
+        clock = replace(self.clock, expired_trials=frozenset(trials))
+        return MergedState(self.name, self.settings, self.removals, clock)
 
     @cached_property
     def versions(self) -> list[Version]:
-        return read_versions(self.settings, self._removals)
+        return read_versions(self.settings, self.removals)
 
     @property
     def highest_number(self) -> int:
@@ -111,8 +103,8 @@ class MergedState:
     @cached_property
     def in_future(self) -> dict[ChangeId, bool]:
         """Admins' signed verdicts on whether a change was dated in the future. One positive verdict suffices."""
-        if self._assumed_verdicts is not None:
-            return self._assumed_verdicts
+        if self.assumed_verdicts is not None:
+            return self.assumed_verdicts
         contexts = (each.setting.causal_context for each in self.versions if each.setting.causal_context is not None)
         verdicts = sorted(verdict for each in contexts for verdict in each.in_future.items())  # True sorts last.
         return {id_: is_in_future for id_, is_in_future in verdicts if id_ in self.changes}
@@ -133,13 +125,13 @@ class MergedState:
             return False
         id_ = version.change.id
         others = (each for each in self.versions if each.change_id != id_ and not each.is_void)
-        has_timed_out = (self.name, id_) in self._clock.expired_trials
+        has_timed_out = (self.name, id_) in self.clock.expired_trials
         return has_timed_out or any(has_seen(each.signer_vector, id_) for each in others)
 
     def _rank(self, version: ChangeVersion) -> tuple[bool, int, int, bytes]:
         """The last-writer-wins order: the greatest value wins."""
         change = version.change
-        own_verdict = (self.name, change.id) in self._clock.in_future
+        own_verdict = (self.name, change.id) in self.clock.in_future
         is_in_future = self.in_future.get(change.id, own_verdict)
         return not is_in_future, change.at, change.number, change.hash
 

@@ -57,7 +57,8 @@ class StoredMesh:
     dead_since: tuple[tuple[bytes, int], ...] = ()
     """The first 8 bytes of the key of each dead member, and since when it is dead in seconds since 1970."""
     expired_devices: tuple[tuple[int, bytes], ...] = ()
-    """The expiry and the WireGuard key of each device that this node has seen expire as its backup peer."""
+    """The expiry and the WireGuard key of each expired device that another peer has added, and that could fail over to
+    this node. They are stored so that no clock change revives such a device."""
     known_at: tuple[Endpoint, ...] = ()
     """The gossip endpoints at which the others know this node: those that it had when it last heard a member. They are
     stored only once it no longer publishes all of them, and until then this is empty."""

@@ -74,13 +74,8 @@ class InterfaceState(Struct, frozen=True):
     """Whether the `routes` have to move to another table of the kernel. `SetInterface` moves them."""
 
     def routes_in(self, table: Table) -> tuple[IPv6Network, ...]:
-        match table:
-            case Table.MAIN:
-                return self.routes
-            case Table.UNMARKED:
-                return self.unmarked_routes
-            case Table.OWN:
-                return self.own_routes
+        by_table = {Table.MAIN: self.routes, Table.UNMARKED: self.unmarked_routes, Table.OWN: self.own_routes}
+        return by_table[table]
 
 
 INITIATION_BYTES = 148

@@ -1,5 +1,6 @@
-"""Keeps what other actors have reported about the members and their tunnels, for all parts of path negotiation.
+"""Keeps the state that all parts of path negotiation share, and answers their questions about members and tunnels.
 
+`Reports` holds what other actors have reported, and only its `update` writes it. `PathContext` draws the conclusions.
 A tunnel is *silent* while it does not answer. A *detour* is a relayed path between two peers through a third one.
 """
 
@@ -21,12 +22,12 @@ from smeg.paths.agreements.path_messages import on_local_networks
 from smeg.paths.evidence.endpoint_search import RETURN_GRACE
 from smeg.paths.evidence.path_mtu import MIN_MTU
 from smeg.paths.relays import ClientRelays, Relays
+from smeg.schedule import Schedule
 
 
-class PathContext:
-    def __init__(self, mesh: str, own: NodeKey) -> None:
+class Reports:
+    def __init__(self, mesh: str) -> None:
         self.mesh = mesh
-        self.own = own
         self.members = Members()
         self.margin = TimeoutMargin[NodeKey]()
         """The seconds to add to timeouts because of slow links and overloaded peers."""
@@ -36,26 +37,23 @@ class PathContext:
         self.daemon_down: frozenset[NodeKey] = frozenset()
         """Members whose daemon is down while their host is up."""
         self.relays = Relays(self.members, self.pruned, self.daemon_down)
-        self._grace_began_at: dict[NodeKey, float] = {}
-        """The start of each tunnel's grace period (`grant_grace`), while that is recent or the tunnel is silent."""
         self.silent: Mapping[NodeKey, m.Silence] = {}
         self.silent_through_relay: frozenset[NodeKey] = frozenset()
+        """Members behind relays with which several handshakes in a row have failed."""
         self.direct_works: frozenset[NodeKey] = frozenset()
         """Members whose negotiated direct path has answered."""
         self.stats: Mapping[bytes, PeerStats] = {}
         """WireGuard's counters at the last poll, by public key."""
-        self.detours: Mapping[NodeKey, NodeKey] = {}
-        """Peers whose tunnel does not answer → the peer that relays to them. `core.py` sets this."""
         self.own_endpoints: tuple[Endpoint, ...] = ()
         """The endpoints at which this node's own WireGuard may be reached on its networks."""
-        self.with_agreed_path: AbstractSet[NodeKey] = frozenset()
-        """Members with which a relay or a direct path was agreed on. `core.py` sets this."""
         self.tcp: m.TcpTunnels = m.TcpTunnels(mesh)
         """The members whose packets go over TCP."""
         self.udp_restored: frozenset[NodeKey] = frozenset()
         """The members among them that UDP would reach again."""
         self.small_packets_only: frozenset[NodeKey] = frozenset()
+        """Members to which the path MTU is too small for a tunnel."""
         self.is_isolated = False
+        """Whether this node hears no member by gossip, and so cannot know who is alive."""
         self.udp_blocked = False
         """Whether no member answers by UDP. Then a tunnel that is not reported as silent is only idle."""
         self.gossips_only_via_localhost = False
@@ -82,6 +80,8 @@ class PathContext:
                 self.udp_restored = message.udp_restored
                 self.own_endpoints = message.own_endpoints or self.own_endpoints
                 self.udp_blocked = message.udp_blocked
+            case m.TunnelsUsed():
+                self.own_endpoints = message.own_endpoints
             case m.PeerStatsRead():
                 self.stats = message.stats
             case m.PathsMeasured():
@@ -93,6 +93,18 @@ class PathContext:
             case m.TcpTunnels():
                 self.tcp = message
 
+
+class PathContext(Reports):
+    def __init__(self, mesh: str, own: NodeKey) -> None:
+        super().__init__(mesh)
+        self.own = own
+        self.detours: Mapping[NodeKey, NodeKey] = {}
+        """Peers whose tunnel does not answer → the peer that relays to them. Only `Paths.act` writes this."""
+        self.with_agreed_path: AbstractSet[NodeKey] = frozenset()
+        """Members with which a relay or a direct path was agreed on. Only `Paths.act` writes this."""
+        self._grace_began_at: dict[NodeKey, float] = {}
+        """The start of each tunnel's grace period (`grant_grace`), while that is recent or the tunnel is silent."""
+
     def grant_grace(self, members: Iterable[NodeKey], now: float) -> None:
         """Discount the silence of these tunnels until now, because a daemon is back or an address has changed."""
         began = self._grace_began_at | dict.fromkeys(members, now)
@@ -103,15 +115,14 @@ class PathContext:
         since = self.silent[key].since
         return max(since, self._grace_began_at.get(key, since))
 
-    def grace_ends_at(self, key: NodeKey, now: float) -> float | None:
-        """The end of a tunnel's running grace period. None if it has none."""
+    def poll_may_ask(self, key: NodeKey, schedule: Schedule) -> bool:
+        """Whether to ask a silent member for another path. While its daemon is down, or during a grace period, the
+        tunnel is likely to work again before the request arrives. Requests a wake-up for the end of that period."""
         began_at = self._grace_began_at.get(key)
-        return began_at + RETURN_GRACE if began_at is not None and now < began_at + RETURN_GRACE else None
-
-    def may_ask(self, key: NodeKey, now: float) -> bool:
-        """Whether to ask a silent member for another path. While its daemon is down or just back, the tunnel is
-        likely to work again before the request arrives."""
-        return self.grace_ends_at(key, now) is None and key not in self.daemon_down
+        if began_at is not None and schedule.now < began_at + RETURN_GRACE:
+            schedule.wake_at(began_at + RETURN_GRACE)
+            return False
+        return key not in self.daemon_down
 
     def is_live_peer(self, key: NodeKey) -> bool:
         return key != self.own and key not in self.pruned and self.members.rings.is_peer(key)
@@ -146,7 +157,7 @@ class PathContext:
         return self.relays.of(member) if member is not None and member.role is Role.CLIENT else None
 
     def is_decrypted(self, key: NodeKey) -> bool:
-        """Whether relays decrypt the packets between this node and a member."""
+        """Whether relays decrypt the packets between this node and a member, as older versions require."""
         return self.relays.is_decrypted(self.own) or self.relays.is_decrypted(key)
 
     @property
@@ -168,14 +179,12 @@ class PathContext:
     def is_own_port_forwarded_to_peer(self) -> bool:
         """Whether this node seems to share a NAT router with all diallable peers, and one of them publishes a public
         endpoint with the same port number as this node's WireGuard. The router then forwards that port to the peer."""
-        own_ports = {endpoint.port for endpoint in self.own_endpoints}
-        is_forwarded = False
-        for key in filter(self.is_live_peer, self.members.rings.peers):
-            record, reached_at = self.members[key].record, self.endpoint_of(key)
-            if not record.diallable:
-                continue
-            private = [reached_at] if reached_at is not None and is_private(reached_at.host) else []
-            if not on_local_networks(private, self.own_endpoints):
+        live_peers = (self.members[key] for key in self.members.rings.peers if self.is_live_peer(key))
+        published: list[Endpoint] = []
+        for peer in (each for each in live_peers if each.record.diallable):
+            at = self.endpoint_of(peer.key)
+            if at is None or not is_private(at.host) or not on_local_networks([at], self.own_endpoints):
                 return False
-            is_forwarded |= any(may_be_public_ipv4(at.host) and at.port in own_ports for at in record.wireguard)
-        return is_forwarded
+            published += peer.record.wireguard
+        own_ports = {endpoint.port for endpoint in self.own_endpoints}
+        return any(may_be_public_ipv4(endpoint.host) and endpoint.port in own_ports for endpoint in published)

@@ -106,7 +106,7 @@ class Paths(Scheduled):
             case m.PresharedApplied():
                 self._preshared.note_applied(message)
             case m.TunnelsUsed():
-                self._context.own_endpoints = message.own_endpoints
+                self._context.update(message)
                 return [out for key in sorted(message.members) for out in self._note_traffic(key, now)]
             case m.SendTestStep():
                 return self._send_by_all_routes(self._router.new_message(Kind.TEST, message.member, message.body))

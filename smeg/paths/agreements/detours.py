@@ -154,12 +154,8 @@ class Detours:
     def _poll_request_due(self, key: NodeKey, detour: Detour, schedule: Schedule) -> bool:
         """Whether the next request to this peer is due. If it is due later, request a wake-up."""
         context = self._context
-        if context.is_unreachable(key):
-            if detour.relay is not None:
-                return False
-            schedule.wake_at(context.grace_ends_at(key, schedule.now))
-            if not context.may_ask(key, schedule.now):
-                return False
+        if context.is_unreachable(key) and (detour.relay is not None or not context.poll_may_ask(key, schedule)):
+            return False
         delay = HIGHER_KEY_DELAY if key < context.own else 0.0
         return schedule.is_due(max(detour.paused_until, detour.changed_at + delay))
 
@@ -188,9 +184,7 @@ class Detours:
             detour.failed_relays.add(before)
 
     def handle_request(self, message: PathMessage, sender: NodeKey, now: float) -> list[Message]:
-        """Handle the other end's request for another path. `sender` has forwarded it, and so is a working relay."""
-        if not self._context.is_live_peer(message.author):
-            return []
+        """Handle a live peer's request for another path. `sender` has forwarded it, and so is a working relay."""
         detour = self._detours.setdefault(message.author, Detour())
         if detour.pending is not None and detour.pending.kind is message.kind and self._context.own < message.author:
             # Both ends have asked at once. This end has the lower key, so its own request counts.

@@ -152,11 +152,10 @@ def candidate_endpoints(message: PathMessage, own: tuple[Endpoint, ...]) -> tupl
 
 def on_local_networks(endpoints: Iterable[Endpoint], own: Iterable[Endpoint]) -> list[Endpoint]:
     """The endpoints that seem to be in a network of this node."""
-    local = {_network_prefix(endpoint) for endpoint in own}
-    return [endpoint for endpoint in endpoints if _network_prefix(endpoint) in local]
+    local = {_network_prefix(endpoint.host) for endpoint in own}
+    return [endpoint for endpoint in endpoints if _network_prefix(endpoint.host) in local]
 
 
-def _network_prefix(endpoint: Endpoint) -> str:
+def _network_prefix(host: str) -> str:
     """The /24 or /48 of an address, as text. This is only a heuristic for being in the same LAN."""
-    host = endpoint.host
     return IPv6Address(host).packed[:6].hex(":") if ":" in host else ".".join(host.split(".")[:3])

@@ -162,7 +162,8 @@ class KeyNegotiator:
                 state.reset_pause()
             else:
                 out += [*self._confirm(node, state), *self._advance(node, state, now)]
-                schedule.wake_at(self._deadline(state))
+                retry_at = state.paused_until if state.needs_sync and self._is_applied() else None
+                schedule.wake_at(retry_at if state.pending is None else state.pending.until)
         return [*out, *self._publish_wanted_keys(), *self._report()]
 
     def _track_failing_tunnels(self, now: float) -> None:
@@ -210,6 +211,7 @@ class KeyNegotiator:
 
     def _send_next_request(self, node: NodeKey, state: KeyState, is_coordinator: bool, now: float) -> list[Message]:
         may_offer = now < state.last_used_at + USED_FOR and now >= state.next_offer_at and self._no_key_reason is None
+        # `margin` has the extra seconds for slow links and overloaded peers. Under load, short flows get no key.
         since_first_offer_due = now - state.first_used_at - self._context.margin.key_delay
         if not is_coordinator:
             awaits_offer = may_offer and state.key is None and since_first_offer_due >= ASK_FOR_OFFER_AFTER
@@ -224,11 +226,6 @@ class KeyNegotiator:
             return []
         seed, public = offer(self._entropy, self._ml_kem)
         return self._ask(node, state, KeyMessage(Step.OFFER, data=public), now, seed)
-
-    def _deadline(self, state: KeyState) -> float | None:
-        if state.pending is not None:
-            return state.pending.until
-        return state.paused_until if state.needs_sync and self._is_applied() else None
 
     def _is_coordinator(self, node: NodeKey) -> bool:
         """Whether this node is the coordinator. A client is preferred, because it sends straight to its relay."""

@@ -18,7 +18,6 @@ from random import Random
 from msgspec import Struct
 
 from smeg.core import Message
-from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey
 from smeg.gossip_versions import Since
 from smeg.model.tunnels.path_state import NO_AGREEMENT, Agreement
@@ -46,7 +45,7 @@ PAUSE = 5.0
 """Seconds before a peer is asked again after a failure. This time doubles with each failure."""
 LONGEST_PAUSE = 600.0
 LOW_MTU_BODY = b"small"
-"""The body of a request that is made because only small packets get through. Older nodes expect none."""
+"""The body of a request that is made because only small packets get through by UDP."""
 MAX_TCP_TUNNELS = 16
 
 
@@ -139,7 +138,8 @@ class TcpFallback:
         for key in self._asked:
             self._transition(key, Event.NO_ANSWER)
             self._backoffs.extend(key, now)
-        due = [key for key in candidates if self._poll_request_due(key, schedule)]
+        recovery_unlikely = (key for key in candidates if self._context.poll_may_ask(key, schedule))
+        due = [key for key in recovery_unlikely if schedule.is_due(self._earliest_request_at(key))]
         if not due:
             return []
         extra_for_slow_link = self._context.margin.least
@@ -149,14 +149,10 @@ class TcpFallback:
         chosen = [min(due)] if one_is_enough else self._random.sample(sorted(due), min(PEERS_ASKED, len(due)))
         return [self._request(key) for key in chosen]
 
-    def _poll_request_due(self, key: NodeKey, schedule: Schedule) -> bool:
-        """A member that has just restarted or moved is not asked during a grace period, as UDP may recover."""
-        schedule.wake_at(self._context.grace_ends_at(key, schedule.now))
-        return self._context.may_ask(key, schedule.now) and schedule.is_due(self._earliest_request_at(key))
-
     def _request(self, key: NodeKey) -> Message:
-        is_mtu_low = key not in self._context.silent and not self._context.is_decrypted(key)
-        message = self._router.new_message(Kind.TCP, key, LOW_MTU_BODY if is_mtu_low else b"")
+        # Where relays decrypt the packets, the member may run an older version, which drops a request with a body.
+        announces_low_mtu = key not in self._context.silent and not self._context.is_decrypted(key)
+        message = self._router.new_message(Kind.TCP, key, LOW_MTU_BODY if announces_low_mtu else b"")
         self._reset_for_request(key, Event.ASKED_FOR_TCP, message)
         return self._router.via(key, message)
 
@@ -194,8 +190,7 @@ class TcpFallback:
         context = self._context
         if (own_relays := context.client_relays(context.own)) is not None:
             return own_relays.all()
-        own = context.members.get(context.own)
-        if own is None or own.role is Role.CLIENT:
+        if not context.members.rings.is_peer(context.own):
             return frozenset()
         return frozenset(filter(context.is_live_peer, {*context.silent, *context.small_packets_only, *self._initiated}))
 

@@ -127,7 +127,8 @@ class Search(Struct):
 
     def is_answered(self, tunnel: PeerStats, last: PeerStats, now: float) -> bool:
         """Whether a handshake, or data in a session from before a sleep, ends the search. `last`: the previous poll."""
-        has_data = tunnel.has_answered(last.received) and tunnel.received > last.received + 2 * KEEPALIVE_BYTES
+        exceeds_keepalives = tunnel.received > last.received + ROUTINE_KEEPALIVES * KEEPALIVE_BYTES
+        has_data = exceeds_keepalives and tunnel.has_answered(last.received)
         has_new_handshake = tunnel.age is not None and now - tunnel.age > self.suspected_at - HANDSHAKE_TOLERANCE
         return has_new_handshake or (self.is_passive and tunnel.age is not None and has_data)
 
@@ -231,12 +232,8 @@ class EndpointSearches:
         self._busy_poll_at = inf
         for key, tunnel in stats.items():
             last = self._last_stats.get(key)
-            idle_bytes = KEEPALIVE_BYTES * (ROUTINE_KEEPALIVES + (keepalives.get(key, 0) if keepalives else 0))
-            has_sent = False
-            if last is not None and (tunnel.sent > last.sent + idle_bytes or key in used):
-                # The responder of a relayed handshake leaves the retries to the initiator. Its own would cancel them.
-                is_responder = key in self._relayed and not has_session(tunnel) and tunnel.received != last.received
-                has_sent = key in used or not is_responder
+            extra_keepalives = keepalives.get(key, 0) if keepalives else 0
+            has_sent = last is not None and (key in used or self._has_sent_data(key, tunnel, last, extra_keepalives))
             if has_sent and not is_quiet:
                 self._busy_poll_at = now + BUSY_POLL
             if last is None or tunnel.has_answered(last.received):
@@ -249,6 +246,13 @@ class EndpointSearches:
         self._last_stats, self.force_ping = stats, set()
         self._suspect_unanswered(now)
         return answered
+
+    def _has_sent_data(self, key: bytes, tunnel: PeerStats, last: PeerStats, extra_keepalives: int) -> bool:
+        if tunnel.sent <= last.sent + KEEPALIVE_BYTES * (ROUTINE_KEEPALIVES + extra_keepalives):
+            return False
+        # The responder of a relayed handshake leaves the retries to the initiator. Its own would cancel them.
+        is_responder = key in self._relayed and not has_session(tunnel) and tunnel.received != last.received
+        return not is_responder
 
     def _end_answered(self, stats: Mapping[bytes, PeerStats], now: float) -> list[bytes]:
         """End the searches of peers that have answered or are gone. Returns those that have answered."""
