@@ -82,7 +82,7 @@ def _why_blocked(layout: Layout, mesh: MeshOnHost) -> tuple[str, str] | None:
     egress = device_services(layout, mesh)
     is_in_other_mesh = egress.exit_interface not in ("", mesh.interface)
     if mesh.foreign_devices and is_in_other_mesh and not may_use_other_mesh_exit(layout, mesh):
-        return "this host is only their spare peer, and uses an exit node in another mesh", "spare"
+        return "this host is only their spare peer, and uses an exit node in another mesh", "only_backup_peer"
     if egress.is_direct or egress.exit_interface:
         return None
     if layout.ipv4_uses_exit:

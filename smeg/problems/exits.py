@@ -1,5 +1,6 @@
 """Declares the `status` problems of advertising and using exit nodes. Each has a code, a severity, a meaning and a
-default hint. Keyword arguments are alternative hints, which the reporting code selects by name."""
+default hint. `explains` lists the consequences of a problem, which `status` hides while it lasts. Other keyword
+arguments are alternative hints, which the reporting code selects by name."""
 
 from __future__ import annotations
 
@@ -69,7 +70,7 @@ DEVICE_EXIT_BLOCKED = ProblemKind(
     Severity.PROBLEM,
     "Devices with `--exit` do not reach the internet through the node.",
     "run `smeg-cli exit offer` or `smeg-cli exit use`",
-    spare="run `smeg-cli exit offer`",
+    only_backup_peer="run `smeg-cli exit offer`",
     gone="their traffic resumes when an exit node is back",
     paused="their traffic resumes when the pause ends",
 )

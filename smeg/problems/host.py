@@ -1,44 +1,44 @@
 """Declares the `status` problems of the host's routing, firewalls and nftables tables. Each has a code, a severity, a
-meaning and a default hint. Keyword arguments are alternative hints, which the reporting code selects by name."""
+meaning and a default hint. `explains` lists the consequences of a problem, which `status` hides while it lasts. Other
+keyword arguments are alternative hints, which the reporting code selects by name."""
 
 from __future__ import annotations
 
 from smeg.ports import in_words, inviter_ports
 from smeg.problems import exits, tunnels
-from smeg.problems.kind import DEFAULT_REMEDY, ProblemKind, Severity
+from smeg.problems.kind import ProblemKind, Severity
 from smeg.problems.nftables import nft_problem_kind
+
+_REMOVE_HINT = "remove it with `{command}`, or change the program that has added it"
+_EXEMPT_HINT = "exempt these packets with `{command}`, and add that command to whatever sets up the routing rule"
 
 MISROUTED = ProblemKind(
     "misrouted",
     Severity.PROBLEM,
     "The kernel misroutes packets for members, shared subnets, the exit node or the host itself.",
-    "remove it with `{command}`, or change the program that has added it",
+    _REMOVE_HINT,
     unknown="`{ip} rule` and `{ip} route show table all` show the routing rules and routes of this host",
     local="add it again with `ip -{family} rule add priority 0 lookup local`",
 )
-_SOURCE_RULE_REMEDIES = {
-    DEFAULT_REMEDY: "remove it with `{command}`, or change the program that has added it",
-    "throw": "exempt these packets with `{command}`, and add that command to whatever sets up the routing rule",
-}
 MISROUTED_BY_SOURCE = ProblemKind(
     "misrouted-by-source",
     Severity.PROBLEM,
     "A source-based routing rule misroutes forwarded packets, or packets from the host's mesh addresses.",
-    explains=(),
-    **_SOURCE_RULE_REMEDIES,
+    _REMOVE_HINT,
+    throw=_EXEMPT_HINT,
 )
 REFUSED_BY_SOURCE = ProblemKind(
     "refused-by-source",
     Severity.NOTE,
     "A routing rule keeps some machines behind the host from the meshes. This may be intended, as for a guest network.",
-    explains=(),
-    **_SOURCE_RULE_REMEDIES,
+    _REMOVE_HINT,
+    throw=_EXEMPT_HINT,
 )
 TUNNEL_MISROUTED = ProblemKind(
     "tunnel-misrouted",
     Severity.EXPLANATION,
     "The kernel refuses WireGuard's packets for all endpoints of a peer, or sends them into a mesh.",
-    "remove it with `{command}`, or change the program that has added it",
+    _REMOVE_HINT,
     unknown="`{ip} rule` and `{ip} route show table all` show the routing rules and routes of this host",
     explains=(*tunnels.CONNECTIVITY_SYMPTOMS, exits.EXIT_UNAVAILABLE),
 )

@@ -285,7 +285,6 @@ class RelayTable:
                 self._sessions[sender, index] = _Session(to, frozenset({sender, to}), until, offload_at=-inf)
 
     def expire(self, now: float) -> None:
-        """Forget the sessions and initiations whose time is over."""
         self._expired_at = now
         self._sessions = {key: session for key, session in self._sessions.items() if now < session.until}
         senders = {sender for sender, _ in self._sessions}

@@ -66,8 +66,8 @@ class RoutingTable(Scheduled):
         self._health = UplinkHealth()
         self._originated = self._health.reachable_prefixes(policy)
         """The prefixes that this node originates, and can currently reach."""
-        self._table = PathVector(own, self._originated, policy.weight)
-        self._table.set_chained_exit(policy.is_chained_exit)
+        self.path_vector = PathVector(own, self._originated, policy.weight)
+        self.path_vector.set_chained_exit(policy.is_chained_exit)
         self._changed_meshes: set[str] = set()
         self._early_reports: dict[str, m.AdvertisementsChecked] = {}
         """Reports for meshes that are not known yet, because a restarted actor gets its inputs in any order."""
@@ -98,7 +98,7 @@ class RoutingTable(Scheduled):
                 self._set_policies()
             case m.MeshStopped():
                 self._meshes.pop(message.mesh, None)
-                self._table.leave(message.mesh)
+                self.path_vector.leave(message.mesh)
                 for routed in self._meshes.values():
                     routed.withdraw_routes_through(message.mesh)
                 self._set_policies()
@@ -124,7 +124,7 @@ class RoutingTable(Scheduled):
         self._changed_meshes = self._poll_timers(schedule)
         self._bridged_by_others = bridged_by_others(self._meshes.values())
         self._update_own_tables()
-        changed = self._table.recompute(schedule)
+        changed = self.path_vector.recompute(schedule)
         self._update_routes(changed | self._update_offers())
         for routed in self._meshes.values():
             routed.update_own_routes(schedule, self._policy.shard_bits)
@@ -156,8 +156,8 @@ class RoutingTable(Scheduled):
         self._policy = policy
         self._changed_meshes |= self._meshes.keys()
         self._update_originated()
-        self._table.set_weight(policy.weight)
-        self._table.set_chained_exit(policy.is_chained_exit)
+        self.path_vector.set_weight(policy.weight)
+        self.path_vector.set_chained_exit(policy.is_chained_exit)
         self._set_policies()
 
     def _restore_distances(self, own: Mapping[str, Annex], now: float) -> None:
@@ -168,17 +168,13 @@ class RoutingTable(Scheduled):
                 continue
             with suppress(RemoteError):
                 distance = read_advertisement(prefix, annex).length - 1
-                self._table.restore_distance(prefix, distance, now + WITHDRAWAL_SECONDS)
+                self.path_vector.restore_distance(prefix, distance, now + WITHDRAWAL_SECONDS)
 
     def _update_originated(self) -> None:
         self._originated = self._health.reachable_prefixes(self._policy)
         own_tables = (routed.own_table for routed in self._meshes.values() if routed.own_table is not None)
-        for table in (self._table, *own_tables):
+        for table in (self.path_vector, *own_tables):
             table.set_originated(self._originated)
-
-    @property
-    def path_vector(self) -> PathVector:
-        return self._table
 
     def _mesh_to_update(self, mesh: str) -> RoutedMesh:
         """Schedule the update of a mesh, and return its state, which is created on first use."""
@@ -228,7 +224,7 @@ class RoutingTable(Scheduled):
             return
         # Load balancing divides a mesh's prefix into equal parts. A node's position is the part with its address.
         routed.position = part_of(routed.received.members[self._own].address)
-        self._table.join(mesh, routed.position, routed.policy.bridge)
+        self.path_vector.join(mesh, routed.position, routed.policy.bridge)
         routed.update_device_routes()
         subnets = routable_shares(self._policy.shares, self._health.lost)
         routed.update_ipv4(subnets, self._policy.ipv4, self._wall(), now)
@@ -236,16 +232,15 @@ class RoutingTable(Scheduled):
         routed.received.find_loops(policy, self._policy.is_chained_exit)
         changed = routed.received.update(policy, self._mesh_prefixes, self._grant, self._wall(), now)
         routed.faulty_exits.update(routed.received, routed.ipv4.addresses())
-        self._table.set_impaired_exits(mesh, frozenset(routed.faulty_exits.impaired))
+        self.path_vector.set_impaired_exits(mesh, frozenset(routed.faulty_exits.impaired))
         for node, advertisements in changed.items():
-            self._table.receive(mesh, node, advertisements)
+            self.path_vector.receive(mesh, node, advertisements)
             if routed.own_table is not None:
                 routed.own_table.receive(mesh, node, advertisements)
 
     def _grant(self, mesh: str, node: NodeKey) -> Grant | None:
         """The permissions of a member of one of this node's own meshes."""
-        routed = self._meshes.get(mesh)
-        return routed.grant(node) if routed is not None else None
+        return self._meshes[mesh].grant(node) if mesh in self._meshes else None
 
     def _update_own_tables(self) -> None:
         """If this node has several addresses, keep a table for each of them."""
@@ -266,18 +261,18 @@ class RoutingTable(Scheduled):
 
     def _lacks_upstream_exit(self) -> bool:
         """Whether this node is an exit node that is configured to use another one, and has no route to any."""
-        return self._policy.is_chained_exit and not self._table.chosen(DEFAULT)
+        return self._policy.is_chained_exit and not self.path_vector.chosen(DEFAULT)
 
     def _update_routes(self, changed: Iterable[IPv6Network]) -> None:
         for prefix in sorted(changed):
-            routes = self._table.next_hops(prefix, self._policy.shard_bits)
+            routes = self.path_vector.next_hops(prefix, self._policy.shard_bits)
             for mesh, routed in self._meshes.items():
                 if routed.is_routing:
                     routed.set_routes(prefix, tuple(route for via, route in routes if via == mesh))
                     self._update_advertisement(routed, prefix)
 
     def _update_advertisement(self, routed: RoutedMesh, prefix: IPv6Network) -> None:
-        advertisement = self._table.advertisement(routed.id, prefix)
+        advertisement = self.path_vector.advertisement(routed.id, prefix)
         if advertisement is None:
             routed.refused.discard(prefix)
         elif routed.admit_advertisement(advertisement):

@@ -7,6 +7,7 @@ no revocation: this node does not learn of evictions there, and trusts a certifi
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
+from contextlib import suppress
 from weakref import WeakValueDictionary
 
 from smeg.documents.annexes import Annex
@@ -86,10 +87,8 @@ def _cached_proof(mesh: str, published: Mapping[bytes, Certificate], verifier: V
 def _by_mesh(certificates: Iterable[bytes], verifier: Verifier) -> dict[str, dict[bytes, Certificate]]:
     found: dict[str, dict[bytes, Certificate]] = {}
     for raw in certificates:
-        try:
+        with suppress(RemoteError):
             parsed = verifier.read(raw)
-        except RemoteError:
-            continue
-        if not isinstance(parsed, Record | Remove | Annex):
-            found.setdefault(parsed.document.mesh, {})[parsed.document.hash] = parsed
+            if not isinstance(parsed, Record | Remove | Annex):
+                found.setdefault(parsed.document.mesh, {})[parsed.document.hash] = parsed
     return found

@@ -5,13 +5,14 @@ A device's peer masquerades its packets to these destinations.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from ipaddress import IPv4Network, IPv6Network
 
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Route
 from smeg.gossip_versions import Since
 from smeg.model.addressing.ipv4 import unmapped
+from smeg.model.devices.networks import Network, without_holes
 from smeg.model.membership.members import Members
 from smeg.model.tracked_map import changed_keys
 
@@ -37,8 +38,8 @@ class LegacyDestinations:
             is_stale |= self._update_member(key)
         if not is_stale:
             return False
-        networks = map(unmapped, sorted((*self._legacy.values(), *self._legacy_subnets())))
-        before, self.networks = self.networks, tuple(each for each in networks if isinstance(each, IPv4Network))
+        networks = (*map(unmapped, self._legacy.values()), *self._legacy_subnets())
+        before, self.networks = self.networks, tuple(sorted(each for each in networks if isinstance(each, IPv4Network)))
         return before != self.networks
 
     def _update_member(self, key: NodeKey) -> bool:
@@ -49,18 +50,8 @@ class LegacyDestinations:
             self._legacy[key] = self._addresses[key]
         return before != self._legacy.get(key)
 
-    def _legacy_subnets(self) -> Iterator[IPv6Network]:
+    def _legacy_subnets(self) -> Iterator[Network]:
         """The subnets of the legacy members, without the more specific ones that newer members share."""
         newer = [route.prefix for route in self._routes if route.via not in self._legacy]
         for network in (route.prefix for route in self._routes if route.via in self._legacy):
-            yield from _without(network, (each for each in newer if each.subnet_of(network)))
-
-
-def _without(network: IPv6Network, holes: Iterable[IPv6Network]) -> list[IPv6Network]:
-    parts = [network]
-    for hole in holes:
-        parts = [part for part in parts if not part.subnet_of(hole)]
-        if around := next((part for part in parts if hole.subnet_of(part)), None):
-            parts.remove(around)
-            parts += around.address_exclude(hole)
-    return parts
+            yield from without_holes(unmapped(network), (unmapped(each) for each in newer if each.subnet_of(network)))

@@ -106,7 +106,7 @@ class MemberAdvertisements:
         changed |= self._rejected.keys() if is_still_valid else self._parsed.keys()
         self._last_inputs = inputs
         self.until = self.foreign_proofs.next_expiry(wall)
-        self._validate(changed, member, overlays, own_grant, wall)
+        self._validate(changed, member, inputs, own_grant)
 
     def _is_unaffected_by(self, inputs: _Inputs) -> bool:
         """Whether the results of the last check still hold with these inputs."""
@@ -148,13 +148,11 @@ class MemberAdvertisements:
             _advertisements[cache_key] = found
         return found
 
-    def _validate(
-        self, labels: Iterable[str], member: Member, overlays: frozenset[IPv6Network], own_grant: OwnGrant, wall: int
-    ) -> None:
+    def _validate(self, labels: Iterable[str], member: Member, inputs: _Inputs, own_grant: OwnGrant) -> None:
         """Check the advertisements with these labels. Nothing has changed for the others."""
 
         def grant_of(mesh: str, node: NodeKey) -> Grant | None:
-            return own_grant(mesh, node) or self.foreign_proofs.grant(mesh, node, wall)
+            return own_grant(mesh, node) or self.foreign_proofs.grant(mesh, node, inputs.wall)
 
         rejected = dict(self._rejected)
         for label in sorted(labels):
@@ -166,18 +164,18 @@ class MemberAdvertisements:
             elif found is not None:
                 try:
                     check_allowed(found, self._mesh, self._node, grant_of)
-                    _check_prefix(found, overlays)
+                    _check_prefix(found, inputs.overlays)
                     self._valid[label] = found
                 except RemoteError as error:
                     rejected[label] = error.problem.message
         self.advertisements = {advertisement.prefix: advertisement for advertisement in self._valid.values()}
         before, self._rejected = self._rejected, dict(sorted(rejected.items()))
         if rejected != before:
-            self.problem = self._problem(member, list(self._rejected)) if rejected else None
+            self.problem = self._problem(member) if rejected else None
 
-    def _problem(self, member: Member, rejected: list[str]) -> Problem:
+    def _problem(self, member: Member) -> Problem:
         """One problem for all rejected advertisements, because a member may have a thousand of them."""
-        first, *more = rejected
+        first, *more = self._rejected
         others = f", and {len(more)} others" if more else ""
         author = f"{member.record.name} ({node_id(self._node)[:8]})"
         summary = f"{author} advertises {advertised_prefix(first)}, which this node rejects"

@@ -1,9 +1,10 @@
 """Allocates this node's IPv4 address and mapped subnets in one mesh, and selects the router for each shared subnet.
 
 A node publishes its address as a host *number* within the mesh's network, in its annexes (its signed documents). A
-*range* is a mapped subnet: a part of that network which is 1:1 NATed to a shared subnet. Both count from 1, and 0 means
-none. A new node *claims* either only once it knows those of the others, and `claims.py` resolves the conflicts that
-remain. A *site* is a name that tells equal subnets at different locations apart.
+*range* is a mapped subnet: addresses that are 1:1 NATed to a shared subnet. It is an `IPv4Network` if the user has
+configured it, and an `int`, the third octet in the mesh's network, if it is allocated here. A number or a range
+of 0 means none. A new node *claims* either only once it knows those of the others, and `claims.py` resolves the
+conflicts that remain. A *site* is a name that tells equal subnets at different locations apart.
 
 Unless an admin has enabled IPv4 for all, a member has an address only while it uses or is an IPv4 exit node, any member
 shares a subnet or asks for IPv4, or a device has an IPv4 address.
@@ -63,6 +64,7 @@ class MeshIpv4:
         self._yielded: set[str] = set()
         """The claims that this node has given up, while its annexes still have them."""
         self._lost_ranges: set[Range] = set()
+        """Automatic ranges lost in conflicts. They stay the last choice for good, as a competitor may return to one."""
         self.held_for: Mapping[str, int] = {}
         """The age in seconds of each contested claim."""
         self._losses: list[tuple[Problem, float]] = []
@@ -113,15 +115,13 @@ class MeshIpv4:
         self._claims.set_claims(_claims(self.number, self.shares), self.initial_sync is InitialSync.COMPLETE, now)
         self.held_for = self._claims.published_values()
         self._losses = [(loss, until) for loss, until in self._losses if until > now]
-        shared = {**facts.shares, self._own: self._with_ages(self.shares, facts.shares)}
-        self._choose_subnet_routers(shared, pruned, now)
+        self._choose_subnet_routers(facts, pruned, now)
         own_changed = own_before != (self.number, self.shares, self.held_for)
         return own_changed, routes_before != (self._network, self._numbers, self._subnet_routers)
 
-    def _choose_subnet_routers(
-        self, shared: Mapping[NodeKey, Collection[Share]], pruned: Collection[NodeKey], now: float
-    ) -> None:
+    def _choose_subnet_routers(self, facts: MeshFacts, pruned: Collection[NodeKey], now: float) -> None:
         """Select the router for each shared subnet, and set `next_check`."""
+        shared = {**facts.shares, self._own: self._with_ages(self.shares, facts.shares)}
         takeovers = {node: since + TAKEOVER_DELAY for node, since in self._down_since.items() if node in shared}
         stopped = {node for node, at in takeovers.items() if at <= now}
         report_expiries = (until for _, until in self._losses)

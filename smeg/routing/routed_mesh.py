@@ -54,12 +54,13 @@ class RoutedMesh:
         self.started_at: float | None = None
         self.name = ""
         self.position: int | None = None
-        """The index of the slice of the mesh's prefix with this node's address; None until it takes part in routing."""
+        """The hash bucket of this node's address, for load balancing over bridges. None until the node routes."""
         self.own_table: PathVector | None = None
         """The table for packets from this node's address in this mesh. None if the node has no other address."""
         self.advertisements: dict[IPv6Network, Advertisement] = {}
         self.own_certificates: tuple[bytes, ...] = ()
         self.has_restored_distances = False
+        """Whether `RoutingTable` has read back the route lengths that this node advertised before its restart."""
         self.published: dict[IPv6Network, Advertisement] = {}
         """The advertisements as they were published last."""
         self.unpublished: set[IPv6Network] = set()
@@ -78,6 +79,7 @@ class RoutedMesh:
         """Routes to devices, through the peers that serve them."""
         self._device_ipv4: Mapping[IPv6Network, IPv6Network] = {}
         self._legacy = LegacyDestinations()
+        """The IPv4 networks at members of release 1.2, towards which the packets of devices are masqueraded."""
         self.ipv4 = MeshIpv4(mesh, own)
         self._routes: Routes = {}
         self._own_routes: Routes = {}
@@ -151,12 +153,12 @@ class RoutedMesh:
             self._routes_changed |= bool(self._own_routes)
             self._own_routes.clear()
             return
-        if self.own_table is None:
-            self.own_table = PathVector(self._own, originated)
-            self.own_table.join(self.id, self.position, bridged=False)
+        is_new = self.own_table is None
+        self.own_table = self.own_table or PathVector(self._own, originated)
+        self.own_table.join(self.id, self.position, bridged=False)
+        if is_new:
             for node, advertisements in (*self.received.valid().items(), (self._own, dict(self.advertisements))):
                 self.own_table.receive(self.id, node, advertisements)
-        self.own_table.join(self.id, self.position, bridged=False)
 
     def set_routes(self, prefix: IPv6Network, chosen: tuple[Route, ...]) -> None:
         if _set_routes(self._routes, prefix, chosen):
@@ -164,7 +166,7 @@ class RoutedMesh:
             self.unsent_routes.add(prefix)
 
     def update_own_routes(self, schedule: Schedule, shard_bits: int) -> None:
-        """Update the routes for packets from this node's own address."""
+        """Update the routes of `own_table`. A prefix with several originators is split into `2**shard_bits` subnets."""
         if self.own_table is None:
             return
         for prefix in sorted(self.own_table.recompute(schedule)):
@@ -273,13 +275,12 @@ class RoutedMesh:
 
 def _set_routes(routes: Routes, prefix: IPv6Network, chosen: tuple[Route, ...]) -> bool:
     """Set the routes to a prefix. Returns whether that changes anything."""
-    if routes.get(prefix, ()) == chosen:
-        return False
+    before = routes.get(prefix, ())
     if chosen:
         routes[prefix] = chosen
     else:
         routes.pop(prefix, None)
-    return True
+    return before != chosen
 
 
 def _flatten(routes: Mapping[IPv6Network, tuple[Route, ...]]) -> tuple[Route, ...]:

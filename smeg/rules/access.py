@@ -12,6 +12,7 @@ from functools import cached_property
 
 from msgspec import Struct
 
+from smeg.documents.keys import NodeKey
 from smeg.rules.entities import Entity, Kind, Network, as_network
 from smeg.rules.network_index import NetworkIndex
 from smeg.rules.ownership import Ownership
@@ -62,6 +63,11 @@ class Access:
     @cached_property
     def initiators(self) -> Bitmap:
         return self.where(lambda entity: entity.can_initiate)
+
+    @cached_property
+    def member_indexes(self) -> Mapping[NodeKey, int]:
+        """The index of each member's own entity, whose `via` has only that member's key."""
+        return {key: i for i, entity in enumerate(self.entities) if entity.kind is Kind.MEMBER for key in entity.via}
 
     @property
     def internet_index(self) -> int:

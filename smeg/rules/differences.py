@@ -64,7 +64,7 @@ def _changes(before: Access, after: Access) -> Iterator[Change]:
 
 def _changed_access(before: Access, after: Access) -> list[tuple[_Difference, Bitmap]]:
     """Each difference in access, with all destinations to which it applies. Raises `_TooManyStepsError`."""
-    changed_rules, budget = _rule_keys(before) ^ _rule_keys(after), _Budget()
+    changed_rules, budget = _rule_keys(before) ^ _rule_keys(after), _Budget(MAX_STEPS)
     # Rules apply only to destinations that are reached via a member: not to other meshes, for example.
     enforced = after.where(lambda entity: bool(entity.via))
     # Only the sources and destinations of added and removed rules can be affected.
@@ -111,13 +111,12 @@ class _TooManyStepsError(Exception):
     pass
 
 
-class _Budget:
-    def __init__(self) -> None:
-        self._left = MAX_STEPS
+class _Budget(Struct):
+    steps_left: int
 
     def take(self, count: int) -> None:
-        self._left -= count
-        if self._left < 0:
+        self.steps_left -= count
+        if self.steps_left < 0:
             raise _TooManyStepsError
 
 

@@ -8,7 +8,7 @@ An entity's `via` are the members that filter the packets to it.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Container, Iterator, Mapping, Sequence, Set
+from collections.abc import Callable, Container, Iterator, Sequence, Set
 from functools import cache, reduce
 from itertools import permutations
 from operator import or_
@@ -25,11 +25,10 @@ FIXED_IN = "1.6.0"
 def wrongly_allowed(access: Access, older: Set[NodeKey]) -> dict[NodeKey, Sequence[Entity]]:
     """For each affected one of the `older` members: the entities that it wrongly matches as part of a wide network,
     where that allows a connection which no rule does."""
-    member_indexes = {min(each.via): i for i, each in enumerate(access.entities) if each.kind is Kind.MEMBER}
     found: defaultdict[NodeKey, Bitmap] = defaultdict(int)
-    for node, bitmap in (*_wrong_sources(access, older), *_wrong_destinations(access, older, member_indexes)):
+    for node, bitmap in (*_wrong_sources(access, older), *_wrong_destinations(access, older)):
         if bitmap:
-            found[node] |= bitmap & ~(1 << member_indexes[node])
+            found[node] |= bitmap & ~(1 << access.member_indexes[node])
     return {node: [access.entities[i] for i in indexes(bitmap)] for node, bitmap in found.items() if bitmap}
 
 
@@ -43,15 +42,13 @@ def _wrong_sources(access: Access, older: Set[NodeKey]) -> Iterator[tuple[NodeKe
             yield from ((node, wrong) for node in nodes)
 
 
-def _wrong_destinations(
-    access: Access, older: Set[NodeKey], member_indexes: Mapping[NodeKey, int]
-) -> Iterator[tuple[NodeKey, Bitmap]]:
+def _wrong_destinations(access: Access, older: Set[NodeKey]) -> Iterator[tuple[NodeKey, Bitmap]]:
     """Yield older peers, each with destinations that its egress filter wrongly accepts. A peer and a device that it
     masquerades have the same IPv4 source address, so only this filter keeps one from using the other's access."""
     inside = _entities_inside(access, ip_versions=(4,))
     for i, device in enumerate(access.entities):
         if device.is_masqueraded and (peer := min(device.via)) in older:
-            for sender, other in permutations((i, member_indexes[peer])):
+            for sender, other in permutations((i, access.member_indexes[peer])):
                 open_to_other = reduce(or_, (destinations for destinations, _ in access.grants_from(other)), 0)
                 yield peer, _overmatched(access.grants_from(sender), inside) & open_to_other & ~(1 << i)
 
@@ -75,7 +72,8 @@ def _overmatched(grants: Sequence[Grant], inside: Callable[[Bitmap], Bitmap]) ->
 
 
 def _entities_inside(access: Access, ip_versions: Container[int]) -> Callable[[Bitmap], Bitmap]:
-    """Returns a function that maps a bitmap of networks to the other entities that own addresses inside them."""
+    """Returns a function that maps a bitmap of networks to the other entities that own addresses inside them. The
+    networks are shared subnets, or `Kind.OUTSIDE` if a rule names them but no member shares them."""
     networks = access.where(lambda entity: entity.kind in (Kind.NETWORK, Kind.OUTSIDE))
     # Skip the parts of shared subnets, which are entities only because rules name them.
     whole = ((i, entity) for i, entity in enumerate(access.entities) if not entity.is_part)
@@ -88,7 +86,7 @@ def _entities_inside(access: Access, ip_versions: Container[int]) -> Callable[[B
         for network in supernet.routed_networks:
             for i, prefix in index.inside(network):
                 is_host = access.entities[i].kind in (Kind.MEMBER, Kind.DEVICE)
-                if is_host or not access.ownership.owns(supernet, prefix, viewers=()):
+                if is_host or not access.ownership.owns(supernet, prefix):
                     found |= 1 << i
         return found
 

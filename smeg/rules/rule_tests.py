@@ -1,5 +1,10 @@
 """Runs the `tests:` of an access rules file, which assert that certain connections are allowed or blocked. Each of
-a test's two *sides*, its source and its destination, may stand for many entities: members, devices or networks."""
+a test's two *sides*, its source and its destination, may stand for many entities: members, devices or networks.
+
+The first pair of entities that contradicts a test fails it. But if a side is a set, such as a group or a tag, pairs of
+an entity with itself are skipped. A pair that no rule can block, such as a host and its own device, gets only a
+warning, because the other pairs are still tested. It does fail a test about that one host, which has no other pairs.
+"""
 
 from __future__ import annotations
 
@@ -25,8 +30,7 @@ def run_tests(access: Access, rules: Rules) -> Iterator[Finding]:
     """At most one failure and one warning for each test."""
     evaluator = Evaluator(access, (name for test in rules.tests for name in (test.source, test.destination)))
     for test in rules.tests:
-        ungrouped_names = access.leaves([test.destination])
-        if any(name.startswith("mesh:") for name in ungrouped_names):
+        if any(name.startswith("mesh:") for name in access.leaves([test.destination])):
             message = f"tests: {test.destination} is another mesh; expected this test in the rules of that mesh"
             yield Finding(test.line, message)
         else:
@@ -40,25 +44,27 @@ def _findings(evaluator: Evaluator, rules: Rules, test: Test) -> Iterator[Findin
     if test.reach and not (sources and destinations):
         yield Finding(test.line, f"tests: {expectation} {test.destination if sources else test.source} is nobody")
         return
-    # `via` are the members that route to an entity. If all pairs share one, no pair may be left out.
-    is_within_one_member = len(sources) == 1 and all(each.entity.via & sources[0].entity.via for each in destinations)
     names = test.source, test.destination
     names_a_set = any(name in (ALL, *rules.groups) or name.startswith(PREFIXES) for name in names)
-    counterexamples = evaluator.pairs(sources, destinations, test.services, allowed=not test.reach)
-    warning = None
-    for source, destination, verdict in counterexamples:
+    must_judge_every_pair = _is_about_one_host(sources, destinations)
+    has_warned = False
+    for source, destination, verdict in evaluator.pairs(sources, destinations, test.services, allowed=not test.reach):
         if names_a_set and is_same_location(source.entity, destination.entity):
             continue
         pair = _describe_pair(source, destination, test)
-        is_exempt_from_rules = verdict.allowed and verdict.rule is None
-        if is_within_one_member or not is_exempt_from_rules:
+        can_rules_fix_it = not verdict.allowed or verdict.rule is not None
+        if can_rules_fix_it or must_judge_every_pair:
             by_rules = f"the rule on line {verdict.rule.line} allows it" if verdict.rule else "no rule allows it"
             yield Finding(test.line, f"{pair}: {expectation} {verdict.reason or by_rules}")
             return
-        if warning is None:
-            # No rule could fix this, and the test still says something about the other pairs.
-            warning = Finding(test.line, f"{pair}: this pair is left out, because {verdict.reason}", fails=False)
-            yield warning
+        if not has_warned:
+            has_warned = True
+            yield Finding(test.line, f"{pair}: this pair is left out, because {verdict.reason}", fails=False)
+
+
+def _is_about_one_host(sources: list[Side], destinations: list[Side]) -> bool:
+    """Whether there is a single source, and all destinations are reached through the same member (`via`) as it."""
+    return len(sources) == 1 and all(each.entity.via & sources[0].entity.via for each in destinations)
 
 
 def _describe_pair(source: Side, destination: Side, test: Test) -> str:

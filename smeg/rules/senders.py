@@ -46,7 +46,7 @@ def senders(access: Access, own: NodeKey, mesh_networks: Collection[Network]) ->
 def _sender(access: Access, own: NodeKey, index: int, always_allowed: Bitmap) -> Sender:
     def addresses(bitmap: Bitmap) -> Destinations:
         in_mesh = (access.entities[i] for i in indexes(bitmap) if access.entities[i].kind is not Kind.OUTSIDE)
-        return _ipv4(network for entity in in_mesh for network in access.ownership.addresses(entity, viewers=(own,)))
+        return _ipv4(network for entity in in_mesh for network in access.ownership.addresses(entity, seen_from=[own]))
 
     unrestricted, by_service = group_by_service(access.grants_from(index))
     unrestricted |= always_allowed

@@ -9,7 +9,7 @@ filters. The IPv4 packets of a *masqueraded* device get the source address of it
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from functools import cache, cached_property
+from functools import cache
 
 from msgspec import Struct, field
 
@@ -71,7 +71,7 @@ class _TargetBuilder:
         self._hosts = access.where(lambda entity: entity.kind in (Kind.MEMBER, Kind.DEVICE))
         self._host_networks = _host_networks(access, mesh_networks)
         self._devices_outside = access.where(lambda entity: entity.kind is Kind.DEVICE and self._is_outside(entity))
-        self._owned_addresses = cache(lambda index: access.ownership.addresses(access.entities[index], (own,)))
+        self._owned_addresses = cache(lambda i: access.ownership.addresses(access.entities[i], seen_from=[own]))
         self._cached_sources: dict[tuple[Bitmap, Bitmap], Sources] = {}
 
     def internet_for_own_devices(self) -> Target:
@@ -110,23 +110,21 @@ class _TargetBuilder:
             # The mesh's networks replace the addresses of the single members and devices.
             not_replaced = ~self._hosts | self._devices_outside
             return self._host_networks.union(*map(self._owned_addresses, indexes(bitmap & not_replaced)))
-        peers = (peer for i in indexes(bitmap & masqueraded) for peer in self._access.entities[i].via)
-        peer_addresses = frozenset(address for peer in peers for address in self._ipv4_by_member.get(peer, ()))
+        entities, member_indexes = self._access.entities, self._access.member_indexes
+        peer_keys = (key for i in indexes(bitmap & masqueraded) for key in entities[i].via)
+        peers = (entities[member_indexes[key]] for key in peer_keys if key in member_indexes)
+        peer_addresses = frozenset(address for peer in peers for address in peer.networks if address.version == 4)
         return peer_addresses.union(*map(self._owned_addresses, indexes(bitmap)))
 
     def _is_outside(self, device: Entity) -> bool:
         """The address of a masqueraded device may lie outside the mesh's networks, in a shared subnet."""
         return not all(any(contains(network, each) for network in self._host_networks) for each in device.networks)
 
-    @cached_property
-    def _ipv4_by_member(self) -> dict[NodeKey, list[Network]]:
-        members = {key: entity for entity in self._access.entities if entity.kind is Kind.MEMBER for key in entity.via}
-        return {key: [each for each in member.networks if each.version == 4] for key, member in members.items()}
-
 
 def _host_networks(access: Access, mesh_networks: Iterable[Network]) -> Sources:
-    """The prefixes in the mesh's networks that hold only members and devices, because no shared subnet owns them."""
-    whole_subnets = [each for each in access.entities if each.kind is Kind.NETWORK and not each.is_part]
+    """The prefixes of the mesh's networks that hold only members and devices. This leaves out the space for mapped
+    subnets (the 1:1 NAT aliases of shared subnets), and any prefix whose addresses belong to a shared subnet."""
+    # An entity with `is_part` is only a narrower prefix of a shared subnet that a rule names.
+    subnets = [each for each in access.entities if each.kind is Kind.NETWORK and not each.is_part]
     prefixes = (prefix for network in mesh_networks for prefix in without_mapped_subnets(network))
-    owns = access.ownership.owns
-    return frozenset(each for each in prefixes if not any(owns(subnet, each, viewers=()) for subnet in whole_subnets))
+    return frozenset(each for each in prefixes if not any(access.ownership.owns(subnet, each) for subnet in subnets))

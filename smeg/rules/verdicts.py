@@ -9,19 +9,18 @@ The packet filter sees addresses, not names. This module adds the consequences t
 
 A *site* is the location of a shared subnet. If two sites have the same prefix, the mesh routes it to one. The other is
 *shadowed*, and only reached by its mapped prefix (1:1 NAT). An entity's `via` are the members that route to it.
-With `both_ways`, a subnet's hosts may open connections.
+With `both_ways`, a subnet's hosts may open connections. `Kind.OUTSIDE` is a network that no member shares.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from functools import cached_property, reduce
+from functools import cached_property, partial, reduce
 from ipaddress import IPv6Network
 from operator import or_
 
 from msgspec import Struct
 
-from smeg.documents.keys import NodeKey
 from smeg.public_addresses import has_public
 from smeg.replacing import replace
 from smeg.rules.access import DNS, Access, Bitmap, indexes
@@ -127,7 +126,7 @@ class _SideResolver:
         """The entity whose rules apply to packets for a network, if any. Longest-prefix routing selects a member, and
         that member applies the most specific of its own entities."""
         route = next((each for each in self._routed.around(network) if not each.entity.is_part), None)
-        if route is None or not self._real_access.ownership.owns(route.entity, network, ()):
+        if route is None or not self._real_access.ownership.owns(route.entity, network):
             return None
         at_router = (each for each in self._prefixes.around(network) if each.entity.via & route.entity.via)
         return min(at_router, key=lambda each: (-each.network.prefixlen, each.entity.id), default=route)
@@ -173,7 +172,8 @@ class Evaluator(_SideResolver):
     def _by_rules(self, source: Side, destination: Side, services: Services) -> Verdict:
         assert destination.index is not None
         if self._access.rules is None:
-            return Verdict(True, EVERYTHING, self._access.resolved[0].rule)
+            (implicit_allow_all,) = self._access.resolved
+            return Verdict(True, EVERYTHING, implicit_allow_all.rule)
         sources = self._matched_as(source, destination.entity)
         rules = [each.rule for each in self._access.rules_to(destination.index) if each.sources & sources]
         first = next((rule for rule in rules if intersection(rule.services, services)), None)
@@ -181,22 +181,17 @@ class Evaluator(_SideResolver):
 
     def _matched_as(self, source: Side, destination: Entity) -> Bitmap:
         """The entities that a source's addresses match in the filter of the destination's member."""
-        ownership, viewers = self._real_access.ownership, destination.via
+        owns = partial(self._real_access.ownership.owns, seen_from=destination.via)
         if source.address is not None and not self.is_placeholder(source):
             found, addresses = 0, [source.address]
         else:
             found = 0 if source.index is None else 1 << source.index
-            addresses = [each for each in source.entity.networks if ownership.owns(source.entity, each, viewers)]
+            addresses = [each for each in source.entity.networks if owns(source.entity, each)]
         for address in addresses:
             for prefix in self._prefixes.around(address):
-                if ownership.owns(prefix.entity, address, viewers):
+                if owns(prefix.entity, address):
                     found |= 1 << prefix.index
         return found
-
-    @cached_property
-    def _member_bitmaps(self) -> dict[NodeKey, Bitmap]:
-        members = ((i, entity) for i, entity in enumerate(self._entities) if entity.kind is Kind.MEMBER)
-        return {key: 1 << i for i, entity in members for key in entity.via}
 
     def pairs(
         self, sources: Iterable[Side], destinations: Iterable[Side], services: Services, allowed: bool
@@ -208,13 +203,14 @@ class Evaluator(_SideResolver):
                 batched |= 1 << source.index
             else:
                 others.append(source)
+        member_indexes = self._access.member_indexes
         for destination in destinations:
             assert destination.index is not None
             grants = self._access.grants_to(destination.index)
             permitted = reduce(or_, (entities for entities, granted in grants if intersection(granted, services)), 0)
             if allowed:
                 # The destination's own members may be exempt from the rules.
-                exempt = sum(self._member_bitmaps.get(key, 0) for key in destination.entity.via)
+                exempt = sum(1 << member_indexes[key] for key in destination.entity.via if key in member_indexes)
                 candidates = batched & (permitted | exempt)
             else:
                 candidates = batched & ~permitted

@@ -13,14 +13,14 @@ from smeg.steps.granting import hint_with_admins
 
 NO_IPV4 = "none"
 """Stands for the IPv4 network of a mesh that has none."""
-_PRESENT_NETWORK = ""
+_CURRENT_NETWORK = ""
+"""Asks to keep the mesh's network: the one that an admin has signed, or else the one derived from the mesh id."""
 
 
 def enable_ipv4(ask: Ask, mesh: str, network: str) -> SignedIpv4Network:
     """Give all members IPv4 addresses. For `network` and the result, see `sign_ipv4_network`. Raises `LocalError`."""
     signed = sign_ipv4_network(ask, mesh, network)
-    is_admin = bool(signed["range"])
-    if is_admin:
+    if signed["range"]:  # This node is an admin.
         return signed
     if not any(each["may_ask_for_ipv4"] for each in ask(SHARES({}))["meshes"]):
         hint = hint_with_admins(ask, mesh, "run `smeg-cli ipv4 on` on an admin's machine")
@@ -36,9 +36,9 @@ def disable_ipv4(ask: Ask, mesh: str) -> SignedIpv4Network:
 
 
 def sign_ipv4_network(ask: Ask, mesh: str, network: str) -> SignedIpv4Network:
-    """Sign the IPv4 network of a mesh: a prefix, `NO_IPV4`, or `_PRESENT_NETWORK`. Only an admin can sign. On another
-    node a prefix raises `LocalError`. The other two return an empty `range`, because a request can replace them."""
-    tolerated = ["not-an-admin"] if network in (_PRESENT_NETWORK, NO_IPV4) else []
+    """Sign the IPv4 network of a mesh: a prefix, `NO_IPV4`, or `_CURRENT_NETWORK`. On a non-admin, a prefix raises
+    `LocalError`. The other two return an empty `range`, so that the caller can publish or withdraw a request."""
+    tolerated = ["not-an-admin"] if network in (_CURRENT_NETWORK, NO_IPV4) else []
     with suppress_codes(*tolerated):
         signed = ask(SET_IPV4({"mesh": mesh, "range": network}))
         return {"range": signed["range"], "changed": signed.get("changed", True)}

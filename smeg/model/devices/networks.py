@@ -1,4 +1,4 @@
-"""Compares and merges the networks in the AllowedIPs of a device's WireGuard config file."""
+"""Compares, subtracts and merges networks, such as those in the AllowedIPs of a device's WireGuard config file."""
 
 from __future__ import annotations
 
@@ -24,6 +24,14 @@ def is_within(network: Network, others: Iterable[Network]) -> bool:
 
 def disjoint_from(networks: Iterable[Network], avoided: Collection[Network]) -> list[Network]:
     return [each for each in networks if not any(other[0] in each or each[0] in other for other in avoided)]
+
+
+def without_holes(network: Network, holes: Iterable[Network]) -> list[Network]:
+    """The widest subnets of a network that overlap none of the holes."""
+    touching = [hole for hole in holes if hole.overlaps(network)]
+    if any(hole.prefixlen <= network.prefixlen for hole in touching):
+        return []
+    return [rest for half in network.subnets() for rest in without_holes(half, touching)] if touching else [network]
 
 
 def collapse_networks(networks: Collection[Network]) -> list[Network]:

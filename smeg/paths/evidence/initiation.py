@@ -38,11 +38,11 @@ def initiation(own: Secret, peer: bytes, unix_time: float, entropy: bytes) -> by
     chain = _hash(_CONSTRUCTION)
     digest = _hash(_hash(chain + _IDENTIFIER) + peer)
     digest = _hash(digest + public)
-    (chain,) = _derive(chain, public, 1)
-    chain, key = _derive(chain, shared_secret(ephemeral, peer), 2)
+    chain, _ = _derive(chain, public)
+    chain, key = _derive(chain, shared_secret(ephemeral, peer))
     static = encrypt(x25519_public(own), digest, _NONCE, key)
     digest = _hash(digest + static)
-    chain, key = _derive(chain, shared_secret(own, peer), 2)
+    chain, key = _derive(chain, shared_secret(own, peer))
     timestamp = encrypt(_TIMESTAMP.pack(_TAI64 + int(unix_time), int(unix_time % 1 * 1e9)), digest, _NONCE, key)
     message = INITIATION + index + public + static + timestamp
     return message + mac1(message, mac_key(peer)) + bytes(16)
@@ -60,10 +60,8 @@ def _hash(data: bytes) -> bytes:
     return blake2s(data).digest()
 
 
-def _derive(chain: bytes, data: bytes, count: int) -> list[bytes]:
-    """Derives `count` keys (HKDF with BLAKE2s, the KDF of the paper)."""
+def _derive(chain: bytes, data: bytes) -> tuple[bytes, bytes]:
+    """The next chaining key and an encryption key (HKDF with BLAKE2s, the KDF2 of the paper)."""
     secret = hmac.digest(chain, data, "blake2s")
-    keys: list[bytes] = []
-    for number in range(1, count + 1):
-        keys.append(hmac.digest(secret, (keys[-1] if keys else b"") + bytes([number]), "blake2s"))
-    return keys
+    next_chain = hmac.digest(secret, b"\x01", "blake2s")
+    return next_chain, hmac.digest(secret, next_chain + b"\x02", "blake2s")

@@ -48,6 +48,8 @@ STABLE_AFTER = 60.0
 """Seconds after an answer from which the return to UDP counts as a success."""
 KEEPALIVE_DELAYS = (0.05, 0.2, 1.0)
 """Seconds from a test packet until each keepalive."""
+_Stats = Mapping[bytes, PeerStats]
+"""WireGuard's statistics of each tunnel, by public key."""
 
 
 class _UdpRetry(Struct):
@@ -131,9 +133,7 @@ class UdpTests:
             if key in self._tcp_members:
                 self._retries[key] = _UdpRetry(min(retry.next_at, now + FIRST_RETRY))
 
-    def take_due(
-        self, view: View, silent: AbstractSet[bytes], stats: Mapping[bytes, PeerStats], now: float
-    ) -> dict[NodeKey, bytes]:
+    def take_due(self, view: View, silent: AbstractSet[bytes], stats: _Stats, now: float) -> dict[NodeKey, bytes]:
         """The test packets to send now, by member. `silent`: the WireGuard keys of the tunnels that do not answer."""
         tested = self._take_due_retries(view, now)
         if now >= self._test_all_endpoints_at:
@@ -141,19 +141,24 @@ class UdpTests:
             self._test_all_endpoints_at = inf
             peers = self._testable_peers(view, frozenset(), stats)
             tested += [key for key in peers if len(view.members[key].direct_endpoints) > 1][:MEMBERS_TESTED]
-            return self._build_packets(tested, view)
-        silent = silent - self._inconclusive_tunnels(view)
+        else:
+            tested += self._test_after_silence(view, silent - self._inconclusive_tunnels(view), stats, now)
+        return self._build_packets(tested, view)
+
+    def _test_after_silence(self, view: View, silent: AbstractSet[bytes], stats: _Stats, now: float) -> list[NodeKey]:
+        """Start a test if a tunnel has fallen silent and no answer is awaited yet. Returns the members to test."""
         had_failures = self.udp_blocked or bool(self._silent)
         if had_failures and not silent and not self._tcp_members:
+            # The failed tunnels answer again or are gone. No retry is left that could end the blocked state.
             self._mark_udp_working()
         self._silent &= silent
-        if silent - self._silent and self._waiting_since is None:
-            self._silent, self._waiting_since = silent, now
-            tested += self._testable_peers(view, silent, stats)[:MEMBERS_TESTED]
-            # A laptop that comes home reaches its server only at the server's other endpoint.
-            members_of_silent = filter(None, map(view.members.with_wireguard, sorted(silent)))
-            tested += [each.key for each in members_of_silent if len(each.direct_endpoints) > 1][:MEMBERS_TESTED]
-        return self._build_packets(tested, view)
+        if not silent - self._silent or self._waiting_since is not None:
+            return []
+        self._silent, self._waiting_since = silent, now
+        # A laptop that comes home reaches its server only at the server's other endpoint.
+        members_of_silent = filter(None, map(view.members.with_wireguard, sorted(silent)))
+        with_other_endpoints = [each.key for each in members_of_silent if len(each.direct_endpoints) > 1]
+        return self._testable_peers(view, silent, stats)[:MEMBERS_TESTED] + with_other_endpoints[:MEMBERS_TESTED]
 
     def _inconclusive_tunnels(self, view: View) -> set[bytes]:
         """The tunnels whose silence says nothing about UDP: those over TCP, and those still being hole punched,
@@ -163,14 +168,13 @@ class UdpTests:
         return {member.certified.wireguard for member in members if member is not None}
 
     def _build_packets(self, tested: list[NodeKey], view: View) -> dict[NodeKey, bytes]:
-        members = {key: view.members[key].certified.wireguard for key in tested if key in view.members}
         self._test_entropy = {key: entropy for key, entropy in self._test_entropy.items() if key in view.members}
-        self._test_entropy |= {key: self._entropy(ENTROPY_BYTES) for key in members}
         packets = {}
-        for key, wireguard in members.items():
+        for member in filter(None, map(view.members.get, dict.fromkeys(tested))):
+            entropy = self._test_entropy[member.key] = self._entropy(ENTROPY_BYTES)
             # A member with a key of small order gets no packet, and so does not answer.
             with suppress(RemoteError):
-                packets[key] = initiation(self._own, wireguard, self._wall(), self._test_entropy[key])
+                packets[member.key] = initiation(self._own, member.certified.wireguard, self._wall(), entropy)
         return packets
 
     def _take_due_retries(self, view: View, now: float) -> list[NodeKey]:
@@ -189,9 +193,7 @@ class UdpTests:
         """A test packet was sent, so keepalives have to follow."""
         self._keepalives_at[member] = [now + delay for delay in KEEPALIVE_DELAYS]
 
-    def _testable_peers(
-        self, view: View, silent: AbstractSet[bytes], stats: Mapping[bytes, PeerStats]
-    ) -> list[NodeKey]:
+    def _testable_peers(self, view: View, silent: AbstractSet[bytes], stats: _Stats) -> list[NodeKey]:
         """The peers that should answer by UDP. Those with the latest handshakes come first."""
         ages = {}
         for key in view.members.rings.peers:
@@ -213,7 +215,7 @@ class UdpTests:
         return member
 
     def take_follow_ups(
-        self, view: View, planned: Mapping[bytes, WgPeer], stats: Mapping[bytes, PeerStats], now: float
+        self, view: View, planned: Mapping[bytes, WgPeer], stats: _Stats, now: float
     ) -> dict[bytes, Endpoint]:
         """The peers that have to get a keepalive now, because they got a test packet, each with its endpoint."""
         due = [key for key, times in self._keepalives_at.items() if times[0] <= now and key in view.members]
