@@ -22,7 +22,6 @@ Failure detection is not done here. No unverified document is ever sent. Hash ri
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from functools import partial
 from random import Random
 
 from smeg import messages as m
@@ -31,39 +30,35 @@ from smeg.commands.meshes import ACCEPT_LOSS
 from smeg.core import Message
 from smeg.documents.keys import NodeKey, Secret
 from smeg.documents.presence_reports import DAY
-from smeg.documents.records import Member
 from smeg.documents.removes import NodeEviction, Revocation
 from smeg.errors import Problem, RemoteError
 from smeg.membership import history, introductions
 from smeg.membership.admission import Admission, refusal_payloads
-from smeg.membership.clocks import Clocks, time_payload
+from smeg.membership.clocks import Clocks
 from smeg.membership.document_store import DocumentStore
 from smeg.membership.gc_driver import GcDriver
 from smeg.membership.join_bursts import BurstDetector
-from smeg.membership.range_digest import DIGEST_BYTES, EMPTY
+from smeg.membership.range_digest import EMPTY
 from smeg.membership.recovery import Recovery
 from smeg.membership.repair_rounds import RepairRounds
-from smeg.membership.response_limits import MAX_REQUESTERS, ResponseLimits
+from smeg.membership.response_limits import RepairResponder
 from smeg.membership.reused_counters import ReusedCounterAlarm
 from smeg.membership.rumours import ClientRumours, Rumours, goes_to_peers
 from smeg.membership.snapshots import SnapshotPublisher
 from smeg.membership.state_transfer import PartHeader, StateTransfer, read_part, read_taken_numbers
 from smeg.membership.store_changes import StoreChanges
-from smeg.rate_limits import TokenBuckets
 from smeg.schedule import Schedule, Scheduled
-from smeg.wire import PayloadKind, expect, pack, unpack
+from smeg.wire import PayloadKind, pack, unpack
 
 LOAD_BATCH = 512
 """Documents from disk that are parsed together. Parsing temporarily takes several times their final memory."""
-FLOOD_RESPONSE_INTERVAL = 5.0
-"""Seconds between two responses to one member about an invitation that was used far too often."""
 
 
 class Membership(Scheduled):
     """Replicates the documents of one mesh, and is the only writer of `store`.
 
-    `identity` and `curve` are this node's secret keys, `wall` returns Unix time, and `documents` were on disk.
-    `has_others` is whether the mesh is known to have had other members.
+    `identity` is this node's secret signing key, and `curve` its secret CURVE key (ZeroMQ's transport key). `wall`
+    returns Unix time, `documents` were on disk, and `has_others` is whether other members are known to have existed.
     """
 
     def __init__(
@@ -89,10 +84,6 @@ class Membership(Scheduled):
         self._admission = Admission(store, identity, curve, wall)
         self._clocks = Clocks()
         self._is_overloaded = False
-        self._peer_limits = ResponseLimits(self._count_refusal)
-        self._client_limits = ResponseLimits(self._count_refusal)
-        self._introduction_limits = ResponseLimits(self._count_refusal)
-        self._flood_responses = TokenBuckets(1 / FLOOD_RESPONSE_INTERVAL, 1.0, None, MAX_REQUESTERS)
         self._has_others = has_others
         self._transfer = StateTransfer(own, store)
         self._peer_rumours = Rumours(store)
@@ -100,11 +91,12 @@ class Membership(Scheduled):
         self._has_own_documents_queued = False
         """Whether the next batch for the clients contains documents that this node has published."""
         self._bursts = BurstDetector()
+        self._introductions = introductions.IntroductionResponder(store, self._transfer, wall)
+        self._repairs = RepairResponder(store, self._transfer, self._recovery, self._client_rumours)
         self._rounds = RepairRounds(own, store, random, repair_interval)
         self._offline: frozenset[NodeKey] = frozenset()
         """Members that are thought dead, or whose daemons are down."""
-        self._day = wall() // DAY
-        """In days since 1970, as of the last repair round."""
+        self._day_of_last_round = wall() // DAY
         self._duplicate_identity_alarm = ReusedCounterAlarm()
         self._gc = GcDriver(own, store, self._clocks, wall, random)
         self._snapshots = SnapshotPublisher(own, store, self._transfer, self._recovery, self._clocks, wall)
@@ -133,7 +125,7 @@ class Membership(Scheduled):
             case m.Publish():
                 return self._publish(message, now)
             case m.DigestDiffers(_, member) if member in self._snapshots.members:
-                return self._open_repair(member, now)
+                return self._send(member, self._repairs.open(member, self._is_peer(member), self._wall(), now))
             case m.MayAdmit(_, credential):
                 self._admission.credential = credential
                 self._recovery.request_save()
@@ -185,8 +177,8 @@ class Membership(Scheduled):
         """Expire certificates, report a new date, advance garbage collection, and open the periodic repairs."""
         out: list[Message] = []
         self.store.roster.expire(self._wall())
-        if (today := self._wall() // DAY) != self._day:
-            self._day = today
+        if (today := self._wall() // DAY) != self._day_of_last_round:
+            self._day_of_last_round = today
             out.append(m.DateChanged(self._mesh))
         if not self._transfer.initial_sync.is_awaited:
             out += self._gc.poll(self._offline, now)
@@ -213,8 +205,7 @@ class Membership(Scheduled):
             if kind in (PayloadKind.JOIN_REQUEST, PayloadKind.CREDENTIAL_REQUEST):
                 return self._answer_joiner(kind, message.curve, items, now)
             if kind is PayloadKind.INTRODUCTION and items:
-                digest, *documents = items[: introductions.MAX_INTRODUCTION_ITEMS]
-                return self._answer_introduction(message, digest, documents, now)
+                return self._receive_introduction(message, items, now)
             raise RemoteError("malformed", f"strangers may not send {kind.name}")
         if kind is PayloadKind.TAKEN_HOST_NUMBERS:
             self._transfer.add_numbers(read_taken_numbers(items), now)
@@ -233,42 +224,42 @@ class Membership(Scheduled):
             if not self._is_overloaded:
                 self._clocks.compare(message.sender, items, self._wall(), now)
             return []
-        return self._answer_repair(message.sender, kind, items, now)
+        answer = self._repairs.answer(message.sender, self._is_peer(message.sender), kind, items, now)
+        return self._send(message.sender, answer)
 
     def _receive_documents(self, items: list[bytes], sender: NodeKey | None, now: float) -> list[Message]:
         """The sender need not be a member: documents are signed, and a joining node does not know the members yet."""
         changes = self.store.accept_documents(items, self._wall(), now)
         out = self._apply_side_effects(changes, sender, now) + self._gossip(changes, sender, now)
-        if changes.flooded and sender is not None and self._flood_responses.take(sender, now):
-            # Repairs skip admission certificates that no node record refers to. If such certificates have exhausted the
-            # invitation's quota here, the sender needs them to keep the same set.
-            credentials = partial(self.store.repair.credentials_of, min(changes.flooded))
-            out += self._send(sender, self._limits_for(sender).answer(sender, credentials, now))
+        if changes.flooded and sender is not None:
+            out += self._send(sender, self._repairs.answer_flood(sender, self._is_peer(sender), changes.flooded, now))
         return out + self._announce_first_members(now)
 
     def _receive_state(
         self, message: m.Received, part: PartHeader | None, items: list[bytes], now: float
     ) -> list[Message]:
         """Accept a part of a state transfer. It is not gossiped, because the neighbours already have it."""
-        transfer, sender = self._transfer, message.curve
+        transfer, curve_key = self._transfer, message.curve
         self._bursts.expedite()
         out: list[Message] = []
         if transfer.may_contain_former_members(part) and not transfer.may_lack_removals:
             # Announce the members received so far: later ones are held back until their removals have arrived.
             out += self._snapshots.announce(Schedule(now))
-        early = transfer.pop_early(sender, part) if part is not None else []
-        changes = self.store.accept_documents([*items, *early], self._wall(), now)
+        # Parts may arrive out of order. Retry the documents that came before their certificates, which may be here.
+        buffered = transfer.pop_early(curve_key, part) if part is not None else []
+        changes = self.store.accept_documents([*items, *buffered], self._wall(), now)
         out += self._apply_side_effects(changes, message.sender, now)
         if part is not None:
-            transfer.add_part(sender, part, changes.waiting, now)
-        elif transfer.add_unnumbered(sender, len(message.payload), bool(changes.annexes), now):
+            transfer.add_part(curve_key, part, changes.waiting, now)
+        elif transfer.add_unnumbered(curve_key, len(message.payload), bool(changes.annexes), now):
             # Releases 0.1 to 1.2 do not number the parts. The response to this request marks the end of the transfer.
-            out += self._send_to_curve(sender, m.Channel.MEMBERSHIP, [pack(PayloadKind.ROOT_DIGEST, [EMPTY])])
+            out += self._send_to_curve(curve_key, m.Channel.MEMBERSHIP, [pack(PayloadKind.ROOT_DIGEST, [EMPTY])])
         return out + self._announce_first_members(now)
 
     def _announce_first_members(self, now: float) -> list[Message]:
         """Announce the first other member at once. Until then this node considers itself alone, and would request the
         full state again while it verifies thousands of documents."""
+        # A member is *certain*, and so may be announced, unless its eviction may be lost or still be in transit.
         is_no_longer_alone = len(self._snapshots.members) < 2 <= len(self._snapshots.certain_members())
         return self._snapshots.announce(Schedule(now)) if is_no_longer_alone else []
 
@@ -310,57 +301,26 @@ class Membership(Scheduled):
             self._has_own_documents_queued = False
         return out
 
-    def _limits_for(self, member: NodeKey) -> ResponseLimits:
-        """Peers have their own limits, so that thousands of clients cannot starve them."""
-        return self._peer_limits if self._snapshots.members.rings.is_peer(member) else self._client_limits
+    def _is_peer(self, member: NodeKey) -> bool:
+        return self._snapshots.members.rings.is_peer(member)
 
-    def _count_refusal(self) -> None:
-        self.store.refused["answer-rate"] += 1
-
-    def _open_repair(self, member: NodeKey, now: float) -> list[Message]:
-        """Heartbeats have shown that the replica of a member differs."""
-        is_peer = self._snapshots.members.rings.is_peer(member)
-        awaits_batch = not is_peer and self._client_rumours.lagging_digest is not None
-        if awaits_batch or not self._limits_for(member).try_begin_repair(member, now):
-            return []
-        # Send the time, too: a member whose clock is behind ignores the garbage collection horizon.
-        time = [time_payload(self._wall())] if self.store.gc.horizon.before else []
-        return self._send(member, [*time, self.store.repair.opening()])
-
-    def _answer_repair(self, member: NodeKey, kind: PayloadKind, items: list[bytes], now: float) -> list[Message]:
-        """Raises `RemoteError`."""
-        limits = self._limits_for(member)
-        self._recovery.clear_damage_if_matched(kind, items)
-        if kind is PayloadKind.ROOT_DIGEST:
-            (digest,) = expect(items, DIGEST_BYTES)
-            if digest == self.store.replica.digest.of():
-                if not self._transfer.initial_sync.is_awaited:
-                    self._transfer.mark_complete()
-                return []
-            is_peer = self._snapshots.members.rings.is_peer(member)
-            awaits_batch = not is_peer and digest == self._client_rumours.lagging_digest
-            if awaits_batch or not limits.try_begin_repair(member, now):
-                return []
-        return self._send(member, limits.answer(member, lambda: self.store.repair.answer(kind, items), now))
-
-    def _answer_joiner(self, kind: PayloadKind, curve: bytes, items: list[bytes], now: float) -> list[Message]:
+    def _answer_joiner(self, kind: PayloadKind, curve_key: bytes, items: list[bytes], now: float) -> list[Message]:
         self._admission.clock_error = self._wall() - self._gc.likely_time(now)
         try:
             if self._transfer.initial_sync.is_awaited:
                 # This node may not know yet that the token is cancelled or used up.
                 raise RemoteError("no-authority", "the node that was asked is still catching up", "try again soon")
             self._admission.tokens_since = self._recovery.admits_tokens_since()
-            answer = self._admission.answer(kind, items, curve)
+            answer = self._admission.answer(kind, items, curve_key)
         except RemoteError as error:
             self.store.refused[error.problem.code] += 1
-            return self._send_to_curve(curve, m.Channel.WELCOME, refusal_payloads(error))
-        return self._send_to_curve(curve, m.Channel.WELCOME, answer)
+            return self._send_to_curve(curve_key, m.Channel.WELCOME, refusal_payloads(error))
+        return self._send_to_curve(curve_key, m.Channel.WELCOME, answer)
 
-    def _answer_introduction(
-        self, message: m.Received, digest: bytes, documents: list[bytes], now: float
-    ) -> list[Message]:
+    def _receive_introduction(self, message: m.Received, items: list[bytes], now: float) -> list[Message]:
         """A node presents its replica's digest, its certificates and, last, its record. Send it what it lacks."""
-        sender, curve, store = message.sender, message.curve, self.store
+        digest, *documents = items[: introductions.MAX_INTRODUCTION_ITEMS]
+        sender, store = message.sender, self.store
         known = store.roster.members.get(sender) if sender is not None else None
         if known is not None and digest != EMPTY and documents[-1:] == [known.record.raw]:
             # The member has opened a repair in the same round, and the repair finds the differences.
@@ -370,28 +330,12 @@ class Membership(Scheduled):
             # A newcomer expects that the member which has admitted it knows it at once.
             self._bursts.expedite()
         out = self._apply_side_effects(changes, sender, now) + self._gossip(changes, sender, now)
-        records = introductions.current_records(store, documents)
-        answer = introductions.proof_of_removal(store, records, curve, self._wall())
-        if changes.has_collected_record:
-            proof = partial(introductions.proof_of_collection, store)
-            answer += self._introduction_limits.answer(curve, lambda: [time_payload(self._wall()), *proof()], now)
-        member = introductions.introduced_member(store, records, curve)
-        if member is not None and digest == EMPTY:
-            answer += self._full_state_for(member, now)
-        elif member is not None and known is None and digest != store.replica.digest.of():
-            answer += self._introduction_limits.answer(curve, lambda: store.repair.documents(store.replica), now)
-        return out + self._send_to_curve(curve, m.Channel.MEMBERSHIP, answer)
-
-    def _full_state_for(self, member: Member, now: float) -> list[bytes]:
-        curve, limits = member.certified.curve, self._introduction_limits
-        if state := limits.answer(curve, lambda: self._transfer.payloads_for(member), now):
-            return state
-        # Building the list of taken host numbers reads all annexes, so the limit for repairs applies to it, too.
-        return self._transfer.taken_numbers(member) if limits.try_begin_repair(curve, now) else []
+        answer = self._introductions.answer(message.curve, digest, documents, changes, now, is_new=known is None)
+        return out + self._send_to_curve(message.curve, m.Channel.MEMBERSHIP, answer)
 
     def _send(self, to: NodeKey, payloads: Iterable[bytes]) -> list[Message]:
         return [m.SendMember(self._mesh, m.Channel.MEMBERSHIP, to, payload) for payload in payloads]
 
-    def _send_to_curve(self, curve: bytes, channel: m.Channel, payloads: Iterable[bytes]) -> list[Message]:
-        """Send to the holder of a CURVE key, whether it is a member or not."""
-        return [m.SendNonMember(self._mesh, channel, curve, payload) for payload in payloads]
+    def _send_to_curve(self, curve_key: bytes, channel: m.Channel, payloads: Iterable[bytes]) -> list[Message]:
+        """Send to the holder of a public CURVE key, whether it is a member or not."""
+        return [m.SendNonMember(self._mesh, channel, curve_key, payload) for payload in payloads]

@@ -113,6 +113,9 @@ class DocumentStore:
         forked._reported_counters = self._reported_counters
         return forked
 
+    def count_refused_response(self) -> None:
+        self.refused["answer-rate"] += 1
+
     def documents(self) -> list[bytes]:
         """All raw documents, certificates first."""
         statements = [statement for node in self.replica for statement in self.replica.statements(node)]
@@ -213,6 +216,7 @@ class DocumentStore:
             if error.problem.code in RETRYABLE:
                 batch.changes.waiting.append(statement.raw)
             if isinstance(error, InviteFlooded):
+                # The invitation's quota of credentials is full. The caller sends the stored ones, so replicas agree.
                 batch.changes.flooded.add(error.invite)
             if isinstance(error, MissingDocuments):
                 batch.changes.incomplete.add(statement.node)
@@ -288,15 +292,10 @@ class DocumentStore:
         self._note_replacement(previous, record, batch.changes)
         if previous is None or previous.credential != record.credential:
             batch.changes.newly_certified.add(record.node)
-        if previous is not None and previous.credential != record.credential:
-            batch.changes.obsolete += self._drop_if_renewed(previous.credential, certified)
-
-    def _drop_if_renewed(self, old_credential: bytes, new: CertifiedNode) -> list[bytes]:
-        """Drop a renewed credential, and return the dropped hashes. One from another invitation stays as its use."""
-        old = self.chain.certified(old_credential)
-        if old is None or old.joined_with != new.joined_with:
-            return []
-        return self.chain.drop_unused(old_credential, self._is_in_use)
+            old = self.chain.certified(previous.credential) if previous is not None else None
+            # Drop a renewed credential. One from another invitation is kept, because it counts as a use of that one.
+            if old is not None and old.joined_with == certified.joined_with:
+                batch.changes.obsolete += self.chain.drop_unused(old.credential, self._is_in_use)
 
     def _is_in_use(self, certified: CertifiedNode) -> bool:
         """Whether the node's record names this credential. A node that was just admitted has no record yet."""

@@ -28,8 +28,7 @@ class FormerMembers:
     def remember(self, before: Members, gone: Iterable[tuple[NodeKey, str]]) -> None:
         """Record the departures `gone`, (node, reason) pairs from `MembersChanged`. `before` has the names."""
         for node, reason in gone:
-            member = before.get(node)
-            if member is not None:
+            if (member := before.get(node)) is not None:
                 self._former.pop(node, None)
                 self._former[node] = member.record.name, reason
         while len(self._former) > MAX_REMEMBERED:

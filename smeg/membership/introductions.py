@@ -4,11 +4,12 @@ A node introduces itself after a join or restart (`smeg/local/contacts.py`), and
 the receiver may not know it. The response has all documents of the mesh if the sender's replica is empty, or if the
 sender was unknown and its replica differs. A former member instead gets the documents that ended its membership, which
 `store.roster`, the table of members, finds. A record names its *credential*: the certificate that admitted its node.
+The sender may not be a member, so it is identified by `curve`, its public CURVE key (ZeroMQ's transport key).
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from contextlib import suppress
 from itertools import accumulate
 
@@ -16,8 +17,12 @@ from smeg import messages as m
 from smeg.documents.records import Member, Record
 from smeg.documents.removes import NodeEviction
 from smeg.errors import RemoteError
+from smeg.membership.clocks import time_payload
 from smeg.membership.document_store import DocumentStore
-from smeg.membership.range_digest import DIGEST_BYTES
+from smeg.membership.range_digest import DIGEST_BYTES, EMPTY
+from smeg.membership.response_limits import ResponseLimits
+from smeg.membership.state_transfer import StateTransfer
+from smeg.membership.store_changes import StoreChanges
 from smeg.wire import MAX_PAYLOAD, PayloadKind, chunks, pack
 
 MAX_INTRODUCTION_ITEMS = 256
@@ -27,10 +32,44 @@ _LENGTH_PREFIX_BYTES = 2
 
 def introduction_payload(digest: bytes, certificates: list[bytes], own: Record) -> bytes:
     """Build an introduction. If the certificate chain is too long, its end is sent, and the receiver asks for more."""
+    # The payload's kind and two length prefixes are not counted: `MAX_PAYLOAD` is 5 KiB below the transport's limit.
     room = MAX_PAYLOAD - len(own.raw) - DIGEST_BYTES
     tail_sizes = accumulate(_LENGTH_PREFIX_BYTES + len(raw) for raw in reversed(certificates))
     omitted = sum(size > room for size in tail_sizes)
     return pack(PayloadKind.INTRODUCTION, [digest, *certificates[omitted:], own.raw])
+
+
+class IntroductionResponder:
+    """Builds the responses to introductions, within rate limits. `wall` returns Unix time."""
+
+    def __init__(self, store: DocumentStore, transfer: StateTransfer, wall: Callable[[], int]) -> None:
+        self._store = store
+        self._transfer = transfer
+        self._wall = wall
+        self._limits = ResponseLimits(store.count_refused_response)
+
+    def answer(
+        self, curve: bytes, digest: bytes, documents: list[bytes], changes: StoreChanges, now: float, *, is_new: bool
+    ) -> list[bytes]:
+        """Call this after the store has accepted `documents`. `is_new` is whether their sender was unknown before."""
+        store, limits = self._store, self._limits
+        records = current_records(store, documents)
+        answer = proof_of_removal(store, records, curve, self._wall())
+        if changes.has_collected_record:
+            answer += limits.answer(curve, lambda: [time_payload(self._wall()), *proof_of_collection(store)], now)
+        member = introduced_member(store, records, curve)
+        if member is not None and digest == EMPTY:
+            answer += self._full_state_for(member, now)
+        elif member is not None and is_new and digest != store.replica.digest.of():
+            answer += limits.answer(curve, lambda: store.repair.documents(store.replica), now)
+        return answer
+
+    def _full_state_for(self, member: Member, now: float) -> list[bytes]:
+        curve, limits = member.certified.curve, self._limits
+        if state := limits.answer(curve, lambda: self._transfer.payloads_for(member), now):
+            return state
+        # Send only the IPv4 addresses that are taken. Listing them scans all members' data, so that is limited, too.
+        return self._transfer.taken_numbers(member) if limits.try_begin_repair(curve, now) else []
 
 
 def current_records(store: DocumentStore, documents: Iterable[bytes]) -> list[Record]:
@@ -46,7 +85,7 @@ def current_records(store: DocumentStore, documents: Iterable[bytes]) -> list[Re
 
 def proof_of_removal(store: DocumentStore, records: Iterable[Record], curve: bytes, wall: int) -> list[bytes]:
     """The payloads that prove why the nodes of these records are not members: admins' documents, and the records
-    in which others report a year of absence. `curve` is the sender's CURVE key."""
+    in which others report a year of absence."""
     documents: list[bytes] = []
     for record in records:
         for document in store.roster.proof_of_removal(record.node, curve):
@@ -75,6 +114,6 @@ def proof_of_collection(store: DocumentStore) -> list[bytes]:
 
 
 def introduced_member(store: DocumentStore, records: Iterable[Record], curve: bytes) -> Member | None:
-    """The member that has introduced itself with one of these records. `curve` is the sender's CURVE key."""
+    """The member that has introduced itself with one of these records."""
     members = (store.roster.members.get(record.node) for record in records)
     return next((member for member in members if member is not None and member.certified.curve == curve), None)

@@ -74,7 +74,8 @@ class NameConflictCheck:
         last_check_must_wait = is_catching_up and len(self._check_times) == 1
         if not self._check_times or last_check_must_wait:
             return None
-        is_due = self._pop_due_check(schedule)
+        if is_due := schedule.is_due(self._check_times[0]):
+            del self._check_times[0]
         knows_all_members = not is_catching_up and schedule.now >= self._up_to_date_at and self._own in members
         if knows_all_members and self._nodes_before_name is None:
             # Record the nodes that exist now, and check at once.
@@ -82,12 +83,6 @@ class NameConflictCheck:
         elif not is_due:
             return None
         return (*self._first_holders(name, members.table), *self._first_holders(name, absent()))[:MAX_EARLIER_HOLDERS]
-
-    def _pop_due_check(self, schedule: Schedule) -> bool:
-        is_due = schedule.is_due(self._check_times[0])
-        if is_due:
-            del self._check_times[0]
-        return is_due
 
     def _first_holders(self, name: str, nodes: Mapping[NodeKey, Member]) -> list[NodeKey]:
         namesakes = [key for key, member in nodes.items() if member.record.name == name and self._is_earlier(member)]

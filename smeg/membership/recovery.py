@@ -128,6 +128,7 @@ class Recovery:
 
     def _is_missing(self, entry: ManifestEntry) -> bool:
         replica, key = self._store.replica, NodeKey(entry.key)
+        # A fallback is stored but inactive, because it was replaced or its admin was removed. So it is not lost.
         found = (documents[key] for documents in (replica.admin_documents, replica.fallbacks) if key in documents)
         is_of_expired_unused_token = entry.token in self._store.roster.removals.retired
         return not is_of_expired_unused_token and all(each.serial < entry.serial for each in found)

@@ -94,10 +94,9 @@ class Removals:
     def _unindex(self, document: AdminDocument) -> None:
         self._applied = self._applied.delete(document.node)
         if isinstance(document, Revocation) and document.closed:
-            if others := self._revocations[document.invite].delete(document.node):
-                self._revocations = self._revocations.set(document.invite, others)
-            else:
-                self._revocations = self._revocations.delete(document.invite)
+            by_invite, invite = self._revocations, document.invite
+            others = by_invite[invite].delete(document.node)
+            self._revocations = by_invite.set(invite, others) if others else by_invite.delete(invite)
 
     def _update_retired(self) -> set[NodeKey]:
         """Returns the nodes whose tokens are retired now and were not before, or the other way round."""

@@ -39,14 +39,12 @@ MAX_LISTED = 4 * LEAF
 """The most nodes in a listing, and in the range with which it is compared."""
 _PREFIX_BYTES = 8
 """Bytes of the key prefix that identifies a node in a listing."""
-_ENTRY_BYTES = _PREFIX_BYTES + DIGEST_BYTES
-"""Bytes of a node in a listing."""
+_LISTING_ENTRY_BYTES = _PREFIX_BYTES + DIGEST_BYTES
 _ANNEX_ID_BYTES = 8
 """Bytes of an annex's hash that identify it. If a node makes two annexes with the same id, it harms only itself."""
 _ROOT_RANGE = ""
 _KIND_BYTES = 1
-_ITEM_OVERHEAD = 2
-"""Bytes that a payload needs for each item, beside the item itself."""
+_LENGTH_PREFIX_BYTES = 2
 
 
 class _Difference(Struct):
@@ -239,7 +237,7 @@ class Repair:
         large: list[str] = []
         difference = _Difference()
         for digits, listing in ranges:
-            theirs = dict.fromkeys(_split(listing, _ENTRY_BYTES, MAX_LISTED, name="list"))
+            theirs = dict.fromkeys(_split(listing, _LISTING_ENTRY_BYTES, MAX_LISTED, name="list"))
             if self._replica.digest.size(digits) > MAX_LISTED:
                 # A node that follows the protocol does not list a range that is large here.
                 large.append(digits)
@@ -278,7 +276,7 @@ def _pack_bundles(
     items: list[bytes] = []
     size = _KIND_BYTES
     for bundle in bundles:
-        bundle_size = sum(len(item) + _ITEM_OVERHEAD for item in bundle)
+        bundle_size = sum(len(item) + _LENGTH_PREFIX_BYTES for item in bundle)
         if items and (size + bundle_size > max_bytes or len(items) + len(bundle) > max_items):
             payloads.append(pack(kind, items))
             items, size = [], _KIND_BYTES

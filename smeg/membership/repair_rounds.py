@@ -98,20 +98,21 @@ class RepairRounds:
         neighbours = [key for key in members.rings.neighbours(self._own, offline) if key not in members.metered]
         tries_hidden = bool(hidden) and (not neighbours or self._random.random() < HIDDEN_FRACTION)
         offline_to_try = offline if tries_hidden else offline - hidden
-        offline_peers = [key for key in sorted(offline_to_try) if self._is_peer(key)]
+        known = self._store.roster.members
+        offline_peers = [key for key in sorted(offline_to_try) if key in known and known[key].role is Role.PEER]
         online = max(1, len(members) - len(offline))
         offline_probability = min(OFFLINE_FRACTION, TRIES_PER_OFFLINE_PEER * len(offline_peers) / online)
         tries_offline = bool(offline_peers) and (not neighbours or self._random.random() < offline_probability)
-        if self._own in members and not members.rings.is_peer(self._own):
-            is_idle = not tries_offline and now > self._intact_since + self._interval / 2
-        else:
-            is_idle = not offline_to_try and now > self.changed_at + IDLE_FACTOR * self._interval
         candidates = offline_peers if tries_offline else neighbours
         if not candidates:
             return None
+        is_idle = self._is_idle(members, tries_offline, offline_to_try, now)
         skips_round = is_idle and self._random.random() * IDLE_FACTOR >= 1
         return None if skips_round else self._random.choice(candidates)
 
-    def _is_peer(self, key: NodeKey) -> bool:
-        member = self._store.roster.members.get(key)
-        return member is not None and member.role is Role.PEER
+    def _is_idle(self, members: Members, tries_offline: bool, offline_to_try: frozenset[NodeKey], now: float) -> bool:
+        is_client = self._own in members and not members.rings.is_peer(self._own)
+        if is_client:
+            is_after_first_round = now > self._intact_since + self._interval / 2
+            return is_after_first_round and not tries_offline
+        return not offline_to_try and now > self.changed_at + IDLE_FACTOR * self._interval

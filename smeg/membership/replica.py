@@ -13,7 +13,9 @@ document, and a *statement* is a record or a `Remove`. A node's next eviction re
 *permanent copy* of an eviction. It is stored under a derived key, and its `subject` is the evicted node.
 
 Merging takes the newest document for each key, by the total `order` of its type. So merging is commutative, associative
-and idempotent: replicas that have received the same documents are equal, in whatever order they received them.
+and idempotent: replicas that have received the same documents are equal, in whatever order they received them. The
+exception is the removal of an admin, after which `reselect` restores replaced documents. A replica keeps one per key
+(`fallbacks`), and which one depends on the order of arrival. Anti-entropy then spreads the newest restored one.
 
 Annexes (labelled data that a node signs) are bounded in two ways. Only a node's `MAX_ANNEXES` newest are stored, and
 its record has a low-water mark (`floor`) that voids all annexes with lower counters. Both rules drop the oldest first,
@@ -140,7 +142,7 @@ class Replica:
         return (self.leaves if isinstance(remove, Leave) else self.admin_documents).get(remove.node)
 
     def drop_admin_document(self, key: NodeKey) -> None:
-        """Drop an admin document. `key` must be a derived key: a plain eviction is never dropped."""
+        """Drop an admin document whose `subject` differs from `key`, as that of every document about a token does."""
         document = self.admin_documents[key]
         self.admin_documents = self.admin_documents.delete(key)
         self._obsolete.append(document.hash)

@@ -7,7 +7,15 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from smeg.documents.keys import NodeKey
+from smeg.membership.clocks import time_payload
+from smeg.membership.document_store import DocumentStore
+from smeg.membership.range_digest import DIGEST_BYTES
+from smeg.membership.recovery import Recovery
+from smeg.membership.rumours import ClientRumours
+from smeg.membership.state_transfer import StateTransfer
 from smeg.rate_limits import TokenBucket, TokenBuckets
+from smeg.wire import PayloadKind, expect
 
 RESPONSE_RATE = 64 * 1024.0
 """Response bytes per second for one requester."""
@@ -23,6 +31,8 @@ TOTAL_REPAIR_RATE = 100.0
 TOTAL_REPAIR_BURST = 200.0
 MAX_REQUESTERS = 16_384
 """Requesters that are tracked, each only until its bucket is full again."""
+FLOOD_RESPONSE_INTERVAL = 5.0
+"""Seconds between two responses to one member about an invitation that was used far too often."""
 
 
 class ResponseLimits:
@@ -52,3 +62,48 @@ class ResponseLimits:
                 return payloads
         self._on_refusal()
         return []
+
+
+class RepairResponder:
+    """Builds the payloads of repairs within the limits. Peers have their own limits, so clients cannot starve them.
+
+    While `queue` holds gossip for the clients, their digests lag (`lagging_digest`), and that needs no repair.
+    """
+
+    def __init__(self, store: DocumentStore, transfer: StateTransfer, recovery: Recovery, queue: ClientRumours) -> None:
+        self._store = store
+        self._transfer = transfer
+        self._recovery = recovery
+        self._queue = queue
+        self._limits = {is_peer: ResponseLimits(store.count_refused_response) for is_peer in (True, False)}
+        self._flood_responses = TokenBuckets(1 / FLOOD_RESPONSE_INTERVAL, 1.0, None, MAX_REQUESTERS)
+
+    def open(self, member: NodeKey, is_peer: bool, wall: int, now: float) -> list[bytes]:
+        """Open a repair, because heartbeats have shown that the replica of a member differs. `wall` is Unix time."""
+        awaits_batch = not is_peer and self._queue.lagging_digest is not None
+        if awaits_batch or not self._limits[is_peer].try_begin_repair(member, now):
+            return []
+        # Send the time, too: a member whose clock is behind keeps the documents that others have garbage-collected.
+        time = [time_payload(wall)] if self._store.gc.horizon.before else []
+        return [*time, self._store.repair.opening()]
+
+    def answer(self, member: NodeKey, is_peer: bool, kind: PayloadKind, items: list[bytes], now: float) -> list[bytes]:
+        """Equal digests also prove that this node has recovered, or has got all documents. Raises `RemoteError`."""
+        self._recovery.clear_damage_if_matched(kind, items)
+        if kind is PayloadKind.ROOT_DIGEST:
+            (digest,) = expect(items, DIGEST_BYTES)
+            if digest == self._store.replica.digest.of():
+                if not self._transfer.initial_sync.is_awaited:
+                    self._transfer.mark_complete()
+                return []
+            awaits_batch = not is_peer and digest == self._queue.lagging_digest
+            if awaits_batch or not self._limits[is_peer].try_begin_repair(member, now):
+                return []
+        return self._limits[is_peer].answer(member, lambda: self._store.repair.answer(kind, items), now)
+
+    def answer_flood(self, member: NodeKey, is_peer: bool, invites: set[bytes], now: float) -> list[bytes]:
+        """Send the admission certificates that have exhausted an invitation's quota here, so that a member which has
+        offered another keeps the same set. Repairs skip the certificates that no node refers to."""
+        if not self._flood_responses.take(member, now):
+            return []
+        return self._limits[is_peer].answer(member, lambda: self._store.repair.credentials_of(min(invites)), now)

@@ -43,7 +43,7 @@ class Verdict(Enum):
     """The node's admission is void: the peer that admitted it was evicted or is an orphan itself, its invitation was
     revoked or garbage-collected, or the admin that invited it was removed."""
     KEY_CONFLICT = "usurping"
-    """The node claims a WireGuard or CURVE key without proof, and another node has proven that it holds this key."""
+    """The node claims, without proof, a WireGuard or CURVE (ZeroMQ transport) key that another has proven to hold."""
     QUARANTINED = "quarantined"
     """More nodes have used the node's invitation than it allows, and no admin has confirmed the node."""
     FORGOTTEN = "forgotten"
@@ -203,10 +203,9 @@ class Roster:
         """
         was_excluded = node in self._evicted_or_orphaned
         is_excluded = after is not None and (bool(self._replica.evictions(node)) or self.removals.is_orphaned(after))
-        if is_excluded and not was_excluded:
-            self._evicted_or_orphaned = self._evicted_or_orphaned.set(node, None)
-        elif was_excluded and not is_excluded:
-            self._evicted_or_orphaned = self._evicted_or_orphaned.delete(node)
+        if is_excluded != was_excluded:
+            excluded = self._evicted_or_orphaned
+            self._evicted_or_orphaned = excluded.set(node, None) if is_excluded else excluded.delete(node)
         old_invite = None if was_excluded or before is None else before.joined_with
         new_invite = None if is_excluded or after is None else after.joined_with
         if old_invite == new_invite:

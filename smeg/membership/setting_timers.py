@@ -53,11 +53,12 @@ class SettingTimers:
                 each.has_timed_out = schedule.is_due(min(by_clock, by_duration))
         changes, max_timestamp = self._changes.items(), wall - offset.estimate + TOLERATED_SKEW
         max_on_arrival = {key: max_timestamp - (schedule.now - each.arrived) for key, each in changes}
-        has_competing_changes = len(self._changes) > 1
+        # Admins sign `in_future` only to order concurrent changes, and only if enough members have reported their time.
+        may_sign_in_future = offset.is_checked and len(self._changes) > 1
         return SettingsClock(
             expired_trials=frozenset(key for key, each in changes if each.has_timed_out),
             in_future=frozenset(key for key, each in changes if each.signed_at > max_on_arrival[key]),
-            is_checked=offset.is_checked and has_competing_changes,
+            is_checked=may_sign_in_future,
             ahead=offset.estimate,
         )
 

@@ -60,8 +60,7 @@ class SnapshotPublisher:
         """The replies to `Publish`. They are sent after the snapshots that contain the published documents."""
         self.members = Members()
         """As last announced, including the hidden members."""
-        self._announced_inputs: tuple[object, ...] | None = None
-        """The inputs from which the last `MembersChanged` was built."""
+        self._inputs_of_last_members: tuple[object, ...] | None = None
         no_authority = m.AuthorityChanged(self._mesh, issuers={}, admins=())
         no_members = m.MembersChanged(self._mesh, self.members)
         self._last = m.FactsChanged(self._mesh, MeshFacts.without_documents(self._mesh), no_authority, no_members)
@@ -125,13 +124,15 @@ class SnapshotPublisher:
 
     def _poll_members(self) -> m.MembersChanged:
         roster, transfer = self._store.roster, self._transfer
-        sync_state = transfer.initial_sync, transfer.may_lack_removals, transfer.numbers is None
+        # During the initial sync, a member may list the numbers (host parts) of the IPv4 addresses that are taken.
+        has_taken_numbers = transfer.numbers is not None
+        sync_state = transfer.initial_sync, transfer.may_lack_removals, has_taken_numbers
         inputs = roster.version, sync_state, self.hidden, self.is_collected, self._recovery.loss
-        if inputs == self._announced_inputs:
+        if inputs == self._inputs_of_last_members:
             return self._last.members
-        self._announced_inputs = inputs
+        self._inputs_of_last_members = inputs
         members = self.certain_members()
-        members.prepare()
+        members.prepare()  # Builds the hash rings once, before other threads share the table.
         hidden = self._shown.update(members, self.hidden)
         snapshot = m.MembersChanged(
             self._mesh,

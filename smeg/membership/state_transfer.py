@@ -75,14 +75,12 @@ def read_taken_numbers(items: list[bytes]) -> frozenset[int]:
 class _Transfer(Struct):
     digest: bytes | None
     """Of the sender's replica. None if the sender does not number its parts."""
-    received: set[int] = field(default_factory=set)
-    """The indexes of the parts."""
-    early: list[bytes] = field(default_factory=list)
-    """Documents that have to wait for an earlier part."""
+    received_indexes: set[int] = field(default_factory=set)
+    awaiting_earlier_part: list[bytes] = field(default_factory=list)
 
 
 class StateTransfer:
-    """Serves state transfers, and tracks the one to the node `own`. Senders are identified by CURVE key."""
+    """Serves state transfers, and tracks the one to the node `own`. A `sender` is a public ZeroMQ transport key."""
 
     def __init__(self, own: NodeKey, store: DocumentStore) -> None:
         self._own = own
@@ -152,9 +150,9 @@ class StateTransfer:
     def pop_early(self, sender: bytes, part: PartHeader) -> list[bytes]:
         """Take the buffered documents of later parts, which may depend on this part."""
         transfer = self._transfers.get(sender)
-        if transfer is None or part.index > max(transfer.received, default=0):
+        if transfer is None or part.index > max(transfer.received_indexes, default=0):
             return []
-        early, transfer.early = transfer.early, []
+        early, transfer.awaiting_earlier_part = transfer.awaiting_earlier_part, []
         return early
 
     def add_part(self, sender: bytes, part: PartHeader, waiting: list[bytes], now: float) -> None:
@@ -162,9 +160,9 @@ class StateTransfer:
         if self.initial_sync is InitialSync.COMPLETE:
             return
         transfer = self._open_transfer(sender, part, now)
-        transfer.received.add(part.index)
-        transfer.early += waiting[: _MAX_OUT_OF_ORDER - len(transfer.early)]
-        if len(transfer.received) == part.total:
+        transfer.received_indexes.add(part.index)
+        transfer.awaiting_earlier_part += waiting[: _MAX_OUT_OF_ORDER - len(transfer.awaiting_earlier_part)]
+        if len(transfer.received_indexes) == part.total:
             self.mark_complete()
 
     def add_unnumbered(self, sender: bytes, size: int, has_annexes: bool, now: float) -> bool:

@@ -50,11 +50,12 @@ class DnsServed(Struct, frozen=True):
 
 
 class DomainsApplied(Struct, frozen=True):
-    """The `DomainsAccepted` that is now in effect for name resolution on this host."""
+    """The split DNS domains that the host's owner has allowed meshes to resolve, and that are now in effect."""
 
     source: str
     """The reporting actor: `hosts` or `dns`."""
     domains: Mapping[str, str]
+    """The id of the mesh for each domain."""
 
 
 class CheckResult(Enum):

@@ -320,8 +320,6 @@ class ControlReady(Struct, frozen=True):
 
 
 class GossipReady(Struct, frozen=True):
-    """The gossip socket is listening."""
-
     port: int
     addresses: tuple[str, ...]
     """The IP addresses at which others can probably reach this host."""

@@ -44,8 +44,6 @@ class HostnameResolved(Struct, frozen=True):
 
 
 class InterfaceReady(Struct, frozen=True):
-    """The interface exists and is up."""
-
     mesh: str
     interface: str
     backend: str

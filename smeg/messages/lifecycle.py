@@ -65,8 +65,6 @@ class MeshRekeyed(Struct, frozen=True):
 
 
 class ActorState(Struct, frozen=True):
-    """The state of one actor, as `status` shows it."""
-
     name: str
     state: str
     restarts: int
@@ -124,8 +122,6 @@ class Leftovers(Enum):
 
 
 class Shutdown(Struct, frozen=True):
-    """Shut the daemon down gracefully."""
-
     stays: Leftovers = Leftovers.NOTHING
 
 

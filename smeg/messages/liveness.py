@@ -75,8 +75,6 @@ class PeerHeartbeatMissed(Struct, frozen=True):
 
 
 class HostProbeAnswered(Struct, frozen=True):
-    """The host from a `HostProbeNeeded` answers."""
-
     mesh: str
     member: NodeKey
 

@@ -100,8 +100,6 @@ class RulesEnforced(Struct, frozen=True):
 
 
 class DateChanged(Struct, frozen=True):
-    """The date on this host's clock has changed."""
-
     mesh: str
 
 

@@ -16,6 +16,7 @@ class Loaded(Struct, frozen=True):
 
     identity: Secret
     curve: Secret
+    """The node's secret CURVE key, with which ZeroMQ authenticates its gossip connections."""
     meshes: tuple[StoredMesh, ...]
     problems: tuple[Problem, ...] = ()
     """The files that were damaged, and what was done about them."""

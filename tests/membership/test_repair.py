@@ -87,7 +87,7 @@ def test_after_it_both_know_what_either_knew(left: dict[int, int], right: dict[i
 def test_keys_that_begin_alike_hide_nobody(left: dict[int, int], right: dict[int, int]) -> None:
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(repair, "_PREFIX_BYTES", 0)
-        patch.setattr(repair, "_ENTRY_BYTES", DIGEST_BYTES)
+        patch.setattr(repair, "_LISTING_ENTRY_BYTES", DIGEST_BYTES)
         one, other = knowing(left), knowing(right)
         for _ in range(3):
             converse(one, other)

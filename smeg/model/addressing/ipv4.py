@@ -106,13 +106,11 @@ def resolve_numbers(published: Mapping[NodeKey, int], members: Members, annexes:
     found = {node: published[node] for node in sorted(filter(members.__contains__, published))}
     if len(set(found.values())) == len(found):
         return found
-    by_number: dict[int, NodeKey] = {}
-    conflicts: dict[int, list[NodeKey]] = {}
+    claimants: dict[int, list[NodeKey]] = {}
     for node, number in found.items():
-        if (other := by_number.setdefault(number, node)) != node:
-            conflicts.setdefault(number, [other]).append(node)
-    by_number |= _break_ties(conflicts, members, annexes)
-    return {node: number for node, number in found.items() if by_number[number] == node}
+        claimants.setdefault(number, []).append(node)
+    winners = _break_ties({number: nodes for number, nodes in claimants.items() if len(nodes) > 1}, members, annexes)
+    return {node: number for node, number in found.items() if winners.get(number, node) == node}
 
 
 def _break_ties(conflicts: Mapping[int, list[NodeKey]], members: Members, annexes: Annexes) -> dict[int, NodeKey]:

@@ -183,9 +183,8 @@ def _serving_peer(primary: NodeKey, device: Device, members: Members, annexes: A
 
 
 def published_devices(node_annexes: Mapping[str, Annex]) -> tuple[Device, ...]:
-    if LABEL not in node_annexes:
-        return ()
-    return tuple(_with_details(device, node_annexes) for device in read_body(node_annexes[LABEL].body))
+    listed = read_body(node_annexes[LABEL].body) if LABEL in node_annexes else ()
+    return tuple(_with_details(device, node_annexes) for device in listed)
 
 
 def listed_by_anybody(annexes: Annexes) -> list[Device]:

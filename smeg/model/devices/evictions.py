@@ -77,13 +77,9 @@ def signed_body(mesh: str, admin: AdminCertificate, signing_key: Secret, devices
 
 def evicted_by_annexes(mesh: str, members: Container[NodeKey], annexes: Annexes, wall: int) -> frozenset[bytes]:
     """The WireGuard keys of all devices that are evicted by annexes of `members`. `wall` is in seconds since 1970."""
-    evicted: set[bytes] = set()
-    for node, annex in annexes_with_label(annexes, LABEL).items():
-        if node in members:
-            keys, expires = read_evictions(mesh, annex.body)
-            if expires > wall:
-                evicted |= keys
-    return frozenset(evicted)
+    of_members = (annex for node, annex in annexes_with_label(annexes, LABEL).items() if node in members)
+    evictions = (read_evictions(mesh, annex.body) for annex in of_members)
+    return frozenset(key for keys, expires in evictions if expires > wall for key in keys)
 
 
 @lru_cache(maxsize=1024)

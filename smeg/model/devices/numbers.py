@@ -30,8 +30,7 @@ from smeg.model.membership.members import Members
 _FIRST_NUMBER, _LAST_NUMBER = 0xC001, 0xFFFE
 """The bounds of the *host numbers* for devices: their offsets in the /16 of the mesh."""
 _HOST_MASK = 0xFFFF
-_DRAWS = 2 * device_list.MAX_DEVICES_PER_PEER
-"""Pseudo-random draws for each peer's set."""
+_DRAWS_PER_PEER = 2 * device_list.MAX_DEVICES_PER_PEER
 
 
 def address_in_file(device: Device) -> IPv4Address | None:
@@ -88,7 +87,7 @@ def has_numbered_devices(members: Members, annexes: Annexes) -> bool:
 
 @lru_cache(maxsize=1024)
 def assignable_numbers(peer: NodeKey) -> frozenset[int]:
-    drawn = struct.unpack(f">{_DRAWS}I", shake_128(b"smeg-ipv4-devices" + peer).digest(4 * _DRAWS))
+    drawn = struct.unpack(f">{_DRAWS_PER_PEER}I", shake_128(b"smeg-ipv4-devices" + peer).digest(4 * _DRAWS_PER_PEER))
     return frozenset(_FIRST_NUMBER + each % (_LAST_NUMBER - _FIRST_NUMBER + 1) for each in drawn)
 
 

@@ -56,6 +56,7 @@ class KeyRequest(Struct, frozen=True):
         return msgspec.json.encode(fields)
 
     def is_proven(self, mesh: str, certified: CertifiedNode) -> bool:
+        """Whether `proof` is valid for the new key and the node's CURVE key (ZeroMQ's transport key)."""
         return proves_keys(self.proof, mesh, certified.node, self.wireguard, certified.curve)
 
     def former(self, certified: CertifiedNode, wall: int) -> FormerKey | None:

@@ -163,7 +163,7 @@ class Members(Mapping[NodeKey, Member]):
         self._oldest_protocol = min((self if part_of is None else part_of)._protocols, default=VERSION)
         self._declared_clients = _update_set(before._declared_clients, changed, _declares_client)
         self.decrypting_relays = _update_set(before.decrypting_relays, changed, _must_decrypt)
-        self.rekeyed = _update_set(before.rekeyed, changed, _is_rekeyed)
+        self.rekeyed = _update_set(before.rekeyed, changed, lambda each: each.certified.former is not None)
 
     def _fill_indexes(self, before: Members, changed: Mapping[NodeKey, Member | None]) -> None:
         """In a new table, fill in the members themselves, their indexes, and the sets that depend on their roles."""
@@ -176,7 +176,7 @@ class Members(Mapping[NodeKey, Member]):
         self._by_curve = _reindex(before._by_curve, lambda each: each.certified.curve, changed, old, new)
         self._by_wireguard = _reindex(before._by_wireguard, lambda each: each.certified.wireguard, changed, old, new)
         self._by_address = _reindex(before._by_address, lambda each: each.address, changed, old, new)
-        self._clients = _update_set(before._clients, changed, _is_client)
+        self._clients = _update_set(before._clients, changed, lambda each: each.role is not Role.PEER)
         if self.all_support_idle_epochs:
             to_check = changed if before.all_support_idle_epochs else new
             self.metered = _update_set(before.metered, to_check, _is_metered)
@@ -210,7 +210,7 @@ class Members(Mapping[NodeKey, Member]):
         }
 
     def holder(self, curve: bytes) -> NodeKey | None:
-        """The member with this CURVE key. If two members claim it, the one with the lower node key."""
+        """The member with this CURVE key (ZeroMQ's transport key). If two claim it, the one with the lower node key."""
         return self._by_curve.get(curve)
 
     def with_wireguard(self, wireguard: bytes) -> Member | None:
@@ -307,16 +307,8 @@ def _update_set(
     return before ^ toggled if toggled else before
 
 
-def _is_client(member: Member) -> bool:
-    return member.role is not Role.PEER
-
-
 def lacks_garbage_collection(member: Member) -> bool:
     return member.record.protocol < Since.EPHEMERAL
-
-
-def _is_rekeyed(member: Member) -> bool:
-    return member.certified.former is not None
 
 
 def _declares_client(member: Member) -> bool:
@@ -349,11 +341,8 @@ def _reindex(
     for key, member in changed.items():
         if member is not None:
             result[value(member)] = min(key, result.get(value(member), key))
-    if len(result) == len(after):
-        return result.finish()
-    # Two members have the same value. If the one in the index has gone, the value now belongs to a member that has not
-    # changed.
-    holders: dict[V, NodeKey] = {}
-    for key, member in after.items():
-        holders[value(member)] = min(key, holders.get(value(member), key))
-    return Map(holders)
+    if len(result) != len(after):
+        # Two members have the same value. If the indexed one has gone, the value now belongs to an unchanged member.
+        for key, member in after.items():
+            result[value(member)] = min(key, result.get(value(member), key))
+    return result.finish()

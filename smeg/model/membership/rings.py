@@ -26,6 +26,8 @@ from hashlib import blake2b
 from typing import ClassVar
 from weakref import WeakValueDictionary
 
+from msgspec import Struct
+
 from smeg.documents.keys import NodeKey
 
 RINGS = 8
@@ -70,14 +72,11 @@ def sorted_differences(one: tuple[NodeKey, ...], other: tuple[NodeKey, ...]) -> 
     return low_in_one + high_in_one, low_in_other + high_in_other
 
 
-class _Ring:
+class _Ring(Struct, eq=False):
     """Keys in the order of one ring, and their positions. Of two keys at the same position, the lower comes first."""
 
-    __slots__ = ("keys", "positions")
-
-    def __init__(self, positions: array[int], keys: list[NodeKey]) -> None:
-        self.positions = positions
-        self.keys = keys
+    positions: array[int]
+    keys: list[NodeKey]
 
     @classmethod
     def of(cls, keys: tuple[NodeKey, ...], positions: list[int]) -> _Ring:
@@ -129,16 +128,14 @@ def _build_rings(keys: tuple[NodeKey, ...], width: int, before: tuple[NodeKey, .
 class Rings:
     """The rings of one set of members. Immutable. Create it with `of`, which returns the same object for equal sets.
 
-    In all methods, `skip` has the dead nodes.
+    `peers` and `clients` are sorted. In all methods, `skip` has the dead nodes.
     """
 
     _instances: ClassVar[WeakValueDictionary[tuple[bytes, bytes], Rings]] = WeakValueDictionary()
 
     def __init__(self, peers: tuple[NodeKey, ...], clients: tuple[NodeKey, ...], similar: Rings | None = None) -> None:
         self.peers = peers
-        """Sorted."""
         self.clients = clients
-        """Sorted."""
         old_peers, old_rings = (similar.peers, similar._rings) if similar else ((), ())
         old_clients, old_client_rings = (similar.clients, similar._client_rings) if similar else ((), ())
         self._rings: _RingSet = _build_rings(peers, RINGS, old_peers, old_rings)
@@ -148,11 +145,9 @@ class Rings:
         self._preferred_cache: dict[NodeKey, tuple[NodeKey, ...]] = {}
         """For each client that was asked about: the peers that it prefers if none is skipped."""
         # Both caches depend only on the peers. They are reset when they have collected many former clients.
-        if similar is not None and similar.peers == peers and similar._cached_keys() <= 2 * (len(peers) + len(clients)):
+        cached_keys = max(len(similar._index_cache), len(similar._preferred_cache)) if similar else 0
+        if similar is not None and similar.peers == peers and cached_keys <= 2 * (len(peers) + len(clients)):
             self._index_cache, self._preferred_cache = similar._index_cache, similar._preferred_cache
-
-    def _cached_keys(self) -> int:
-        return max(len(self._index_cache), len(self._preferred_cache))
 
     @classmethod
     def of(cls, peers: tuple[NodeKey, ...], clients: tuple[NodeKey, ...] = (), similar: Rings | None = None) -> Rings:
@@ -164,7 +159,8 @@ class Rings:
         return rings
 
     def is_peer(self, key: NodeKey) -> bool:
-        return _contains(self.peers, key)
+        at = bisect_left(self.peers, key)
+        return at < len(self.peers) and self.peers[at] == key
 
     def _indexes(self, key: NodeKey) -> tuple[int, ...]:
         indexes = self._index_cache.get(key)
@@ -222,8 +218,7 @@ class Rings:
         """The distinct peers to which a client connects: the first after its position on each of two rings."""
         peers: list[NodeKey] = []
         for ring, index in enumerate(self._indexes(key)[:CLIENT_PEERS]):
-            peer = self._after(ring, index, skip, key, *peers)
-            if peer is not None:
+            if (peer := self._after(ring, index, skip, key, *peers)) is not None:
                 peers.append(peer)
         return peers
 
@@ -289,8 +284,3 @@ class Rings:
 
 def _distinct(keys: list[NodeKey | None]) -> list[NodeKey]:
     return [key for key in dict.fromkeys(keys) if key is not None]
-
-
-def _contains(keys: tuple[NodeKey, ...], key: NodeKey) -> bool:
-    at = bisect_left(keys, key)
-    return at < len(keys) and keys[at] == key

@@ -37,6 +37,8 @@ MAX_ROUTE_BYTES = 5600
 forty hops. Hops that several routes share count once."""
 _NO_MESH = bytes(MESH_ID_BYTES)
 _SIGNATURE_DOMAIN = b"smegmesh/1/hop\0"
+_verify_cached = lru_cache(maxsize=1 << 12)(verify)
+"""Advertisements are rechecked whenever a certificate changes, and often share hops."""
 
 
 class Hop(Struct, frozen=True):
@@ -241,12 +243,6 @@ def _check_hops(route: AdvertisedRoute, prefix: IPv6Network, into: str) -> None:
         if not _verify_cached(hop.node, hop.signature, hop.signed_bytes(prefix, mesh, before)):
             raise RemoteError("bad-signature", "the hop is not signed by its bridge")
         before, mask = hop.signature, hop.mask
-
-
-@lru_cache(maxsize=1 << 12)
-def _verify_cached(node: NodeKey, signature: bytes, signed_bytes: bytes) -> bool:
-    """Cached, because advertisements are rechecked whenever a certificate changes, and often share hops."""
-    return verify(node, signature, signed_bytes)
 
 
 def _mesh_bytes(mesh: str) -> bytes:

@@ -46,10 +46,10 @@ class LocalShares:
         # Repeating a request keeps the order, so that the result compares equal.
         return replace(others, ipv4=self.ipv4 if share in self.ipv4 else (*others.ipv4, share))
 
-    @with_former_keyword("asked", "text")
+    @with_former_keyword(former="asked", present="text")
     def without_share(self, text: str | Mapping[str, object]) -> LocalShares:
-        """Return a copy without this subnet. Callers written for release 1.2 pass the whole `unshare` request. Raises
-        `LocalError` (`bad-argument`, `not-shared`)."""
+        """Return a copy without this subnet. Raises `LocalError` (`bad-argument`, `not-shared`). External callers that
+        were written for release 1.2 pass the whole `unshare` request, and may use the old keyword `asked=`."""
         network = read_network(text if isinstance(text, str) else str(text.get("network", "")))
         self.check_is_shared(network)
         return self._without(network)
