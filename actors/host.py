@@ -176,7 +176,6 @@ class HostActor(Actor):
         self._is_released = True
 
     def close(self) -> None:
-        self.address.watch(())
         self._monitor.close()
         self._route_changes.close()
         self._reconciler.close()

@@ -62,7 +62,6 @@ class MetricsActor(Actor):
         return [self._problem] if self._problem is not None else []
 
     def close(self) -> None:
-        self.address.watch(())
         if self._server is not None:
             self._server.close()
 

@@ -90,7 +90,6 @@ class PortMappingActor(Actor):
         self._thread.submit(self._mappings.close)
 
     def close(self) -> None:
-        self.address.watch(())
         if self._announcements is not None:
             self._announcements.close()
         self._thread.shutdown(wait=False)

@@ -50,9 +50,11 @@ class InterfaceSettings(Struct, frozen=True):
     former: PreviousKey | None = None
     """The key from before a key rotation, whose interface stays up during the overlap."""
     worked: tuple[Endpoint, ...] = ()
-    """Fallback endpoints at which earlier daemons reached other members."""
+    """The fallback endpoints that worked for earlier daemons, after a member's other endpoints had failed."""
     awaits_firewall: bool = False
     """Whether a new interface gets no tunnels until the Host actor has sent `InterfaceFirewalled`."""
+    is_cleanup_only: bool = False
+    """Whether the actor only has to remove the interface of a failed predecessor. Then it skips `preUp`."""
 
 
 class WireGuardDeviceActor(Actor):
@@ -95,14 +97,13 @@ class WireGuardDeviceActor(Actor):
             former=FormerInterface(mesh, settings.former, spec, open_backend, underlay, runtime.wall),
             awaits_firewall=settings.awaits_firewall,
         )
+        self._is_cleanup_only = settings.is_cleanup_only
         self._has_begun_removal = False
         self._is_stop_postponed = False
 
     def begin(self, now: float) -> Iterable[Message]:
         self._underlay.listen(lambda: self.address.tell(m.HostnameResolved()))
-        # An actor that is told of no other actors only has to remove the interface of a failed predecessor.
-        is_cleanup_only = self._registry is not None and not self._registry.slots
-        return self._controller.open(now) if is_cleanup_only else self._bring_up(now)
+        return self._controller.open(now) if self._is_cleanup_only else self._bring_up(now)
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:
         if self._has_begun_removal:
@@ -161,7 +162,7 @@ class WireGuardDeviceActor(Actor):
         if not awaits_pre_down:
             self._take_down(now)
         # Set the timer, so that `act` polls the hooks even if the next message is `Stop`.
-        self._deadline = now
+        self.set_next_deadline(now)
 
     def _take_down(self, now: float) -> None:
         was_open = self._interface.is_open

@@ -80,3 +80,6 @@ class Scheduled:
 
     def next_deadline(self) -> float | None:
         return self._deadline
+
+    def set_next_deadline(self, time: float) -> None:
+        self._deadline = time

@@ -124,7 +124,6 @@ class ControlActor(Actor):
         return [ACTOR_STUCK.problem(message, remedy) for message in self._stuck_actors.found]
 
     def close(self) -> None:
-        self.address.watch(())
         if self._server is not None:
             problem = Problem("daemon-stopping", "smeg-node is stopping", "start it again with `smeg-cli up`")
             for pending in (*self._forwarded_by_id.values(), *self._awaiting_mesh):

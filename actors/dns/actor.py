@@ -175,7 +175,6 @@ class DnsActor(Actor):
         return (*self._bind_problems.values(), *registration, *avoided, *self._external.problems())
 
     def close(self) -> None:
-        self.address.watch(())
         self._short_names.manager.close()
         self._external.close()
         for server in self._servers.values():

@@ -112,7 +112,6 @@ class ContainerDnsActor(Actor):
             yield CONTAINERS_NO_RESOLVER.problem(message, address=CONTAINER_DNS)
 
     def close(self) -> None:
-        self.address.watch(())
         self._forwarder.close()
         for listener in self._listeners.values():
             listener.close()

@@ -169,7 +169,6 @@ class ExitDnsActor(Actor):
             yield DEVICE_DNS_UNUSABLE.problem(message, "server")
 
     def close(self) -> None:
-        self.address.watch(())
         self._forwarder.close()
         for bound in self._bound.values():
             bound.listener.close()

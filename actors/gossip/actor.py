@@ -81,7 +81,6 @@ class GossipActor(Actor):
         self._barriers = FlushBarriers(self._queue)
         self._heartbeats = UdpHeartbeats(self._address_book)
         self._needs_act = True
-        """Set by anything other than a UDP heartbeat. Only `settle` clears it, and skips `act` while it is clear."""
 
     @property
     def outbox(self) -> Outbox:
@@ -112,8 +111,7 @@ class GossipActor(Actor):
         match message:
             case m.Readable(descriptors) if descriptors == {self._heartbeats.descriptor}:
                 out += self._heartbeats.read(self.transport, now)
-                if self._heartbeats.paused_until is not None:
-                    self._needs_act = True
+                self._needs_act |= self._heartbeats.paused_until is not None
             case m.Spread() | m.SendMember() | m.SendNonMember():
                 self._queue.put(message)
             case _:
@@ -168,6 +166,8 @@ class GossipActor(Actor):
         return []
 
     def settle(self, now: float) -> Iterable[Message]:
+        """Runs after each batch of inbox messages, and at each deadline. It reads, sends, and runs the timers (`act`).
+        The fast path skips `act` if no deadline is near, and only UDP heartbeats came or went (`_needs_act`)."""
         self._send_batch(now)
         is_deadline_far = now + TIMER_SLACK < (self.next_deadline() or now)
         if not self._needs_act and is_deadline_far and not self._has_backlog():
@@ -185,7 +185,6 @@ class GossipActor(Actor):
         return [*self.transport.problems(), *([self._listen_problem] if self._listen_problem is not None else [])]
 
     def close(self) -> None:
-        self.address.watch(())
         self._addresses.close()
         self._resolver.close()
         self._dial_backs.close()
@@ -207,6 +206,7 @@ class GossipActor(Actor):
         before = {curve: self._address_book.endpoints_of(curve) for curve in self.transport.dialled()}
         self._address_book.members_changed(message)
         self._links.rtts.members_changed()
+        # A barrier reports whom it has heard. Keep the hidden (offline ephemeral) members in it, as they may return.
         self._barriers.members_changed(message.mesh, members=message.with_hidden)
         self.transport.admit(self._address_book.curves)
         for curve, former in before.items():
@@ -317,7 +317,7 @@ class GossipActor(Actor):
     def act(self, schedule: Schedule) -> list[Message]:
         now = schedule.now
         schedule.wake_at(self._heartbeats.paused_until)
-        out = [*self._handle_events(self.transport.act(schedule), now)]
+        out = self._handle_events(self.transport.act(schedule), now)
         out += self._dial_backs.poll(schedule)
         out += self._key_queries.poll(self.outbox.resolve, schedule)
         self._links.redial(self.outbox, schedule)
@@ -343,7 +343,7 @@ class GossipActor(Actor):
         counts["dropped-tunnel"] = self._tunnels.dropped
         return m.GossipCounted(dict(counts))
 
-    def _handle_events(self, connection_events: tuple[events.Event, ...], now: float) -> Iterable[Message]:
+    def _handle_events(self, connection_events: tuple[events.Event, ...], now: float) -> list[Message]:
         out: list[Message] = []
         for event in connection_events:
             match event:

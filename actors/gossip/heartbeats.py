@@ -1,4 +1,4 @@
-"""Sends and receives heartbeats as authenticated UDP datagrams, which cost less than the TCP gossip connections."""
+"""Sends and receives heartbeats as authenticated UDP datagrams. A `curve` is a node's public key in ZeroMQ."""
 
 from __future__ import annotations
 
@@ -88,7 +88,7 @@ class UdpHeartbeats:
     def send(
         self, target: ConnectionTarget, message: m.Spread, transport: Transport, resolve: Resolve, now: float
     ) -> bool:
-        """If this is a heartbeat, try to send it as a datagram. Returns whether that was done."""
+        """If this is a heartbeat, try to send it as a datagram, which costs less than TCP. Returns whether it did."""
         if message.payload[:1] != _BEAT:
             return False
         destinations = partial(self._destinations, target, resolve, now)

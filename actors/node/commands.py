@@ -66,12 +66,7 @@ HANDLERS: dict[Command[Any, Any], Handler[Any]] = {}
 
 def handles(command: Command[A, Any]) -> Callable[[Handler[A]], Handler[A]]:
     """Register a handler. It gets validated arguments, and returns the messages to send or raises `LocalError`."""
-
-    def register(handler: Handler[A]) -> Handler[A]:
-        HANDLERS[command] = handler
-        return handler
-
-    return register
+    return lambda handler: HANDLERS.setdefault(command, handler)
 
 
 def dispatch(context: CommandContext) -> list[Message]:

@@ -90,15 +90,18 @@ class ActorFactory:
         yield MeshActor(runtime, mesh, self._mesh_core(stored, origin, token))
 
     def make_interface_actor(
-        self, stored: StoredMesh, ports: tuple[int, ...], origin: Origin = Origin.RESUMED
+        self, stored: StoredMesh, ports: tuple[int, ...], origin: Origin = Origin.RESUMED, is_cleanup_only: bool = False
     ) -> WireGuardDeviceActor:
         """The actor for the mesh's WireGuard interface. `ports`: the UDP ports to try in turn."""
         environment = self.environment
         spec = InterfaceSpec(stored.interface, stored.wireguard, stored.listen_port, self.config.mtu)
         # Tunnels wait for the firewall, except on a new member. Nobody knows its key, and its join needs an address.
         awaits_firewall = origin is Origin.RESUMED and ActorKind.HOST in environment.optional
-        configured, interval = self.interface_configured(stored), environment.handshake_interval
-        settings = InterfaceSettings(ports, configured, interval, stored.former, stored.worked, awaits_firewall)
+        configured, poll_interval = self.interface_configured(stored), environment.handshake_interval
+        key_before_rotation, fallback_endpoints = stored.former, stored.worked
+        settings = InterfaceSettings(
+            ports, configured, poll_interval, key_before_rotation, fallback_endpoints, awaits_firewall, is_cleanup_only
+        )
         return environment.device(
             self._runtime, stored.id, self._own, spec, settings, environment.open_backend, environment.underlay()
         )
@@ -113,6 +116,7 @@ class ActorFactory:
         return m.InterfaceConfigured(stored.id, config.mtu, config.keep_alive_wg, bridge, hooks)
 
     def _membership_core(self, stored: StoredMesh, origin: Origin) -> Membership:
+        """A `curve` is a node's CURVE key (ZeroMQ's transport key)."""
         store = self.environment.document_store(stored.id)
         own_curve = x25519_public(self._keys.curve)
         return Membership(

@@ -124,7 +124,8 @@ class Meshes(dict[str, MeshEntry]):
         ports = self._ports_to_try(entry.stored)
         # Another mesh may start before this interface has its port. That mesh must try a different one.
         entry.port = ports[0]
-        self._supervisor.start(self._factory.make_interface_actor(entry.stored, ports, entry.origin))
+        actor = self._factory.make_interface_actor(entry.stored, ports, entry.origin, entry.started_cleanup_actor)
+        self._supervisor.start(actor)
 
     def _ports_to_try(self, stored: StoredMesh) -> tuple[int, ...]:
         """A mesh keeps the UDP port that it had first. It takes another only while that one is in use."""

@@ -146,7 +146,8 @@ class ReloadHandler:
 
     def expire_exit_off(self) -> None:
         """`exit off` overrides one value of `exitUse`, saved as `turned_off`. Drop it once the key has changed, so that
-        it does not return with the old value. If it was saved with a wildcard, bind it to the present value instead."""
+        it does not return with the old value. Without a daemon, smeg-cli does not know the value, and saves "*", which
+        `is_exit_turned_off` matches with any value. Replace that by the present value instead."""
         config = self._factory.config
         if config.exit.turned_off not in ("", config.exit_use):
             override = replace(config.exit, turned_off=config.exit_use if config.is_exit_turned_off else "")

@@ -1,6 +1,7 @@
 """Handles `share` and `unshare`, which make this node a subnet router, and `ipv4`, which turns on IPv4 in its meshes.
 
 They are runtime overrides (`overrides.py`), and refuse to change a subnet that the configuration key `share` lists.
+`config.shared` holds the subnets that the commands have added, and `config.shared_in_force` those of both sources.
 """
 
 from __future__ import annotations

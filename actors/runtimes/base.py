@@ -55,7 +55,7 @@ class Actor(Scheduled):
         """Remove the actor's external state, such as routes or files. Idempotent."""
 
     def close(self) -> None:
-        """Close the actor's resources in this process. Called once, also after a failure."""
+        """Close the actor's resources in this process. Called once, also after a failure, when polling has stopped."""
 
     # The runtime calls `receive` until the actor has ended, and `receive` calls the rest.
 
@@ -114,6 +114,7 @@ class Actor(Scheduled):
     def _finish(self, report: Message) -> None:
         self.address.alive = False
         try:
+            self.address.watch(())
             self.close()
         except Exception as failure:
             self.runtime.failed(self.name, failure)

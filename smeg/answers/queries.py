@@ -44,22 +44,12 @@ PRECHECKS: dict[Command[Any, Any], Callable[[Query, Any], None]] = {}
 
 def handles(command: Command[A, R]) -> Callable[[QueryHandler[A, R]], QueryHandler[A, R]]:
     """Register the handler of a command. It gets the validated arguments."""
-
-    def register(function: QueryHandler[A, R]) -> QueryHandler[A, R]:
-        QUERIES[command] = function
-        return function
-
-    return register
+    return lambda handler: QUERIES.setdefault(command, handler)
 
 
 def precheck(command: Command[A, Any]) -> Callable[[Callable[[Query, A], None]], Callable[[Query, A], None]]:
     """Register a check that may refuse a command before it goes to its actor. Only the cache knows all meshes."""
-
-    def register(function: Callable[[Query, A], None]) -> Callable[[Query, A], None]:
-        PRECHECKS[command] = function
-        return function
-
-    return register
+    return lambda check: PRECHECKS.setdefault(command, check)
 
 
 @handles(node.STATUS)

@@ -11,6 +11,7 @@ from smeg.commands.values import Constraints
 
 
 class QrOption(TypedDict):
+    # "unparsed" turns off this API's own parser for booleans that are sent as text, so only pydantic checks the value.
     qr: NotRequired[Annotated[bool, Constraints("unparsed")]]
     """Include the secret as a QR code."""
 

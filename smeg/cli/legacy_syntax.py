@@ -11,7 +11,6 @@ from collections.abc import Mapping, Sequence
 import click
 
 RENAMED_COMMANDS: Mapping[str, str] = {"get-mesh": "members", "put-service": "set-service"}
-"""The current name of each old command."""
 
 _MESH = {"-m": "mesh", "--mesh": "mesh", "--meshid": "mesh"}
 NOW_POSITIONAL: Mapping[str, Mapping[str, str]] = {

@@ -156,8 +156,7 @@ def _command_lines(command: click.Command, context: click.Context, name: str) ->
 
 
 def _option_lines(option: click.Parameter, context: click.Context) -> Iterator[str]:
-    record = option.get_help_record(context)
-    if record is not None:
+    if record := option.get_help_record(context):
         names, help_text = record
         yield from (".TP", f"\\fB{_escaped(names)}\\fR", _escaped(" ".join(help_text.split())) or "\\&")
 

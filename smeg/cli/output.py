@@ -145,8 +145,7 @@ def show_rows_unwrapped(rows: Iterable[R], columns: Mapping[str, Cell[R]]) -> No
 
 
 def _cells(rows: Iterable[R], columns: Mapping[str, Cell[R]]) -> list[list[str]]:
-    cells = list(columns.values())
-    return [[cell_text(row, cell) if isinstance(cell, str) else cell(row) for cell in cells] for row in rows]
+    return [[cell_text(row, cell) if isinstance(cell, str) else cell(row) for cell in columns.values()] for row in rows]
 
 
 def show_table(columns: Sequence[str], rows: Iterable[Sequence[str]], optional: Sequence[str] = ()) -> None:

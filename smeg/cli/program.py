@@ -71,8 +71,6 @@ def with_settings(command: Callable[..., Any], formats: Sequence[str] = FORMATS)
 
 
 class UsageErrorWithHint(click.UsageError):
-    """A usage error with a more specific hint than "see --help"."""
-
     def __init__(self, message: str, hint: str) -> None:
         super().__init__(message)
         self.hint = hint
@@ -131,7 +129,7 @@ def _machine_format(words: Sequence[str]) -> str | None:
 
 
 def _fail(error: Exception, machine_format: str | None) -> NoReturn:
-    problem, status = _classify(error)
+    problem, status = _problem_and_exit_status(error)
     # If standard output has failed, another write could flush the rest of the buffered result.
     if machine_format is not None and not is_output_error(error):
         with suppress(OSError):
@@ -141,8 +139,7 @@ def _fail(error: Exception, machine_format: str | None) -> NoReturn:
     _exit(status)
 
 
-def _classify(error: Exception) -> tuple[Problem, int]:
-    """The message and the exit status for an exception."""
+def _problem_and_exit_status(error: Exception) -> tuple[Problem, int]:
     match error:
         case SmegError():
             return replace(error.problem, hint=error.problem.hint or _DEFAULT_HINT), FAILED

@@ -20,7 +20,6 @@ class SectionedGroup(click.Group):
         return first_sentence(self.commands[name])
 
     def similar_commands(self, ctx: click.Context, word: str) -> list[str]:
-        """The commands to suggest for an unknown command name."""
         # Imported late: only a mistyped command needs it.
         from difflib import get_close_matches
 

@@ -10,7 +10,8 @@ import pytest
 from actors.runtimes.base import Actor
 from scenarios.simulated.wireguard import HandshakingInterface
 from smeg import messages as m
-from smeg.answers.paths.path_reports import PathReport
+from smeg.answers.paths.path_reports import MemberPaths, update_path_history
+from smeg.answers.shared.mesh_view import MeshView
 from tests.paths.random_networks import started_stage
 from tests.paths.talking import talk
 
@@ -51,15 +52,15 @@ def test_a_new_pair_gets_its_direct_path_and_its_key_with_few_messages_and_polls
 
 @pytest.mark.slow
 def test_the_paths_that_are_not_looked_at_again_are_unchanged(monkeypatch) -> None:
-    recompute, sizes = PathReport._recompute, []
+    sizes = []
 
-    def checked(report: PathReport, *inputs):
-        paths = recompute(report, *inputs)
-        sizes.append(len(paths))
-        assert paths == report.all()
-        return paths
+    def checked(view: MeshView, report: MemberPaths, wall: int, now: float):
+        changed = update_path_history(view, report, wall, now)
+        sizes.append(len(view.history.paths))
+        assert view.history.paths == report.all()
+        return changed
 
-    monkeypatch.setattr(PathReport, "_recompute", checked)
+    monkeypatch.setattr("smeg.answers.events.journal.update_path_history", checked)
     stage = started_stage({"open": 2, "home": 2, "phone": 1}, seed=0)
     pairs = list(combinations(stage.hosts, 2))
     talk(stage, pairs, 2.0)

@@ -13,7 +13,7 @@ from typing import Literal
 
 from smeg.answers.members.device_files import DeviceFiles
 from smeg.answers.names.dns_names import NO_NAMES, DnsNames
-from smeg.answers.paths.path_reports import PathReport
+from smeg.answers.paths.path_reports import MemberPaths, PathReport
 from smeg.answers.routes.exits import advertises_exit
 from smeg.answers.routes.shares import ipv6_shares
 from smeg.answers.shared.mesh_view import MeshView
@@ -139,7 +139,7 @@ def device_rows(view: MeshView, own: NodeKey, wall: int, zone: str, names: DnsNa
     facts = view.facts.at(wall)
     if not facts.devices:
         return []
-    paths, files, ipv4 = PathReport(view, own), DeviceFiles(view, own, zone), facts.device_ipv4
+    paths, files, ipv4 = MemberPaths(view, own), DeviceFiles(view, own, zone), facts.device_ipv4
 
     def row(address: IPv6Address, peer: NodeKey, device: Device) -> DeviceRow:
         """`peer` serves the device now. It is the primary peer or the backup peer."""

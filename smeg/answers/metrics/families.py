@@ -21,7 +21,7 @@ from smeg import __version__
 from smeg import messages as m
 from smeg.answers.events.journal import Event
 from smeg.answers.metrics.exposition import Family, Histogram, Samples, format_family
-from smeg.answers.paths.path_reports import PathReport
+from smeg.answers.paths.path_reports import MemberPaths
 from smeg.answers.shared.mesh_view import MeshView
 from smeg.commands.node import Status
 from smeg.core import Message
@@ -204,7 +204,7 @@ METRICS: Mapping[Family, Callable[[Readings], Samples]] = {
         lambda scrape: scrape.by_mesh(_members_by_role_and_state),
     Family("smegmesh_member_paths", "gauge", "Live members by their path: direct, relay, tcp, none.",
            labels=("mesh", "path")):
-        lambda scrape: scrape.by_mesh(lambda view: PathReport(view, scrape.node).count_by_kind()),
+        lambda scrape: scrape.by_mesh(lambda view: MemberPaths(view, scrape.node).count_by_kind()),
     Family("smegmesh_leads", "gauge", "1 if this node leads the mesh, else 0.", labels=_MESH):
         lambda scrape: scrape.by_mesh(lambda view: view.leader == scrape.node),
     Family("smegmesh_leader_changes_total", "counter", "How often the leader has changed.", labels=_MESH):

@@ -145,6 +145,7 @@ class NamesReport:
         if record.is_external and self._external_domains.mesh_of(record.base) != self._view.id:
             return "not-accepted"
         if record.is_external and record.is_exact and self._external_domains.is_endpoint(record.base):
+            # The record is not served: its name is the host name of a member's endpoint, which a tunnel depends on.
             return "endpoint"
         if not self._services:
             return "not-served"

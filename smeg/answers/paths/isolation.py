@@ -34,6 +34,8 @@ _NOT_CAUSED_BY_PORTAL = (DialResult.SILENT, DialResult.OTHER_NETWORK, DialResult
 
 def isolation_problems(view: MeshView, own: NodeKey, policy: RoutePolicy | None = None) -> list[Problem]:
     """A problem if this node reaches no member, and the members cannot connect to it either."""
+    # Hidden members are ephemeral ones that have long been offline, and are left out of `view.table`. Gossip still
+    # dials those that are peers, so a client counts them. Any other node does not expect them to return.
     table = view.members.with_hidden if view.members is not None else view.table
     member = table.get(own)
     if member is None:
@@ -48,7 +50,9 @@ def isolation_problems(view: MeshView, own: NodeKey, policy: RoutePolicy | None 
         return []
     if all(each.record.client for each in table.values()):
         return [ONLY_CLIENTS.problem(f"all members of {view.name} are clients, so none can connect to another")]
-    exits = [] if policy is None or policy.or_direct or policy.paused_until else chosen_exit_names(view, own, policy)
+    # The kill switch is off if traffic may bypass a failed exit node (`or_direct`), and during `exit off --for`.
+    has_kill_switch = policy is not None and not policy.or_direct and not policy.paused_until
+    exits = chosen_exit_names(view, own, policy) if policy is not None and has_kill_switch else []
     return [_diagnosis(view, table, peers, lost, exits)]
 
 

@@ -34,14 +34,10 @@ STARTUP_GRACE_SECONDS = 10
 """For this long after a start, a missing handshake is not a fault. Other hosts may be booting too."""
 
 
-class PathReport:
-    def __init__(self, view: MeshView, own: NodeKey, now: float = 0.0, wall: int = 0) -> None:
-        """`own` is this node. `now` is monotonic seconds and `wall` is Unix time. They may be omitted, unless you call
-        `reason`, `describe`, `fields` or `endpoints`."""
+class MemberPaths:
+    def __init__(self, view: MeshView, own: NodeKey) -> None:
         self._view = view
         self._own = own
-        self._now = now
-        self._wall = wall
         # Choosing a path needs no routes, port, MTU or keepalive.
         self.inputs = View(
             view.id, own, view.table, view.pruned, states=view.path_states, down=view.down,
@@ -49,7 +45,7 @@ class PathReport:
         )  # fmt: skip
 
     def all(self) -> dict[NodeKey, Path]:
-        """The paths to all other members."""
+        """The paths from this node (`own`) to all other members."""
         return {key: self.path(key) for key in self._view.table.table if key != self._own}
 
     def chosen(self, member: NodeKey) -> ChosenPath:
@@ -76,6 +72,28 @@ class PathReport:
         """The far end of the tunnel that loses the packets for a member: its relay, or else the member itself."""
         chosen = self.chosen(member)
         return chosen.next_hop if chosen.reason is Reason.NEXT_HOP_SILENT and chosen.next_hop is not None else member
+
+    def silence(self, member: NodeKey) -> m.Silence | None:
+        """If there is no path to a member because a tunnel is silent: since when, and which endpoints were tried."""
+        path = self.path(member)
+        return self.inputs.state_of(path.next_hop).silence if path.kind == "none" and path.next_hop else None
+
+    def count_by_kind(self) -> dict[str, int]:
+        """The number of live members for each kind of path."""
+        found = Counter(path.kind for key, path in self.all().items() if key not in self._view.pruned)
+        return {kind: found[kind] for kind in KINDS}
+
+    def _reached_endpoint(self, member: NodeKey) -> Endpoint | None:
+        stats = self._view.peer_stats.get(self._view.table[member].certified.wireguard)
+        return stats.endpoint if stats is not None and stats.age is not None else None
+
+
+class PathReport(MemberPaths):
+    def __init__(self, view: MeshView, own: NodeKey, now: float, wall: int) -> None:
+        """Adds the reasons and ages, which depend on the time. `now` is monotonic seconds, and `wall` is Unix time."""
+        super().__init__(view, own)
+        self._now = now
+        self._wall = wall
 
     def reason(self, member: NodeKey) -> str:
         """Why the path to a member is not direct. Empty if it is."""
@@ -120,7 +138,7 @@ class PathReport:
             fields["relay"] = view.display_name(path.next_hop)
         if reason:
             fields["reason"] = reason
-        if path.kind == "none" and path.next_hop and (silence := self.inputs.state_of(path.next_hop).silence):
+        if silence := self.silence(member):
             fields["silent"] = round(self._now - silence.since, 1)
             fields["tried"] = [str(endpoint) for endpoint in silence.tried]
         elif member in view.history.changed_at:
@@ -149,15 +167,6 @@ class PathReport:
         if key.since is not None:
             fields["preshared_key_age"] = round(max(0.0, self._now - key.since))
 
-    def count_by_kind(self) -> dict[str, int]:
-        """The number of live members for each kind of path."""
-        found = Counter(path.kind for key, path in self.all().items() if key not in self._view.pruned)
-        return {kind: found[kind] for kind in KINDS}
-
-    def _reached_endpoint(self, member: NodeKey) -> Endpoint | None:
-        stats = self._view.peer_stats.get(self._view.table[member].certified.wireguard)
-        return stats.endpoint if stats is not None and stats.age is not None else None
-
     def _why_silent(self, key: NodeKey) -> str:
         view, name = self._view, self._view.display_name(key)
         state = view.state_of(key)
@@ -181,7 +190,8 @@ class PathReport:
         return ", and an attempt at a direct tunnel failed" if any(attempt.at >= since for attempt in tried) else ""
 
     def endpoints(self, key: NodeKey) -> list[AttemptRow]:
-        """The endpoints of a member, with the result of the last attempt at each: by WireGuard, and by gossip."""
+        """The endpoints of a member, with the result of the last attempt at each: by WireGuard, and by gossip.
+        Gossip knows a member by its CURVE key (`curve`), ZeroMQ's transport key."""
         view, member = self._view, self._view.table[key]
         rows: list[AttemptRow] = []
 
@@ -203,7 +213,7 @@ class PathReport:
         return rows
 
 
-def update_path_history(view: MeshView, report: PathReport, wall: int, now: float) -> list[NodeKey]:
+def update_path_history(view: MeshView, report: MemberPaths, wall: int, now: float) -> list[NodeKey]:
     """Store the current paths in the mesh's history, and return the members whose paths have changed."""
     history, endpoints = view.history, _reached_endpoints(view.peer_stats)
     changed = None if history.inputs is None else _changed_clients(*history.inputs, report.inputs, endpoints)
@@ -235,7 +245,6 @@ def affects_paths(message: Message, view: MeshView) -> bool:
 
 
 def _reached_endpoints(peer_stats: Mapping[bytes, PeerStats]) -> dict[bytes, Endpoint | None]:
-    """The endpoint at which WireGuard has reached each peer."""
     return {key: stats.endpoint for key, stats in peer_stats.items() if stats.age is not None}
 
 

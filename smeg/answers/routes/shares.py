@@ -21,7 +21,7 @@ from smeg.model.routes.advertised_routes import may_advertise
 from smeg.model.routes.load_balancing import DEFAULT
 from smeg.model.routes.local_shares import read_network
 from smeg.model.routes.route_policy import RoutePolicy
-from smeg.model.routes.shares import may_ask_for_ipv4
+from smeg.model.routes.shares import Share, may_ask_for_ipv4
 from smeg.routing.advertisement_labels import originated_networks
 
 
@@ -60,34 +60,26 @@ def _mesh_row(view: MeshView, own: NodeKey, policy: RoutePolicy, wanted: list[Ne
 def _rows(view: MeshView, own: NodeKey, policy: RoutePolicy) -> Iterator[ShareRow]:
     """A row for each shared subnet of a mesh. Other members do not publish `both_ways` for their IPv6 subnets."""
     imports = policy.of(view.id, view.name).imports
-    annexes, routes = view.facts.annexes, view.routes
+    facts, routes = view.facts, view.routes
     used = {(ipv4.unmapped(route.prefix), route.via) for route in routes.ipv4} if routes is not None else set()
     used |= {(route.prefix, route.via) for route in view.chosen_routes}
-    for key in sorted(annexes.keys() & view.table.keys()):
-        member = view.advertiser(key, own)
-        for share in view.facts.shares.get(key, ()):
-            mapped = view.facts.ranges.get(share)
-            yield {
-                "network": str(share.network),
-                **member,
-                "range": str(mapped or ""),
-                "site": share.site,
-                "translated": share.translated,
-                "used": (share.network, key) in used or (mapped, key) in used,
-                "both_ways": share.both_ways,
-                "declined": key != own and not imports.permits(share.network),
-            }
-        for prefix in ipv6_shares(view, key):
-            yield {
-                "network": str(prefix),
-                **member,
-                "range": "",
-                "site": "",
-                "translated": False,
-                "used": (prefix, key) in used,
-                "both_ways": key == own and prefix in policy.both_ways,
-                "declined": key != own and not imports.permits(prefix),
-            }
+
+    def row(key: NodeKey, network: Network, both_ways: bool, ipv4_share: Share | None = None) -> ShareRow:
+        mapped = facts.ranges.get(ipv4_share) if ipv4_share is not None else None
+        return {
+            "network": str(network),
+            **view.advertiser(key, own),
+            "range": str(mapped or ""),
+            "site": ipv4_share.site if ipv4_share is not None else "",
+            "translated": ipv4_share is not None and ipv4_share.translated,
+            "used": (network, key) in used or (mapped, key) in used,
+            "both_ways": both_ways,
+            "declined": key != own and not imports.permits(network),
+        }
+
+    for key in sorted(facts.annexes.keys() & view.table.keys()):
+        yield from (row(key, share.network, share.both_ways, share) for share in facts.shares.get(key, ()))
+        yield from (row(key, prefix, key == own and prefix in policy.both_ways) for prefix in ipv6_shares(view, key))
 
 
 def ipv6_shares(view: MeshView, key: NodeKey) -> list[IPv6Network]:

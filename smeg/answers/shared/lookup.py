@@ -159,8 +159,7 @@ def _split_zone(views: Views, text: str) -> tuple[Views, str]:
     """Split an FQDN such as web.home.smeg into the meshes to search and the bare name. Other text searches all."""
     labels = text.rstrip(".").split(".")
     for end, mesh in enumerate(map(label_or_text, labels[1:-1]), 1):
-        found = {view.id: view for view in views.values() if mesh in (view.name, view.id)}
-        if found:
+        if found := {view.id: view for view in views.values() if mesh in (view.name, view.id)}:
             return found, ".".join(labels[:end])
     return views, text
 

@@ -6,7 +6,7 @@ from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Sequence
 
 from smeg import __version__
-from smeg.answers.paths.path_reports import PathReport
+from smeg.answers.paths.path_reports import MemberPaths
 from smeg.answers.paths.silent_tunnels import best_diagnosed, diagnosed_problem, is_confirmed, is_silent_by_gossip
 from smeg.answers.shared.mesh_view import MeshView
 from smeg.answers.shared.versions import is_older_than_own
@@ -57,7 +57,7 @@ def unreachable_member_notes(view: MeshView, node: NodeKey, now: float) -> list[
     failing = (unresponsive | behind_relays) - view.pruned
     if view.is_isolated or not failing:
         return []
-    paths, unreached = PathReport(view, node, now), []
+    paths, unreached = MemberPaths(view, node), []
     for key, path in paths.all().items():
         is_cut_off_client = path.next_hop in unresponsive and not view.table.rings.is_peer(key)
         if (key in behind_relays or is_cut_off_client) and paths.condition(key) == "unreachable":
@@ -74,7 +74,7 @@ def unreachable_member_notes(view: MeshView, node: NodeKey, now: float) -> list[
 
 def tcp_fallback_notes(view: MeshView, node: NodeKey, now: float) -> list[Problem]:
     """Notes about tunnels that run over TCP, because UDP is blocked or its path MTU is too small."""
-    paths = PathReport(view, node)
+    paths = MemberPaths(view, node)
     by_reason: defaultdict[Reason | None, list[NodeKey]] = defaultdict(list)
     for key, state in view.path_states.items():
         # A measured MTU is reported at once. Anything else is confirmed only after it has lasted for a while.

@@ -11,7 +11,7 @@ from typing import Literal
 
 from smeg import messages as m
 from smeg.answers.paths.isolation import isolation_problems
-from smeg.answers.paths.path_reports import PathReport, gossip_failed_too
+from smeg.answers.paths.path_reports import MemberPaths, gossip_failed_too
 from smeg.answers.paths.silent_tunnels import best_diagnosed, diagnosed_problem, is_confirmed
 from smeg.answers.shared.mesh_view import MeshView
 from smeg.answers.shared.wording import first_few
@@ -47,7 +47,6 @@ class ReportedProblems:
         self._reported = {key: found for key, found in self._reported.items() if key[0] != mesh}
 
     def forget_actor(self, kind: str) -> None:
-        """Forget the problems of an actor that the daemon no longer has."""
         self._reported = {key: found for key, found in self._reported.items() if key[1] != kind}
 
 
@@ -87,9 +86,10 @@ def _unreachable_peers(view: MeshView, own: NodeKey, now: float) -> list[Problem
     failing = [key for key in view.silent_tunnels if key in view.table and view.table.rings.is_peer(key)]
     if not failing or view.is_isolated:
         return []
-    paths = PathReport(view, own, now)
-    # The field `silent` is the duration of the outage. It is missing while a relay carries the traffic.
-    outage_seconds = {key: paths.fields(key).get("silent", 0.0) for key in failing if key not in view.down}
+    paths = MemberPaths(view, own)
+    silences = {key: paths.silence(key) for key in failing if key not in view.down}
+    # There is no outage while a relay carries the traffic.
+    outage_seconds = {key: round(now - each.since, 1) for key, each in silences.items() if each is not None}
     overdue = (key for key, seconds in outage_seconds.items() if seconds >= UNREACHABLE_AFTER)
     # Confirming also waits until the failing tunnel, to the peer or its relay, has had time to recover from a suspend.
     peers = [key for key in overdue if is_confirmed(view, key, now, far_end=paths.failing_tunnel_end(key))]

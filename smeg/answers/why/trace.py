@@ -13,7 +13,7 @@ from contextlib import suppress
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, ip_address
 from typing import NamedTuple
 
-from smeg.answers.paths.path_reports import PathReport, no_relay_reason, pruned_reason
+from smeg.answers.paths.path_reports import MemberPaths, PathReport, no_relay_reason, pruned_reason
 from smeg.answers.routes.route_reports import RouteReports
 from smeg.answers.routes.withheld_offers import MAX_NOTES
 from smeg.answers.shared.lookup import find_host
@@ -53,7 +53,7 @@ class Tracer:
         that were tried. Raises `LocalError` for an unknown destination."""
         to = self._resolve_destination(text)
         if isinstance(to, IPv4Address):
-            return self._with_mapping_notes(self._trace_ipv4(to), to)
+            return self._with_nat_notes(self._trace_ipv4(to), to)
         trace = self._trace_ipv6(to)
         if ":" not in text:  # A name stands for both of its host's addresses.
             trace["addresses"] += map(str, self._ipv4_of_same_host(to))
@@ -106,7 +106,8 @@ class Tracer:
         return self._trace_ipv4_route(best, to)
 
     def _ipv4_routes(self, to: IPv4Address) -> Iterator[_Ipv4Route]:
-        """The installed routes that match an address. The default route matches only addresses on the internet."""
+        """The installed routes that match an address. The default route matches only addresses on the internet.
+        IPv4 prefixes are stored within ::ffff:0:0/96, and `unmapped` converts them back."""
         for view in self._views.values():
             for route in view.routes.all_ipv4() if view.routes is not None else ():
                 network = unmapped(route.prefix)
@@ -130,7 +131,8 @@ class Tracer:
             found["steps"].append(_step(_OUTSIDE_MESH, name, str(to), f"{name} {role}"))
         return found
 
-    def _with_mapping_notes(self, trace: Trace, to: IPv4Address) -> Trace:
+    def _with_nat_notes(self, trace: Trace, to: IPv4Address) -> Trace:
+        """Subnets that overlap are reached through mapped subnets (1:1 NAT). Add the address that `to` has in each."""
         others = (each for each in subnet_routers_for(self._views.values(), to) if each.node != self._own)
         is_in_mesh = any(to in view.facts.network for view in self._views.values())
         notes = [] if is_in_mesh else mapped_subnet_notes(others, to)[:MAX_NOTES]
@@ -149,7 +151,7 @@ class Tracer:
         for view in self._views.values():
             owner = self._tunnel_owner(view, to) if steps and view.name == steps[0]["mesh"] else None
             if owner is not None:
-                paths = PathReport(view, self._own)
+                paths = PathReport(view, self._own, now=0.0, wall=0)
                 if paths.path(owner).kind == "none":
                     raise _Unreachable(paths.reason(owner))
 
@@ -160,8 +162,7 @@ class Tracer:
 
     def _name_at(self, to: IPv6Address) -> str:
         for view in self._views.values():
-            key = view.table.at_current_or_former(to)
-            if key is not None:
+            if (key := view.table.at_current_or_former(to)) is not None:
                 return f"{view.display_name(key)} in {view.name}"
         for view in self._views.values():
             if (entry := view.facts.at(self._wall).devices.get(to)) is not None:
@@ -207,7 +208,7 @@ class Tracer:
             # The snapshot of the routes lags slightly behind that of the members.
             raise _Unreachable(f"the route leads to {view.display_name(key)}, which is no longer a member")
         owner, own = self._tunnel_owner(view, to), view.table.get(self._own)
-        first = PathReport(view, self._own).chosen(owner).next_hop if owner is not None else None
+        first = MemberPaths(view, self._own).chosen(owner).next_hop if owner is not None else None
         if first is None and view.plan is not None and own is not None and own.role is Role.CLIENT:
             raise _Unreachable(no_relay_reason(view))
         if first is None or first == key:

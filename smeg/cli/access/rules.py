@@ -217,6 +217,7 @@ def edit(settings: CliSettings, mesh: str, trial: int | None) -> int:
             os.unlink(name)
             report("done", "nothing was changed")
             return 0
+        # With `strict`, the daemon refuses the text after any change since `version`, and not only another admin's.
         arguments: ApplyRulesRequest = {"mesh": mesh, "text": text, "version": version, "strict": True, "trial": trial}
         try:
             status = _try_apply(settings, name, arguments, yes=False)
