@@ -83,9 +83,7 @@ class UplinkMonitor:
                 self._first_at = now
             self._last_at = now
             self._unanswered_buckets |= buckets
-            known = self._unanswered_buckets.intersection(_KNOWN_BUCKETS)
-            has_enough_buckets = len(known) >= MIN_DESTINATIONS or self._unanswered_buckets.issuperset(_BUCKETS)
-            if has_enough_buckets and now - self._first_at >= SILENT_SECONDS and not self.is_down:
+            if self._has_enough_buckets() and now - self._first_at >= SILENT_SECONDS and not self.is_down:
                 self.is_down, self._expires_after = True, self._backoff.failed(now)
 
     def reset(self) -> None:
@@ -97,3 +95,7 @@ class UplinkMonitor:
         knows_none = now - self._answered_at > RECENT_SECONDS
         unknown = _BUCKETS if knows_none or self.is_down else ()
         return {name for name in (*_KNOWN_BUCKETS, *unknown) if increments[name]}
+
+    def _has_enough_buckets(self) -> bool:
+        known = self._unanswered_buckets.intersection(_KNOWN_BUCKETS)
+        return len(known) >= MIN_DESTINATIONS or self._unanswered_buckets.issuperset(_BUCKETS)

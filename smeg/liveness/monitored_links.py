@@ -76,7 +76,7 @@ class _Outage(Struct):
 class _History(Struct):
     endpoint: Endpoint | None = None
     """The endpoint at which it was last reached, or its host answered."""
-    dialled_at: float = -RETRY_SECONDS[0]
+    dialled_at: float | None = None
 
 
 class MonitoredLinks:
@@ -115,8 +115,9 @@ class MonitoredLinks:
         """The last connection with this member has ended, and this node did not close it."""
         if curve in self._outages or not self._monitored_as(curve) or not self._address_book.endpoints_of(curve):
             return
+        dialled_at = self._history(curve).dialled_at
         # Do not dial a member in a loop that accepts connections and drops them at once.
-        just_dialled = now < self._history(curve).dialled_at + RETRY_SECONDS[0]
+        just_dialled = dialled_at is not None and now < dialled_at + RETRY_SECONDS[0]
         self._outages[curve] = _Outage(now + self._random.uniform(*RETRY_SECONDS) if just_dialled else now)
 
     def host_moved(self) -> None:
@@ -153,10 +154,12 @@ class MonitoredLinks:
         return self._evidence(curve, Outcome.REFUSED) if history.endpoint is not None else []
 
     def _evidence(self, curve: bytes, outcome: Outcome) -> list[m.LinkRefused | m.LinkSilent]:
-        if outcome not in (Outcome.REFUSED, Outcome.SILENT):
-            return []
-        report: type[m.LinkRefused | m.LinkSilent] = m.LinkRefused if outcome is Outcome.REFUSED else m.LinkSilent
-        return [report(mesh, member) for mesh, member in self._monitored_as(curve)]
+        match outcome:
+            case Outcome.REFUSED:
+                return [m.LinkRefused(mesh, member) for mesh, member in self._monitored_as(curve)]
+            case Outcome.SILENT:
+                return [m.LinkSilent(mesh, member) for mesh, member in self._monitored_as(curve)]
+        return []
 
     def take_due(self, schedule: Schedule) -> list[Redial]:
         """The members to dial now. Each is due again later, until it is reached or no longer monitored."""

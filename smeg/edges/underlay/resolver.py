@@ -47,7 +47,7 @@ class _NameCache:
         self._unresponsive: set[str] = set()
         """The names that are being re-resolved because their member does not respond."""
         self._notify: Callable[[], None] = lambda: None
-        self._pool = ThreadPoolExecutor(2, "resolver")
+        self._pool: ThreadPoolExecutor | None = None
         self._closed = False
 
     def listen(self, resolved: Callable[[], None]) -> None:
@@ -83,7 +83,8 @@ class _NameCache:
 
     def close(self) -> None:
         self._closed = True
-        self._pool.shutdown(wait=False, cancel_futures=True)
+        if self._pool is not None:
+            self._pool.shutdown(wait=False, cancel_futures=True)
 
     def _cached_addresses(self, host: str, now: float) -> tuple[str, ...]:
         """Returns what is cached, and starts a lookup if that is missing or expired."""
@@ -92,6 +93,8 @@ class _NameCache:
             stale = now - resolved_at > (CACHE_TIME if addresses else RETRY_AFTER)
             if stale and host not in self._pending and not self._closed and len(self._pending) < MAX_CACHED:
                 self._pending.add(host)
+                if self._pool is None:
+                    self._pool = ThreadPoolExecutor(2, "resolver")
                 self._pool.submit(self._look_up, host)
         return addresses
 
