@@ -66,7 +66,12 @@ HANDLERS: dict[Command[Any, Any], Handler[Any]] = {}
 
 def handles(command: Command[A, Any]) -> Callable[[Handler[A]], Handler[A]]:
     """Register a handler. It gets validated arguments, and returns the messages to send or raises `LocalError`."""
-    return lambda handler: HANDLERS.setdefault(command, handler)
+
+    def register(handler: Handler[A]) -> Handler[A]:
+        HANDLERS[command] = handler
+        return handler
+
+    return register
 
 
 def dispatch(context: CommandContext) -> list[Message]:

@@ -44,12 +44,22 @@ PRECHECKS: dict[Command[Any, Any], Callable[[Query, Any], None]] = {}
 
 def handles(command: Command[A, R]) -> Callable[[QueryHandler[A, R]], QueryHandler[A, R]]:
     """Register the handler of a command. It gets the validated arguments."""
-    return lambda handler: QUERIES.setdefault(command, handler)
+
+    def register(function: QueryHandler[A, R]) -> QueryHandler[A, R]:
+        QUERIES[command] = function
+        return function
+
+    return register
 
 
 def precheck(command: Command[A, Any]) -> Callable[[Callable[[Query, A], None]], Callable[[Query, A], None]]:
     """Register a check that may refuse a command before it goes to its actor. Only the cache knows all meshes."""
-    return lambda check: PRECHECKS.setdefault(command, check)
+
+    def register(function: Callable[[Query, A], None]) -> Callable[[Query, A], None]:
+        PRECHECKS[command] = function
+        return function
+
+    return register
 
 
 @handles(node.STATUS)

@@ -89,7 +89,7 @@ class MemberPaths:
 
 
 class PathReport(MemberPaths):
-    def __init__(self, view: MeshView, own: NodeKey, now: float, wall: int) -> None:
+    def __init__(self, view: MeshView, own: NodeKey, now: float = 0.0, wall: int = 0) -> None:
         """Adds the reasons and ages, which depend on the time. `now` is monotonic seconds, and `wall` is Unix time."""
         super().__init__(view, own)
         self._now = now

@@ -66,7 +66,7 @@ class PathHistory:
         self.inputs: tuple[View, Mapping[bytes, Endpoint | None]] | None = None
         """The mesh state and the handshake endpoints from which `paths` was computed, for incremental updates."""
 
-    def update(self, message: Message, wall: int, now: float) -> None:
+    def update(self, message: Message, wall: int, now: float = 0.0) -> None:
         match message:
             case m.SleptOrMoved():
                 self._online_since = now
@@ -109,7 +109,7 @@ class PathHistory:
         """For how long the path to a member has been of its present kind, while both ends were awake and online."""
         return now - max(self._online_since, self._unchanged_since.get(member, -inf))
 
-    def record_paths(self, paths: Mapping[NodeKey, Path], wall: int, now: float) -> list[NodeKey]:
+    def record_paths(self, paths: Mapping[NodeKey, Path], wall: int, now: float = 0.0) -> list[NodeKey]:
         """Store the current paths, and return the members whose paths have changed. Members that have failed or
         returned are left out, because other events report them."""
         before, self.paths = self.paths, paths

@@ -109,7 +109,10 @@ class StateLock:
             return False
 
     def _already_running_error(self, descriptor: int) -> LocalError:
-        pid = os.pread(descriptor, 32, 0).decode("ascii", "replace").strip()
+        try:
+            pid = os.pread(descriptor, 32, 0).decode("ascii", "replace").strip()
+        except OSError:
+            pid = ""
         folder = self._path.parent
         if not pid.isdecimal():
             hint = "stop it first, or use another state folder"
