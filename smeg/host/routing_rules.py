@@ -48,7 +48,7 @@ _END = EXIT_RULES[-1]
 _NEVER_SHARED, _OWN_ROUTES, _SHARED = range(21240, 21243)
 PREEMPTING_PRIORITIES = 3
 """How many priorities `_preempting_rules` needs before the foreign rule."""
-_DEVICES = 21244
+DEVICE_RULE = 21244
 _AFTER_MAIN = 32770
 _ICMP = 1
 _DHCP_PORTS = {4: (68, 67), 6: (546, 547)}
@@ -123,7 +123,7 @@ def _device_rules(layout: Layout) -> Iterator[RoutingRule]:
         index = layout.facts.mesh_indexes.get(mesh.interface)
         if index and len(layout.meshes) > 1:
             addresses = (str(each) for each in mesh.devices if each.version == 6 and each not in mesh.standby)
-            yield from (RoutingRule(_DEVICES, own_table(index), source=each) for each in addresses)
+            yield from (RoutingRule(DEVICE_RULE, own_table(index), source=each) for each in addresses)
 
 
 def _shared_subnet_rules(layout: Layout, family: int) -> Iterator[RoutingRule]:

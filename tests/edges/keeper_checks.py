@@ -22,10 +22,12 @@ from smeg.host.layout import GLOBAL_FORWARDING
 from smeg.host.outcome import ApplyResult
 from smeg.host.packet_path import KILL_SWITCH_CHAIN, TABLE
 from smeg.model.host_setup.forwarding import Mode
+from smeg.model.host_setup.kernel_routing import UNMARKED_TABLE
 from smeg.model.routes.exit_choice import ExitOverride
 from smeg.model.routes.load_balancing import DEFAULT
 from smeg.model.routes.local_shares import LocalShares
 from smeg.model.routes.shares import Share
+from smeg.model.tunnels.interface import EXIT_MARK
 from smeg.replacing import replace
 from tests.edges.crowded import crowded
 from tests.host.hosts import DEVICE, FAR_LAN, FAR_LAN_6, HOME, LAN, LAN_6, WORK, Case, random_case
@@ -212,6 +214,18 @@ def without_a_daemon_the_exit_is_left_and_the_share_stays_guarded(folder: Path) 
     assert "dev smeg-home" in sh("ip route get 192.168.7.7")
 
 
+def the_rules_of_devices_outlast_the_kill_switch_but_not_their_routes(folder: Path) -> None:
+    sh(f"""{NETWORKS}
+        ip -6 route add fd0c::/64 dev smeg-home table 7 proto 83
+        ip -6 rule add priority 21244 from fd0a::d lookup 7 protocol 83
+        ip -6 rule add priority 21244 fwmark {EXIT_MARK} lookup {UNMARKED_TABLE} protocol 83  # From release 1.2.""")
+    remove_kill_switch(folder)
+    assert sh("ip -6 rule list priority 21244").split()[1:] == ["from", "fd0a::d", "lookup", "7", "proto", "83"]
+    sh("ip link delete smeg-home")
+    remove_kill_switch(folder)
+    assert not sh("ip -6 rule list priority 21244")
+
+
 def an_offer_is_open_only_to_the_meshes_in_which_the_node_may_make_it(folder: Path) -> None:
     sh(NETWORKS)
     for name, bridge, address, router in (
@@ -288,4 +302,5 @@ CHECKS = (
     ipv6_forwarding_for_the_whole_host_becomes_the_owners_when_the_owner_turns_it_on_too,
     ipv6_forwarding_that_release_4_turned_on_is_not_the_owners,
     without_a_daemon_the_exit_is_left_and_the_share_stays_guarded,
+    the_rules_of_devices_outlast_the_kill_switch_but_not_their_routes,
 )

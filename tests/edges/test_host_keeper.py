@@ -7,13 +7,21 @@ import sys
 import pytest
 
 from scenarios.real.hosts import HOME, World
-from tests.edges.keeper_checks import CHECKS, whatever_another_program_removes_comes_back
+from tests.edges.keeper_checks import (
+    CHECKS,
+    the_rules_of_devices_outlast_the_kill_switch_but_not_their_routes,
+    whatever_another_program_removes_comes_back,
+)
 from tests.edges.nft_runs import PATIENT, TOP
 from tests.edges.routing_checks import ROUTING_CHECKS
 from tests.helpers.left_out import need
 
 ALL_CHECKS = (*CHECKS, *ROUTING_CHECKS)
-QUICK = (whatever_another_program_removes_comes_back, ROUTING_CHECKS[0])
+QUICK = (
+    whatever_another_program_removes_comes_back,
+    the_rules_of_devices_outlast_the_kill_switch_but_not_their_routes,
+    ROUTING_CHECKS[0],
+)
 
 
 @pytest.mark.parametrize(

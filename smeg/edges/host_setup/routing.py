@@ -15,7 +15,7 @@ from smeg.edges.system.interfaces import MESH_PREFIX
 from smeg.edges.wireguard.routes import Routes
 from smeg.edges.wireguard.rtnetlink import RouteSocket
 from smeg.errors import LocalError, Problem
-from smeg.host.routing_rules import EXIT_RULES
+from smeg.host.routing_rules import DEVICE_RULE, EXIT_RULES
 from smeg.model.addressing.ipv4 import is_private
 from smeg.model.host_setup.host_plan import HostPlan, HostRoute
 from smeg.model.host_setup.kernel_routing import (
@@ -34,8 +34,8 @@ _SINK_LINK_KINDS = ("bridge", "dummy", "wireguard")
 """Link types for `SINK_INTERFACE`, the kill switch's dummy interface, by preference. Without ports or peers, each of
 them discards all packets."""
 _SINK_MTU = 1500
-_EXIT_PRIORITIES_OF_RELEASE_1_2 = (21244, 32770)
-"""A rule there that is `unmarked` (`not fwmark`) is not for an exit node, but for shared subnets."""
+_EXIT_RULES_OF_RELEASE_1_2 = ((21244, UNMARKED_TABLE), (32770, UNMARKED_TABLE))
+"""Their priorities and tables. Such a rule that is `unmarked` (`not fwmark`) is for shared subnets instead."""
 
 
 class HostRouting:
@@ -78,7 +78,8 @@ class HostRouting:
     def remove_exit_routing(self) -> None:
         """Remove only the routes and rules for using an exit node. Raises `LocalError`."""
         for rule in sorted(self._own_rules(), key=order_of_adding, reverse=True):
-            if rule.priority in EXIT_RULES or (rule.priority in _EXIT_PRIORITIES_OF_RELEASE_1_2 and not rule.unmarked):
+            is_old = (rule.priority, rule.table) in _EXIT_RULES_OF_RELEASE_1_2 and not rule.unmarked
+            if rule.priority in EXIT_RULES or is_old:
                 self._ip.remove_rule(rule)
         # `UNMARKED_TABLE` routes all but WireGuard's own packets. Its default routes are those for the exit node.
         for route in self._ip.routes(4):
@@ -87,10 +88,10 @@ class HostRouting:
         Routes(self._ip).remove_exit_routes()
         if link := self._ip.find_link(SINK_INTERFACE):
             self._ip.remove_link(link.index)
-        # The IPv6 rules of the mesh interfaces are obsolete once their extra tables are empty.
+        # The IPv6 rules of the mesh interfaces and devices are obsolete once their extra tables are empty.
         if all(route.table == MAIN_TABLE for route in self._ip.routes(6)):
             for rule in sorted(self._own_rules(), key=order_of_adding, reverse=True):
-                if _is_interface_rule(rule):
+                if _is_interface_rule(rule) or rule.priority == DEVICE_RULE:
                     self._ip.remove_rule(rule)
 
     def has_kill_switch(self) -> bool:
