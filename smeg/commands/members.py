@@ -2,7 +2,7 @@
 
 Eviction bans a member, whereas a forgotten member may join again. A member is quarantined if it joined with an overused
 token, and a short code is a one-time password for a token. A device's "file" is its wg-quick configuration, and its
-`spare` is a backup peer. Field docstrings are the text of the OpenAPI document, in which release 3 means 1.2.
+`spare` is a backup peer. Field docstrings are the text of the OpenAPI document.
 """
 
 from typing import Annotated, Literal, NotRequired, TypedDict
@@ -173,7 +173,7 @@ class DeviceRow(DnsName, Traffic):
     """`unreachable` if packets from this node do not reach the device's peer. Otherwise equal to `state`."""
     presence: Presence
     """`online` if the device is `connected`, `disabled` if it is disabled, and otherwise `offline`. `unknown` if this
-    node has not heard from the device's peer, or if that peer runs release 3 or older."""
+    node has not heard from the device's peer, or if that peer runs release 1.2 or older."""
     last_seen: int | None
     """When a device that is not online was last connected, in seconds since 1970. It is null if that is not known."""
     via: str
