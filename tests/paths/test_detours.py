@@ -153,6 +153,17 @@ def test_peers_with_a_common_relay_reach_each_other(blocked: list[Pair], seed: i
     assert not peers.has_detours()
 
 
+def test_a_relay_remembers_requests_for_direct_paths_only_between_members() -> None:
+    relay, author, addressee, stranger = NODES[:4]
+    cores = Cores([relay], store_of([relay, author, addressee]), seed=1)
+    core = cores.cores[relay.key]
+    for to in (addressee, stranger):
+        core._watch_for_direct_agreement(PathMessage(Kind.DIRECT, author.key, to.key, 7))
+    assert list(core._direct_requests) == [(author.key, addressee.key)]
+    cores.send(relay.key, m.MembersChanged(MESH.id, store_of([relay, author]).members))
+    assert not core._direct_requests
+
+
 def test_forged_and_damaged_messages_are_refused() -> None:
     one, other, third = NODES[:3]
     payload = write(MESH.id, PathMessage(Kind.RELAY, one.key, other.key, 7), one.identity)

@@ -86,12 +86,12 @@ class Paths(Scheduled):
             self._direct.forget_failures(maybe_moved)
             self._context.grant_grace(self._context.silent.keys() & maybe_moved, now)
         match message:
-            case m.MembersChanged():
-                self._direct.drop_rekeyed(message.members)
+            case m.MembersChanged(members=members):
+                self._direct.drop_rekeyed(members)
                 self._context.update(message)
-                self._router.numbers.keep_only(message.members)
+                self._router.numbers.keep_only(members)
                 requests = self._direct_requests.items()
-                self._direct_requests = {(by, to): number for (by, to), number in requests if by in message.members}
+                self._direct_requests = {(by, to): n for (by, to), n in requests if by in members and to in members}
                 return self._resume(now)
             case m.LivenessChanged():
                 suspicions = self._direct.suspect(message.pruned - self._context.pruned)
@@ -262,7 +262,7 @@ class Paths(Scheduled):
 
     def _watch_for_direct_agreement(self, message: PathMessage) -> list[Message]:
         """Match a forwarded `DIRECT` with its `AGREED`, and then stop relaying the packets of the two members."""
-        if message.kind is Kind.DIRECT:
+        if message.kind is Kind.DIRECT and message.to in self._context.members:
             self._direct_requests[message.author, message.to] = message.number
         elif message.kind is Kind.AGREED and self._direct_requests.get((message.to, message.author)) == message.number:
             del self._direct_requests[message.to, message.author]
