@@ -16,8 +16,8 @@ from smeg.steps.granting import hint_with_admins
 
 _NO_VERDICT_CODES = ("unknown-node", "ambiguous-node", "documents-lost", "unknown-command")
 """The error codes with which the daemon says that it cannot evaluate the access rules for an address."""
-_SUMMARY = re.compile(r"(\d+) packets transmitted, (\d+) received")
-_RTTS = re.compile(r"= ([\d.]+)/([\d.]+)/([\d.]+)/")
+_SUMMARY = re.compile(r"(\d+) packets transmitted, (\d+) (?:packets )?received")
+_RTTS = re.compile(r"= ([\d.]+)/([\d.]+)/([\d.]+)")
 
 
 class PingSummary(TypedDict):
@@ -69,13 +69,9 @@ def ping_command(path: Trace, count: int) -> list[str]:
 
 
 def parse_ping_summary(output: str) -> PingSummary:
-    """Parse ping's packet counts and RTTs. The RTTs are None if no reply has arrived."""
+    """Parse the packet counts and RTTs of iputils' or BusyBox's ping. The RTTs are None if no reply has arrived."""
     counts = _SUMMARY.search(output)
     times = _RTTS.search(output)
-    return {
-        "sent": int(counts[1]) if counts else 0,
-        "received": int(counts[2]) if counts else 0,
-        "least_ms": float(times[1]) if times else None,
-        "mean_ms": float(times[2]) if times else None,
-        "most_ms": float(times[3]) if times else None,
-    }
+    sent, received = map(int, counts.groups()) if counts else (0, 0)
+    least, mean, most = map(float, times.groups()) if times else (None, None, None)
+    return {"sent": sent, "received": received, "least_ms": least, "mean_ms": mean, "most_ms": most}

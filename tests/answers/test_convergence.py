@@ -140,6 +140,11 @@ def test_ping_asks_for_the_path_and_pings_the_address(
     assert typed(daemon, "ping", "lyon").exit_code == 1
 
 
+def test_the_summary_of_busybox_is_understood() -> None:
+    output = "3 packets transmitted, 2 packets received, 33% packet loss\nround-trip min/avg/max = 0.1/0.2/0.3 ms\n"
+    assert parse_ping_summary(output) == {"sent": 3, "received": 2, "least_ms": 0.1, "mean_ms": 0.2, "most_ms": 0.3}
+
+
 def test_a_destination_without_a_path_is_not_pinged(daemon: CannedDaemon) -> None:
     daemon.answers["why"] = {"destination": "::1", "reached": False, "steps": [], "problem": "it is thought dead"}
     result = typed(daemon, "ping", "lyon", "--json")
