@@ -33,12 +33,14 @@ class Pinged(Trace, PingSummary):
 
 
 def ping_destination(path: Trace, count: int, ask: Ask | None = None) -> Pinged:
-    """Ping the destination of a `why` response `count` times, and add the statistics. With `ask`, the notes say if the
-    access rules block the pings. Raises `LocalError`: `no-ping`, `not-reached`."""
+    """Ping the destination of a `why` response `count` times, and add the statistics. Without a reply, the notes have
+    ping's last error and, given `ask`, a denial by the access rules. Raises `LocalError`: `no-ping`, `not-reached`."""
     process = subprocess.run(ping_command(path, count), capture_output=True, check=False, env=c_locale_environment())
     result: Pinged = {**path, **parse_ping_summary(process.stdout.decode(errors="replace"))}
+    if not result["received"] and (errors := process.stderr.decode(errors="replace").splitlines()):
+        result["notes"] = [*result.get("notes", ()), errors[-1]]
     if ask is not None and not result["received"] and (denial := denial_of_ping(ask, path)):
-        result["notes"] = [*path.get("notes", ()), denial.message, denial.hint]
+        result["notes"] = [*result.get("notes", ()), denial.message, denial.hint]
     return result
 
 

@@ -140,6 +140,16 @@ def test_ping_asks_for_the_path_and_pings_the_address(
     assert typed(daemon, "ping", "lyon").exit_code == 1
 
 
+def test_a_ping_that_cannot_run_says_why(daemon: CannedDaemon, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    daemon.answers["why"] = {"destination": "::1", "reached": True, "steps": [], "notes": ["a note"]}
+    fake = tmp_path / "ping"
+    fake.write_text("#!/bin/sh\necho 'ping: connect: Network is unreachable' >&2\nexit 2\n")
+    fake.chmod(0o755)
+    monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
+    answer = orjson.loads(typed(daemon, "ping", "lyon", "--json").stdout)
+    assert (answer["sent"], answer["notes"]) == (0, ["a note", "ping: connect: Network is unreachable"])
+
+
 def test_the_summary_of_busybox_is_understood() -> None:
     output = "3 packets transmitted, 2 packets received, 33% packet loss\nround-trip min/avg/max = 0.1/0.2/0.3 ms\n"
     assert parse_ping_summary(output) == {"sent": 3, "received": 2, "least_ms": 0.1, "mean_ms": 0.2, "most_ms": 0.3}
