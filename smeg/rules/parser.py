@@ -156,9 +156,10 @@ class RulesParser(YamlReader):
     def _test(self, node: Node) -> Test | None:
         entries = self._mapping(node, "tests", _TEST_KEYS)
         line = line_of(node)
-        missing = [name for name in ("from", "to", "reach") if name not in entries]
-        if missing and entries:
-            example = "{from: ada, to: web-1, port: 22, reach: yes}"
+        example = "{from: ada, to: web-1, port: 22, reach: yes}"
+        if isinstance(node, MappingNode) and not node.value:
+            self.signing_errors.append((line, f"tests: has an empty test; expected {example}"))
+        elif entries and (missing := [name for name in ("from", "to", "reach") if name not in entries]):
             self.add_mistake(line, "tests", f"has a test without {missing[0]}", example)
         source = self._name("from", *entries["from"]) if "from" in entries else None
         destination = self._name("to", *entries["to"]) if "to" in entries else None

@@ -72,6 +72,15 @@ def test_a_mistake_is_reported_with_its_line(text: str, line: int, words: str):
     assert any(found == line and words in message for found, message in mistakes(text)), mistakes(text)
 
 
+def test_an_empty_test_prevents_signing_but_a_signed_text_keeps_its_meaning() -> None:
+    text = "allow: [{from: ada}]\ntests:\n  - {}"
+    ((line, message),) = mistakes(text)
+    assert line == 3
+    assert "has an empty test" in message
+    assert not read(text).mistakes
+    assert read(text).rules == read("allow: [{from: ada}]").rules
+
+
 def hint(field: str, value: str) -> str:
     ((_, message),) = mistakes(f"allow:\n  - {field}: {value}")
     found = re.search(r"did you mean (.*?)\?", message)
