@@ -63,6 +63,8 @@ class MemberAdvertisements:
         self._verifier = verifier
         self._annexes: Mapping[str, Annex] = {}
         self._last_inputs: _Inputs | None = None
+        self._own_grants: dict[tuple[str, NodeKey], Grant] = {}
+        """The results of `own_grant` on which the checks have relied, by mesh and node."""
         self._certificates: tuple[bytes, ...] = ()
         self._parsed: dict[str, Advertisement | RemoteError] = {}
         self._valid: dict[str, Advertisement] = {}
@@ -91,7 +93,9 @@ class MemberAdvertisements:
     ) -> None:
         """Update `advertisements` and `problem`. `overlays` are the prefixes of all of this node's meshes."""
         inputs = _Inputs(member.certified, overlays, wall)
-        is_still_valid = self._is_unaffected_by(inputs)
+        grants = {key: grant for key in self._own_grants if (grant := own_grant(*key))}
+        is_still_valid = self._is_unaffected_by(inputs) and grants == self._own_grants
+        self._own_grants = grants
         is_postponed = annexes is not self._annexes and not self._rate_limit.has(now)
         self.check_at = now + self._rate_limit.seconds_until_token() if is_postponed else None
         changed: set[str] = set()
@@ -152,7 +156,9 @@ class MemberAdvertisements:
         """Check the advertisements with these labels. Nothing has changed for the others."""
 
         def grant_of(mesh: str, node: NodeKey) -> Grant | None:
-            return own_grant(mesh, node) or self.foreign_proofs.grant(mesh, node, inputs.wall)
+            if grant := own_grant(mesh, node):
+                self._own_grants[mesh, node] = grant
+            return grant or self.foreign_proofs.grant(mesh, node, inputs.wall)
 
         rejected = dict(self._rejected)
         for label in sorted(labels):

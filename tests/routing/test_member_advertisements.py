@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from functools import cache
+from ipaddress import IPv6Network
 
 from hypothesis import given
 from hypothesis import strategies as st
@@ -12,9 +13,10 @@ from smeg.documents.annexes import Annex
 from smeg.documents.certificates import Grant
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
+from smeg.model.routes.route_policy import RoutePolicy
 from smeg.routing.member_advertisements import MemberAdvertisements
-from tests.helpers.builders import QUICK, VERIFIER, WALL
-from tests.routing.routed_meshes import Meshes, annex, chain
+from tests.helpers.builders import QUICK, VERIFIER, WALL, grant
+from tests.routing.routed_meshes import BRIDGE, WIDE, Meshes, annex, chain
 
 
 @cache
@@ -58,3 +60,19 @@ def test_incremental_checks_give_the_same_result_as_a_fresh_one(
         assert before.advertisements == fresh.advertisements
         assert before.until == fresh.until
         assert before.problem == fresh.problem
+
+
+def test_an_advertisement_follows_the_certificate_of_its_origin_in_another_own_mesh() -> None:
+    world, lan = Meshes("a", "b"), IPv6Network("2001:db8:1::/48")
+    origin, bridge = world.add("origin", "b", RoutePolicy(behind=frozenset([lan]))), world.add("ab", "ab", BRIDGE)
+    world.settle()
+    mesh = world["a"].id
+    member, annexes = world.members(mesh)[bridge.key], world.annexes[mesh][bridge.key]
+    overlays = frozenset(overlay_prefix(each.id) for each in world.meshes.values())
+    grants = {bridge.key: WIDE}
+    verified = MemberAdvertisements(mesh, bridge.key, VERIFIER)
+    for is_allowed in (False, True, False):
+        grants[origin.key] = WIDE if is_allowed else grant()
+        verified.check(member, annexes, overlays, lambda _, node: grants.get(node), WALL, 0.0)
+        assert (lan in verified.advertisements) is is_allowed
+        assert (verified.problem is None) is is_allowed
