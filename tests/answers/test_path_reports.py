@@ -87,7 +87,9 @@ def test_a_member_that_neither_wireguard_nor_gossip_reaches_is_a_problem() -> No
     fed.change(silent={other.key: m.Silence(NOW - 20, (ENDPOINT,))})
     assert fed.why(other.label)["reason"] == "WireGuard gets no answer from a"
     fed.feed(m.LinkFailed(HOME.id, fed.members[other.key].certified.curve, GOSSIP, "unreachable"))
-    assert "does a firewall separate the two hosts?" in fed.why(other.label)["reason"]
+    answer = fed.why(other.label)
+    assert "does a firewall separate the two hosts?" in answer["reason"]
+    assert answer["problem"] == answer["reason"]
     (problem,) = fed.dashboard.status(None, NOW)["problems"]
     assert problem["message"] == "neither WireGuard nor gossip has reached a for 20 s"
 

@@ -151,7 +151,7 @@ class Tracer:
         for view in self._views.values():
             owner = self._tunnel_owner(view, to) if steps and view.name == steps[0]["mesh"] else None
             if owner is not None:
-                paths = PathReport(view, self._own, now=0.0, wall=0)
+                paths = PathReport(view, self._own, self._now, self._wall)
                 if paths.path(owner).kind == "none":
                     raise _Unreachable(paths.reason(owner))
 
