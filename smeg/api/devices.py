@@ -26,7 +26,7 @@ from smeg.steps.devices import NewClient, NewFiles, new_device, new_static_clien
 router = APIRouter()
 
 
-class NewDevice(ExpiringDeviceArguments, QrOption):
+class NewDevice(ExpiringDeviceArguments, QrOption):  # A request. Its name is released in the OpenAPI document.
     dns: NotRequired[Annotated[list[str], Constraints("ip addresses", example=["9.9.9.9"])]]
     """DNS servers for the device."""
 
@@ -48,13 +48,11 @@ class CreateFilesRequest(DeviceOptions, QrOption):
     """A key that was made on the device. Then the files have no private key, and there are no QR codes."""
 
 
-class QrFields(QrField):
+class FilesWithQr(NewFiles, QrField):
+    """The configuration files of a device, optionally also as QR codes."""
+
     spare_qr: NotRequired[str | None]
     """The file for the spare peer as a QR code in SVG; only on request."""
-
-
-class FilesWithQr(NewFiles, QrFields):
-    """The configuration files of a device, optionally also as QR codes."""
 
 
 @operation(router, Http("POST /meshes/{mesh}/device-files", name="device_add", status=201, query=("qr",)))
@@ -97,12 +95,12 @@ def _create_files(daemon: Daemon, arguments: CreateFilesRequest, *, renew: bool)
     options = CreateFilesRequest(**arguments)
     wants_qr, public_key = options.pop("qr", False), options.pop("public_key", None)
     with new_device(daemon.ask, options, public_key, renew=renew) as files:
-        codes: QrFields = {}
+        response: FilesWithQr = {**files}
         if wants_qr and files["has_private_key"]:
-            codes["qr"] = svg(files["configuration"])
+            response["qr"] = svg(files["configuration"])
             if "spare_configuration" in files:
-                codes["spare_qr"] = svg(files["spare_configuration"])
-        return {**files, **codes}
+                response["spare_qr"] = svg(files["spare_configuration"])
+        return response
 
 
 @operation(router, Http("GET /meshes/{mesh}/wg-quick"))

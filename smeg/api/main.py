@@ -62,7 +62,8 @@ def main(
     try:
         host = _listen_address(address)
         file = token_file or state_folder(default_folders(os.geteuid() == 0, os.environ)[0]) / "api.token"
-        token = Secret(as_owner(file, lambda: read_or_create_token(file).reveal(), bytes))
+        # Root reads the file in a child process, as the daemon's user. That can return bytes, but no `Secret`.
+        token = Secret(as_owner(file, lambda: read_or_create_token(file).reveal(), result=bytes))
         sign_ins = SignIns(file.with_name(f"{file.name}.sign-ins"), token, time.time)
         try:
             sign_ins.load()

@@ -1,7 +1,7 @@
 """Serves `/api/v1`, the REST API of smegd (the program that smegmesh replaces), for clients that were written for it.
 
-Responses and errors (`{"error": "…"}`) keep their old form. One request differs: joining now needs a token, which is
-sent in the field `bootstrap` in place of the bootstrap address.
+Responses and errors keep their old form, but joining now needs a token, which is sent in the field `bootstrap`. The
+model names are released: `OldCreating` and `OldJoining` are requests, and `OldMade` and `OldJoined` their responses.
 """
 
 from __future__ import annotations

@@ -56,10 +56,10 @@ def translate_legacy_syntax(words: Sequence[str]) -> list[str]:
     command = RENAMED_COMMANDS.get(words[index], words[index])
     values, others = _extract_positional(command, words[index + 1 :])
     if any(word.startswith("-") for word in values.values()) and "--" not in others:
-        # After `--`, words that begin with a dash are not options.
-        others.append("--")
-    elif "mesh" in values:
-        # MESH is the first argument, and the second may be among the other words.
+        # `put-description MESH -d -x` needs `--`, after which `-x` is not an option.
+        return [*words[:index], command, *others, "--", *values.values()]
+    if "mesh" in values:
+        # In `query-mesh QUERY -m MESH`, the mesh moves to the front.
         return [*words[:index], command, *values.values(), *others]
     return [*words[:index], command, *others, *values.values()]
 

@@ -30,7 +30,6 @@ def with_sudo(command: str) -> str:
 
 
 def with_sudo_in_text(text: str) -> str:
-    """Apply `with_sudo` to every command in a message."""
     if _PERMISSIONS_HINT.fullmatch(text):
         return with_sudo(text)
     return _IN_BACKTICKS.sub(lambda match: f"`{with_sudo(match[1])}`", text)

@@ -1,7 +1,7 @@
 """Declares the commands that manage devices: plain WireGuard clients, such as phones, that connect through one peer.
 
-A device's "file" is its wg-quick configuration. An optional second file connects to a backup peer (`spare` in the
-JSON). "Static" is the older word for a device: `add-static` adds one without DNS names or its own IPv4 address.
+A device's "file" is its wg-quick configuration for its first peer; a second file may connect to a backup (`spare`).
+"Static" is the older word for a device, and a "range" is the mapped subnet (1:1 NAT) of a shared subnet.
 """
 
 from typing import Annotated, NotRequired, TypedDict
@@ -98,7 +98,7 @@ class AddDeviceRequest(DeviceOptions):
     domain: NotRequired[str]
     """The mesh's search domain."""
     options: NotRequired[ChosenOptions]
-    endpoint_addresses: NotRequired[list[str]]
+    endpoint_addresses: NotRequired[list[str]]  # What the endpoints in the files resolve to now.
     proof: NotRequired[str]
     """A signature by the device's key, which proves that the device belongs to this node."""
 
@@ -157,7 +157,7 @@ class PreparedDevice(TypedDict):
     better_peer: NotRequired[str]
     """If this node may be unreachable from outside: the name of an online peer that accepts connections."""
     spare: NotRequired[BackupPeer]
-    spare_id: str
+    spare_id: str  # The node id of `spare`, or empty if there is none.
     wireguard: NotRequired[str]
     """For a renewal: the device's current public WireGuard key."""
     options: ChosenOptions

@@ -2,7 +2,7 @@
 
 Eviction bans a member, whereas a forgotten member may join again. A member is quarantined if it joined with an overused
 token, and a short code is a one-time password for a token. A device's "file" is its wg-quick configuration, and its
-`spare` is a backup peer. Field docstrings are the text of the OpenAPI document.
+`spare` is a backup peer. Field docstrings are the released text of the OpenAPI document; comments are not in it.
 """
 
 from typing import Annotated, Literal, NotRequired, TypedDict
@@ -253,7 +253,7 @@ class EvictRequest(InMesh):
     """Also evict the members that the evicted node has admitted, directly or through others."""
 
 
-class Guest(NodeName):  # A member that the evicted node had admitted.
+class Guest(NodeName):  # A member that the evicted node had admitted. "This node" below is that member.
     stays: bool
     """Whether this node, which the evicted node had admitted, is still a member."""
 

@@ -26,8 +26,8 @@ class MeshRow(MeshName, DnsName):
     via: list[NodeName]
     """If this node is a client: its relay, then the peers with a direct tunnel."""
     members: int
-    alive: int  # The members whose daemon answers.
-    online: int  # Also counts the members whose host still answers although their daemon is down.
+    alive: int  # The members whose daemon answers. To be `online`, it is enough that the host answers.
+    online: int
     """The number of members whose `presence` is `online`, including this node."""
     devices: int
     devices_online: int
@@ -161,12 +161,12 @@ CONVERGE = Command(
 
 class PortTest(TypedDict):
     member: str
-    tcp: NotRequired[bool]
+    tcp: NotRequired[bool]  # Whether the member could connect to this host.
     udp: NotRequired[bool | None]
     """Null if nothing arrived, but the member has not shown that it can send UDP."""
     outside: NotRequired[bool]
     """Whether the member is outside the network of this host."""
-    ping: NotRequired[bool]
+    ping: NotRequired[bool]  # Whether this node answered the member's ping.
 
 
 class PortTests(TypedDict):

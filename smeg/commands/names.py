@@ -45,7 +45,7 @@ class NameList(TypedDict):
     """The domains outside the mesh's zone in which this host accepts the mesh's DNS records."""
     applied: bool
     """Whether the accepted domains are already in force in the hosts file and in systemd-resolved."""
-    undecided: list[str]
+    undecided: list[str]  # The short form of wiki.home.smeg is wiki. It waits for a check for conflicts.
     """The names that may still get a short form on this host."""
     older_members: list[str]
     """Members with a release that does not know these names."""

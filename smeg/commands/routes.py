@@ -18,7 +18,7 @@ class RouteRow(TypedDict):
     bridges: list[str]  # The bridges along `path`.
     state: str  # An unused route is `longer` than the best, `standby` if as short, or `waiting` to be installed.
     """`chosen` if the route is in use; otherwise `standby`, `longer` or `waiting`."""
-    parts: list[str]
+    parts: list[str]  # Subnets, into which load balancing splits a prefix. Empty if the route is unused.
     """The parts of the prefix for which this node uses the route."""
     rule: str
     """The reason for the state, in words. It has nothing to do with the rules of the mesh."""
@@ -95,7 +95,7 @@ Step = TypedDict("Step", {"mesh": str, "from": str, "to": str, "rule": str})  # 
 
 class AttemptRow(TypedDict):
     endpoint: str
-    by: str  # Who tried the endpoint.
+    by: str  # The protocol that tried the endpoint: `wireguard` or `gossip`.
     result: str
     age: float | None
     """The seconds since the attempt."""
@@ -109,7 +109,7 @@ class Trace(DnsName, PathFields):
     problem: str
     endpoints: list[AttemptRow]
     """For a member: the endpoints that were tried."""
-    addresses: list[str]  # Starts with the address that was traced.
+    addresses: list[str]
     """The destination. For the name of a member or a device, its IPv4 address follows."""
     notes: list[str]
     interface: NotRequired[str]

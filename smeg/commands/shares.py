@@ -19,7 +19,7 @@ class ShareRow(Advertiser):
     site: str
     translated: bool
     """Whether the subnet router uses source NAT, so that the subnet needs no route back to the mesh."""
-    used: bool
+    used: bool  # Whether this node routes the subnet through this subnet router.
     both_ways: bool
     """Whether machines in the network may open connections to members. For an IPv6 network, only the member that shares
     it knows this."""
@@ -43,7 +43,7 @@ class MeshOfShare(MeshName):  # A mesh, with this node's permissions in it.
     """Whether `exportRoutes` lets this node advertise the first network of the request in the mesh."""
     ipv4_for_all: bool
     """Whether an admin has given all members IPv4 addresses, or this node asks the members to have them."""
-    may_ask_for_ipv4: bool
+    may_ask_for_ipv4: bool  # Whether this node's certificate lets it send the request `ipv4`.
 
 
 class SharesRequest(TypedDict):
@@ -101,7 +101,7 @@ class SetIpv4Request(InMesh):
 
 
 class SignedIpv4Network(Changed):
-    range: str
+    range: str  # The IPv4 network of the members, not a mapped subnet as in `ShareRow`.
 
 
 SET_IPV4 = Command(

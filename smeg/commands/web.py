@@ -47,10 +47,10 @@ class NewSignIn(Changed):
     """When the token expires, in seconds since 1970."""
 
 
-class EndedSignIns(Changed):
+class EndedSignIns(Changed):  # The response to turning the web UI off, or to signing out.
     ended: list[SignInRow]
 
 
-class RemovedSignIns(EndedSignIns):
+class RemovedSignIns(EndedSignIns):  # The response to revoking the sign-ins of one machine ("the same machine").
     unchecked: list[SignInRow]
     """The remaining sign-ins whose machines the daemon could not name. They may belong to the same machine."""

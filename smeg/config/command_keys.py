@@ -1,7 +1,7 @@
 """Validates the keys that are declarative forms of commands: `share`, `services`, `alias`, `exitOffer` and `exitUse`.
 
 An entry of `share` (a shared subnet) or `services` is a short string, or a mapping with the options of its command. As
-in `values.py`, the validators raise `ValueError`.
+in `values.py`, the validators raise `ValueError`. The caller puts the key first, and what was expected last.
 """
 
 from __future__ import annotations
@@ -23,8 +23,8 @@ Options = Mapping[str, str | list[str] | None]
 """A mapping as the user wrote it."""
 ANY_EXIT = "any"
 NO_EXIT = "off"
-_BOOLEAN_ALIASES = {"0": NO_EXIT, "1": ANY_EXIT, "disabled": NO_EXIT, "enabled": ANY_EXIT, "null": ""}
-"""Values of `exitUse` that mean on or off. Taken for the name of an exit node, they would trigger the kill switch."""
+_EXIT_ALIASES = {"0": NO_EXIT, "1": ANY_EXIT, "disabled": NO_EXIT, "enabled": ANY_EXIT, "null": ""}
+"""Values of `exitUse` that mean on, off or unset. Taken for an exit node's name, they would trigger the kill switch."""
 _SERVICE = re.compile(r"(?P<name>[^:/ ]+) ?: ?(?P<port>[^:/ ]+)(/(?P<protocol>[a-z]+))?")
 _T = TypeVar("_T")
 
@@ -135,8 +135,8 @@ def _is_none(value: str | None) -> bool:
 def exit_choice(value: str | None) -> str:
     """`ANY_EXIT`, `NO_EXIT`, or the name or id of a member. Empty means that the key is not set."""
     text = optional_label(value)
-    if text in _BOOLEAN_ALIASES:
-        return _BOOLEAN_ALIASES[text]
+    if text in _EXIT_ALIASES:
+        return _EXIT_ALIASES[text]
     try:
         return ANY_EXIT if notation.read_boolean(text) else NO_EXIT
     except ValueError:

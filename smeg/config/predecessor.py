@@ -95,7 +95,7 @@ def translate(text: str) -> Translation:
             new = _NewKey(why=f"{new.name} is already set")
         if new.name:
             new_lines[new.name] = f"{new.name}: {new.value}"
-        rows.append(TranslatedKey(line, name, _display_value(node), now=new_lines.get(new.name, ""), why=new.why))
+        rows.append(TranslatedKey(line, name, _display_value(node), new_lines.get(new.name, ""), new.why))
     return Translation(tuple(rows), "".join(f"{new_lines[key.name]}\n" for key in KEYS if key.name in new_lines))
 
 

@@ -41,10 +41,11 @@ def isolation_problems(view: MeshView, own: NodeKey, policy: RoutePolicy | None 
     if member is None:
         return []
     peers = [key for key in table.rings.peers if key != own]
+    # A node may declare itself a client in its record, and yet have the role of a peer in the mesh.
     is_client = member.role is Role.CLIENT or bool(member.record.client)
     is_diallable = member.record.diallable and not is_client
-    lost = _lost_addresses(view, member) if is_diallable else []
-    can_be_found = is_diallable and not lost
+    old_hosts = _old_hosts(view, member) if is_diallable else []
+    can_be_found = is_diallable and not old_hosts
     possible_contacts = peers if is_client else [key for key in view.table if key != own]
     if not view.is_isolated or not possible_contacts or can_be_found:
         return []
@@ -53,19 +54,19 @@ def isolation_problems(view: MeshView, own: NodeKey, policy: RoutePolicy | None 
     # The kill switch is off if traffic may bypass a failed exit node (`or_direct`), and during `exit off --for`.
     has_kill_switch = policy is not None and not policy.or_direct and not policy.paused_until
     exits = chosen_exit_names(view, own, policy) if policy is not None and has_kill_switch else []
-    return [_diagnosis(view, table, peers, lost, exits)]
+    return [_diagnosis(view, table, peers, old_hosts, exits)]
 
 
-def _diagnosis(view: MeshView, table: Members, peers: list[NodeKey], lost: list[str], exits: list[str]) -> Problem:
-    """`lost` are this node's former addresses. The kill switch for the exit nodes `exits` blocks captive portals."""
-    stale_address_clause = f"they only know this node's old address, {with_and(lost)}"
+def _diagnosis(view: MeshView, table: Members, peers: list[NodeKey], old_hosts: list[str], exits: list[str]) -> Problem:
+    """`old_hosts` are this node's old addresses. The kill switch of the exit nodes `exits` blocks captive portals."""
+    stale_address_clause = f"they only know this node's old address, {with_and(old_hosts)}"
     if not peers:
-        cause = stale_address_clause if lost else "this node accepts no incoming connections"
+        cause = stale_address_clause if old_hosts else "this node accepts no incoming connections"
         message = f"no member of {view.name} answers, and {cause}"
-        return NO_PEER.problem(message, "moved" if lost else "not_dialled")
+        return NO_PEER.problem(message, "moved" if old_hosts else "not_dialled")
     dialled = sorted((each for each in view.dialled if each.peer in table), key=_result_rank)
     attempts = _describe_attempts(view, dialled) or first_few(map(view.display_name, peers))
-    message = f"no peer of {view.name} answers: {attempts}" + (f"; {stale_address_clause}" if lost else "")
+    message = f"no peer of {view.name} answers: {attempts}" + (f"; {stale_address_clause}" if old_hosts else "")
     if not dialled:
         return NO_PEER.problem(message)
     hint = _hint(view, table, dialled)
@@ -92,7 +93,7 @@ def with_dialled_endpoints(found: Sequence[Problem]) -> list[Problem]:
     return [replace(each, message=each.message + attempts) if each.code == code else each for each in found]
 
 
-def _lost_addresses(view: MeshView, own: Member) -> list[str]:
+def _old_hosts(view: MeshView, own: Member) -> list[str]:
     """The addresses that this node published when it last heard a member, and no longer has. IPv6 addresses often
     change, so they count only if it had no IPv4 address."""
     if view.last_contact is not None:
@@ -129,14 +130,14 @@ def _describe_attempt(dialled: DialledEndpoint) -> str:
 
 
 def _hint(view: MeshView, table: Members, dialled: Sequence[DialledEndpoint]) -> str:
-    """The hint for the first, most informative result. Except for timeouts, it has the name of the `DialResult`."""
+    """The hint for the first, most informative result. The result's name selects it, except after a timeout."""
     first = dialled[0]
-    remedy, endpoint, record = first.result.name.lower(), first.endpoint, table[first.peer].record
+    hint_name, endpoint, record = first.result.name.lower(), first.endpoint, table[first.peer].record
     if first.result in (DialResult.NO_ANSWER, DialResult.OTHER_NETWORK):
-        remedy, endpoint = _remedy_for_timeout(record, dialled)
+        hint_name, endpoint = _hint_name_for_timeout(record, dialled)
     tunnel_port = record.wireguard[0].port if record.wireguard else DEFAULT_WIREGUARD_PORT
     hint = NO_PEER.hint(
-        remedy,
+        hint_name,
         name=record.name,
         mesh=view.id[:SHORT_ID_LENGTH],
         host=first.address or endpoint.host,
@@ -148,7 +149,7 @@ def _hint(view: MeshView, table: Members, dialled: Sequence[DialledEndpoint]) ->
     return hint
 
 
-def _remedy_for_timeout(peer: Record, dialled: Sequence[DialledEndpoint]) -> tuple[str, Endpoint]:
+def _hint_name_for_timeout(peer: Record, dialled: Sequence[DialledEndpoint]) -> tuple[str, Endpoint]:
     """The name of the hint, and the endpoint that it is about. A private address is blamed only if the peer has no
     public address to which this host has a route."""
     first = dialled[0].endpoint

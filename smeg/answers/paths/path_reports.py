@@ -155,17 +155,17 @@ class PathReport(MemberPaths):
 
     def _add_preshared_key_fields(self, member: NodeKey, fields: PathFields) -> None:
         """Add whether the tunnel with a member has a preshared key, and its age or the reason why there is none."""
-        keys = self._view.preshared
-        key = keys.tunnels.get(member)
-        if key is None or key.no_key_reason is not None:
-            reason = key.no_key_reason if key is not None else keys.no_key_reason
+        preshared = self._view.preshared
+        status = preshared.tunnels.get(member)
+        if status is None or status.no_key_reason is not None:
+            reason = status.no_key_reason if status is not None else preshared.no_key_reason
             fields["preshared_key"] = "none"
             if reason is not None:
                 fields["preshared_key_reason"] = reason.value
             return
-        fields["preshared_key"] = "used" if key.used else "agreed"
-        if key.since is not None:
-            fields["preshared_key_age"] = round(max(0.0, self._now - key.since))
+        fields["preshared_key"] = "used" if status.used else "agreed"
+        if status.since is not None:
+            fields["preshared_key_age"] = round(max(0.0, self._now - status.since))
 
     def _why_silent(self, key: NodeKey) -> str:
         view, name = self._view, self._view.display_name(key)

@@ -38,7 +38,7 @@ class WithheldRoute(Struct, frozen=True):
 
 
 def withheld_routes(view: MeshView) -> list[WithheldRoute]:
-    """The routes that members withhold, including this node. Pruned members are skipped: their reasons are stale."""
+    """The withheld and last-resort routes of all members. Pruned members are skipped: their reasons are stale."""
     found = []
     for node, routes in withheld_offers(view.table, view.facts.annexes).items():
         for prefix, reason in routes.items():

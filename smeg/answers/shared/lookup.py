@@ -108,8 +108,9 @@ class Lookup(Struct, frozen=True):
             return find_host(self.views, text, self.wall)
         for view in self.views.values():
             facts = view.facts.at(self.wall)
-            members = ((member.address, facts.shown_ipv4(key)) for key, member in view.table.items())
-            for ipv6, ipv4 in (*members, *((each, facts.device_ipv4.get(each)) for each in facts.devices)):
+            members = [(member.address, facts.shown_ipv4(key)) for key, member in view.table.items()]
+            devices = [(ipv6, facts.device_ipv4.get(ipv6)) for ipv6 in facts.devices]
+            for ipv6, ipv4 in (*members, *devices):
                 if address in (ipv6, ipv4):
                     return Host(view, ipv6)
         hint = f"`smeg-cli why {address}` shows where its packets go"
@@ -137,9 +138,9 @@ class Lookup(Struct, frozen=True):
             host = find_host(competing_meshes, text, self.wall)
         except LocalError as error:
             return error.problem.code == "ambiguous-node"  # Several hosts have this name, rather than none.
+        # An id prefix that is shorter than `SHORT_ID_LENGTH` does not take precedence.
         member = host.view.table.at(host.address)
-        matches_short_id_prefix = member is not None and node_id(member).startswith(text)
-        return not matches_short_id_prefix
+        return member is None or not node_id(member).startswith(text)
 
     def _full_name(self, match: RecordMatch) -> str:
         return full_name(match.record.key, f"{match.view.name}.{self.zone}")
@@ -195,12 +196,12 @@ def find_memberships(views: Views, text: str) -> list[tuple[MeshView, NodeKey]]:
     matches = [key for key in dict.fromkeys(found) if key in members]
     if not matches:
         raise _unknown_node_error(views, members, text)
-    dead = {key for view in views.values() for key in view.pruned}
-    alive = [key for key in matches if key not in dead]
-    first_owners = name_keepers(members, namesakes=alive or matches)
-    if len(first_owners) > 1:
-        raise ambiguous_name_error(text, [describe_member(members[each], each in dead) for each in first_owners])
-    return [(view, first_owners[0]) for view in views.values() if first_owners[0] in view.table]
+    pruned = {key for view in views.values() for key in view.pruned}
+    alive = [key for key in matches if key not in pruned]
+    keepers = name_keepers(members, namesakes=alive or matches)
+    if len(keepers) > 1:
+        raise ambiguous_name_error(text, [describe_member(members[each], each in pruned) for each in keepers])
+    return [(view, keepers[0]) for view in views.values() if keepers[0] in view.table]
 
 
 def _unknown_node_error(views: Views, members: Mapping[NodeKey, Member], text: str) -> LocalError:

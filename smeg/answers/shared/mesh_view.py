@@ -1,6 +1,6 @@
-"""Caches the newest snapshot from each actor of one mesh, so that responses can be built without asking the actors.
+"""Caches the newest state that each actor of a mesh has sent, so that responses are built without asking the actors.
 
-A new snapshot needs a case in `MeshView.update`, and the Control actor as a receiver in `actors/runtimes/wiring.py`.
+A new message needs a case in `MeshView.update`, and the Control actor as a receiver in `actors/runtimes/wiring.py`.
 """
 
 from __future__ import annotations
@@ -92,13 +92,14 @@ class MeshView(Struct):
     dialled: tuple[m.DialledEndpoint, ...] = ()
     """The results of dialling peers while this node hears no member."""
     last_contact: m.FirstContact | None = None
+    """The latest `FirstContact`, which is sent again after each change of this node's endpoints."""
     wireguard_version: str = ""
     is_overloaded: bool = False
     name_index: MeshNames = field(default_factory=MeshNames)
     """A cache of the DNS labels, which `smeg/answers/names/dns_names.py` refreshes on demand."""
 
     def update(self, message: Message, node: NodeKey, wall: int = 0, now: float = 0.0) -> None:
-        """Store a snapshot of this mesh. `node` is this node. `wall` is Unix time, and `now` is monotonic seconds.
+        """Store a message about this mesh. `node` is this node. `wall` is Unix time, and `now` is monotonic seconds.
         Only the messages about members, liveness, paths and connectivity need these times."""
         self.history.update(message, wall, now)
         match message:
@@ -169,8 +170,8 @@ class MeshView(Struct):
             case m.PathsMeasured():
                 self.path_quality = message.paths
 
-    def _on_members_loaded(self, node: NodeKey, wall: int) -> None:
-        if len(self.table) == 1 and node in self.table:
+    def _on_members_loaded(self, own: NodeKey, wall: int) -> None:
+        if len(self.table) == 1 and own in self.table:
             # The only member has nobody to hear from, so its view is complete.
             self.has_contact = True
         elif self.table and not self.has_contact and self.loaded_at is None:
@@ -231,7 +232,6 @@ class MeshView(Struct):
 
     @property
     def relays(self) -> Relays:
-        """The relays of the clients, as the interface uses them."""
         return Relays(self.table, self.pruned, self.down)
 
     def state_of(self, key: NodeKey) -> MemberState:

@@ -52,24 +52,23 @@ def general_notes(
 def unreachable_member_notes(view: MeshView, node: NodeKey, now: float) -> list[Problem]:
     """A note about live members that packets do not reach: clients, and peers behind relays. A peer whose direct tunnel
     gets no response is a problem instead (`path_problems`)."""
-    unresponsive = view.silent_tunnels.keys()
-    behind_relays = {key for key, state in view.path_states.items() if state.is_silent_through_relay}
-    failing = (unresponsive | behind_relays) - view.pruned
-    if view.is_isolated or not failing:
+    silent = view.silent_tunnels.keys()
+    silent_via_relay = {key for key, state in view.path_states.items() if state.is_silent_through_relay}
+    if view.is_isolated or not (silent | silent_via_relay) - view.pruned:
         return []
-    paths, unreached = MemberPaths(view, node), []
+    paths, unreachable = MemberPaths(view, node), []
     for key, path in paths.all().items():
-        is_cut_off_client = path.next_hop in unresponsive and not view.table.rings.is_peer(key)
-        if (key in behind_relays or is_cut_off_client) and paths.condition(key) == "unreachable":
+        is_cut_off_client = path.next_hop in silent and not view.table.rings.is_peer(key)
+        if (key in silent_via_relay or is_cut_off_client) and paths.condition(key) == "unreachable":
             has_lasted = is_confirmed(view, key, now, far_end=paths.failing_tunnel_end(key))
             # A member that does not answer by gossip either may only be suspended.
             if has_lasted and not is_silent_by_gossip(view, key):
-                unreached.append(key)
-    if not unreached:
+                unreachable.append(key)
+    if not unreachable:
         return []
-    alive = "they are alive" if len(unreached) > 1 else "it is alive"
-    message = f"packets do not reach {_names(view, unreached)} in {view.name}, although {alive}"
-    return [diagnosed_problem(MEMBER_UNREACHABLE, message, view, best_diagnosed(view, unreached))]
+    alive = "they are alive" if len(unreachable) > 1 else "it is alive"
+    message = f"packets do not reach {_names(view, unreachable)} in {view.name}, although {alive}"
+    return [diagnosed_problem(MEMBER_UNREACHABLE, message, view, best_diagnosed(view, unreachable))]
 
 
 def tcp_fallback_notes(view: MeshView, node: NodeKey, now: float) -> list[Problem]:
@@ -77,7 +76,7 @@ def tcp_fallback_notes(view: MeshView, node: NodeKey, now: float) -> list[Proble
     paths = MemberPaths(view, node)
     by_reason: defaultdict[Reason | None, list[NodeKey]] = defaultdict(list)
     for key, state in view.path_states.items():
-        # A measured MTU is reported at once. Anything else is confirmed only after it has lasted for a while.
+        # A low MTU in the two ends' `agreement` on the path is reported at once, anything else once it has lasted.
         if state.tcp and (state.agreement.is_udp_mtu_low or is_confirmed(view, key, now, far_end=key)):
             by_reason[paths.chosen(key).reason].append(key)
     notes = list(_low_mtu_notes(view, by_reason[Reason.UDP_MTU_LOW]))
@@ -147,16 +146,15 @@ def _key_without_backup(kind: str, meshes: Sequence[str], purpose: str) -> Probl
 
 
 def duplicate_name_notes(view: MeshView, node: NodeKey) -> list[Problem]:
-    """A note if another live member has the same name as this node."""
     own, table = view.table.get(node), view.table.table
     name = own.record.name if own is not None else None
     same_name = [key for key, member in table.items() if member.record.name == name and key not in view.pruned]
     if not set(same_name) - {node}:
         return []
-    first_owners = name_keepers(table, same_name)
-    if first_owners == [node]:
+    keepers = name_keepers(table, same_name)
+    if keepers == [node]:
         outcome = "the name resolves to this node, which had it first"
-    elif node in first_owners:
+    elif node in keepers:
         outcome = "the name may resolve to either"
     else:
         outcome = "the name resolves to that one, which had it first"
@@ -166,6 +164,7 @@ def duplicate_name_notes(view: MeshView, node: NodeKey) -> list[Problem]:
 
 def _blocked_garbage_collection(view: MeshView) -> list[Problem]:
     """A note if the documents of former ephemeral members accumulate, because a member runs an older release."""
+    # Ephemeral members that have long been offline are hidden from `view.table`.
     members = view.members.with_hidden if view.members is not None else view.table
     credentials = view.snapshot.authority.credentials.values() if view.snapshot is not None else ()
     if not members.has_member_without_gc or not any(each.grant.ephemeral for each in credentials):

@@ -1,8 +1,8 @@
 """Builds the notes of `status` about members that are offline.
 
 Laptops sleep, and machines are switched off. That is not a fault, and `members` shows it. So an offline member gets a
-note only if other machines depend on it, and the note says what they are missing. An offline ("absent") member is
-either pruned (its host does not respond) or down (only its daemon does not).
+note only if other machines depend on it, and the note says what they are missing. An offline member is either
+pruned (its host does not respond) or down (only its daemon does not).
 """
 
 from __future__ import annotations
@@ -34,12 +34,12 @@ def offline_member_notes(view: MeshView, own: NodeKey, now: float, *, is_own_fau
     others = [member for key, member in view.table.items() if key != own]
     if own not in view.table or not others or view.history.seconds_online(now) < RESUME_GRACE_SECONDS:
         return []
-    absent = [member for member in others if view.history.stays_absent(member.key, now)]
-    # A node that hears nobody cannot know which members are absent.
-    if view.is_isolated or (absent == others and not view.down):
+    offline = [member for member in others if view.history.stays_absent(member.key, now)]
+    # A node that hears nobody cannot know which members are offline.
+    if view.is_isolated or (offline == others and not view.down):
         is_suspicious = is_own_fault or any(_is_normally_online(view, view.table[own], member) for member in others)
         return [isolation_note(view)] if is_suspicious else []
-    notes = list(_dependency_notes(view, absent)) if absent else []
+    notes = list(_dependency_notes(view, offline)) if offline else []
     if quarantined := first_few(member.record.name for member in view.quarantined):
         message = f"no traffic for {quarantined} in {view.name}: their token was used too often"
         notes.append(MEMBERS_OFFLINE.problem(message, "quarantine"))
@@ -49,53 +49,53 @@ def offline_member_notes(view: MeshView, own: NodeKey, now: float, *, is_own_fau
 def _is_normally_online(view: MeshView, own: Member, member: Member) -> bool:
     """Whether the member looks like a server. In a LAN-only mesh, the server is usually the oldest peer."""
     is_older_peer = member.role is Role.PEER and member.certified.serial < own.certified.serial
-    return is_older_peer or _is_public_peer(member) or any(_provided_services(view, member))
+    return is_older_peer or _is_public_peer(member) or any(_provided_functions(view, member))
 
 
-def _dependency_notes(view: MeshView, absent: list[Member]) -> Iterator[Problem]:
-    """Notes about the absent members that provide a service. Public peers count only if none of them is online."""
+def _dependency_notes(view: MeshView, offline: list[Member]) -> Iterator[Problem]:
+    """Notes about the offline members that others need. Public peers count only if none of them is online."""
     online = [each for each in view.table.values() if view.state_of(each.key) == "alive"]
     online_names = {each.record.name for each in online}
     has_public_peer = any(map(_is_public_peer, online))
-    servers = set() if has_public_peer else {member.key for member in absent if _is_public_peer(member)}
+    missed_public_peers = set() if has_public_peer else {member.key for member in offline if _is_public_peer(member)}
     needed: dict[NodeKey, list[str]] = {}
-    for member in absent:
-        services = list(_provided_services(view, member))
-        if member.key in servers:
-            services.append("connections between networks")
+    for member in offline:
+        functions = list(_provided_functions(view, member))
+        if member.key in missed_public_peers:
+            functions.append("connections between networks")
         is_replaced = member.key in view.pruned and member.record.name in online_names
-        if services and is_replaced:
-            yield _replaced_note(view, member, services)
-        elif services:
-            needed[member.key] = services
-    if pruned := {key: services for key, services in needed.items() if key in view.pruned}:
-        yield _pruned_note(view, pruned, server=next((key for key in pruned if key in servers), None))
-    if down := {key: services for key, services in needed.items() if key in view.down}:
+        if functions and is_replaced:
+            yield _replaced_note(view, member, functions)
+        elif functions:
+            needed[member.key] = functions
+    if pruned := {key: functions for key, functions in needed.items() if key in view.pruned}:
+        yield _pruned_note(view, pruned, public_peer=next((key for key in pruned if key in missed_public_peers), None))
+    if down := {key: functions for key, functions in needed.items() if key in view.down}:
         names = first_few(map(view.display_name, down))
         message = f"smeg-node does not answer on {names} in {view.name}, {_needed_for(down)}"
         yield MEMBERS_OFFLINE.problem(message, "daemon", names=names)
 
 
-def _pruned_note(view: MeshView, services: dict[NodeKey, list[str]], server: NodeKey | None) -> Problem:
-    names = first_few(map(view.display_name, services))
-    message = f"no answer from {names} in {view.name}, {_needed_for(services)}"
-    if server is None:
+def _pruned_note(view: MeshView, functions: dict[NodeKey, list[str]], public_peer: NodeKey | None) -> Problem:
+    names = first_few(map(view.display_name, functions))
+    message = f"no answer from {names} in {view.name}, {_needed_for(functions)}"
+    if public_peer is None:
         return MEMBERS_OFFLINE.problem(message, names=names)
-    return MEMBERS_OFFLINE.problem(message, "internet", names=names, server=view.display_name(server))
+    return MEMBERS_OFFLINE.problem(message, "internet", names=names, server=view.display_name(public_peer))
 
 
-def _needed_for(services: dict[NodeKey, list[str]]) -> str:
-    verb = "are" if len(services) > 1 else "is"
-    return f"which {verb} needed for {with_and(sorted(set().union(*services.values())))}"
+def _needed_for(functions: dict[NodeKey, list[str]]) -> str:
+    verb = "are" if len(functions) > 1 else "is"
+    return f"which {verb} needed for {with_and(sorted(set().union(*functions.values())))}"
 
 
-def _replaced_note(view: MeshView, old: Member, services: list[str]) -> Problem:
+def _replaced_note(view: MeshView, old: Member, functions: list[str]) -> Problem:
     """The note about an offline member whose name an online member has, as after a reinstallation."""
     name, short_id = old.record.name, node_id(old.key)[:SHORT_ID_LENGTH]
     is_only_one = sum(view.record_name(key) == name for key in view.pruned) == 1
     message = (
         f"{name} ({short_id}) is offline in {view.name}, and another member has its name; "
-        f"the offline one provided {with_and(sorted(services))}"
+        f"the offline one provided {with_and(sorted(functions))}"
     )
     old_name = name if is_only_one else short_id
     return MEMBERS_OFFLINE.problem(message, "replaced", name=name, mesh=view.name, old=old_name)
@@ -108,8 +108,8 @@ def _is_public_peer(member: Member) -> bool:
     return is_diallable and any(may_be_public_ipv4(endpoint.host) for endpoint in record.gossip)
 
 
-def _provided_services(view: MeshView, member: Member) -> Iterator[str]:
-    """The services of a member, in words. It announces most in annexes, the signed documents beside its record."""
+def _provided_functions(view: MeshView, member: Member) -> Iterator[str]:
+    """What a member provides, in words. It announces most in annexes, the signed documents beside its record."""
     annexes = view.facts.annexes.get(member.key, {})
     prefixes = advertised(annexes).keys()
     if DEFAULT in prefixes:

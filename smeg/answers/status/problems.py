@@ -87,11 +87,11 @@ def _unreachable_peers(view: MeshView, own: NodeKey, now: float) -> list[Problem
     if not failing or view.is_isolated:
         return []
     paths = MemberPaths(view, own)
+    # The silence is None while a relay carries the traffic.
     silences = {key: paths.silence(key) for key in failing if key not in view.down}
-    # There is no outage while a relay carries the traffic.
     outage_seconds = {key: round(now - each.since, 1) for key, each in silences.items() if each is not None}
     overdue = (key for key, seconds in outage_seconds.items() if seconds >= UNREACHABLE_AFTER)
-    # Confirming also waits until the failing tunnel, to the peer or its relay, has had time to recover from a suspend.
+    # An outage counts only once the tunnel has had time to recover from a suspend.
     peers = [key for key in overdue if is_confirmed(view, key, now, far_end=paths.failing_tunnel_end(key))]
     if not peers:
         return []

@@ -68,13 +68,13 @@ class Tracer:
         trace = _empty_trace(str(to), self._name_at(to))
         view = next((view for view in self._views.values() if to in overlay_prefix(view.id)), None)
         try:
-            trace["steps"] = self._steps_within(view, to) if view is not None else self._steps_beyond(to)
+            trace["steps"] = self._steps_within_mesh(view, to) if view is not None else self._steps_beyond(to)
             self._raise_if_first_hop_fails(trace["steps"], to)
         except _Unreachable as error:
             return {**trace, "reached": False, "problem": str(error)}
         return trace
 
-    def _ipv4_addresses(self, view: MeshView) -> dict[IPv6Address, IPv4Address]:
+    def _own_and_device_ipv4(self, view: MeshView) -> dict[IPv6Address, IPv4Address]:
         """The IPv4 addresses of this node and of the devices, by their IPv6 addresses."""
         found = dict(view.facts.at(self._wall).device_ipv4)
         if view.routes is not None and view.routes.address is not None and self._own in view.table:
@@ -87,14 +87,14 @@ class Tracer:
             if to in overlay_prefix(view.id) and view.routes is not None and view.routes.address is not None:
                 key = view.table.at_current_or_former(to)
                 prefix = view.routes.ipv4_addresses.get(key) if key is not None else None
-                found = prefix.network_address.ipv4_mapped if prefix else self._ipv4_addresses(view).get(to)
+                found = prefix.network_address.ipv4_mapped if prefix else self._own_and_device_ipv4(view).get(to)
                 return [found] if found is not None else []
         return []
 
     def _trace_ipv4(self, to: IPv4Address) -> Trace:
         """The steps to a member or a device, to a host in a shared subnet, or through an exit node."""
         for view in self._views.values():
-            for owner, address in self._ipv4_addresses(view).items():
+            for owner, address in self._own_and_device_ipv4(view).items():
                 if address == to:
                     return self._trace_ipv6(owner)
         routes = list(self._ipv4_routes(to))
@@ -170,8 +170,7 @@ class Tracer:
                 return f"{device.name} of {view.display_name(peer)} in {view.name}"
         return ""
 
-    def _steps_within(self, view: MeshView, to: IPv6Address) -> list[Step]:
-        """The steps to an address inside one of this node's meshes."""
+    def _steps_within_mesh(self, view: MeshView, to: IPv6Address) -> list[Step]:
         key = view.table.at_current_or_former(to)
         if key is None:
             return self._steps_to_device(view, to)
@@ -182,16 +181,14 @@ class Tracer:
         return self._steps_to_member(view, to, key, f"{view.display_name(key)} has the address {to}")
 
     def _steps_to_device(self, view: MeshView, to: IPv6Address) -> list[Step]:
-        """The steps to a device, through the peer that serves it."""
         if (entry := view.facts.at(self._wall).devices.get(to)) is not None:
             primary_peer, device = entry
             if device.details is not None and device.details.disabled:
                 raise _Unreachable(f"the device {device.name} is disabled on {view.display_name(primary_peer)}")
         prefix = host_prefix(to)
         peers = view.plan.peers.values() if view.plan is not None else ()
-        ipv6_allowed_ips = ([each for each in peer.allowed_ips if not each.subnet_of(ALL_IPV4)] for peer in peers)
         # A device of this node is a WireGuard peer whose only IPv6 AllowedIP is its own address.
-        if [prefix] in ipv6_allowed_ips:
+        if any([each for each in peer.allowed_ips if not each.subnet_of(ALL_IPV4)] == [prefix] for peer in peers):
             return [_step(view.name, "here", str(to), "the device with this address connects to this node")]
         via = next((route.via for route in view.chosen_routes if route.prefix == prefix), None)
         if via is None:
@@ -207,21 +204,21 @@ class Tracer:
         if key not in view.table:
             # The snapshot of the routes lags slightly behind that of the members.
             raise _Unreachable(f"the route leads to {view.display_name(key)}, which is no longer a member")
-        owner, own = self._tunnel_owner(view, to), view.table.get(self._own)
-        first = MemberPaths(view, self._own).chosen(owner).next_hop if owner is not None else None
-        if first is None and view.plan is not None and own is not None and own.role is Role.CLIENT:
+        owner, own_member = self._tunnel_owner(view, to), view.table.get(self._own)
+        first_hop = MemberPaths(view, self._own).chosen(owner).next_hop if owner is not None else None
+        if first_hop is None and view.plan is not None and own_member is not None and own_member.role is Role.CLIENT:
             raise _Unreachable(no_relay_reason(view))
-        if first is None or first == key:
-            return [_step(view.name, "here", view.display_name(key), last_reason)]
-        reason = f"there is no direct tunnel to {view.display_name(key)}, so {view.display_name(first)} relays"
-        steps = [_step(view.name, "here", view.display_name(first), reason)]
-        at, member = first, view.table[key]
-        relays = view.relays.of(member) if member.role is Role.CLIENT else None
-        if relays is not None and not relays.carries_packets_of(first):
-            reason = f"{view.display_name(key)} is a client, and {view.display_name(relays.relay)} is its relay"
-            steps.append(_step(view.name, view.display_name(at), view.display_name(relays.relay), reason))
-            at = relays.relay
-        return [*steps, _step(view.name, view.display_name(at), view.display_name(key), last_reason)]
+        name = view.display_name(key)
+        if first_hop is None or first_hop == key:
+            return [_step(view.name, "here", name, last_reason)]
+        hop_name = view.display_name(first_hop)
+        steps = [_step(view.name, "here", hop_name, f"there is no direct tunnel to {name}, so {hop_name} relays")]
+        relays = view.relays.of(view.table[key]) if view.table[key].role is Role.CLIENT else None
+        if relays is not None and not relays.carries_packets_of(first_hop):
+            relay_name = view.display_name(relays.relay)
+            steps.append(_step(view.name, hop_name, relay_name, f"{name} is a client, and {relay_name} is its relay"))
+            hop_name = relay_name
+        return [*steps, _step(view.name, hop_name, name, last_reason)]
 
     def _tunnel_owner(self, view: MeshView, to: IPv6Address) -> NodeKey | None:
         """The member whose AllowedIPs have the longest match for an address. None while there is no interface."""
@@ -278,7 +275,8 @@ class Tracer:
 
 
 def _covers(candidate: CandidateRoute, to: IPv6Address) -> bool:
-    """A route into another mesh covers only some parts (hash buckets) of its prefix, which have a bit in `mask`."""
+    """A route into another mesh covers only the parts (hash buckets) of its prefix that have a bit in `mask`, unless
+    its next hop is the originator: the node that first advertised the prefix."""
     is_load_balanced = candidate.leads_into_mesh and not candidate.is_originator
     return not is_load_balanced or bool(candidate.mask & (1 << part_of(to)))
 

@@ -81,7 +81,7 @@ def restore(
     ciphertext = read_encrypted(file, "backup")
     folder = load_config(config_file).state_dir
     # Probe the lock, so that a running daemon is reported before the user types the passphrase.
-    as_owner(folder, lambda: _lock(folder).close(), object)
+    as_owner(folder, lambda: _lock(folder).close(), result=object)
     archive = decrypt_with_passphrase(ciphertext, passphrase_file)
     names, old_state = as_owner(folder, lambda: _restore(folder, archive, replace), tuple[tuple[str, ...], str | None])
     result = {"meshes": list(names), "folder": str(folder), "set_aside": old_state, "changed": True}
@@ -90,7 +90,7 @@ def restore(
 
 def _restore(folder: Path, archive: bytes, replace: bool) -> tuple[tuple[str, ...], str | None]:
     """Unpack a backup. Returns the names of its meshes, and the folder to which `replace` has moved the old state."""
-    moved: list[Path] = []
+    moved: list[Path] = []  # `restore_archive` calls the lambda only if there are meshes to move.
     with closing(_lock(folder)):
         names = restore_archive(folder, archive, (lambda: moved.append(set_aside(folder))) if replace else None)
     return names, str(moved[0]) if moved else None
@@ -130,12 +130,12 @@ def state_archive(settings: CliSettings, config_file: Path | None) -> Iterator[t
             raise
     else:
         # A compromised daemon could name any file on this host, so open it with the daemon's own privileges.
-        archive = as_user(_user_of_daemon(settings), lambda: _read_and_remove(Path(response["archive"])), bytes)
+        archive = as_user(_user_of_daemon(settings), lambda: _read_and_remove(Path(response["archive"])), result=bytes)
         yield archive, lambda: settings.ask(BACKUP_WRITTEN({"meshes": response.get("meshes", [])}))
         return
     folder = load_config(config_file).state_dir
-    archive, meshes = as_owner(folder, lambda: _archive_without_daemon(folder), tuple[bytes, frozenset[str]])
-    yield archive, lambda: as_owner(folder, lambda: _mark_backed_up(folder, meshes), object)
+    archive, meshes = as_owner(folder, lambda: _archive_without_daemon(folder), result=tuple[bytes, frozenset[str]])
+    yield archive, lambda: as_owner(folder, lambda: _mark_backed_up(folder, meshes), result=object)
 
 
 def _user_of_daemon(settings: CliSettings) -> User:

@@ -2,7 +2,7 @@
 
 It also formats the state of a member and the path to it for `show`, `why` and `ping`. A row's `state` is the failure
 detector's verdict, or `quarantined` if the member joined with an overused token. Its `condition` is the same, except
-that it is `unreachable` if packets do not reach a live member. Its `presence` reduces this to online or offline.
+that it is `unreachable` if packets do not reach a live member. Its `presence` is online, offline or disabled.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ from smeg.commands.members import MEMBERS, DeviceRow, MemberList, MemberRow, Mem
 STATES = get_args(MemberState)
 _STATE_CHOICES = ("online", "offline", "disabled", *STATES)
 _MIN_LOSS_SHOWN = 0.01
-_MIN_WIDE_COLUMNS = 72
+_MIN_ROOMY_COLUMNS = 72
 """On a narrower terminal, the words "last seen" are omitted."""
 
 
@@ -79,8 +79,8 @@ def _show_overview(result: MemberList) -> None:
         return
     rows.sort(key=lambda row: cell_text(row, "name"))
     address_field = "ipv4" if any(row.get("ipv4") for row in rows) else "address"
-    is_wide = terminal_width() >= _MIN_WIDE_COLUMNS
-    states = [presence_text(row, in_full=is_wide) for row in rows]
+    has_room = terminal_width() >= _MIN_ROOMY_COLUMNS
+    states = [presence_text(row, in_full=has_room) for row in rows]
     # The long states, such as "offline, last seen 2 h ago", do not widen the column.
     width = max(len(state) for state in ("STATE", *states) if "," not in state)
     heading = f"{'STATE':{width}}  PATH"
@@ -94,8 +94,8 @@ def _show_overview(result: MemberList) -> None:
         has_path = row.get("presence") not in ("offline", "disabled")
         state_and_path = f"{state:{width}}  {path}".rstrip() if has_path else state
         lines.append([name, cell_text(row, address_field), state_and_path, _tags(row)])
-    # Until the table fits, these columns are truncated in turn, at most down to these widths.
-    truncations = (("TAGS", 16), (heading, 27), ("NAME", 24), ("TAGS", 8), (heading, 27 if is_wide else 17),
+    # Until the table fits, each (column, minimum width) is applied in turn, so that no column is cut short at once.
+    truncations = (("TAGS", 16), (heading, 27), ("NAME", 24), ("TAGS", 8), (heading, 27 if has_room else 17),
                    ("NAME", 12), ("TAGS", 0), (heading, 7), ("NAME", 6))  # fmt: skip
     show_truncated_table(["NAME", address_field.upper(), heading, "TAGS"], lines, truncations)
 

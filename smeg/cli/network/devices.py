@@ -1,6 +1,6 @@
 """Implements `smeg-cli device`, which manages phones and other plain WireGuard clients that run no daemon.
 
-A device's "file" is its wg-quick configuration. An optional second file connects to a "spare" peer, for failover.
+A device's "file" is its wg-quick configuration. An optional second file connects to a backup ("spare") peer.
 A shared subnet may also be "mapped" to another prefix by 1:1 NAT; the option `--networks` calls that prefix a range.
 """
 
@@ -149,11 +149,11 @@ def _issue_files(
     prints_files = output is None and is_text_output
     as_qr = _choose_qr(qr=qr, prints_files=prints_files, has_private_key=public_key is None, has_spare=has_spare)
     paths = _output_paths(output, has_spare)
-    reported: list[str] = []
+    shown_warnings: list[str] = []
 
     def warn(warnings: list[str]) -> None:
         if is_text_output:
-            reported.extend(warnings)
+            shown_warnings.extend(warnings)
             _warn_and_confirm(warnings, may_prompt=as_qr)
 
     with ExitStack() as stack:
@@ -166,12 +166,12 @@ def _issue_files(
         sys.stdout.flush()
         if is_text_output:
             # These come last, because a QR code would scroll them out of the window.
-            for remark in (each for each in files["remarks"] if each not in reported):
+            for remark in (each for each in files["remarks"] if each not in shown_warnings):
                 report("warning" if remark in files["warnings"] else "note", remark)
     if is_text_output:
-        renewed = "has a new key, and its old file no longer works; it is"
-        outcome = renewed if is_renewal else f"is now in {options['mesh']} as"
-        report("done", f"{files['name']} {outcome} {files['dns_name']}, at {files['ipv4']} and {files['address']}")
+        added = f"{files['name']} is now in {options['mesh']} as {files['dns_name']}"
+        renewed = f"{files['name']} has a new key, and its old file no longer works; it is {files['dns_name']}"
+        report("done", f"{renewed if is_renewal else added}, at {files['ipv4']} and {files['address']}")
         _show_import_hints(files, options["mesh"], paths, as_qr)
 
 
@@ -271,7 +271,7 @@ def _show_devices(result: DeviceList) -> None:
         return
     empty = {title for title, field in _OPTIONAL_COLUMNS.items() if not any(row.get(field) for row in rows)}
     columns = {title: cell for title, cell in _COLUMNS.items() if title not in empty}
-    show_rows(rows, columns, ("ADDRESS", "EXPIRES", "TAGS", "EXIT"))
+    show_rows(rows, columns, optional=("ADDRESS", "EXPIRES", "TAGS", "EXIT"))
     for row in rows:
         for reason in row.get("outdated", ()):
             report("note", f"{row['name']} needs a new file: {reason}")

@@ -39,7 +39,7 @@ def await_names(daemon: DaemonClient, members: Collection[str], mesh: str) -> li
     """Wait until this host resolves the names of these members, if smeg-node is configured to provide them. Returns
     hints about the short names that do not resolve to their members."""
     config = load_config(None)
-    if not config.hosts_file and not _uses_resolved(config):
+    if not config.hosts_file and not _uses_systemd_resolved(config):
         return []
     fqdns = {name: f"{name}.{mesh}.{config.dns_zone}" for name in members}
     fqdn_deadline = time.monotonic() + _FQDN_TIMEOUT
@@ -69,7 +69,7 @@ def _hints(status: Status, pending: Mapping[str, str]) -> list[str]:
 def await_own_name(daemon: DaemonClient, mesh: str) -> None:
     """Wait until the daemon has checked that this host resolves the names of a mesh, if it is configured to."""
     config = load_config(None)
-    if config.hosts_file == HOSTS_FILE or _uses_resolved(config):
+    if config.hosts_file == HOSTS_FILE or _uses_systemd_resolved(config):
         for _ in poll_for(_CHECK_TIMEOUT):
             status = daemon.ask(STATUS({"mesh": mesh}))
             has_failed = any(note["code"] == NAMES_NOT_FOUND.code for note in status.get("notes", []))
@@ -85,13 +85,14 @@ def dns_names(daemon: DaemonClient, mesh: str) -> dict[str, str]:
     return {}
 
 
-def _uses_resolved(config: Config) -> bool:
+def _uses_systemd_resolved(config: Config) -> bool:
     return bool(config.dns_address and config.dns_resolved and is_system_resolver())
 
 
 def await_record(daemon: DaemonClient, mesh: str, name: str) -> list[str]:
     """Wait until the daemon has checked whether this host resolves the DNS record `name`. Returns warnings, and never
-    raises, because the record has been added either way."""
+    raises, because the record has been added either way. Its state is `unchecked` until then, and `active` if it
+    resolves. It is `undecided` while the daemon checks whether the short name is free."""
     try:
         for _ in poll_for(_RECORD_TIMEOUT):
             records = daemon.ask(LIST_NAMES({"mesh": mesh}))
@@ -133,5 +134,5 @@ def _missing_names(config: Config, fqdns: Collection[str], short: Collection[str
 
 def _resolves(name: str) -> bool:
     with suppress(LocalError):
-        return bool(resolve(name, 1, _LOOKUP_TIMEOUT))
+        return bool(resolve(name, port=1, timeout=_LOOKUP_TIMEOUT))
     return False

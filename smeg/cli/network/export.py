@@ -86,14 +86,14 @@ def _export_device(
 ) -> None:
     if output is None and not qr and settings.machine_format is None and sys.stdout.isatty():
         raise click.UsageError("private keys are not printed on a terminal: add --output FILE or --qr, or use a pipe")
-    adding = new_static_client(settings.ask, mesh, name, expires, dns)
+    adding_device = new_static_client(settings.ask, mesh, name, expires, dns)  # It is added only by the `with`.
     if output is not None:
-        with new_file(output, PRIVATE) as write, adding as (device, text):
+        with new_file(output, PRIVATE) as write, adding_device as (device, text):
             write(text)
         message = f"{name} is now in {mesh}; its configuration is in {output}"
         show_done(settings, {**device, "file": str(output)}, message)
     else:
-        with adding as (device, text):
+        with adding_device as (device, text):
             if settings.machine_format is not None:
                 settings.write({**device, "configuration": text})
             elif not qr:
@@ -114,7 +114,7 @@ def delete_static(settings: CliSettings, mesh: str, name: str) -> None:
 
 
 def private_key(plan: InterfacePlan, config_file: Path | None) -> str:
-    """Read the private key of the interface that `plan` describes, in base64. Raises `LocalError`."""
+    """Read the private key of the interface that `plan` describes, in base64. Raises `LocalError` or `RemoteError`."""
     mesh = plan["mesh"]["id"] if "mesh" in plan else ""
     if not mesh.isalnum():
         hint = "use the same release of smeg-cli and smeg-node"

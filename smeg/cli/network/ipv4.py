@@ -24,6 +24,7 @@ def ipv4(settings: CliSettings, mesh: str, switch: str, net: str | None) -> None
     """
     if net and switch == "off":
         raise click.UsageError("--range can only be used with `on`")
+    # An admin signs the mesh's IPv4 network. Other nodes can only ask the members for IPv4, and get an empty `range`.
     if switch == "on":
         result = enable_ipv4(settings.ask, mesh, net or "")
         summary = "all members get IPv4 addresses" + (f" in {result['range']}" if result["range"] else "")

@@ -88,27 +88,27 @@ def add(
         raise click.UsageError("--ipv4-address is for one host")
     destinations = {host: with_default_port(host, port) for host in hosts}
     results: _Results = {host: {} for host in hosts}
-    local = common.own_node(settings)
+    daemon = common.own_node(settings)
     with common.signals_as_interrupts(), closing(Builds(packages)) as builds, ExitStack() as connections:
-        needs_setup = needs_up(settings, local, mesh)
-        target_mesh = None if needs_setup else mesh_to_add_to(local, mesh or only_mesh(local))
+        needs_setup = needs_up(settings, daemon, mesh)
+        target_mesh = None if needs_setup else mesh_to_add_to(daemon, mesh or only_mesh(daemon))
         new_machines = {}
         for host, destination in destinations.items():
             try:
-                new_machines[host] = _prepare(builds, host, destination, keys, connections)
+                new_machines[host] = _prepare(builds, host, destination, connections, ssh_keys=keys)
             except SmegError as error:
                 results[host] = _report_failure(host, error)
         all_prepared = new_machines.keys() == destinations.keys()
         if all_prepared:
             if target_mesh is None:
                 bring_up(settings, mesh)
-                target_mesh = mesh_to_add_to(local, mesh or only_mesh(local))
+                target_mesh = mesh_to_add_to(daemon, mesh or only_mesh(daemon))
             admission = AdmissionArguments(
                 mesh=target_mesh["id"], tags=list(tags), prefixes=list(prefixes), exit=exit_, ephemeral=ephemeral
             )
             if role is not None:
                 admission["role"] = role
-            request = AddRequest(local, target_mesh, admission, name, ipv4_address)
+            request = AddRequest(daemon, target_mesh, admission, name, ipv4_address)
             results |= _run_all(request, {host: AddJob(request, each) for host, each in new_machines.items()})
             _await_names(request, [str(fields["name"]) for fields in results.values() if "name" in fields])
         else:
@@ -120,9 +120,9 @@ def add(
     return FAILED if any("error" in fields for fields in results.values()) else 0
 
 
-def _prepare(builds: Builds, host: str, destination: str, keys: list[Setting], connections: ExitStack) -> NewMachine:
+def _prepare(builds: Builds, host: str, destination: str, stack: ExitStack, ssh_keys: list[Setting]) -> NewMachine:
     common.report_progress(host, "logging in")
-    connection = connections.enter_context(closing(log_in(ssh_accounts(), destination, as_options(keys))))
+    connection = stack.enter_context(closing(log_in(ssh_accounts(), destination, as_options(ssh_keys))))
     machine = RemoteMachine(connection)
     machine.become_root(common.ask_password)
     return NewMachine(machine, builds, partial(common.report_progress, host))

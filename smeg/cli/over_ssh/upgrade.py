@@ -61,21 +61,21 @@ def upgrade(
         raise click.UsageError("name the members to upgrade, or give --all")
     if from_source and packages:
         raise click.UsageError("give either --from-source or --package")
-    local = common.own_node(settings)
-    member_list = local.ask(MEMBERS({"mesh": mesh or only_mesh(local)}))
+    daemon = common.own_node(settings)
+    member_list = daemon.ask(MEMBERS({"mesh": mesh or only_mesh(daemon)}))
     mesh_id, all_rows = member_list["mesh"]["id"], member_list["members"]
+    named = [_split_port(text) for text in members]
+    _reject_former_names(daemon, member_list, [name for name, _ in named])
+    confirm = partial(confirm_id_prefix, settings, mesh_id, action="Upgrade {}", daemon=daemon)
+    confirmed = named if dry_run else [(confirm(name), own_port) for name, own_port in named]
+
     others = sorted((row for row in all_rows if not row["self"]), key=lambda row: row["name"])
-    targets = [_split_port(text) for text in members]
-    _reject_former_names(local, member_list, [name for name, _ in targets])
-    if not dry_run:
-        confirm = partial(confirm_id_prefix, settings, mesh_id, action="Upgrade {}", daemon=local)
-        targets = [(confirm(name), ssh_port) for name, ssh_port in targets]
-    selected = others if all_members else find_members(all_rows, [name for name, _ in targets])
-    ports = {row["node"]: port for row in selected if port}
-    ports |= {find_members(all_rows, [name])[0]["node"]: ssh_port for name, ssh_port in targets if ssh_port}
-    logins = MemberLogins(local, member_list, user, keys, ports)
+    selected = others if all_members else find_members(all_rows, [name for name, _ in confirmed])
+    ssh_ports = {row["node"]: port for row in selected if port}
+    ssh_ports |= {find_members(all_rows, [name])[0]["node"]: own_port for name, own_port in confirmed if own_port}
+    logins = MemberLogins(daemon, member_list, user, keys, ssh_ports)
     with common.signals_as_interrupts(), closing(Builds(packages, only_sources=from_source)) as builds:
-        upgrader = Upgrader(local, builds, mesh_id, logins.log_in, common.ask_password, dry_run)
+        upgrader = Upgrader(daemon, builds, mesh_id, logins.log_in, common.ask_password, dry_run)
         rows = list(_upgrade_sequentially(upgrader, selected))
     states = {row["state"] for row in rows}
     _report_advice(states, logins.zone)
@@ -107,13 +107,13 @@ def _split_port(text: str) -> tuple[str, int | None]:
     return name, int(port)
 
 
-def _reject_former_names(local: DaemonClient, member_list: MemberList, texts: Sequence[str]) -> None:
+def _reject_former_names(daemon: DaemonClient, member_list: MemberList, texts: Sequence[str]) -> None:
     """Keep the name of a former member from being taken for another member's id prefix. Only the daemon knows those
     names, so it is asked about each id prefix, and raises `LocalError` for such a name."""
     for text in texts:
         if find_members(member_list["members"], [text])[0]["node"].startswith(text.lower()):
             with suppress_codes("unknown-command"):
-                local.ask(IDENTIFY({"mesh": member_list["mesh"]["id"], "node": text}))
+                daemon.ask(IDENTIFY({"mesh": member_list["mesh"]["id"], "node": text}))
 
 
 def _upgrade_sequentially(upgrader: Upgrader, members: Sequence[MemberRow]) -> Iterator[dict[str, object]]:

@@ -72,6 +72,7 @@ def down(settings: CliSettings, direct: bool, keep_block: bool, yes: bool) -> No
         report("warning", warning)
     if not yes and _is_login_through_mesh(member_lists):
         _confirm_losing_login(settings)
+    # Without an option, a first `down` asks and then lifts the kill switch, and a repeated one leaves it as it is.
     lifts_kill_switch = direct or not (keep_block or was_down)
     if lifts_kill_switch and not direct and _is_kill_switch_enabled(config):
         _confirm_lifting_kill_switch(settings)

@@ -49,8 +49,8 @@ def join(settings: CliSettings, invitation: str | Code, deadline: float | None) 
     daemon is still starting the mesh.
     """
     attempt = partial(_request_or_joined_mesh, settings, invitation)
-    request = _retry(attempt, ("code-unanswered",), deadline or time.monotonic())
-    if isinstance(request, str):
+    request = _retry(attempt, ("code-unanswered",), deadline or time.monotonic())  # Without a deadline, try once.
+    if isinstance(request, str):  # This node has joined already, and this is the name of the mesh.
         return find_or_create_mesh(settings, name=request, deadline=deadline)
 
     def send_join() -> dict[str, Any]:
@@ -122,11 +122,11 @@ def _leave_empty_meshes_of_same_name(settings: CliSettings, token: str) -> list[
     `up` creates such a mesh if it is run without a code by mistake. Empty means no other member, no device
     (`statics`), and no valid token except those behind short codes.
     """
-    invitation = read_token(token)
+    parsed_token = read_token(token)
     left = []
     for mesh in settings.ask(LIST_MESHES({})).get("meshes", []):
         reference: InMesh = {"mesh": mesh["id"]}
-        if mesh["id"] == invitation.mesh or mesh.get("name") != invitation.name or mesh.get("members") != 1:
+        if mesh["id"] == parsed_token.mesh or mesh.get("name") != parsed_token.name or mesh.get("members") != 1:
             continue
         tokens = settings.ask(LIST_TOKENS(reference)).get("tokens", [])
         has_valid_token = any(each["state"] == "valid" and not may_belong_to_code(each) for each in tokens)

@@ -151,23 +151,23 @@ def up(
         ipv4_fields = await_address(settings, mesh_id, ipv4_address)
     has_joined = membership.get("did") == "joined"
     try:
-        reached, unreachable = ([], []) if no_ping else _ping_members(settings, mesh_id, has_joined, deadline)
+        reached, silent = ([], []) if no_ping else _ping_members(settings, mesh_id, has_joined, deadline)
     except LocalError as error:
         if error.problem.code == "unknown-mesh":
             check_not_evicted(settings)
         raise
-    is_isolated = bool(unreachable) and not reached
+    is_isolated = bool(silent) and not reached
     if code_or_token is not None and not is_isolated:
         remove_cached_token(code_or_token)
     setup = {**membership, **service, **ipv4_fields, "changed": service["changed"] or not membership.get("already")}
     wants_invite = not (no_invite or was_down)
-    result = _collect_result(settings, setup, reached, unreachable, wants_invite)
+    result = _collect_result(settings, setup, reached, silent, wants_invite)
     settings.show(result, partial(_show_result, wants_invite=wants_invite, ask=settings.ask))
     return UNHEALTHY if is_isolated else 0
 
 
 def _collect_result(
-    settings: CliSettings, setup: Mapping[str, Any], reached: list[str], unreachable: list[str], wants_invite: bool
+    settings: CliSettings, setup: Mapping[str, Any], reached: list[str], silent: list[str], wants_invite: bool
 ) -> _Result:
     """Wait for the members' DNS names, and add the pings and the advice to the fields that the `setup` has returned."""
     mesh_id, mesh_name, has_joined = str(setup["mesh"]["id"]), str(setup["mesh"]["name"]), setup.get("did") == "joined"
@@ -180,8 +180,8 @@ def _collect_result(
         "dns_name": dns_name_of.get(str(setup.get("address"))),
         "reached": reached,
         "reached_as": [dns_name_of.get(address_of.get(each, ""), each) for each in reached],
-        "silent": unreachable,
-        "problems": settings.ask(STATUS({"mesh": mesh_id})).get("problems", []) if unreachable and not reached else [],
+        "silent": silent,
+        "problems": settings.ask(STATUS({"mesh": mesh_id})).get("problems", []) if silent and not reached else [],
         **_next_steps(settings, mesh_id, wants_invite),
         "namesake": _name_conflict(settings),
         "name_hints": name_hints,
