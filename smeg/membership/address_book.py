@@ -36,7 +36,7 @@ class ConnectionTarget(Struct, frozen=True):
 
 
 class MemberCurveKeys(Container[bytes]):
-    """The CURVE keys of all members of all meshes. This view only supports `in`."""
+    """The CURVE keys of all members of all meshes. This live view only supports `in`."""
 
     def __init__(self, members: dict[str, Members]) -> None:
         self._members = members
@@ -61,7 +61,6 @@ class AddressBook:
         self._reflectors: dict[str, set[bytes]] = {}
         """By mesh, while no members are known: the keys that were asked to mirror a duplicate-identity challenge."""
         self.curves = MemberCurveKeys(self._members)
-        """A live view."""
         self.is_on_link: Callable[[str], bool] = lambda host: False
         """Whether an address is in a directly connected subnet. The owner of the address book sets this."""
 
@@ -86,8 +85,8 @@ class AddressBook:
         self._dialled[key] = message.endpoints
 
     def add_reflector(self, message: m.SendToKeyHolders) -> None:
-        """Record the receiver of a challenge that detects clones of this node. A daemon that has paused because a clone
-        runs knows no members, but must still accept the responses (`Channel.TWINS`)."""
+        """Record the receiver of a duplicate-identity challenge. A daemon that has paused because a duplicate runs
+        knows no members, but must still accept the responses, which arrive on `Channel.TWINS`."""
         if message.mesh not in self._members:
             self._reflectors.setdefault(message.mesh, set()).add(message.curve)
 

@@ -82,11 +82,12 @@ class Admission:
         return self.countersign(certificates, proof, curve)
 
     def welcome(self, certified: CertifiedNode) -> Iterator[bytes]:
-        """The payloads for a node that was admitted: its certificates, and before them
+        """The payloads for a node that was admitted. They contain, in this order:
 
         - the access rules (ACL), so that the node enforces them from its first tunnel on;
-        - its documents from an earlier membership, because its counter has to continue above theirs. These include its
-          newest annex, a signed document that a node publishes beside its record.
+        - its last record and annex (the documents that a node publishes) and the removals of an earlier membership,
+          because its sequence numbers have to continue above theirs;
+        - its certificates.
         """
         parts = (each for each in self._replica.admin_documents.values() if isinstance(each, SettingPart))
         rules = (raw for part in parts if part.setting == SETTING for raw in self._chain.with_issuers(part))
@@ -101,8 +102,8 @@ class Admission:
         The certificates name other members, so only the holder of a token gets them. The token may be expired or
         revoked: its holder needs the chain to authenticate the refusal.
         """
-        *documents, proof = expect(request, None, None, None)
-        admin, invite = map(self._verifier.read, documents)
+        raw_admin, raw_invite, proof = expect(request, None, None, None)  # Three items of any size.
+        admin, invite = self._verifier.read(raw_admin), self._verifier.read(raw_invite)
         if not isinstance(admin, AdminCertificate) or not isinstance(invite, InviteCertificate):
             raise RemoteError("malformed", "the request has no invitation")
         if not verify(invite.key, proof, token_proof_message(curve, x25519_public(self._own_curve_secret))):
@@ -173,8 +174,8 @@ class Admission:
             raise RemoteError("key-taken", "another member has this WireGuard or CURVE key")
 
     def _check_token(self, certificate: NodeCertificate, invite: InviteCertificate) -> None:
-        wall = self._wall()
-        if wall < invite.serial - MAX_CLOCK_LAG:
+        wall, created_at = self._wall(), invite.serial
+        if wall < created_at - MAX_CLOCK_LAG:
             message = "the clock of the node that was asked is behind, so it cannot tell whether this token has expired"
             raise RemoteError("no-authority", message, "ask another member, or set that clock")
         is_garbage_collected = TokenSummary.of(invite) in self._roster.removals.retired
@@ -182,7 +183,7 @@ class Admission:
             raise RemoteError("token-expired", "this token has expired", _GET_NEW_TOKEN)
         if certificate.grant.expires <= wall:
             raise RemoteError("grant-expired", "the membership that this token grants has ended", _GET_NEW_TOKEN)
-        if invite.serial < self.tokens_since:
+        if created_at < self.tokens_since:
             message = "the node that was asked has lost its database since this token was created"
             raise RemoteError("token-revoked", message, _GET_NEW_TOKEN)
         if self._roster.removals.is_invite_void(invite.document.hash):
@@ -196,13 +197,13 @@ class Admission:
             raise RemoteError("token-used", message, _GET_NEW_TOKEN)
 
     def _count_other_users(self, node: NodeKey, invite: InviteCertificate) -> int:
-        """Only ephemeral users are garbage-collected. They survive as anonymous counts (tallies), from which `node`
-        cannot be subtracted. So tallies are used only if `node` is new to an ephemeral invitation."""
-        invitation = invite.document.hash
-        users = self._chain.users(invitation)
+        """The number of other nodes that have used an invitation. Garbage-collected ephemeral users survive only as
+        anonymous counts (tallies), from which `node` cannot be subtracted. So these count only if `node` is new."""
+        invite_hash = invite.document.hash
+        users = self._chain.users(invite_hash)
         if invite.grant.ephemeral and node not in users:
-            uses = uses_by_invite(self._chain.joined_with(invitation), self._gc.tallies)
-            return uses[invitation[:INVITE_PREFIX_BYTES]]
+            uses = uses_by_invite(self._chain.joined_with(invite_hash), self._gc.tallies)
+            return uses[invite_hash[:INVITE_PREFIX_BYTES]]
         return len(users - {node})
 
     def _check_earlier_membership(self, certificate: NodeCertificate) -> None:

@@ -216,11 +216,8 @@ class CertificateStore:
     def drop_unused_invites(self, is_over: Callable[[InviteCertificate], bool]) -> list[bytes]:
         """Drop the invitations that match `is_over` and that no credential refers to, and return their hashes."""
         used = {certified.joined_with for certified in self.credentials.values()}
-        dropped = [
-            digest
-            for digest, issuer in self.issuers.items()
-            if isinstance(issuer, InviteCertificate) and digest not in used and is_over(issuer)
-        ]
+        invites = ((digest, each) for digest, each in self.issuers.items() if isinstance(each, InviteCertificate))
+        dropped = [digest for digest, invite in invites if digest not in used and is_over(invite)]
         for digest in dropped:
             self.issuers = self.issuers.delete(digest)
             self._unsaved.pop(digest, None)

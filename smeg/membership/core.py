@@ -127,7 +127,7 @@ class Membership(Scheduled):
             case m.DigestDiffers(_, member) if member in self._snapshots.members:
                 return self._send(member, self._repairs.open(member, self._is_peer(member), self._wall(), now))
             case m.MayAdmit(_, credential):
-                self._admission.credential = credential
+                self._admission.credential = credential  # The hash of the certificate that admitted this node.
                 self._recovery.request_save()
             case m.LivenessChanged():
                 self._offline, self._snapshots.hidden = message.offline, message.hidden
@@ -161,13 +161,14 @@ class Membership(Scheduled):
             # These come from join requests. All other documents are saved by `_apply_side_effects`.
             out.append(m.DocumentsLearned(self._mesh, tuple(certificates)))
         out += self._recovery.update()
+        return out + self._announce_snapshots(schedule)
+
+    def _announce_snapshots(self, schedule: Schedule) -> list[Message]:
         self._snapshots.is_collected = self._gc.is_collected
         # While a batch for the clients is queued, announce the old digest, or all clients would begin repairs. The
         # exception is a batch with this node's documents: a command may be waiting until all members have them.
         self._snapshots.lagging_digest = None if self._has_own_documents_queued else self._client_rumours.lagging_digest
-        if self._bursts.try_announce(schedule):
-            out += self._snapshots.announce(schedule)
-        return out
+        return self._snapshots.announce(schedule) if self._bursts.try_announce(schedule) else []
 
     def problems(self) -> list[Problem]:
         problems = self._duplicate_identity_alarm.problem, self._clocks.problem, self._recovery.problem
@@ -189,8 +190,8 @@ class Membership(Scheduled):
         self._bursts.expedite()
         if message.answer is not None:
             self._snapshots.replies.append(message.answer)
-        if message.number:
-            self._snapshots.replies.append(m.Published(self._mesh, message.number))
+        if request_id := message.number:
+            self._snapshots.replies.append(m.Published(self._mesh, request_id))
         changes = self.store.accept_documents(message.documents, self._wall())
         if self._snapshots.have_admins_signed():
             documents = self.store.replica.admin_documents.values()
@@ -231,8 +232,8 @@ class Membership(Scheduled):
         """The sender need not be a member: documents are signed, and a joining node does not know the members yet."""
         changes = self.store.accept_documents(items, self._wall(), now)
         out = self._apply_side_effects(changes, sender, now) + self._gossip(changes, sender, now)
-        if changes.flooded and sender is not None:
-            out += self._send(sender, self._repairs.answer_flood(sender, self._is_peer(sender), changes.flooded, now))
+        if (overused := changes.flooded) and sender is not None:
+            out += self._send(sender, self._repairs.answer_flood(sender, self._is_peer(sender), overused, now))
         return out + self._announce_first_members(now)
 
     def _receive_state(
@@ -266,8 +267,8 @@ class Membership(Scheduled):
     def _apply_side_effects(self, changes: StoreChanges, sender: NodeKey | None, now: float) -> list[Message]:
         """Raise alarms, request missing certificates, notify evicted nodes, and have the new documents saved."""
         out: list[Message] = []
-        for alarm in changes.alarms:
-            self._duplicate_identity_alarm.add(alarm, now)
+        for reused_counter in changes.alarms:
+            self._duplicate_identity_alarm.add(reused_counter, now)
         if changes.incomplete and sender is not None:
             out += self._send(sender, [self.store.repair.request_nodes(sorted(changes.incomplete))])
         accepted = [statement for of_node in changes.changed.values() for statement in of_node]

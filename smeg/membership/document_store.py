@@ -6,10 +6,10 @@ The documents of one message are handled as a batch, whether they come from this
 2. Its signature is verified, and so is the signer's certificate chain up to the mesh's root key (`chain.py`). A node's
    *credential* is the certificate or countersignature that admitted it.
 3. It is merged into the CRDT (`replica.py`). That holds each node's *record* (its name and endpoints), its *annexes*
-   (further data that it signs), and `Remove`s. This wire kind covers a node's leave and, for compatibility, all that
-   admins sign, even settings. `Remove.node` is the key in the replica, which for most admin documents is just a hash.
+   (further data that it signs), its leave, and the documents of admins.
 4. `roster.py` recomputes the members.
 
+For compatibility, every admin document is sent as a `Remove`, like a leave. Its `node` is then often just a hash.
 A document that fails a check is counted by its error code and dropped; the rest of the batch is still processed.
 """
 
@@ -174,15 +174,15 @@ class DocumentStore:
     def drop_retired_tokens(self, wall: int) -> StoreChanges:
         """Drop the invitations, tags and revocations of the tokens that an admin has *retired*: expired and unused."""
         documents = self.replica.admin_documents.values()
-        changes = StoreChanges(changed={each.node: [] for each in documents if self._is_collected_token(each.token)})
+        changes = StoreChanges(changed={each.node: [] for each in documents if self._is_retired_token(each.token)})
         for key in changes.changed:
             self.replica.drop_admin_document(key)
         self.roster.update(changes.changed, wall)
-        invites = self.chain.drop_unused_invites(lambda invite: self._is_collected_token(TokenSummary.of(invite)))
+        invites = self.chain.drop_unused_invites(lambda invite: self._is_retired_token(TokenSummary.of(invite)))
         changes.obsolete += [*invites, *self.replica.pop_obsolete()]
         return changes
 
-    def _is_collected_token(self, token: TokenSummary | None) -> bool:
+    def _is_retired_token(self, token: TokenSummary | None) -> bool:
         return token in self.roster.removals.retired and self.roster.members.all_support_retiring
 
     def _drop_unneeded_credentials(self, changes: StoreChanges) -> None:
@@ -368,7 +368,7 @@ class DocumentStore:
             raise RemoteError("malformed", "the removal is stored under the wrong key")
         elif batch.is_remote and not self._is_in_force(document):
             raise RemoteError("admin-removed", "the document is by a node that is no longer an admin")
-        elif batch.is_remote and self._is_collected_token(document.token):
+        elif batch.is_remote and self._is_retired_token(document.token):
             raise RemoteError("ended", "the document is about a token that is retired")
         return admin
 

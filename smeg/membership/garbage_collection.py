@@ -1,10 +1,10 @@
 """Decides which documents of ephemeral members are garbage-collected, while keeping their token uses counted.
 
 The node record of an ephemeral member has a lease (`lease_end`), which the member renews. Periodically a peer signs a
-*tally*: the number of uses of each token before a time about half a day ago (`gc_driver.py`). The latest tally is the
-GC *horizon*: each node drops the members whose leases ended before it, and refuses their records. The horizon is
-replicated, so all nodes drop the same documents, whatever their clocks show. The local clock only serves to ignore
-tallies dated in the future, so no peer can get a member dropped that keeps renewing its lease.
+*tally* (`gc_driver.py`). It counts the uses of each token, or invitation, up to its cutoff time `before`, about half a
+day ago. The latest tally is the GC *horizon*: each node drops the members whose leases ended before its cutoff, and
+refuses their records. The horizon is replicated, so all nodes drop the same documents, whatever their clocks show. The
+local clock only serves to ignore future tallies, so no peer can get a member dropped that keeps renewing its lease.
 
 Admin documents, the records of evicted nodes, and the *credentials* (admission certificates) that other records need
 are never dropped. A node that returns with a new record is validated against these as if it had never been dropped.
@@ -63,9 +63,8 @@ class GarbageCollector:
     def choose_horizon(self, time: int) -> bool:
         """Recompute `trusted` as of `time`, and make the latest of these tallies the horizon. If that changes the
         horizon, count the uses up to it and return True."""
-        self.trusted = {
-            node: tally for node, tally in self.published.items() if tally.before <= time and self._may_sign(node, time)
-        }
+        past = ((node, tally) for node, tally in self.published.items() if tally.before <= time)
+        self.trusted = {node: tally for node, tally in past if self._is_trusted_signer(node, time)}
         # An older release would send the dropped documents back.
         candidates = () if self._roster.members.has_member_without_gc else self.trusted.values()
         horizon = max(candidates, key=lambda tally: (tally.before, tally.pack()), default=NO_TALLY)
@@ -81,7 +80,7 @@ class GarbageCollector:
         if self._own_tally.before > time:
             self._own_tally = self.count(time)
 
-    def _may_sign(self, node: NodeKey, time: int) -> bool:
+    def _is_trusted_signer(self, node: NodeKey, time: int) -> bool:
         """Whether a node's tally is trusted: it is or was a peer, was not evicted, and its admission is not void,
         whether by a revocation ("orphaned") or by the overuse of its token ("quarantined")."""
         certified, roster = self._roster.certified(node), self._roster
@@ -107,10 +106,10 @@ class GarbageCollector:
         if not certified.grant.ephemeral or certified.admitted_at + EPHEMERAL_LEASE_SECONDS >= horizon.before:
             return False
         invite = self._chain.invitation(certified.joined_with)
-        has_token_expired = invite is not None and invite.deadline < horizon.before
+        has_invite_expired = invite is not None and invite.deadline < horizon.before
         is_use_tallied = count_key(certified) in horizon.counts
         # A tally has a size limit, so it may omit expired tokens. Their uses no longer matter.
-        return (is_use_tallied or has_token_expired) and not self._replica.evictions(certified.node)
+        return (is_use_tallied or has_invite_expired) and not self._replica.evictions(certified.node)
 
     def collectable_nodes(self, horizon: Tally | None = None) -> list[NodeKey]:
         """The nodes for whose records `is_collectable` holds. Scans all records."""

@@ -1,9 +1,9 @@
-"""Drives garbage collection (`garbage_collection.py`): renews this node's lease and, on a peer, signs tallies.
+"""Drives the garbage collection of ephemeral members: renews this node's lease and, on a peer, signs tallies.
 
-The lease (`Record.lease_end`) keeps an ephemeral member from being collected. A *tally* counts the token uses before
-some time. It is *published* in its signer's node record, and *trusted* if that is a peer and the time has passed. The
-latest trusted one is the GC *horizon*. Both leases and tallies use the median of the members' clocks (`clocks.py`).
-A tally is dated before this host's time, the median, and all live members' lease ends: a wrong clock only delays GC.
+An ephemeral member's record is dropped some time after its lease has ended. Its use of a token must still count, so
+peers first publish a *tally* of all uses up to the cutoff time `before`. The latest tally that is *trusted* (by a peer,
+and not in the future) is the GC *horizon* (`garbage_collection.py`). Leases and tallies use the members' median time.
+A cutoff precedes this host's time, the median, and the lease ends of all live members, so a wrong clock only delays GC.
 
 Each peer checks at a random moment whether a tally is due, and the first two sign it. Times called `now` or `…_at` are
 monotonic seconds, and all others are seconds since 1970. A *quarantined* node joined with an overused token.
@@ -141,35 +141,35 @@ class GcDriver:
         is_member_peer = own.role is Role.PEER and self._own in members
         if not is_member_peer or members.has_member_without_gc or not offset.is_checked:
             return None
-        latest = _round_down_to_step(self._wall() - max(offset.upper_bound, 0) - RETENTION_SECONDS)
-        if not self._is_check_due(latest, now):
+        max_cutoff = _round_down_to_step(self._wall() - max(offset.upper_bound, 0) - RETENTION_SECONDS)
+        if not self._is_check_due(max_cutoff, now):
             return None
         self._check_at = None
         live = (member for key, member in members.table.items() if key not in offline and member.is_ephemeral)
         lease_ends = (member.record.lease_end for member in live if member.record.lease_end)
-        before = min([latest, *map(_round_down_to_step, lease_ends)])
+        cutoff = min([max_cutoff, *map(_round_down_to_step, lease_ends)])
         # Check again if a member's lease holds the horizon back: that member may soon be declared dead.
-        self._last_tally_inputs = (latest, self._gc.trusted) if before == latest else None
-        return self._tally_to_publish(before, own)
+        self._last_tally_inputs = (max_cutoff, self._gc.trusted) if cutoff == max_cutoff else None
+        return self._tally_to_publish(cutoff, own)
 
-    def _is_check_due(self, latest: int, now: float) -> bool:
-        """Start the timer if the `latest` possible horizon or the trusted tallies have changed, and poll it."""
-        if self._check_at is None and (latest, self._gc.trusted) != self._last_tally_inputs:
+    def _is_check_due(self, max_cutoff: int, now: float) -> bool:
+        """Start the timer if the latest possible cutoff or the trusted tallies have changed, and poll it."""
+        if self._check_at is None and (max_cutoff, self._gc.trusted) != self._last_tally_inputs:
             jitter = min(MAX_DELAY_SECONDS, MIN_DELAY_SECONDS + len(self._store.roster.members))
             self._check_at = now + MIN_DELAY_SECONDS + self._random.uniform(0, jitter)
         return self._check_at is not None and now >= self._check_at
 
-    def _tally_to_publish(self, before: int, own: Member) -> bytes | None:
-        """The tally for `before` if it lacks signers, an empty one to withdraw this node's, or None for no change."""
+    def _tally_to_publish(self, cutoff: int, own: Member) -> bytes | None:
+        """The tally for `cutoff` if it lacks signers, an empty one to withdraw this node's, or None for no change."""
         gc = self._gc
-        tally = gc.count(max(before, gc.horizon.before))
+        tally = gc.count(max(cutoff, gc.horizon.before))
         # If the horizon's records are gone, this node's own count may be all that is left of the dropped uses.
         is_horizon_gone = bool(gc.tallies) and not gc.horizon.before
         is_needless_advance = tally.before > gc.horizon.before and not (is_horizon_gone or gc.collectable_nodes(tally))
         if is_needless_advance:
             tally = gc.count(gc.horizon.before)
         signers = gc.signers(tally)
-        if self._own in signers:
+        if self._own in signers:  # It is published already.
             return None
         if tally.before and len(signers) < SIGNERS:
             return tally.pack()

@@ -196,7 +196,6 @@ def documents(store: DocumentStore) -> list[bytes]:
 
 
 def history_response(store: DocumentStore, with_documents: bool) -> History:
-    """The response to the `history` command."""
     response = history_as_json(store)
     if with_documents:
         response["documents"] = [base64(raw) for raw in documents(store)]

@@ -54,21 +54,22 @@ class IntroductionResponder:
         """Call this after the store has accepted `documents`. `is_new` is whether their sender was unknown before."""
         store, limits = self._store, self._limits
         records = current_records(store, documents)
-        answer = proof_of_removal(store, records, curve, self._wall())
-        if changes.has_collected_record:
-            answer += limits.answer(curve, lambda: [time_payload(self._wall()), *proof_of_collection(store)], now)
+        payloads = proof_of_removal(store, records, curve, self._wall())
+        if changes.has_collected_record:  # The sender has been garbage-collected.
+            payloads += limits.answer(curve, lambda: [time_payload(self._wall()), *proof_of_collection(store)], now)
         member = introduced_member(store, records, curve)
         if member is not None and digest == EMPTY:
-            answer += self._full_state_for(member, now)
+            payloads += self._full_state_for(member, now)
         elif member is not None and is_new and digest != store.replica.digest.of():
-            answer += limits.answer(curve, lambda: store.repair.documents(store.replica), now)
-        return answer
+            payloads += limits.answer(curve, lambda: store.repair.documents(store.replica), now)
+        return payloads
 
     def _full_state_for(self, member: Member, now: float) -> list[bytes]:
         curve, limits = member.certified.curve, self._limits
         if state := limits.answer(curve, lambda: self._transfer.payloads_for(member), now):
             return state
-        # Send only the IPv4 addresses that are taken. Listing them scans all members' data, so that is limited, too.
+        # The full state is over the limit. Send the taken IPv4 host numbers, so that the member can choose its own.
+        # Listing them scans all members' data, so that is limited, too.
         return self._transfer.taken_numbers(member) if limits.try_begin_repair(curve, now) else []
 
 

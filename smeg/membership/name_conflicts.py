@@ -22,7 +22,7 @@ also checks as soon as it knows all members, so that its namesakes soon learn th
 
 
 def name_keepers(members: Mapping[NodeKey, Member], namesakes: Collection[NodeKey]) -> list[NodeKey]:
-    """The members that had a name before the others. `namesakes` are all members with this name.
+    """The members that keep a name, because they had it first. `namesakes` are all members with this name.
 
     There are several if they took the name at the same moment, or run a release without `earlier_holders`.
     """
@@ -34,9 +34,8 @@ def name_keepers(members: Mapping[NodeKey, Member], namesakes: Collection[NodeKe
         """Whether this member lists a namesake as earlier, and that namesake does not list it in turn."""
         return any(other in earlier_holders and key not in earlier_holders[other] for other in earlier_holders[key])
 
-    keepers = [key for key in earlier_holders if not is_later(key)]
-    # If the records form a cycle, nobody was first.
-    return keepers or list(namesakes)
+    # If the records form a cycle, nobody was first, and all keep the name.
+    return [key for key in earlier_holders if not is_later(key)] or list(namesakes)
 
 
 class NameConflictCheck:
@@ -74,17 +73,18 @@ class NameConflictCheck:
         last_check_must_wait = is_catching_up and len(self._check_times) == 1
         if not self._check_times or last_check_must_wait:
             return None
-        if is_due := schedule.is_due(self._check_times[0]):
-            del self._check_times[0]
+        is_due = schedule.is_due(self._check_times[0])
         knows_all_members = not is_catching_up and schedule.now >= self._up_to_date_at and self._own in members
-        if knows_all_members and self._nodes_before_name is None:
-            # Record the nodes that exist now, and check at once.
-            self._nodes_before_name = frozenset((*members.table, *absent()))
-        elif not is_due:
+        is_first_complete_view = knows_all_members and self._nodes_before_name is None
+        if not (is_due or is_first_complete_view):
             return None
-        return (*self._first_holders(name, members.table), *self._first_holders(name, absent()))[:MAX_EARLIER_HOLDERS]
+        if is_due:
+            del self._check_times[0]
+        if is_first_complete_view:
+            self._nodes_before_name = frozenset((*members.table, *absent()))
+        return (*self._holders_among(members.table, name), *self._holders_among(absent(), name))[:MAX_EARLIER_HOLDERS]
 
-    def _first_holders(self, name: str, nodes: Mapping[NodeKey, Member]) -> list[NodeKey]:
+    def _holders_among(self, nodes: Mapping[NodeKey, Member], name: str) -> list[NodeKey]:
         namesakes = [key for key, member in nodes.items() if member.record.name == name and self._is_earlier(member)]
         return sorted(name_keepers(nodes, namesakes))
 

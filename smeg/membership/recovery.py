@@ -131,14 +131,14 @@ class Recovery:
         # A fallback is stored but inactive, because it was replaced or its admin was removed. So it is not lost.
         found = (documents[key] for documents in (replica.admin_documents, replica.fallbacks) if key in documents)
         is_of_expired_unused_token = entry.token in self._store.roster.removals.retired
-        return not is_of_expired_unused_token and all(each.serial < entry.serial for each in found)
+        return not is_of_expired_unused_token and not any(each.serial >= entry.serial for each in found)
 
     def without_evicted(self, members: Members) -> Members:
         """Filter out the members that the manifest lists as evicted, although their evictions are lost."""
         self._recompute()
         lost = ((NodeKey(each.key), each.serial) for each in self._missing if each.topic is Topic.EVICTIONS)
         evicted = [key for key, serial in lost if key in members and members[key].certified.serial <= serial]
-        return members.change(dict.fromkeys(evicted)) if evicted else members
+        return members.change(dict.fromkeys(evicted, None)) if evicted else members  # None removes a member.
 
     def clear_damage_if_matched(self, kind: PayloadKind, items: list[bytes]) -> None:
         """Clear the damage flag if this anti-entropy message shows that an intact member has the same replica."""

@@ -2,8 +2,8 @@
 
 A node is *orphaned* if its admission is void (`_is_admission_void`), or if the peer that countersigned its certificate
 is orphaned. An admin lists in each eviction the nodes that stay (`smeg/local/admin/evicting.py`), so orphans are mostly
-nodes that the admin did not know. A token is *retired* once its admin has signed that it expired and has no users
-(`retired_tokens.py`). A revocation is `closed` if it also ends the membership of the invitation's unlisted users.
+nodes that the admin did not know. An invitation, or *token*, is *retired* once its admin has signed that it expired
+and has no users. A revocation is `closed` if it also ends the membership of the invitation's unlisted users.
 
 An admin document is stored under the key `document.node`, often just a hash. The node that it evicts is its `subject`.
 A node's *record* is its signed description of itself, and `serial` numbers order its certificates and evictions.
@@ -54,7 +54,7 @@ class Removals:
         self._orphan_cache = other._orphan_cache
 
     def update(self, changed: Iterable[NodeKey]) -> set[NodeKey]:
-        """Process changes of the replica under these keys. Returns the nodes whose membership may have changed."""
+        """Process the documents under these storage keys. Returns the nodes whose membership may have changed."""
         keys = [key for key in changed if self._replica.admin_documents.get(key) is not self._applied.get(key)]
         affected = self._apply(keys) if keys else set()
         if self._admin_changes is not self._replica.admin_changes:
@@ -193,7 +193,7 @@ class Removals:
         return not expired or not self.is_confirmed(certified.node)
 
     def is_confirmed(self, node: NodeKey) -> bool:
-        """Whether an admin has listed a node as a member, so that it stays even if its invitation is overused."""
+        """Whether an admin has listed a node as a member. It then stays even if its invitation had too many users."""
         return node[:PREFIX_BYTES] in self._confirmed
 
     def is_invite_void(self, invite: bytes) -> bool:
@@ -216,8 +216,8 @@ class Removals:
         by_key: dict[NodeKey, AdminDocument] = {}
         admin_changes: Iterable[AdminDocument] = ()
         for ancestor in certified.with_ancestors():
-            for revocation in (*self._replica.evictions(ancestor.node), *self._revocations_of_invite(ancestor)):
-                by_key[revocation.node] = revocation
+            for document in (*self._replica.evictions(ancestor.node), *self._revocations_of_invite(ancestor)):
+                by_key[document.node] = document
             if (retirement := self._retired_by(ancestor)) is not None:
                 by_key[retirement.node] = retirement
             if not self._is_issuer_valid(ancestor):

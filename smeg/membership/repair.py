@@ -10,7 +10,7 @@
 
 A node's documents are its *credential* (the certificate that admitted it), its *statements* (its record, leave and
 eviction), and its *annexes* (further data that it signs). A *range* holds the node keys with one hexadecimal prefix.
-A node that has lost documents never sends the root range's digest or description, so either proves that it is intact.
+A node sends the root range's digest or description only if it is *intact*, which means that it has lost no documents.
 
 `Repair` keeps no session state, so an interrupted repair costs nothing. `repair_rounds.py` decides when to open one.
 """
@@ -78,11 +78,11 @@ class Repair:
         """False while this node has lost documents. `Recovery` sets this."""
 
     def opening(self) -> bytes:
-        return pack(PayloadKind.ROOT_DIGEST, [self._replica.digest.of() if self.is_intact else EMPTY])
+        return pack(PayloadKind.ROOT_DIGEST, [self._replica.digest.of(_ROOT_RANGE) if self.is_intact else EMPTY])
 
     def is_matched_by(self, kind: PayloadKind, items: list[bytes]) -> bool:
         """Whether a message of a repair shows that its sender is intact, and has exactly the documents of this node."""
-        own_root_digest = pack(PayloadKind.ROOT_DIGEST, [self._replica.digest.of()])
+        own_root_digest = pack(PayloadKind.ROOT_DIGEST, [self._replica.digest.of(_ROOT_RANGE)])
         return pack(kind, items) in (own_root_digest, *self._describe_ranges([_ROOT_RANGE]))
 
     def answer(self, kind: PayloadKind, items: list[bytes]) -> list[bytes]:
@@ -90,8 +90,8 @@ class Repair:
         match kind:
             case PayloadKind.ROOT_DIGEST:
                 (digest,) = expect(items, DIGEST_BYTES)
-                ranges = [_ROOT_RANGE] if self.is_intact else [f"{part:x}" for part in range(FAN_OUT)]
-                return [] if digest == self._replica.digest.of() else self._describe_ranges(ranges)
+                ranges = [_ROOT_RANGE] if self.is_intact else [f"{digit:x}" for digit in range(FAN_OUT)]
+                return [] if digest == self._replica.digest.of(_ROOT_RANGE) else self._describe_ranges(ranges)
             case PayloadKind.RANGE_DIGESTS:
                 return self._compare_subranges(_read_ranges(items))
             case PayloadKind.KEY_DIGESTS:
@@ -134,12 +134,12 @@ class Repair:
         documents = [document for _, document in sorted(self._replica.admin_documents.items())]
         # A joining node must know the admins and the access rules before it has tunnels to others.
         settings = [each for each in documents if isinstance(each, AdminChange | SettingPart)]
-        lists_of_members = [each for each in documents if isinstance(each, Confirmation)]
+        confirmed_member_lists = [each for each in documents if isinstance(each, Confirmation)]
         rest = [each for each in documents if not isinstance(each, AdminChange | SettingPart | Confirmation)]
         of_members = [
             *self._admin_bundles(settings, sent),
             *self._record_bundles(leading, sent),
-            *self._admin_bundles(lists_of_members, sent),
+            *self._admin_bundles(confirmed_member_lists, sent),
             *self._record_bundles(remaining, sent),
             # Nobody becomes a member by an annex, and one author may have many.
             *self._annex_bundles((*leading, *remaining)),
@@ -203,16 +203,16 @@ class Repair:
     def _describe_ranges(self, ranges: Iterable[str]) -> list[bytes]:
         """Describe ranges that differ: small ones by a listing, large ones by the digests of their subranges."""
         digest = self._replica.digest
-        parts: list[list[bytes]] = []
+        subrange_digests: list[list[bytes]] = []
         listings: list[list[bytes]] = []
         for digits in ranges:
             if digest.size(digits) > LEAF and len(digits) < MAX_DEPTH:
-                parts.append([digits.encode(), b"".join(digest.parts(digits))])
+                subrange_digests.append([digits.encode(), b"".join(digest.parts(digits))])
             else:
                 entries = (key[:_PREFIX_BYTES] + node_digest for key, node_digest in digest.listing(digits).items())
                 listings.append([digits.encode(), b"".join(entries)])
         return [
-            *_pack_bundles(PayloadKind.RANGE_DIGESTS, parts, 2 * MAX_RANGES),
+            *_pack_bundles(PayloadKind.RANGE_DIGESTS, subrange_digests, 2 * MAX_RANGES),
             *_pack_bundles(PayloadKind.KEY_DIGESTS, listings, 2 * MAX_RANGES),
         ]
 
@@ -222,14 +222,13 @@ class Repair:
         for digits, theirs in ranges:
             if len(theirs) != FAN_OUT * DIGEST_BYTES:
                 raise RemoteError("malformed", "the number of parts is wrong")
-            for part, ours in enumerate(self._replica.digest.parts(digits)):
-                child = f"{digits}{part:x}"
-                digest = theirs[part * DIGEST_BYTES : (part + 1) * DIGEST_BYTES]
+            for digit, ours in enumerate(self._replica.digest.parts(digits)):
+                subrange = f"{digits}{digit:x}"
+                digest = theirs[digit * DIGEST_BYTES : (digit + 1) * DIGEST_BYTES]
                 if digest == EMPTY:
-                    # The other side has nothing in this part, so it lacks everything that is here.
-                    they_lack += self._replica.digest.listing(child)
+                    they_lack += self._replica.digest.listing(subrange)
                 elif digest != ours:
-                    differing.append(child)
+                    differing.append(subrange)
         return [*self._describe_ranges(differing), *self.documents(they_lack)]
 
     def _compare_listings(self, ranges: list[tuple[str, bytes]]) -> list[bytes]:
@@ -305,7 +304,7 @@ def _read_annex_ids(items: list[bytes]) -> tuple[NodeKey, frozenset[bytes]]:
 
 
 def _digits(raw: bytes) -> str:
-    """Validate the hexadecimal prefix of a range."""
+    """Validate the hexadecimal prefix of a range. It is never a whole key: a range of sixteen keys is not split."""
     text = raw.decode("ascii", "replace")
     if len(text) >= MAX_DEPTH or text.strip("0123456789abcdef"):
         raise RemoteError("malformed", "the name of the range is not hexadecimal")

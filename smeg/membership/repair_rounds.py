@@ -76,9 +76,9 @@ class RepairRounds:
             payloads.append(time_payload(wall))
         out: list[Message] = [m.SendMember(store.mesh, m.Channel.MEMBERSHIP, partner, each) for each in payloads]
         own = store.roster.members.get(self._own)
-        is_routine = self._random.random() < INTRODUCTION_FRACTION and not self._exchanges_heartbeats(members, partner)
+        is_sampled = self._random.random() < INTRODUCTION_FRACTION and not self._exchanges_heartbeats(members, partner)
         is_expired_ephemeral = own is not None and 0 < own.record.lease_end < wall
-        if own is not None and (is_routine or is_offline or is_expired_ephemeral):
+        if own is not None and (is_sampled or is_offline or is_expired_ephemeral):
             # If the partner has lost its database, or has missed or dropped this node's record, it treats this node as
             # a non-member and ignores the messages above.
             certificates = store.chain.ancestry([own.record.credential])
@@ -87,7 +87,7 @@ class RepairRounds:
         return out
 
     def _exchanges_heartbeats(self, members: Members, partner: NodeKey) -> bool:
-        """Whether this node is unmetered and one of the two is a client. Heartbeats then reveal a forgotten node."""
+        """Whether heartbeats between the two would show that the partner has lost this node's record."""
         are_peers = members.rings.is_peer(self._own) and members.rings.is_peer(partner)
         return not are_peers and self._own not in members.metered
 

@@ -6,11 +6,13 @@
 | `leaves` and `admin_documents`, the remove set | the newest leave, and the newest eviction |
 | `annexes` | the newest annex with each label |
 
-Leaves and evictions are in separate maps, so nothing that an evicted node signs can replace its eviction. All other
-admin documents, such as settings, share the format and the map of evictions (`smeg/documents/removes.py`). Their `node`
-is a *derived key*: a hash that is no node's key. So `Remove`, the name of that wire format, means a leave or any admin
-document, and a *statement* is a record or a `Remove`. A node's next eviction replaces the last, so admins also sign a
-*permanent copy* of an eviction. It is stored under a derived key, and its `subject` is the evicted node.
+Leaves and evictions are in separate maps, so nothing that an evicted node signs can replace its eviction.
+
+All other admin documents, such as settings, have the wire format of leaves and evictions, `Remove`. Their `node` is a
+*derived key*: a hash that is no node's key. Records and `Remove`s together are called *statements*.
+
+A node's next eviction replaces the last, so admins also sign a *permanent copy* of each. It is stored under a derived
+key, and its `subject` is the evicted node.
 
 Merging takes the newest document for each key, by the total `order` of its type. So merging is commutative, associative
 and idempotent: replicas that have received the same documents are equal, in whatever order they received them. The
@@ -71,7 +73,7 @@ class Replica:
         self.leaves: Map[NodeKey, Leave] = Map()
         self.admin_documents: Map[NodeKey, AdminDocument] = Map()
         self.admin_changes: Map[NodeKey, AdminChange] = Map()
-        """The newest appointment or removal of an admin that `add_remove` has stored under each key."""
+        """An index of the newest appointment or removal of an admin under each key. `reselect` leaves it alone."""
         self.annexes = AnnexTable()
         self.fallbacks: Map[NodeKey, AdminDocument] = Map()
         """Documents that another admin has replaced, or whose admin was removed. They may become valid again when an
@@ -138,11 +140,10 @@ class Replica:
         return Outcome.NEWER
 
     def remove_under_same_key(self, remove: Leave | AdminDocument) -> Leave | AdminDocument | None:
-        """The stored remove that this one would replace."""
         return (self.leaves if isinstance(remove, Leave) else self.admin_documents).get(remove.node)
 
     def drop_admin_document(self, key: NodeKey) -> None:
-        """Drop an admin document whose `subject` differs from `key`, as that of every document about a token does."""
+        """Drop an admin document about a token. `key` must be a derived key."""
         document = self.admin_documents[key]
         self.admin_documents = self.admin_documents.delete(key)
         self._obsolete.append(document.hash)

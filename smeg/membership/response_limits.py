@@ -76,7 +76,7 @@ class RepairResponder:
         self._recovery = recovery
         self._queue = queue
         self._limits = {is_peer: ResponseLimits(store.count_refused_response) for is_peer in (True, False)}
-        self._flood_responses = TokenBuckets(1 / FLOOD_RESPONSE_INTERVAL, 1.0, None, MAX_REQUESTERS)
+        self._overuse_responses = TokenBuckets(1 / FLOOD_RESPONSE_INTERVAL, 1.0, None, MAX_REQUESTERS)
 
     def open(self, member: NodeKey, is_peer: bool, wall: int, now: float) -> list[bytes]:
         """Open a repair, because heartbeats have shown that the replica of a member differs. `wall` is Unix time."""
@@ -84,11 +84,12 @@ class RepairResponder:
         if awaits_batch or not self._limits[is_peer].try_begin_repair(member, now):
             return []
         # Send the time, too: a member whose clock is behind keeps the documents that others have garbage-collected.
-        time = [time_payload(wall)] if self._store.gc.horizon.before else []
+        has_collected_garbage = self._store.gc.horizon.before > 0
+        time = [time_payload(wall)] if has_collected_garbage else []
         return [*time, self._store.repair.opening()]
 
     def answer(self, member: NodeKey, is_peer: bool, kind: PayloadKind, items: list[bytes], now: float) -> list[bytes]:
-        """Equal digests also prove that this node has recovered, or has got all documents. Raises `RemoteError`."""
+        """Respond to a repair message. An equal digest ends a recovery or a state transfer. Raises `RemoteError`."""
         self._recovery.clear_damage_if_matched(kind, items)
         if kind is PayloadKind.ROOT_DIGEST:
             (digest,) = expect(items, DIGEST_BYTES)
@@ -102,8 +103,8 @@ class RepairResponder:
         return self._limits[is_peer].answer(member, lambda: self._store.repair.answer(kind, items), now)
 
     def answer_flood(self, member: NodeKey, is_peer: bool, invites: set[bytes], now: float) -> list[bytes]:
-        """Send the admission certificates that have exhausted an invitation's quota here, so that a member which has
-        offered another keeps the same set. Repairs skip the certificates that no node refers to."""
-        if not self._flood_responses.take(member, now):
+        """A member has sent a certificate beyond an invitation's quota. Send ours, so that both keep the same ones:
+        repairs skip the certificates that no node refers to. To bound its size, a response covers one invitation."""
+        if not self._overuse_responses.take(member, now):
             return []
         return self._limits[is_peer].answer(member, lambda: self._store.repair.credentials_of(min(invites)), now)

@@ -76,10 +76,10 @@ class Roster:
         self._indexed: Map[NodeKey, CertifiedNode] = Map()
         """Each node as it was certified when it was entered into the three indexes below."""
         self._evicted_or_orphaned: Map[NodeKey, None] = Map()
-        """Used as a persistent set."""
+        """Used as a persistent set. It includes the nodes that were evicted once and are members again."""
         self._invite_uses: Map[bytes, int] = Map()
-        """By hash of the invitation: the number of its users that are neither evicted nor orphaned. A node that an
-        admin has renewed still counts as a user (`joined_with`), but is never quarantined: its `invite` is None."""
+        """By invitation hash: the number of users that are neither evicted nor orphaned. `joined_with` holds that hash
+        for good. `invite` holds it only until an admin renews the node, which then can no longer be quarantined."""
         self._key_claims: Map[bytes, tuple[NodeKey, ...]] = Map()
         """By WireGuard or CURVE key: the nodes whose certificates name it."""
 
@@ -146,8 +146,8 @@ class Roster:
             if other is not None and not self.is_removed(other.node) and not self.removals.is_orphaned(other)
         )
 
-    def _is_over_use_limit(self, invite: bytes | None) -> bool:
-        certificate = self._chain.invitation(invite)
+    def _is_over_use_limit(self, invite_hash: bytes | None) -> bool:
+        certificate = self._chain.invitation(invite_hash)
         return certificate is not None and self._invite_uses.get(certificate.document.hash, 0) > certificate.uses
 
     def update(self, nodes: Iterable[NodeKey], wall: int) -> None:
@@ -212,15 +212,15 @@ class Roster:
             return set()
         return self._count_use(old_invite, -1) | self._count_use(new_invite, 1)
 
-    def _count_use(self, invite: bytes | None, delta: int) -> set[NodeKey]:
-        if invite is None:
+    def _count_use(self, invite_hash: bytes | None, delta: int) -> set[NodeKey]:
+        if invite_hash is None:
             return set()
-        was_over_limit = self._is_over_use_limit(invite)
-        uses = self._invite_uses.get(invite, 0) + delta
-        self._invite_uses = self._invite_uses.set(invite, uses) if uses else self._invite_uses.delete(invite)
-        if self._is_over_use_limit(invite) == was_over_limit:
+        was_over_limit, counts = self._is_over_use_limit(invite_hash), self._invite_uses
+        uses = counts.get(invite_hash, 0) + delta
+        self._invite_uses = counts.set(invite_hash, uses) if uses else counts.delete(invite_hash)
+        if self._is_over_use_limit(invite_hash) == was_over_limit:
             return set()
-        return {node for node, certified in self._indexed.items() if certified.invite == invite}
+        return {node for node, certified in self._indexed.items() if certified.invite == invite_hash}
 
     def _apply_verdicts(self, nodes: set[NodeKey], wall: int) -> None:
         verdicts = {node: self.verdict(node, wall) for node in nodes}
@@ -281,8 +281,8 @@ class Roster:
         certified = self.certified(node)
         if certified is None or certified.curve != curve or node in self.members:
             return []
-        listing = self.removals.forgotten_by(self._replica.records[node])
-        return [*self.removals.documents_about(certified), *([listing] if listing is not None else [])]
+        forget_document = self.removals.forgotten_by(self._replica.records[node])
+        return [*self.removals.documents_about(certified), *([forget_document] if forget_document is not None else [])]
 
     def proof_of_absence(self, node: NodeKey, wall: int) -> list[Record]:
         """The records in which other members report that they have not seen an expired node for a year."""

@@ -51,14 +51,13 @@ class SettingTimers:
                 by_clock = schedule.now + each.deadline - (wall - offset.upper_bound)
                 by_duration = each.arrived + each.deadline - each.signed_at
                 each.has_timed_out = schedule.is_due(min(by_clock, by_duration))
-        changes, max_timestamp = self._changes.items(), wall - offset.estimate + TOLERATED_SKEW
-        max_on_arrival = {key: max_timestamp - (schedule.now - each.arrived) for key, each in changes}
-        # Admins sign `in_future` only to order concurrent changes, and only if enough members have reported their time.
-        may_sign_in_future = offset.is_checked and len(self._changes) > 1
+        changes, latest_plausible_time = self._changes.items(), wall - offset.estimate + TOLERATED_SKEW
+        plausible_on_arrival = {key: latest_plausible_time - (schedule.now - each.arrived) for key, each in changes}
+        # Admins publish the set `in_future` to order concurrent changes, once enough members have reported their time.
         return SettingsClock(
             expired_trials=frozenset(key for key, each in changes if each.has_timed_out),
-            in_future=frozenset(key for key, each in changes if each.signed_at > max_on_arrival[key]),
-            is_checked=may_sign_in_future,
+            in_future=frozenset(key for key, each in changes if each.signed_at > plausible_on_arrival[key]),
+            is_checked=offset.is_checked and len(self._changes) > 1,
             ahead=offset.estimate,
         )
 

@@ -1,7 +1,8 @@
 """Builds snapshots of a mesh's members, settings and digest for this node's other actors, whenever they change.
 
 The *facts* are all state that follows from the signed documents, including *annexes*, the data that nodes publish
-beside their records. The *loss* says which documents the database has lost. `MembersChanged` explains its own fields.
+beside their records. The *loss* says which documents the database has lost. `roster.py` derives the members, and
+defines which other nodes are quarantined, expired or forgotten.
 """
 
 from __future__ import annotations
@@ -55,7 +56,7 @@ class SnapshotPublisher:
         self.is_collected = False
         """Whether this node is ephemeral and the mesh has garbage-collected it."""
         self.lagging_digest: bytes | None = None
-        """If set, this earlier digest is announced instead of the replica's."""
+        """An earlier digest, announced while gossip for the clients is queued, so that they begin no anti-entropy."""
         self.replies: list[m.Reply | m.Published] = []
         """The replies to `Publish`. They are sent after the snapshots that contain the published documents."""
         self.members = Members()
@@ -79,13 +80,13 @@ class SnapshotPublisher:
         last, wall, annexes = self._last, self._wall(), self._store.replica.annexes
         settings = self._poll_settings(schedule)
         authority = self._authority(settings)
-        members = self._poll_members()
-        are_members_new = members is not last.members
-        out: list[Message] = [members] if are_members_new else []
+        message = self._poll_members()
+        are_members_new = message is not last.members
+        out: list[Message] = [message] if are_members_new else []
         are_documents_new = authority is not last.authority or annexes is not last.facts.annexes
         if are_members_new or are_documents_new or not last.facts.is_valid_at(wall):
-            facts = replace(last.facts, settings=settings, members=members.members, annexes=annexes, wall=wall)
-            self._last = m.FactsChanged(self._mesh, facts, authority, members, members.gone if are_members_new else ())
+            facts = replace(last.facts, settings=settings, members=message.members, annexes=annexes, wall=wall)
+            self._last = m.FactsChanged(self._mesh, facts, authority, message, message.gone if are_members_new else ())
             out.append(self._last)
         begin, end = self._last.facts.validity
         if isfinite(begin) or isfinite(end):
@@ -133,13 +134,13 @@ class SnapshotPublisher:
         self._inputs_of_last_members = inputs
         members = self.certain_members()
         members.prepare()  # Builds the hash rings once, before other threads share the table.
-        hidden = self._shown.update(members, self.hidden)
+        newly_hidden = self._shown.update(members, self.hidden)
         snapshot = m.MembersChanged(
             self._mesh,
             self._shown.members,
             roster.quarantined,
             own_verdict=(Verdict.ENDED if self.is_collected else roster.verdict(self._own, self._wall())).value,
-            gone=() if transfer.may_lack_removals else (*hidden, *roster.departures(self.members, self._wall())),
+            gone=() if transfer.may_lack_removals else (*newly_hidden, *roster.departures(self.members, self._wall())),
             expired=roster.expired,
             forgotten=roster.forgotten,
             initial_sync=transfer.initial_sync,

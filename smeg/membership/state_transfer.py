@@ -76,7 +76,7 @@ class _Transfer(Struct):
     digest: bytes | None
     """Of the sender's replica. None if the sender does not number its parts."""
     received_indexes: set[int] = field(default_factory=set)
-    awaiting_earlier_part: list[bytes] = field(default_factory=list)
+    out_of_order: list[bytes] = field(default_factory=list)
 
 
 class StateTransfer:
@@ -97,14 +97,13 @@ class StateTransfer:
     # Sending.
 
     def payloads_for(self, requester: Member) -> list[bytes]:
-        """All documents of the mesh."""
         store = self._store
         first = self._own, requester.key
-        of_members, others = store.repair.full_state(first, store.roster.members, reserved=_HEADER_ITEM_BYTES)
-        payloads = [*of_members, *others]
+        member_payloads, others = store.repair.full_state(first, store.roster.members, reserved=_HEADER_ITEM_BYTES)
+        payloads = [*member_payloads, *others]
         if requester.record.protocol < Since.STATE_PARTS or len(payloads) > _MAX_PARTS:
             return payloads
-        member_parts = 0 if self.may_lack_removals else len(of_members)
+        member_parts = 0 if self.may_lack_removals else len(member_payloads)
         total = 0 if self.initial_sync.is_awaited else len(payloads)
         digest = store.replica.digest.of()
         parts = [PartHeader(digest, at, member_parts, total).with_documents(each) for at, each in enumerate(payloads)]
@@ -148,20 +147,20 @@ class StateTransfer:
         return self.initial_sync.is_awaited and (part is None or part.index >= part.of_members)
 
     def pop_early(self, sender: bytes, part: PartHeader) -> list[bytes]:
-        """Take the buffered documents of later parts, which may depend on this part."""
+        """Take the documents that came out of order, in later parts. They may depend on this part."""
         transfer = self._transfers.get(sender)
         if transfer is None or part.index > max(transfer.received_indexes, default=0):
             return []
-        early, transfer.awaiting_earlier_part = transfer.awaiting_earlier_part, []
-        return early
+        documents, transfer.out_of_order = transfer.out_of_order, []
+        return documents
 
     def add_part(self, sender: bytes, part: PartHeader, waiting: list[bytes], now: float) -> None:
-        """Record a received part, and buffer those of its documents that are `waiting` for an earlier part."""
+        """Record a received part, and buffer those of its documents that are out of order (`waiting`)."""
         if self.initial_sync is InitialSync.COMPLETE:
             return
         transfer = self._open_transfer(sender, part, now)
         transfer.received_indexes.add(part.index)
-        transfer.awaiting_earlier_part += waiting[: _MAX_OUT_OF_ORDER - len(transfer.awaiting_earlier_part)]
+        transfer.out_of_order += waiting[: _MAX_OUT_OF_ORDER - len(transfer.out_of_order)]
         if len(transfer.received_indexes) == part.total:
             self.mark_complete()
 

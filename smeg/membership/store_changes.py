@@ -29,11 +29,12 @@ class StoreChanges(Struct):
     flooded: set[bytes] = field(default_factory=set)
     """Hashes of the invitations that were used so often that a further node certificate was refused."""
     alarms: list[ReusedCounter] = field(default_factory=list)
+    """The cases in which a node has signed two documents with one sequence number, as a cloned node does."""
     has_collected_record: bool = False
     """Whether the record of an already garbage-collected member was refused (`garbage_collection.py`)."""
 
     @property
     def are_urgent(self) -> bool:
         """Whether the changes include an admin's command, such as an eviction or new access rules."""
-        statements = (statement for of_node in self.changed.values() for statement in of_node)
-        return any(isinstance(each, AdminDocument) and not isinstance(each, Confirmation) for each in statements)
+        documents = (document for of_node in self.changed.values() for document in of_node)
+        return any(isinstance(each, AdminDocument) and not isinstance(each, Confirmation) for each in documents)

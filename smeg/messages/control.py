@@ -38,7 +38,7 @@ class Reply:
 
 
 class DnsServed(Struct, frozen=True):
-    """The state of the DNS server: where it listens, and how many queries it has received and dropped."""
+    """The state of the DNS server: where it listens, and how many queries it was `asked` and has `dropped`."""
 
     endpoints: tuple[str, ...]
     asked: int

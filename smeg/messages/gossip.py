@@ -190,6 +190,8 @@ class DialBackResult(Struct, frozen=True):
 
 
 class DialledBack(Struct, frozen=True):
+    """The response to the `DialBack` with the request id `number`."""
+
     mesh: str
     member: NodeKey
     number: int

@@ -28,7 +28,7 @@ class CaughtUp(Struct, frozen=True):
     heard: Mapping[NodeKey, float]
     """For each member that sent anything over a connection since the last `CaughtUp`: the latest arrival time."""
     read_until: float | None = None
-    """When step 2 began. None means at `asked_at`."""
+    """Everything that arrived before this time, the start of step 2, has been read. None means `asked_at`."""
 
 
 class HeartbeatsReceived(Struct, frozen=True):
@@ -38,7 +38,7 @@ class HeartbeatsReceived(Struct, frozen=True):
     payload: bytes
     senders: tuple[NodeKey, ...]
     arrived_at: float | None = None
-    """As in `Received`."""
+    """An upper bound of the arrival time, in monotonic seconds. None if the heartbeats were read at once."""
 
 
 class OverloadChanged(Struct, frozen=True):
@@ -49,7 +49,7 @@ class OverloadChanged(Struct, frozen=True):
 
 
 class PeerLagChanged(Struct, frozen=True):
-    """The processing lag that the monitored peers report. It delays the handshakes and path messages they relay."""
+    """The processing lag that the monitored peers report. It delays the handshakes and other messages they relay."""
 
     mesh: str
     seconds: int

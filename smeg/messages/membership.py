@@ -100,6 +100,8 @@ class RulesEnforced(Struct, frozen=True):
 
 
 class DateChanged(Struct, frozen=True):
+    """This host's wall clock shows another day (UTC) than before."""
+
     mesh: str
 
 

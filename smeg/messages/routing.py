@@ -27,15 +27,15 @@ class RoutesChanged(Struct, frozen=True):
     address: IPv4Interface | None = None
     """This node's IPv4 address, and the IPv4 network of the mesh. None if this node has no IPv4 address there."""
     shares: tuple[Share, ...] = ()
-    """This node's shared IPv4 subnets with their mapped subnets (1:1 NAT), including those not set up yet."""
+    """This node's shared IPv4 subnets with their 1:1 NAT subnets, including those not set up yet."""
     beyond: tuple[IPv4Network, ...] = ()
-    """The real addresses of the subnets behind other members, without their mapped subnets."""
+    """The real addresses of the subnets behind other members, without their NAT subnets."""
     forbidden: frozenset[IPv6Network] = frozenset()
     """The prefixes that this node's certificate or `exportRoutes` forbid it to advertise here. IPv4 is IPv4-mapped."""
     ipv4_addresses: Mapping[NodeKey, IPv6Network] = field(default_factory=dict)
-    """The IPv4 address of each other member, as a mapped prefix. Empty if this node has none."""
+    """The IPv4 address of each other member, as an IPv4-mapped prefix. Empty if this node has no IPv4 address."""
     device_ipv4: Mapping[IPv6Network, IPv6Network] = field(default_factory=dict)
-    """The IPv4 address of each device that has one of its own, as a mapped prefix, by the device's IPv6 address."""
+    """The IPv4 address of each device that has one of its own, IPv4-mapped, by the device's IPv6 address."""
     legacy_ipv4: tuple[IPv4Network, ...] = ()
     """The destinations behind members whose release does not know `device_ipv4`. Empty if `device_ipv4` is."""
 
@@ -52,9 +52,9 @@ class AdvertisementsChanged(Struct, frozen=True):
     foreign_proofs: Mapping[tuple[str, NodeKey], tuple[bytes, ...]]
     """By the mesh and the bridge of each hop: the certificates that prove the bridge's membership there."""
     number: int = 0
-    """The host part of this node's IPv4 address; 0 if it needs none."""
+    """This node's host number, the host part of its IPv4 address; 0 if it needs none."""
     shares: tuple[Share, ...] = ()
-    """This node's shared IPv4 subnets, with their mapped subnets (1:1 NAT)."""
+    """This node's shared IPv4 subnets, with their 1:1 NAT subnets."""
     ipv4_for_all: bool = False
     """Whether this node asks all members to have IPv4 addresses."""
     chain: ExitChain = field(default_factory=ExitChain)
@@ -62,7 +62,7 @@ class AdvertisementsChanged(Struct, frozen=True):
     withheld: Withheld = field(default_factory=dict)
     """The prefixes that are configured but not advertised, because forwarding to them does not work."""
     held_for: Mapping[str, int] = field(default_factory=dict)
-    """The seconds for which this node has held each host number or mapped subnet that another node claims too."""
+    """The seconds for which this node has held each host number or NAT subnet that another node claims too."""
 
 
 class OwnCertificates(Struct, frozen=True):

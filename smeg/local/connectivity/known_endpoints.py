@@ -1,7 +1,7 @@
 """Remembers, across restarts, the endpoints that this node had when it last reached another member.
 
-They are saved only while the node's published record lacks one of them. `smeg/answers/paths/isolation.py` uses them to
-diagnose a node that hears from nobody because its address has changed.
+They are saved, as `known_at`, only while the gossip endpoints in the node's published record lack one of them.
+`smeg/answers/paths/isolation.py` uses them to diagnose a node that hears from nobody because its address has changed.
 """
 
 from __future__ import annotations
@@ -21,6 +21,7 @@ class KnownEndpoints(Behaviour):
         self.endpoints = self._saved = context.committer.stored.known_at
 
     def resume(self, record: Record | None) -> None:
+        """Call at the start with this node's previous record. If no endpoints were saved, that record has them all."""
         if record is not None and not self.endpoints:
             self.endpoints = record.gossip
 
@@ -30,8 +31,8 @@ class KnownEndpoints(Behaviour):
 
     def act(self, schedule: Schedule) -> list[Message]:
         committer, published = self._context.committer, self._context.publisher.record.gossip
-        known_at = () if all(each in published for each in self.endpoints) else self.endpoints
-        if known_at != self._saved and not committer.is_writing_files:
-            self._saved = known_at
-            committer.commit(Change(files=replace(committer.stored, known_at=known_at), blocks_commands=False))
+        to_save = () if all(each in published for each in self.endpoints) else self.endpoints
+        if to_save != self._saved and not committer.is_writing_files:
+            self._saved = to_save
+            committer.commit(Change(files=replace(committer.stored, known_at=to_save), blocks_commands=False))
         return []

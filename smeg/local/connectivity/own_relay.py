@@ -24,13 +24,13 @@ class OwnRelay:
         self._own = own
         self._members = Members()
         self._pruned: frozenset[NodeKey] = frozenset()
-        self._down_or_timed_out: frozenset[NodeKey] = frozenset()
+        self._down: frozenset[NodeKey] = frozenset()
         """Members whose daemon is down, or from which this client gets no heartbeats."""
-        self._unresponsive: frozenset[NodeKey] = frozenset()
+        self._silent: frozenset[NodeKey] = frozenset()
         """Members whose direct tunnel does not respond."""
-        self._unfit_relays: frozenset[NodeKey] = frozenset()
+        self._unfit: frozenset[NodeKey] = frozenset()
         """Peers that do not work as a relay between this node and some member."""
-        self._peer_lag = 0.0
+        self._lag = 0.0
         """The seconds by which overloaded peers are behind with their work."""
         self._next_hops: frozenset[NodeKey] | None = None
         """The next hops of this node's routes. None until the routes are known."""
@@ -44,16 +44,16 @@ class OwnRelay:
                 self._members = message.members
             case m.LivenessChanged():
                 self._pruned = message.pruned
-                self._down_or_timed_out = message.down | message.timed_out_peers
+                self._down = message.down | message.timed_out_peers
             case m.RoutesChanged():
                 self._next_hops = frozenset(route.via for route in (*message.routes, *message.own_routes))
             case m.PathsChanged():
                 self._direct_peers = direct_peers(message.hops, self._members)
-                self._unfit_relays = message.unusable_relays
+                self._unfit = message.unusable_relays
             case m.TunnelsPolled():
-                self._unresponsive = frozenset(message.silent)
+                self._silent = frozenset(message.silent)
             case m.PeerLagChanged():
-                self._peer_lag = message.seconds
+                self._lag = message.seconds
 
     def update_record(self, writer: OwnRecordWriter, schedule: Schedule) -> None:
         if writer.role is not Role.CLIENT:
@@ -62,15 +62,16 @@ class OwnRelay:
         published = writer.wanted.via
         if self._choice is None:
             self._choice = RelayChoice(self._own, next(iter(published), None))
-        down, silent, unfit = self._down_or_timed_out, self._unresponsive, self._unfit_relays
-        self._choice.update(self._members, self._pruned, schedule, down, silent=silent, unfit=unfit, lag=self._peer_lag)
+        self._choice.update(
+            self._members, self._pruned, schedule, self._down, silent=self._silent, unfit=self._unfit, lag=self._lag
+        )
         writer.set_via(self._choice.via(self._wanted_direct_peers(published)))
 
     def _wanted_direct_peers(self, published: tuple[NodeKey, ...]) -> list[NodeKey]:
         direct = set(self._next_hops or ())
         has_decrypting_relays = bool(Relays(self._members, self._pruned).decrypted_members())
         if has_decrypting_relays:
-            # Without end-to-end encryption, relayed packets use the direct paths too. So all members must know these.
+            # A relay that decrypts uses the direct paths, too. So all members must know this client's direct peers.
             direct.update(self._direct_peers or ())
         is_starting = self._next_hops is None or self._direct_peers is None
         if is_starting:

@@ -58,8 +58,8 @@ class OwnRole(Behaviour):
     def resume(self, record: Record | None) -> None:
         """Restore the test results from the saved record. They hold until a new test contradicts them."""
         if record is not None:
-            hosts = (endpoint.host for endpoint in record.gossip)
-            self._nat_address = next((host for host in hosts if not is_private(host) and self._is_behind(host)), None)
+            public = (endpoint.host for endpoint in record.gossip if not is_private(endpoint.host))
+            self._nat_address = next(filter(self._may_be_behind, public), None)
             self._reachability.resume(Outcome.in_record(record), self._nat_address)
 
     def update(self, message: Message, now: float) -> None:
@@ -89,7 +89,8 @@ class OwnRole(Behaviour):
     def record_contents(self, allowed: Role) -> OwnRecord:
         """The name, role and endpoints for the record, if the certificate allows the role `allowed`."""
         configured = self._settings.own_record(allowed, self._interface.listen_port)
-        contents = replace(configured, relays=self._interface.relays)
+        can_relay = self._interface.relays
+        contents = replace(configured, relays=can_relay)
         if allowed is Role.CLIENT or self._settings.role.is_client:
             return contents
         if (forwarded := self._forwarded_endpoints()) is not None:
@@ -122,11 +123,11 @@ class OwnRole(Behaviour):
         if self._port_mapping is not None and self._port_mapping.endpoints is not None:
             return self._port_mapping.endpoints
         address = self._nat_address
-        if address is None or not self._is_behind(address):
+        if address is None or not self._may_be_behind(address):
             return None
         return Endpoint(address, self._settings.gossip[0].port), Endpoint(address, self._interface.listen_port)
 
-    def _is_behind(self, nat_address: str) -> bool:
+    def _may_be_behind(self, nat_address: str) -> bool:
         """Whether this host has addresses of the same IP version as `nat_address`, and all of them are private."""
         own = [endpoint.host for endpoint in self._settings.gossip if (":" in endpoint.host) == (":" in nat_address)]
         return bool(own) and all(map(is_private, own))
@@ -154,9 +155,8 @@ class OwnRole(Behaviour):
             return reason if is_diallable else f"{reason}, although other members cannot connect to it"
         if not is_diallable:
             return "it acts as a peer because no other peer answers" if self._reachability.is_fallback_peer else ""
-        if self._reachability.last_outcome is Outcome.DIALLABLE:
-            return "it accepts incoming connections"
-        return "its reachability is not known yet"
+        is_confirmed_by_test = self._reachability.last_outcome is Outcome.DIALLABLE
+        return "it accepts incoming connections" if is_confirmed_by_test else "its reachability is not known yet"
 
     def test_ports(self, request: m.Request, now: float) -> list[Message]:
         """Start a dial-back round for the command `test-ports`. The reply is sent when the round ends."""

@@ -41,7 +41,7 @@ MIN_RETRY_WAIT, MAX_RETRY_WAIT = 2.0, 30.0
 FALLBACK_AFTER = 60.0
 """Seconds without a live peer after which a client acts as a peer, so that the mesh has one."""
 REQUESTERS_PER_NEW_PEER = 8
-"""The average number of nodes that request a test from a new peer at once, among those without an outside tester."""
+"""A node without an outside tester asks a new peer with a probability of this number divided by the known peers."""
 
 
 class TesterSelector:
@@ -51,7 +51,7 @@ class TesterSelector:
         self.members = Members()
         self.pruned: frozenset[NodeKey] = frozenset()
         self.outside: Collection[NodeKey] = ()
-        """The testers of the last round that are outside this node's network."""
+        """The last round's testers outside this node's network, or else its LAN testers with forwarded ports."""
         self._polled_members, self._polled_pruned = self.members, self.pruned
         self._known_peers: set[NodeKey] = set()
         """The eligible peers as of the last `poll_new_peers`."""
@@ -117,9 +117,8 @@ class TesterSelector:
         return self._random.sample(others, min(len(others), TESTERS_PER_ROUND - len(chosen)))
 
     def _eligible(self, keys: Iterable[NodeKey]) -> Iterator[NodeKey]:
-        for key in keys:
-            if key != self._own and key not in self.pruned and self.members[key].record.protocol >= Since.DIAL_BACKS:
-                yield key
+        live = (key for key in keys if key != self._own and key not in self.pruned)
+        return (key for key in live if self.members[key].record.protocol >= Since.DIAL_BACKS)
 
 
 def _private_networks(record: Record) -> set[str]:
@@ -316,7 +315,7 @@ class Reachability:
         self._update_nat_address(ended, outcome)
 
     def _update_nat_address(self, ended: Round, outcome: Outcome | None) -> None:
-        """Adopt the address at which testers reached this node. Drop it once the node is accepted as unreachable."""
+        """Adopt an unpublished address at which testers reached this node, until it is accepted as unreachable."""
         addresses = sorted(result.unpublished for result in ended.results.values() if result.unpublished)
         if addresses:
             # A public address is preferred, because only the router's neighbours can reach a private one.

@@ -1,7 +1,7 @@
 """Validates the backup peer and the key of a new device, and lists the devices that a peer backs up.
 
 A device fails over to its backup peer, called `spare` in the CLI and in saved data, when its primary peer is down.
-It cannot be a *hidden* member (ephemeral and offline), or one in *quarantine* (its invitation token was overused)."""
+The backup peer cannot be *hidden* (ephemeral and offline), or in *quarantine* (its invitation token was overused)."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from collections.abc import Iterable
 from smeg.commands.devices import BackupPeer
 from smeg.documents.addresses import node_id
 from smeg.documents.certificates import Role
-from smeg.documents.keys import NodeKey, from_base64, wireguard_text
+from smeg.documents.keys import NodeKey, from_base64_or_empty, wireguard_text
 from smeg.documents.records import Member
 from smeg.errors import LocalError
 from smeg.gossip_versions import Since
@@ -41,7 +41,7 @@ def devices_backed_by(backup: NodeKey, members: Members, devices: Iterable[tuple
 def with_backup_peer(
     context: MeshContext, details: DeviceDetails, name: str | None, renewed: Device | None = None
 ) -> DeviceDetails:
-    """The details of a new device, with the peer of this name as its backup peer. Raises `LocalError`."""
+    """Set the backup peer by name. `renewed` is the device whose configuration is reissued. Raises `LocalError`."""
     if not name:
         return details
     backup = find_backup_peer(context, name, renewed)
@@ -76,10 +76,7 @@ def with_proof(context: MeshContext, details: DeviceDetails, text: str | None) -
     _check_key_is_free(context, details.wireguard)
     if not text:
         return details
-    try:
-        proof = from_base64(text)
-    except ValueError:
-        proof = b""
+    proof = from_base64_or_empty(text)
     if not is_proven(proof, details.wireguard, context.mesh, node_id(context.directory.own)):
         raise LocalError("bad-argument", "the proof is not for this key and this node", "use `smeg-cli device add`")
     return replace(details, proof=proof)

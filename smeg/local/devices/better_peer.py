@@ -10,9 +10,10 @@ from smeg.model.membership.role_reasons import CHOSEN, METERED
 
 
 def better_peer(directory: MemberDirectory, own: Record, can_serve: bool = True) -> str:
-    """The name of an online peer that devices can reach more easily than this node. Empty if there is none."""
+    """The name of an online peer that devices can reach more easily than this node, or of any suitable one if this node
+    refuses devices (not `can_serve`). Public peers are preferred, then older certificates. Empty if there is none."""
     peers = [each for each in directory.members.values() if each.key != directory.own and _is_suitable(directory, each)]
-    is_reachable = own.diallable and own.client in ("", CHOSEN, METERED)  # A client only by choice, if at all.
+    is_reachable = own.diallable and own.client in ("", CHOSEN, METERED)  # Why it is a client; empty for a peer.
     if can_serve and is_reachable:
         if not all(is_private(endpoint.host) for endpoint in own.wireguard):
             return ""

@@ -17,8 +17,7 @@ from smeg.replacing import replace
 from smeg.schedule import Schedule
 
 POLL_SECONDS = 60.0
-"""The wall clock may jump, so it is read at least this often while a device has an expiry. The timer of `MeshFacts`
-would not do: it goes by this host's clock alone, and does not know the devices that are only in this node's files."""
+"""The wall clock may jump, so it is read at least this often while a device has an expiry."""
 MAX_REMEMBERED = 1024
 """Expired devices of other peers. Beyond this number, those that expired first are forgotten."""
 
@@ -48,7 +47,7 @@ class DeviceExpiry(Behaviour):
         context, stored = self._context, self._context.committer.stored
         if context.committer.is_writing_files or not schedule.is_due(self._check_at):
             return []
-        # A clock that is known to be ahead of the other members' clocks must not expire a device permanently.
+        # Take the earlier of this host's time and the members' median: a fast clock must not expire a device for good.
         wall = min(context.wall(), context.setting_signer.time())
         evicted = context.facts.evicted_devices
         kept = tuple(each for each in stored.statics if each.expires > wall and each.wireguard not in evicted)

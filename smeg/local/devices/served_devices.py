@@ -1,8 +1,8 @@
 """Decides which devices this node has tunnels for: its own, and those for which it is the backup peer (`spare`).
 
-Of a device's two peers, the one with the higher epoch is active. When the device connects to the standby peer, that
-peer takes over by raising its epoch. Epochs and handshake times are gossiped in an annex, a signed document beside the
-node record, which also preserves them across a restart. It changes on each connect or disconnect, or else hourly.
+Of a device's primary and backup peer, the one with the higher epoch is active, and the other is on standby. It takes
+over, by raising its epoch, when the device connects to it. Epochs and handshake times are gossiped, and survive a
+restart, in an annex: a signed document beside the node record. It changes on each connect or disconnect, or hourly.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ class ServedDevices(Behaviour):
         self._reports: Mapping[bytes, HandshakeReport] = {}
         """The contents of the annex, which may not be published yet."""
         max_devices = MAX_DEVICES_PER_PEER + MAX_BACKUP_DEVICES
-        self._takeovers = TokenBuckets(1 / TAKEOVER_INTERVAL_SECONDS, TAKEOVER_BURST, None, max_devices)
+        self._takeovers = TokenBuckets(1 / TAKEOVER_INTERVAL_SECONDS, TAKEOVER_BURST, total=None, most=max_devices)
         self._is_outdated = False
         self._update_at: float | None = None
         self._problems: list[Problem] = []
@@ -61,7 +61,7 @@ class ServedDevices(Behaviour):
         context.backup_devices = tuple(backed_up[:MAX_BACKUP_DEVICES])
         keys = {device.wireguard for device in (*own, *context.backup_devices)}
         enabled = (device for device in own if device.details is None or not device.details.disabled)
-        self._served = m.DevicesServed(context.mesh, (*enabled, *context.backup_devices), self._standby_epochs(keys))
+        self._served = m.DevicesServed(context.mesh, (*enabled, *context.backup_devices), self._active_epochs(keys))
         self._problems = list(self._key_conflicts())
         if (count := len(backed_up)) > MAX_BACKUP_DEVICES:
             message = f"{count} devices have this node as their spare, and it takes only {MAX_BACKUP_DEVICES}"
@@ -76,7 +76,7 @@ class ServedDevices(Behaviour):
         others = ((peer, device) for peer, device in devices if device.wireguard not in excluded)
         return devices_backed_by(self._directory.own, self._directory.members, others)
 
-    def _standby_epochs(self, keys: set[bytes]) -> dict[bytes, int]:
+    def _active_epochs(self, keys: set[bytes]) -> dict[bytes, int]:
         """For those of these devices whose other peer is active, that peer's epoch."""
         return {
             device.wireguard: published_report(self._directory.facts.annexes, peer, device.wireguard).epoch
@@ -111,11 +111,12 @@ class ServedDevices(Behaviour):
 
     def _advance(self, key: bytes, last: HandshakeReport, wall: int, now: float) -> HandshakeReport:
         """Take over a device that has connected here, and schedule the next update. Returns the new report."""
-        epoch, other_epoch = last.epoch, self._served.standby.get(key)
-        has_connected_here = self._seen.connected_standby.get(key) == other_epoch
-        if other_epoch is not None and has_connected_here and epoch <= other_epoch:
+        epoch, active_epoch = last.epoch, self._served.standby.get(key)
+        # A handshake counts only if the other peer has not taken over again since.
+        active_epoch_at_handshake = self._seen.connected_standby.get(key)
+        if active_epoch is not None and active_epoch == active_epoch_at_handshake and epoch <= active_epoch:
             if self._takeovers.take(key, now):
-                epoch = min(other_epoch + 1, MAX_EPOCH)
+                epoch = min(active_epoch + 1, MAX_EPOCH)
             else:
                 self._schedule_update(now + TAKEOVER_INTERVAL_SECONDS)
         at = self._seen.handshakes.get(key, last.at)
@@ -142,5 +143,5 @@ class ServedDevices(Behaviour):
                 yield DEVICE_KEY_CONFLICT.problem(message, name=name)
 
 
-def _is_worth_publishing(before: HandshakeReport, now: HandshakeReport) -> bool:
-    return (before.epoch, before.connected) != (now.epoch, now.connected) or abs(now.at - before.at) >= REFRESH_SECONDS
+def _is_worth_publishing(old: HandshakeReport, new: HandshakeReport) -> bool:
+    return (old.epoch, old.connected) != (new.epoch, new.connected) or abs(new.at - old.at) >= REFRESH_SECONDS

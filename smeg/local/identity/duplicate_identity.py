@@ -2,7 +2,7 @@
 
 Nothing on this host tells a clone from a machine that has moved. So a duplicate has to respond to a fresh challenge:
 
-1. After a change, a daemon sends a challenge to a few members, its *reflectors* (`reflectors.py`).
+1. A daemon sends a challenge to a few members, its *reflectors*: at its start, on reconnecting, and when they change.
 2. A reflector statelessly mirrors the challenge to every connection with the sender's gossip key (ZeroMQ CURVE).
 3. A duplicate responds by the same route with its uptime. No wall clock is read.
 4. The younger daemon pauses (`actors/node/duplicate_identity.py`). It keeps sending challenges, but responds to none.
@@ -34,10 +34,10 @@ from smeg.schedule import Schedule
 from smeg.wire import PayloadKind, expect, pack, unpack
 
 MIN_CHALLENGE_INTERVAL = 1.0
-"""Seconds between two challenges. The interval doubles until the next change."""
+"""Seconds between two challenges. The interval doubles with each challenge of a check."""
 MAX_CHALLENGE_INTERVAL = 60.0
 REQUIRED_ECHOES = 2
-"""After a change, challenges are repeated until reflectors have mirrored this many back to the sender."""
+"""A check repeats its challenge until reflectors have mirrored this many back to the sender."""
 PAUSED_CHALLENGE_INTERVAL = 4.0
 NONCE_LIFETIME = 10.0
 """Seconds for which a response to a challenge is accepted."""
@@ -53,7 +53,7 @@ MAX_PAUSED_DUPLICATES = 1024
 
 class _MeshState(Struct):
     config: m.DuplicateCheckContacts
-    """The reflectors, and this node's restore time and record sequence number (`counter`)."""
+    """The reflectors (`contacts`), and this node's restore time (`restored`) and record sequence number (`counter`)."""
     last_sent_at: float = -MIN_CHALLENGE_INTERVAL
     interval: float = MIN_CHALLENGE_INTERVAL
     missing_echoes: int = REQUIRED_ECHOES
@@ -89,7 +89,7 @@ class DuplicateDetector:
         self._started_at = now
         self._meshes: dict[str, _MeshState] = {}
         self._sent: dict[bytes, _SentChallenge] = {}
-        self._rate_limits = TokenBuckets(MESSAGE_RATE, MESSAGE_BURST, None, MAX_SENDERS)
+        self._rate_limits = TokenBuckets(MESSAGE_RATE, MESSAGE_BURST, total=None, most=MAX_SENDERS)
         self._paused_duplicates: deque[tuple[str, bytes]] = deque(maxlen=MAX_PAUSED_DUPLICATES)
         """The mesh and the daemon id of each duplicate that is known to have paused."""
         self._used_counters: dict[str, int] = {}
@@ -134,8 +134,8 @@ class DuplicateDetector:
             return self._handle_response(state, received, now)
         return self._respond(state, received, Contact(message.curve, ()), now) if self.pause is None else []
 
-    def _handle_echo(self, state: _MeshState, own: IdentityMessage) -> None:
-        challenge = self._sent.get(own.nonce)
+    def _handle_echo(self, state: _MeshState, echo: IdentityMessage) -> None:
+        challenge = self._sent.get(echo.nonce)
         if challenge is not None and not challenge.was_mirrored:
             challenge.was_mirrored = True
             state.missing_echoes -= 1
@@ -153,25 +153,25 @@ class DuplicateDetector:
         return out
 
     def _handle_response(self, state: _MeshState, response: IdentityMessage, now: float) -> list[Message]:
-        own, challenge = state.config, self._sent.get(response.nonce)
+        config, challenge = state.config, self._sent.get(response.nonce)
         if challenge is None or now - challenge.sent_at > NONCE_LIFETIME:
             return []
-        if response.restored != own.restored:  # The daemon with the later restore time wins, whatever its uptime.
-            return [m.DuplicateWasRestored(own.mesh, response.restored)] if response.restored > own.restored else []
+        if response.restored != config.restored:  # The daemon with the later restore time wins, whatever its uptime.
+            was_restored_later = response.restored > config.restored
+            return [m.DuplicateWasRestored(config.mesh, response.restored)] if was_restored_later else []
         state.duplicate_counter = max(state.duplicate_counter, response.counter)
         if self.pause is not None:
             self.pause.answered_at = max(self.pause.answered_at, challenge.sent_at)
         elif self._is_younger(response, challenge.sent_at, now):
-            self.pause = Pause(own.mesh, since=now, answered_at=now, timeout=self._random.uniform(*RESUME_AFTER))
+            self.pause = Pause(config.mesh, since=now, answered_at=now, timeout=self._random.uniform(*RESUME_AFTER))
         else:
             state.reset_backoff()
         return []
 
     def _is_younger(self, response: IdentityMessage, sent_at: float, now: float) -> bool:
-        """The duplicate read its uptime between `sent_at` and now. If that leaves the order open, the ids decide."""
-        if response.age > now - self._started_at:
-            return True
-        return response.age >= sent_at - self._started_at and response.daemon < self._id
+        """The duplicate read its uptime (`age`) between `sent_at` and now. In case of doubt, the ids decide."""
+        min_own_uptime, max_own_uptime = sent_at - self._started_at, now - self._started_at
+        return response.age > max_own_uptime or (response.age >= min_own_uptime and response.daemon < self._id)
 
     def act(self, schedule: Schedule) -> list[Message]:
         now = schedule.now
@@ -189,7 +189,7 @@ class DuplicateDetector:
     def _resume(self, now: float) -> None:
         self.pause, self._id, self._started_at = None, self._random.randbytes(RANDOM_BYTES), now
         for mesh, state in self._meshes.items():
-            # The duplicate may have raised its counter after its last response, on learning of this pause.
+            # The duplicate may have raised its counter by `COUNTER_SKIP` when it learned of this pause.
             self._used_counters[mesh] = max(state.duplicate_counter, state.config.counter) + COUNTER_SKIP
         self._meshes.clear()
         self._sent.clear()
@@ -208,9 +208,9 @@ class DuplicateDetector:
         return [self._message(state, reflector, purpose, nonce, now) for reflector in state.config.contacts]
 
     def _message(self, state: _MeshState, to: Contact, purpose: MessageKind, nonce: bytes, now: float) -> Message:
-        own, mesh = state.config, state.config.mesh
-        message = IdentityMessage(purpose, self._id, nonce, now - self._started_at, own.restored, own.counter)
+        config, uptime = state.config, now - self._started_at
+        message = IdentityMessage(purpose, self._id, nonce, uptime, config.restored, config.counter)
         # A connection with this node's own key leads straight to the duplicate.
         kind = PayloadKind.DUPLICATE_HELLO_FORWARDED if to.curve == self._curve else PayloadKind.DUPLICATE_HELLO
-        payload = pack(kind, [identity_challenges.seal(message, mesh, self._identity)])
-        return m.SendToKeyHolders(mesh, to.curve, to.endpoints, payload)
+        payload = pack(kind, [identity_challenges.seal(message, config.mesh, self._identity)])
+        return m.SendToKeyHolders(config.mesh, to.curve, to.endpoints, payload)

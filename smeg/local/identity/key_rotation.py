@@ -113,12 +113,12 @@ class KeyRotation(Behaviour):
         }
         return self._change_keys(replace(stored, former=replace(former, until=min(former.until, wall))), response)
 
-    def _change_keys(self, files: StoredMesh, response: Rotated | None = None) -> Change[Rotated]:
+    def _change_keys(self, stored: StoredMesh, response: Rotated | None = None) -> Change[Rotated]:
         def saved(now: float) -> list[Message]:
             self.publish_request()
             return []
 
-        return Change(files=files, response=response, on_saved=saved)
+        return Change(files=stored, response=response, on_saved=saved)
 
     def _signer_name(self) -> str:
         """The name of the admin node that will sign the new certificate. Raises `LocalError`."""
@@ -137,19 +137,19 @@ class KeyRotation(Behaviour):
 
     def _response(self, planned: PlannedKey) -> Rotated:
         stored = self._committer.stored
-        old = [each.record.name for each in self._directory.members.values() if each.record.protocol < Since.NEW_KEYS]
+        outdated = (each for each in self._directory.members.values() if each.record.protocol < Since.NEW_KEYS)
         return {
             "mesh": stored.name,
             "address": str(overlay_address(stored.id, x25519_public(planned.secret))),
             "former": str(self._publisher.address),
             "overlap": planned.overlap,
             "signer": self._signer_name(),
-            "only_new": old,  # Members of older releases cannot use both keys, and reach only the new address.
+            "only_new": [member.record.name for member in outdated],  # They cannot use both keys at once.
             "changed": True,
         }
 
     def switch_key(self, admission: tuple[bytes, ...], certified: CertifiedNode) -> Change[Rotated]:
-        """Save the certificate for the new key together with both keys, then restart the actors of the mesh."""
+        """Save both keys and `admission`, the certificate chain for the new key. Then restart the mesh's actors."""
         stored = self._committer.stored
         assert stored.planned is not None
         until = certified.former.until if certified.former is not None else self._wall()

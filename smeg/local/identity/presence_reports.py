@@ -19,7 +19,7 @@ from smeg.membership.presence import MONTH
 from smeg.schedule import Schedule
 
 LONG_ABSENCE = 3 * MONTH
-"""In days. A longer downtime resets `PresenceReport.since`."""
+"""In days. A report says since which day the node has been present, and only a longer downtime resets that day."""
 STARTUP_GRACE = 10.0
 """Seconds after a start in which a node may not know yet which members are offline. Each new report is rechecked after
 the same time."""
@@ -31,9 +31,9 @@ class PresenceReporter(Behaviour):
         self._directory = context.directory
         self._publisher = context.publisher
         self._wall = context.wall
-        self._up_since = 0
+        self._present_since = 0
         self._admission_day = 0
-        """The day of this node's first certificate. A clock that shows an earlier day is wrong."""
+        """The day of this node's first certificate, whose `serial` is a Unix time. No correct clock is earlier."""
         self._clock_was_wrong = False
         """Whether the clock was wrong at the start. Then it is unknown for how long this node was off."""
         self._needs_recheck = False
@@ -56,11 +56,11 @@ class PresenceReporter(Behaviour):
         report = read_presence_report(writer.record.presence_report) if writer.record is not None else None
         if report is None:
             # Older versions write no report, so assume that the node has been present since it joined.
-            self._up_since = self._admission_day
-            report = PresenceReport(max(today, self._admission_day), self._up_since)
+            self._present_since = self._admission_day
+            report = PresenceReport(max(today, self._admission_day), self._present_since)
         else:
             self._clock_was_wrong = today < report.day
-            self._up_since = report.since if today <= report.day + LONG_ABSENCE else today
+            self._present_since = report.since if today <= report.day + LONG_ABSENCE else today
         writer.set_presence_report(report.packed())
 
     def act(self, schedule: Schedule) -> list[Message]:
@@ -83,9 +83,9 @@ class PresenceReporter(Behaviour):
 
     def _write_report(self, last: PresenceReport | None, today: int) -> None:
         if self._clock_was_wrong and last is not None and today > last.day + LONG_ABSENCE:
-            self._up_since = today
+            self._present_since = today
         self._clock_was_wrong = False
-        report = PresenceReport(today, min(self._up_since, today), self._last_seen_days(today))
+        report = PresenceReport(today, min(self._present_since, today), self._last_seen_days(today))
         self._publisher.writer.set_presence_report(report.packed())
 
     def _today(self) -> int | None:
@@ -126,7 +126,7 @@ class PresenceReporter(Behaviour):
             return max([*days, self._previously_seen[prefix]])
         # This node has not listed the member before, but others may have seen it.
         days += [each.seen[prefix] for each in self._reports() if prefix in each.seen]
-        return max((day for day in days if day > 0), default=None)
+        return max((day for day in days if day > 0), default=None)  # Day 0 means that it was never seen.
 
     def _reports(self) -> list[PresenceReport]:
         reports = (read_presence_report(member.record.presence_report) for member in self._directory.members.values())

@@ -39,14 +39,14 @@ class OwnProfile(Behaviour):
     def __init__(self, context: MeshContext, settings: MeshSettings) -> None:
         self._context = context
         self._settings = settings
-        self._checked_alias = ""
+        self._claimed_alias = ""
         """A configured alias that no other member had when it was checked."""
         self._apply_at: float | None = 0.0
         self._problem: Problem | None = None
 
     def resume(self, record: Record | None) -> None:
         """Keep the alias from before this start without checking it again."""
-        self._checked_alias = record.profile.alias if record is not None else ""
+        self._claimed_alias = record.profile.alias if record is not None else ""
 
     def for_first_record(self) -> NodeProfile:
         try:
@@ -55,9 +55,10 @@ class OwnProfile(Behaviour):
             return self._context.committer.stored.profile  # `act` reports the error.
 
     def _with_configured(self, profile: NodeProfile) -> NodeProfile:
-        """Raises `ValueError` if the result exceeds the limits of a profile."""
+        """Apply the configuration. Its alias overrides the saved one, so there is none until it is claimed. Raises
+        `ValueError` if the result exceeds the limits of a profile."""
         if alias := self._settings.alias:
-            profile = replace(profile, alias=alias if alias == self._checked_alias else "")
+            profile = replace(profile, alias=alias if alias == self._claimed_alias else "")
         return reduce(NodeProfile.with_service, self._settings.services, profile)
 
     def update(self, message: Message, now: float) -> None:
@@ -75,7 +76,7 @@ class OwnProfile(Behaviour):
 
     def _apply_configuration(self) -> Problem | None:
         """Put as much of the configuration into the next record as possible. Returns why something is missing."""
-        alias_problem = self._check_configured_alias()
+        alias_problem = self._claim_configured_alias()
         problem = self._publish_configured() or alias_problem
         if problem is None:
             return None
@@ -83,15 +84,15 @@ class OwnProfile(Behaviour):
         message = f"the configured alias or services are not in force in {mesh}: {problem.message}"
         return replace(problem, message=message)
 
-    def _check_configured_alias(self) -> Problem | None:
+    def _claim_configured_alias(self) -> Problem | None:
         alias = self._settings.alias
         try:
-            if alias and alias != self._checked_alias:
+            if alias and alias != self._claimed_alias:
                 _check_alias_is_free(self._context, alias)
         except LocalError as error:
-            self._checked_alias = ""
+            self._claimed_alias = ""
             return error.problem
-        self._checked_alias = alias
+        self._claimed_alias = alias
         return None
 
     def _publish_configured(self) -> Problem | None:
@@ -119,7 +120,7 @@ class OwnProfile(Behaviour):
         if not self._settings.alias:
             return self._change(commands.PUT_ALIAS.name, lambda profile: replace(profile, alias=alias))
         # A configured alias that is not in force is refused too: only the configuration can change that.
-        if alias != self._settings.alias or alias != self._checked_alias:
+        if alias != self._settings.alias or alias != self._claimed_alias:
             raise set_in_configuration_error("alias", "the alias of this node")
         return self._change(commands.PUT_ALIAS.name, lambda profile: profile)
 

@@ -73,8 +73,5 @@ class ReflectorChoice(Behaviour):
         members = self._context.directory.members
         monitored = (members[key] for key in self._monitored if key in members)
         eligible = [member for member in monitored if member.record.protocol >= Since.DUPLICATE_CHECK]
-        eligible.sort(key=lambda member: (member.role is not Role.PEER, member.key))
-        return [
-            Contact(member.certified.curve, member.record.gossip if member.role is Role.PEER else ())
-            for member in eligible[:MAX_REFLECTORS]
-        ]
+        chosen = sorted(eligible, key=lambda member: (member.role is not Role.PEER, member.key))[:MAX_REFLECTORS]
+        return [Contact(each.certified.curve, each.record.gossip if each.role is Role.PEER else ()) for each in chosen]
