@@ -33,17 +33,17 @@ from smeg.replacing import replace
 
 
 def with_devices(mesh: MeshOnHost, devices: Collection[Device]) -> MeshOnHost:
-    """Add the addresses of these devices to `mesh`. Those from `export --static`, which lack `details`, are skipped."""
+    """Add the devices' addresses to `mesh`. Legacy devices (`export --static`) have no settings (`details`)."""
 
     def addresses(device: Device) -> Iterator[Network]:
         yield host_prefix(overlay_address(mesh.id, device.wireguard))
         ipv4 = address_in_file(device)
-        # Another peer may have chosen the IPv4 address, so it counts only if the mesh routes it to a device.
+        # Another peer may have written the device's config file, so its address counts only if the mesh routes it.
         if ipv4 is not None and IPv4Network(ipv4) in mesh.routed_devices:
             yield IPv4Network(ipv4)
 
     with_exit = [device for device in devices if device.details and device.details.exit]
-    served_as_backup = [device for device in with_exit if device.primary_peer]
+    served_as_backup = [device for device in with_exit if device.primary_peer]  # Set only if it is another peer.
     return replace(
         mesh,
         devices=tuple(each for device in devices if device.details for each in addresses(device)),
@@ -78,7 +78,7 @@ def blocked_problem(layout: Layout) -> Problem | None:
 
 
 def _why_blocked(layout: Layout, mesh: MeshOnHost) -> tuple[str, str] | None:
-    """Why the devices cannot reach the internet, and the hint's key; None if they can. *Spare* means backup."""
+    """Why the devices have no internet access, and the hint's key; None if they have. A spare peer is a backup."""
     egress = device_services(layout, mesh)
     is_in_other_mesh = egress.exit_interface not in ("", mesh.interface)
     if mesh.foreign_devices and is_in_other_mesh and not may_use_other_mesh_exit(layout, mesh):

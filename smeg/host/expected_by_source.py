@@ -32,10 +32,10 @@ def expected_by_source(layout: Layout, working: Collection[ExpectedRoute]) -> It
 
 
 def _from_lans(layout: Layout, into_meshes: Collection[ExpectedRoute]) -> Iterator[ExpectedRoute]:
-    """Packets that this host forwards. A *gateway LAN* is one that the host's owner has made it the router of."""
+    """Packets that this host forwards. A *gateway LAN* is a LAN for which this host is configured as the router."""
     forwarding = ForwardingPlan(layout, is_filtered=True)
     gateway_lans = {family: forwarding.gateway_lans(family) for family in (4, 6)}
-    for (source, interface), expected in product(islice(_senders(layout), MAX_SENDERS), into_meshes):
+    for (source, interface), expected in product(islice(_sources_with_interface(layout), MAX_SENDERS), into_meshes):
         is_same_family = source.version == expected.packet.destination.version
         is_gateway_lan = interface in gateway_lans[source.version]
         if is_same_family and _should_enter_mesh(source, is_gateway_lan, expected.goal, layout):
@@ -67,7 +67,7 @@ def _mesh_networks(mesh: MeshOnHost) -> dict[int, Network]:
     return {6: mesh.overlay} if mesh.address is None else {6: mesh.overlay, 4: mesh.address.network}
 
 
-def _senders(layout: Layout) -> Iterator[tuple[Address, str]]:
+def _sources_with_interface(layout: Layout) -> Iterator[tuple[Address, str]]:
     facts = layout.facts
     rule_sources = (rule.source for each in facts.foreign_rules.values() for rule in each.listed if rule.source)
     own = [address for link in facts.links for address in link.addresses]

@@ -38,8 +38,6 @@ def forwards(sysctls: Sysctls, interface: str, family: int) -> bool:
 
 
 class ForwardingPlan(Struct, frozen=True):
-    """Decides which traffic this host forwards, and which sysctls and firewall openings that needs."""
-
     layout: Layout
     is_filtered: bool  # Whether the main nftables table is loaded. `share` and `exit offer` forward nothing without it.
 
@@ -56,10 +54,10 @@ class ForwardingPlan(Struct, frozen=True):
     def to_other_networks(self, mesh: MeshOnHost, family: int) -> bool:
         """Whether members reach networks outside the meshes through this host."""
         if family == 6:
-            return self._routes_by_command(6) or self._routes_by_config
-        return self._routes_by_command(4) and mesh.address is not None
+            return self._is_router_by_command(6) or self._is_router_by_config
+        return self._is_router_by_command(4) and mesh.address is not None
 
-    def _routes_by_command(self, family: int) -> bool:
+    def _is_router_by_command(self, family: int) -> bool:
         """Whether `smeg-cli share` or `exit offer` makes this host a router, as opposed to its configuration file."""
         layout = self.layout
         is_offered = layout.is_exit or any(each.version == family for each in layout.own_subnets)
@@ -67,7 +65,7 @@ class ForwardingPlan(Struct, frozen=True):
         return is_offered and self.is_filtered and bool(meshes_with_family)
 
     @property
-    def _routes_by_config(self) -> bool:
+    def _is_router_by_config(self) -> bool:
         layout = self.layout
         return bool(layout.configured_subnets) or (layout.advertises_default and not layout.is_exit)
 
@@ -96,11 +94,11 @@ class ForwardingPlan(Struct, frozen=True):
         if self._baseline.get(GLOBAL_FORWARDING[family]) == _ON:
             return False
         if family == 4:
-            return self._routes_by_command(4)
+            return self._is_router_by_command(4)
         if self.layout.settings.forwarding is Mode.NONE or self._is_ipv6_router:
             return False
         devices_need_global = self._ipv6_is_global and self.is_filtered and bool(self.layout.devices)
-        return self._routes_by_command(6) or devices_need_global
+        return self._is_router_by_command(6) or devices_need_global
 
     @property
     def _ipv6_is_global(self) -> bool:
@@ -112,7 +110,7 @@ class ForwardingPlan(Struct, frozen=True):
         """Whether `forwarding: host` enables global IPv6 forwarding permanently."""
         meshes = self.layout.meshes
         between = any(mesh.forwards_between_members for mesh in meshes) and self._ipv6_is_global
-        is_needed = bool(meshes) and (between or self._routes_by_config)
+        is_needed = bool(meshes) and (between or self._is_router_by_config)
         return is_needed and self.layout.settings.forwarding is Mode.HOST
 
     def sysctls(self) -> Sysctls:
@@ -164,12 +162,12 @@ class ForwardingPlan(Struct, frozen=True):
         between = self.between_members(mesh, family)
         # firewalld has to be told that these packets may go to any address, although they stay in the meshes.
         devices_use_exit = between and bool(mesh.exit_devices) and family in layout.exit_families
-        outward = self.to_other_networks(mesh, family) or devices_use_exit
+        to_other_networks = self.to_other_networks(mesh, family) or devices_use_exit
         devices_need_dns = family == 6 and bool(mesh.devices) and self.is_filtered
-        serves_dns = devices_need_dns or (layout.is_exit and outward)
-        if not (between or outward or serves_dns):
+        serves_dns = devices_need_dns or (layout.is_exit and to_other_networks)
+        if not (between or to_other_networks or serves_dns):
             return None
-        may_connect_to_members = layout.initiating_subnets if outward else []
+        initiating_subnets = layout.initiating_subnets if to_other_networks else []
         # If replies come only from subnets, smegmesh's table filters them, and foreign firewalls need no conntrack.
         routes_only_subnets = self.is_filtered and not (layout.has_kill_switch or layout.advertises_default)
         ipv4_network = mesh.address.network if mesh.address is not None else None
@@ -177,8 +175,8 @@ class ForwardingPlan(Struct, frozen=True):
             mesh.interface,
             family,
             between_members=between,
-            beyond=outward,
-            behind=_of_family(family, may_connect_to_members),
+            beyond=to_other_networks,
+            behind=_of_family(family, initiating_subnets),
             routed=_of_family(family, (mesh.overlay, ipv4_network, mesh.device_network, *mesh.bridged, *mesh.shared)),
             dns_port=DNS_PORT if serves_dns else 0,
             untracked=_of_family(family, layout.routed_subnets) if routes_only_subnets else (),

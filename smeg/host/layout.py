@@ -47,7 +47,7 @@ class Layout(Struct, frozen=True, dict=True):
 
     @property
     def sends_dns_to_exit(self) -> bool:
-        """Whether DNS queries use the exit node even if their server is in an `exit_exempt` network."""
+        """Whether even queries to DNS servers on the LAN use the exit node. `local_names` keeps them on the LAN."""
         return self.ipv4_uses_exit and not self.settings.exit.local_names
 
     @cached_property
@@ -231,8 +231,8 @@ def without_clashes(meshes: Iterable[MeshOnHost], facts: HostFacts) -> tuple[lis
 
 
 def _without_ipv4(mesh: MeshOnHost) -> MeshOnHost:
-    ipv6_subnets = tuple(each for each in mesh.shared if each.version == 6)
-    return replace(mesh, address=None, has_ipv4_exit=False, shared=ipv6_subnets, shares=(), device_network=None)
+    remote_ipv6 = tuple(each for each in mesh.shared if each.version == 6)
+    return replace(mesh, address=None, has_ipv4_exit=False, shared=remote_ipv6, shares=(), device_network=None)
 
 
 def _contains_any(network: IPv4Network, others: Iterable[IPv4Network]) -> bool:

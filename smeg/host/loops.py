@@ -24,6 +24,7 @@ including those kept during a key rotation."""
 
 
 def loop_chains(layout: Layout) -> Chains:
+    """`layout` is unused, but every step of `packet_path.py` takes it."""
     # At this priority, only the sockets of WireGuard and of the daemon have marked a packet.
     tunnel_packet = f"meta mark {DIRECT_MARK:#x} meta l4proto udp @th,64,32 {{ {_MESSAGE_TYPES} }}"
     yield "tagging_tunnels", "filter hook output priority raw", [f"{tunnel_packet} meta priority set {_TAG}"]

@@ -162,7 +162,7 @@ class HostMeshes:
         return set(interfaces) <= self.interfaces - incomplete
 
     def awaits_exit(self) -> bool:
-        """Whether the kill switch is on without an exit node: one for IPv4 after `exit use`, or else one for IPv6."""
+        """Whether the kill switch is on without an exit node. After `exit use`, only one that routes IPv4 counts."""
         if self.has_kill_switch and self.settings.exit.use:
             return not any(mesh.on_host.has_ipv4_exit for mesh in self._meshes.values())
         return self.has_kill_switch and not self._has_exit()
@@ -199,7 +199,7 @@ def _packets_to(endpoints: Collection[Endpoint]) -> list[Packet]:
 def _with_routes(mesh: MeshOnHost, routing: m.RoutesChanged) -> MeshOnHost:
     subnets = {route.prefix for route in routing.routes if not route.overlay and not is_part_of_default(route.prefix)}
     fallback_dns = host_prefix(ANY_DNS_SERVER[1])
-    parts_of_meshes = (route.prefix for route in routing.routes if route.overlay)
+    parts_of_meshes = (route.prefix for route in routing.routes if route.overlay)  # Reached through bridges.
     bridged = {part.supernet(new_prefix=min(OVERLAY_BITS, part.prefixlen)) for part in parts_of_meshes} - {mesh.overlay}
     return replace(
         mesh,
@@ -214,10 +214,12 @@ def _with_routes(mesh: MeshOnHost, routing: m.RoutesChanged) -> MeshOnHost:
 
 
 def _with_device_networks(mesh: MeshOnHost, devices: Collection[Device], routing: m.RoutesChanged | None) -> MeshOnHost:
+    """Devices are numbered from the last quarter of the mesh's IPv4 network; those from `export --static` have a
+    network of their own. They need NAT towards members that are too old to route their addresses (`legacy_ipv4`)."""
     if not devices:
         return replace(mesh, device_network=None, routed_devices=(), needs_nat=())
-    has_legacy_config = any(device.details is None for device in devices)  # From `export --static`.
-    address = None if has_legacy_config else mesh.address
+    has_static_export = any(device.details is None for device in devices)
+    address = None if has_static_export else mesh.address
     network = ipv4.exported_device_network(mesh.id) if address is None else ipv4.last_quarter(address.network)
     mesh = replace(mesh, device_network=network)
     if routing is None:

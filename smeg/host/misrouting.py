@@ -3,6 +3,7 @@
 Only a wrong lookup result is a problem. A rule is blamed only if it matches the packet and yields that result.
 `HostFacts` is a snapshot of the kernel's links, routes and policy routing rules; *foreign* means not smegmesh's.
 A `Layout` adds the host's settings and meshes. `SINK_INTERFACE` is the dummy interface of the kill switch.
+A route is *default-like* if it is a default route, or one of the few parts into which a VPN splits one.
 """
 
 from __future__ import annotations
@@ -188,19 +189,19 @@ def _is_own_network(packet: Packet, routed: RouteLookup, culprit: _Culprit | Non
 
 
 def _tunnel_problems(facts: HostFacts, tunnels: TunnelPackets, look_up: LookUp) -> Iterator[Problem]:
-    """A peer may have addresses only in a family that this host lacks, so a missing route to one peer is no fault."""
+    """The problems of the peers none of whose endpoints is routed to the underlay. A peer may have addresses only in a
+    family that this host lacks, so a missing route to one peer is no fault."""
     lookups = {name: {packet: look_up(packet) for packet in packets} for name, packets in tunnels.items()}
     remote = {name: found for name, found in lookups.items() if all(each.kind != "local" for each in found.values())}
-    dead_ends = ("", SINK_INTERFACE, *facts.mesh_indexes)
-    reachable = {name for name in remote if any(each.interface not in dead_ends for each in remote[name].values())}
-    blocked = {name: found for name, found in remote.items() if name not in reachable}
+    dead_ends = {"", SINK_INTERFACE, *facts.mesh_indexes}
+    blocked = {name: found for name, found in remote.items() if dead_ends >= {to.interface for to in found.values()}}
     for name, found in blocked.items():
         for packet, routed in found.items():
             if (culprit := _find_culprit(packet, routed, facts)) or routed.interface:
                 symptom = f"WireGuard's packets for {name} at {packet.destination} {_describe_result(routed)}"
                 yield _blame(TUNNEL_MISROUTED, symptom, packet, culprit)
     has_uplink = any(route.is_default_like and route.kind == "unicast" and not route.is_own for route in facts.routes)
-    if blocked and not reachable and not has_uplink:
+    if blocked and len(blocked) == len(remote) and not has_uplink:
         yield NO_DEFAULT_ROUTE.problem("this host has no route to the internet")
 
 

@@ -35,7 +35,8 @@ OfferResults = tuple[m.AdvertisementsChecked, Mapping[IPv6Network, Problem]]
 
 
 class ApplyResult(Struct, frozen=True):
-    """The errors of applying a plan, each empty if that part has worked, and the resulting sysctls."""
+    """The errors of applying a plan, each empty if that part has worked, and the resulting sysctls. The tables are
+    those of nftables. `boot_problem` says why the kill switch could not be saved for the next boot."""
 
     table_error: str = ""
     kill_switch_remains: bool = False
@@ -80,7 +81,7 @@ class Outcome(Struct, frozen=True, dict=True):
         if applied.sysctl_problem is not None:
             yield applied.sysctl_problem
         for mesh in self.layout.meshes:
-            yield from filter(None, (self._forwarding_problem(mesh, 4), self._forwarding_problem(mesh, 6)))
+            yield from filter(None, (self._sysctl_off_problem(mesh, 4), self._sysctl_off_problem(mesh, 6)))
         yield from applied.blocked_openings.values()
         if (self.layout.is_exit or self.layout.devices) and self.dns_problem is not None:
             yield self.dns_problem
@@ -115,8 +116,8 @@ class Outcome(Struct, frozen=True, dict=True):
 
     def _table_problems(self) -> Iterator[Problem]:
         layout, error = self.layout, self.applied.table_error
-        needs_main_table = self.plan.packet_path is not None  # Only that table keeps the LAN off the mesh addresses.
-        if error and needs_main_table:
+        needs_guard = self.plan.packet_path is not None  # Only this nftables table guards the mesh addresses.
+        if error and needs_guard:
             message = f"hosts on the LAN can reach services on this host's mesh addresses: {error}"
             yield kinds.MESH_ADDRESSES_EXPOSED.problem(message, nft_remedy(error))
         if error and (layout.is_exit or layout.own_subnets or layout.device_networks):
@@ -125,7 +126,7 @@ class Outcome(Struct, frozen=True, dict=True):
             message = f"after a reload of the firewall, smegmesh's tables are missing for a moment: {error}"
             yield kinds.TABLES_NOT_OWNED.problem(message)
 
-    def _forwarding_problem(self, mesh: MeshOnHost, family: int) -> Problem | None:
+    def _sysctl_off_problem(self, mesh: MeshOnHost, family: int) -> Problem | None:
         forwarding = ForwardingPlan(self.layout, is_filtered=not self.applied.table_error)
         outward = forwarding.to_other_networks(mesh, family)
         if not outward and not forwarding.between_members(mesh, family):
@@ -176,8 +177,8 @@ class Outcome(Struct, frozen=True, dict=True):
         """Each offer with its problem, if any. Skips offers that wait for the mesh's IPv4 address or the DNS server."""
         layout, error = self.layout, self.applied.table_error
         nat_problem = _nat_problem(error) if error else None
-        ipv6_problem = self._any_forwarding_problem(mesh, 6)
-        ipv4_problem = nat_problem or self.plan.clashes.get(mesh.interface) or self._any_forwarding_problem(mesh, 4)
+        ipv6_problem = self._forwarding_problem(mesh, 6)
+        ipv4_problem = nat_problem or self.plan.clashes.get(mesh.interface) or self._forwarding_problem(mesh, 4)
         for network in layout.settings.routes.behind - {DEFAULT}:  # The IPv6 subnets that this node advertises.
             yield network, nat_problem if error and network in layout.own_subnets else ipv6_problem
         published = {share.network for share in mesh.shares}
@@ -194,17 +195,17 @@ class Outcome(Struct, frozen=True, dict=True):
     def _exit_offer_problem(self, mesh: MeshOnHost) -> Problem | None:
         # IPv6 is optional. A host with a kill switch has a default route for it, through the exit node that it uses.
         has_ipv6 = self.layout.has_kill_switch or any(6 in link.default_routes for link in self.layout.facts.links)
-        if has_ipv6 and (problem := self._any_forwarding_problem(mesh, 6)):
+        if has_ipv6 and (problem := self._forwarding_problem(mesh, 6)):
             return problem
         return None if mesh.answers_dns else self.dns_problem
 
-    def _any_forwarding_problem(self, mesh: MeshOnHost, family: int) -> Problem | None:
+    def _forwarding_problem(self, mesh: MeshOnHost, family: int) -> Problem | None:
         """Why forwarding fails. A firewall that smegmesh does not manage is ignored, as its rules may be misread."""
         if family == 4 and self.applied.routing_problems:
             return self.applied.routing_problems[0]
         blocked = self.applied.blocked_openings.items() if self.layout.settings.opens_firewalls else ()
         own = (problem for each, problem in blocked if each.interface == mesh.interface and each.family == family)
-        return self._forwarding_problem(mesh, family) or next(own, None)
+        return self._sysctl_off_problem(mesh, family) or next(own, None)
 
 
 def _nat_problem(error: str) -> Problem:

@@ -115,8 +115,8 @@ def _guard_addresses(layout: Layout) -> Chains:
         rules += (f'{FAMILIES[each.version]} daddr {each} iifname "{mesh.interface}" drop' for each in hidden)
     yield "guard", "filter hook prerouting priority raw", rules
     # Devices and the users of an exit can send packets to addresses that this host has in private networks.
-    private = f"daddr @not_internet daddr != @own daddr != @offered {_FROM_MESH} {_REQUEST} fib daddr type local drop"
-    rules = [f"{_QUERY} accept", private] if layout.is_exit else [f"saddr @devices {private}"]
+    drop = f"daddr @not_internet daddr != @own daddr != @offered {_FROM_MESH} {_REQUEST} fib daddr type local drop"
+    rules = [f"{_QUERY} accept", drop] if layout.is_exit else [f"saddr @devices {drop}"]
     yield "private_addresses", "filter hook prerouting priority mangle - 1", rules
 
 
@@ -165,6 +165,8 @@ def _redirect_queries(layout: Layout) -> Chains:
 
 
 def _redirect_to_exit_dns(layout: Layout) -> Chains:
+    """Send DNS queries to `ANY_DNS_SERVER`, reserved addresses at which an exit node answers. With `has_dns_fallback`,
+    they are routed to a second exit node, because the daemon of the one in use is down."""
     # If the address of a local DNS server is also in a shared subnet, WireGuard would take its queries there.
     servers = ["daddr @shared daddr @local"] if layout.sends_dns_to_exit else []
     if any(mesh.has_dns_fallback for mesh in layout.meshes):
@@ -234,7 +236,7 @@ def _mark_own(layout: Layout) -> Chains:
         _USE_EXIT,
     ]
     yield "exit_own", "route hook output priority mangle", rules
-    # Replies on connections that were accepted before this table was loaded, such as ssh sessions.
+    # Replies on connections that predate this table, such as ssh sessions. `MIDSTREAM` is TCP without SYN or RST.
     yield "exit_serving", NO_HOOK, [f"{_REPLY} {_STAY_DIRECT}", f"ct state new {MIDSTREAM} {_STAY_DIRECT}"]
 
 
@@ -258,6 +260,7 @@ def _filter_for_exit(layout: Layout) -> Chains:
         'oifname "lo" accept',
         f"ct mark {_STALE} meta l4proto tcp reject with tcp reset",
         f"ct mark {_STALE} reject",
+        # Without an exit node, internet traffic is routed to this dummy interface.
         f'oifname "{SINK_INTERFACE}" meta mark != {{ {_DIRECT}, {_SHARED} }} reject with icmpx type no-route',
     ]
     yield "exit_refusing_own", "filter hook output priority filter - 20", rules
@@ -268,7 +271,7 @@ def _filter(layout: Layout) -> Chains:
     if layout.is_exit or layout.devices:
         asked_directly = f"{_FROM_MESH} {_TCP_OR_UDP} th dport {DNS_PORT} {_REQUEST} ct status & dnat == 0"
         yield "to_daemon", "filter hook input priority filter - 10", [f"{asked_directly} reject"]
-    rules = [
+    forwarded = [
         *_reject_unroutable(layout),
         f"{_FROM_MESH} oifname != {MESHES} goto out_of_meshes",
         f"{_FROM_MESH} accept",
@@ -277,8 +280,8 @@ def _filter(layout: Layout) -> Chains:
         "iifname @opened ct status dnat accept",
         'iifname @opened drop comment "this host is no router between its own networks"',
     ]
-    yield "passing", "filter hook forward priority filter - 10", rules
-    rules = [
+    yield "passing", "filter hook forward priority filter - 10", forwarded
+    out_of_meshes = [
         f"{_REPLY} accept",
         'ct status dnat accept comment "ranges, and published ports"',  # A range is a mapped subnet.
         *(rule for mesh in layout.meshes for rule in _reject_forbidden(mesh, layout)),
@@ -288,8 +291,8 @@ def _filter(layout: Layout) -> Chains:
         f"{only(6)} accept" if layout.advertises_default and not layout.is_exit else "",
         "reject",
     ]
-    yield "out_of_meshes", NO_HOOK, rules
-    rules = [
+    yield "out_of_meshes", NO_HOOK, out_of_meshes
+    into_meshes = [
         _CLAMP_MSS,
         f"{_REPLY} accept",
         "saddr @invited accept",
@@ -299,8 +302,8 @@ def _filter(layout: Layout) -> Chains:
     ]
     if layout.is_exit:
         # The users of an exit node accept packets with any source address from it.
-        rules += ["ct status dnat accept", f"meta mark {_EXIT} accept", f"iifname != @inside {_REQUEST} drop"]
-    yield "into_meshes", NO_HOOK, rules
+        into_meshes += ["ct status dnat accept", f"meta mark {_EXIT} accept", f"iifname != @inside {_REQUEST} drop"]
+    yield "into_meshes", NO_HOOK, into_meshes
 
 
 def _reject_unroutable(layout: Layout) -> Iterator[str]:

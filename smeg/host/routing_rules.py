@@ -6,7 +6,7 @@
 | 79 to 89 | `_exit_rules` | while internet traffic has to use an exit node (kill switch) |
 | 21240 to 21242, 32770 | `_shared_subnet_rules` | while other members share subnets |
 | 21244 | `_device_rules` | on a host with devices (phones) and several meshes |
-| 21245 to 21253 | `ipv6_rules.py` | with the IPv6 routes of the mesh interfaces |
+| 21245 to 21253 (`INTERFACE_RULES`) | `ipv6_rules.py` | with the IPv6 routes of the mesh interfaces |
 
 `UNMARKED_TABLE` holds the routes to shared subnets and exit nodes. `OVERLAY_TABLE` holds the IPv6 routes into the
 meshes while they must not be in the main table. `layout.facts` is a snapshot of the kernel's network state.
@@ -116,9 +116,9 @@ def _exit_rules(layout: Layout, family: int, gossip_ports: Collection[int]) -> I
 
 
 def _device_rules(layout: Layout) -> Iterator[RoutingRule]:
-    """Route a device's packets by the table of this host's own address in that mesh (`own_table`). Other meshes accept
-    them only over those bridges, even if this host is a member there (`smeg/routing/core.py`). A `standby` device is
-    connected to another peer now, which has already chosen this host as the bridge."""
+    """Route a device's packets by the table of this host's own address in that mesh (`own_table`). That table leads
+    over the bridges from which other meshes expect these packets, even if this host is a member there. A `standby`
+    device is connected to another peer now, which has already chosen this host as the bridge."""
     for mesh in layout.meshes:
         index = layout.facts.mesh_indexes.get(mesh.interface)
         if index and len(layout.meshes) > 1:
@@ -168,7 +168,7 @@ def _copied_rules(layout: Layout, family: int, meshes: Collection[str], start: i
     """Rules for the `meshes`, and a copy of `_shared_subnet_rules` for each subnet, at priorities from `start`."""
     moved = {_NEVER_SHARED: start, _OWN_ROUTES: start + 1, _SHARED: start + 2}
     subnets = collapsed(layout.remote_subnets, family)
-    originals = [rule for rule in _shared_subnet_rules(layout, family) if rule.priority in moved]
+    templates = [rule for rule in _shared_subnet_rules(layout, family) if rule.priority in moved]
     yield from (RoutingRule(moved[_OWN_ROUTES], MAIN_TABLE, suppress=0, destination=each) for each in meshes)
     if family == 6:
         # These rules choose among bridges, so they must still precede the main table.
@@ -176,7 +176,7 @@ def _copied_rules(layout: Layout, family: int, meshes: Collection[str], start: i
     if family == 6 and subnets:
         yield from (RoutingRule(moved[_OWN_ROUTES], OVERLAY_TABLE, destination=each) for each in meshes)
         # These two stand in for the rules of `ipv6_rules.py` for unmarked packets and gossip, which come too late.
-        originals += [replace(rule, mark=0) for rule in originals if rule.mark == SHARED_MARK]
-        originals.append(RoutingRule(_NEVER_SHARED, MAIN_TABLE, tos=_GOSSIP_CLASS))
-    for rule, subnet in product(originals, subnets):
+        templates += [replace(rule, mark=0) for rule in templates if rule.mark == SHARED_MARK]
+        templates.append(RoutingRule(_NEVER_SHARED, MAIN_TABLE, tos=_GOSSIP_CLASS))
+    for rule, subnet in product(templates, subnets):
         yield replace(rule, priority=moved[rule.priority], destination=rule.destination or str(subnet))

@@ -86,6 +86,7 @@ class _Mesh(Struct):
     interface: str | None = None
     """None until the interface is ready."""
     former_interface: str = ""
+    """During a key rotation, the second interface with the old key. The rules apply to its packets, too."""
     is_outdated: bool = True
     paused_until: float = 0.0
     last_sent: tuple[object, ...] = ()
@@ -194,7 +195,7 @@ class Rules(Scheduled):
         mesh.paused_until = ended + PAUSE_AFTER_UPDATE * (ended - now)
         if self._dry_run is not None:
             self._dry_run(interface).enforce(allowed)
-            self._record_loaded(mesh, m.FilterLoaded(mesh.id, 0, version), now)
+            self._record_loaded(mesh, m.FilterLoaded(mesh.id, number=0, version=version), now)
             return
         former = mesh.former_interface
         inputs = interface, former, version, allowed, self._gossip_port, access.networks, access.senders

@@ -9,7 +9,7 @@ another mesh's, or that of a subnet shared in both directions. Packets with `EXI
 
 The destination selects a chain `toN`. From there a search tree of chains `fromportsN` leads to a chain `fromN`, which
 looks the source up in a set. So a packet passes few rules however many there are, and each group of sources is stored
-once. The chains `phoneN` (from a device) and `peer` (from this host) do the same for destinations (`senders.py`).
+once. For destinations, `phoneN` (from any device) and `peer` (from this host) lead to chains `reachN` in that way.
 
 A verdict map cannot replace the tree: its lookups miss during a table replacement, which resets allowed connections.
 """
@@ -107,17 +107,17 @@ def rules_filter(
     internet = f"to{len(targets) - 1}"
     subnets = [network for target in targets if not target.is_self for network in target.networks]
 
-    # A packet to another address was redirected here: a query to a DNS server on the internet, for example.
     to_this_host = [
         f"meta l4proto tcp ct original proto-dst {gossip_port} accept" if gossip_port else "",
         "meta l4proto icmpv6 jump probes",
         "jump towards",
+        # A packet to another address was redirected here: a query to a DNS server on the internet, for example.
         f"ct status dnat goto {internet}",
         f"goto {own_chain}",
     ]
     to_this_mesh = [f"ct original {family} daddr {networks}" for family, networks in _sets(mesh_networks)]
     not_from_subnets = "".join(f"ip saddr != {each} " for family, each in _sets(subnets) if family == "ip")
-    from_lans = [f"iifname != {MESHES} {_REQUEST} {not_from_subnets}{each}" for each in _as_this_host(senders)]
+    from_lans = [f"iifname != {MESHES} {_REQUEST} {not_from_subnets}{each}" for each in _own_egress_rules(senders)]
     text = [
         "  set ending { typeof ct id; size 65535; flags dynamic, timeout; timeout 1m; }\n",
         _recover_direction(ifnames, subnets),
@@ -142,7 +142,7 @@ def _sender_chains(senders: Senders, builder: _ChainBuilder) -> list[str]:
     return [*devices, builder.entry_chain("peer", senders.own)] if senders.own else devices
 
 
-def _as_this_host(senders: Senders) -> list[str]:
+def _own_egress_rules(senders: Senders) -> list[str]:
     """Applies this host's limits at the `filtered` destinations, which could mistake it for one of its devices."""
     return [f"{family} daddr {networks} goto peer" for family, networks in _sets(senders.filtered)]
 
@@ -185,7 +185,7 @@ def _output_rules(ifnames: str, to_this_mesh: Iterable[str], senders: Senders) -
         _UNTRACKED,
         *(f"oifname != {ifnames} {_REPLY} {each} goto this_host" for each in to_this_mesh),
         f"oifname != {ifnames} accept",
-        *(f"{_REQUEST} ct state != related {each}" for each in _as_this_host(senders)),
+        *(f"{_REQUEST} ct state != related {each}" for each in _own_egress_rules(senders)),
         f"{_REQUEST} accept",
         "goto this_host",
     ]

@@ -1,8 +1,8 @@
 """Detects passively, from the traffic of an exit node's users, that its uplink is down.
 
-Requests to dead servers prove nothing about the uplink. So nftables remembers which destinations have replied recently,
+Requests to dead servers prove nothing about the uplink. So nftables remembers the destinations that answered recently,
 and counts the requests to these *known* destinations in buckets, by the last bits of the address. Several buckets have
-to go without a reply. For privacy, only 16 or 24 bits of each address are stored.
+to go without an answer. For privacy, only 16 or 24 bits of each address are stored.
 """
 
 from __future__ import annotations
@@ -14,35 +14,36 @@ from smeg.backoff import Backoff
 from smeg.host.nft_text import FAMILIES, MESHES, NO_HOOK, RECENT_SECONDS, Chains
 
 SILENT_SECONDS = 10.0
-"""The uplink counts as down after requests have continued this long without a reply to any user."""
+"""The uplink counts as down after requests have continued this long without an answer to any user."""
 MIN_DESTINATIONS = 3
 EXPIRY_SECONDS, MAX_EXPIRY_SECONDS = 60.0, 900.0
 """The failure expires this long after the last request, because an exit node without users cannot see a recovery. The
-time doubles whenever the users return and still get no reply."""
+time doubles whenever the users return and still get no answer."""
 _BUCKETS = tuple(f"internet_requests{number}" for number in range(8))
 _KNOWN_BUCKETS = tuple(f"known_{name}" for name in _BUCKETS)
-_REPLIES = "internet_answers"
+_ANSWERS = "internet_answers"
 _BEFORE_FIREWALLS, _AFTER_ALL_FIREWALLS = -9, 2**31 - 1  # Hook priorities: a firewall's drop is no uplink failure.
 _KEPT_BITS = {4: "0.0.255.255", 6: "0:ff:ff::ff"}
 
 
 def counting_chains() -> Chains:
-    """The name, hook and rules of each chain. The set `@near` has the local networks, which need no uplink."""
+    """The name, hook and rules of each chain. The set `@near` has the local networks, which need no uplink, and
+    `@answered4` and `@answered6` the known destinations. `nft_text.py` expands a bare `daddr` or `saddr` per family."""
     yield "count_known_destinations", NO_HOOK, _counting_rules(_KNOWN_BUCKETS)
-    known = [f"{_masked('daddr', family)} @answered{family} jump count_known_destinations" for family in FAMILIES]
-    yield "count_destinations", NO_HOOK, [*_counting_rules(_BUCKETS), *known]
+    if_known = [f"{_masked('daddr', family)} @answered{family} jump count_known_destinations" for family in FAMILIES]
+    yield "count_destinations", NO_HOOK, [*_counting_rules(_BUCKETS), *if_known]
     request = f"ct state new iifname {MESHES} daddr != @near"
-    leaving = f"{request} oifname != {MESHES} jump count_destinations"
-    yield "count_internet_requests", f"filter hook forward priority {_AFTER_ALL_FIREWALLS}", [leaving]
-    # Without a route, no reply can come. But many exit nodes have none for IPv6, and their users fall back to IPv4.
+    count_request = f"{request} oifname != {MESHES} jump count_destinations"
+    yield "count_internet_requests", f"filter hook forward priority {_AFTER_ALL_FIREWALLS}", [count_request]
+    # Without a route, no answer can come. But many exit nodes have none for IPv6, and their users fall back to IPv4.
     without_route = f"meta nfproto ipv4 {request} fib daddr . mark oif missing fib daddr type != local"
-    counting = f"{without_route} jump count_known_destinations"
-    yield "count_without_route", "filter hook prerouting priority filter", [counting]
+    count_unroutable = f"{without_route} jump count_known_destinations"
+    yield "count_without_route", "filter hook prerouting priority filter", [count_unroutable]
     # A connection is assured after its first packets, so the packets of a download cost nothing here.
-    remembering = [f"update @answered{family} {{ {_masked('saddr', family)} }}" for family in FAMILIES]
-    yield "remember_answers", NO_HOOK, ["ct status assured return", *remembering]
+    remember_source = [f"update @answered{family} {{ {_masked('saddr', family)} }}" for family in FAMILIES]
+    yield "remember_answers", NO_HOOK, ["ct status assured return", *remember_source]
     from_internet = f"ct state established ct direction reply oifname {MESHES} saddr != @near"
-    answer = f"{from_internet} counter name {_REPLIES} jump remember_answers"
+    answer = f"{from_internet} counter name {_ANSWERS} jump remember_answers"
     yield "count_internet_answers", f"filter hook forward priority {_BEFORE_FIREWALLS}", [answer]
 
 
@@ -71,7 +72,7 @@ class UplinkMonitor:
 
     def record(self, increments: Counter[str], now: float) -> None:
         """`increments` has the growth of each nftables counter since the last call."""
-        if increments[_REPLIES]:
+        if increments[_ANSWERS]:
             self.reset()
             self._answered_at = now
             self._backoff.succeeded()

@@ -86,7 +86,7 @@ class InterfaceController:
             case m.InterfaceFirewalled() if message.interface == self._interface.name:
                 self._awaits_firewall = False
             case m.DuplicatePaused() if self._interface.is_open:
-                # The other ends may have replaced these sessions by sessions with the duplicate of this node.
+                # The other ends may have replaced these sessions by sessions with a clone that has this node's key.
                 for key, tunnel in self._interface.read_stats().items():
                     if has_session(tunnel):
                         self._monitor.handle(m.RestartTunnel(self._mesh, key), now)
@@ -97,10 +97,10 @@ class InterfaceController:
         return []
 
     def _on_readable(self, message: m.Readable, now: float) -> None:
-        is_only_port = bool(message.descriptors) and message.descriptors <= self._monitor.port.descriptors
+        is_from_udp_port = bool(message.descriptors) and message.descriptors <= self._monitor.port.descriptors
         port_needs_poll = self._monitor.port.receive(now)
-        # Without a netlink notification, the wake-up came from a packet on the interface.
-        if port_needs_poll or not (is_only_port or self._link_changes.read_notifications(now)):
+        # What came neither from WireGuard's UDP port nor as a netlink notification was a packet on the interface.
+        if port_needs_poll or (not is_from_udp_port and not self._link_changes.read_notifications(now)):
             self._monitor.poll_soon(now)
 
     def act(self, schedule: Schedule) -> list[Message]:

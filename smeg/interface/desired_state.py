@@ -3,6 +3,7 @@
 `smeg/paths/derived_paths.py` determines the *neighbours*, the members that become WireGuard peers, and which tunnel
 leads to which member. The prefixes that are routed through a member go into the same tunnel as its address. A pruned
 member gets no routes, so none leads into a dead tunnel. `static_clients` are devices, such as phones.
+`hops.to` and `hops.via` give the neighbour that gets a member's packets, and `hops.default` gets those of all others.
 
 WireGuard gives each prefix to one peer, and each packet to the peer with the longest match. So the prefixes of two
 peers may contain each other, but are never equal. While routes converge, a route for forwarded packets and a route for
@@ -80,7 +81,7 @@ def _gets_ipv4_directly(view: View, hops: Hops, neighbour: NodeKey) -> bool:
 
 
 def with_other_peers(view: View, hops: Hops, peers: TrackedMap[bytes, WgPeer], tables: Tables) -> InterfaceState:
-    """The interface with these peers of members, plus those for rotated keys, devices and reachability tests."""
+    """The interface with these peers of members, plus devices, test keys and `rekeyed` members' former keys."""
     own = view.members[view.own]
     hole_punched = view.direct_candidates
     peers = peers.change(former_peers(view.mesh, view.members, view.rekeyed - {own.key}, hole_punched, hops, peers))
@@ -121,7 +122,7 @@ def _device_peers(view: View, taken: Collection[bytes]) -> Iterable[tuple[bytes,
         prefix = host_prefix(overlay_address(view.mesh, key))
         if key in taken or _is_member_address(prefix, view):
             continue
-        if device.details is not None:  # Only the legacy devices from `export --static` lack them.
+        if device.details is not None:  # Every device has these settings, unless it is from `export --static`.
             yield key, WgPeer(key, (*_ipv4_of_device(view, prefix), prefix), None, 0)
             continue
         address = ipv4.mapped(IPv4Network(ipv4.exported_device_address(view.mesh, key)))

@@ -74,13 +74,13 @@ class DeviceTunnels:
         return [] if self._last_report == before else [self._last_report]
 
     def _end_sessions(self, tunnels: Mapping[bytes, PeerStats], now: float) -> None:
-        asked = {key: tunnel.endpoint for key, tunnel in tunnels.items() if self._handshake_limits.take(key, now)}
-        self._interface.send_keepalives(asked, restart=True)
-        self._interface.reset_peers(tunnels.keys() - asked.keys())
+        to_handshake = {key: each.endpoint for key, each in tunnels.items() if self._handshake_limits.take(key, now)}
+        self._interface.send_keepalives(to_handshake, restart=True)
+        self._interface.reset_peers(tunnels.keys() - to_handshake.keys())  # Over the rate limit: no handshake.
 
     def _handshake_times(self, stats: Mapping[bytes, PeerStats]) -> dict[bytes, int]:
         wall, known, times = self._wall(), self._last_report.handshakes, {}
-        for key in (client.wireguard for client in self._served.clients):
+        for key in (device.wireguard for device in self._served.clients):
             age = stats[key].age if key in stats else None
             if age is not None and abs(wall - age - known.get(key, 0)) > JITTER_SECONDS:
                 times[key] = round(wall - age)

@@ -81,8 +81,9 @@ class Diagnoser:
         """The troubled members that can take part in a test, each with whether it is stuck."""
         view, relayed = self._planner.view, self._planner.relayed
         by_tcp = (key for key in view.by_tcp if not view.state_of(key).agreement.is_udp_mtu_low)
-        # A hole-punched path is given up when it fails. If a relay fails, only the tunnel with the relay is tested.
-        direct = (key for key in polled.silent if key not in view.direct_candidates)
+        hole_punched = view.direct_candidates  # Such a path is given up when it fails, and not tested.
+        direct = (key for key in polled.silent if key not in hole_punched)
+        # If a relay fails, only the tunnel with the relay is tested.
         behind_relays = [key for key in sorted(polled.silent_through_relay) if relayed.get(key) not in polled.silent]
         stuck = polled.silent_through_relay.union(key for key in polled.silent if key not in relayed)
         return {key: key in stuck for key in (*by_tcp, *direct, *behind_relays) if self._can_be_tested(key)}
@@ -117,13 +118,13 @@ class Diagnoser:
             packet = initiation(self._interface.private_key, wireguard, self._wall() + 1, test.entropy)
         except RemoteError:
             return
-        used = stats[wireguard].endpoint if wireguard in stats else None
+        current_endpoint = stats[wireguard].endpoint if wireguard in stats else None
         test.is_relayed = test.member in planner.relayed and self.initiator.is_stuck(test.member)
         if not test.is_relayed:
-            own_endpoint = None if test.member in planner.relayed else used
-            test.was_sent = self._udp.send_test(test.member, packet, own_endpoint, now)
-        elif used is not None and self._port.is_usable:
-            self._port.send(packet, used)
+            direct_endpoint = None if test.member in planner.relayed else current_endpoint
+            test.was_sent = self._udp.send_test(test.member, packet, direct_endpoint, now)
+        elif current_endpoint is not None and self._port.is_usable:
+            self._port.send(packet, current_endpoint)
             test.was_sent = True
 
     def _conclude(self, test: HandshakeTest, now: float) -> None:

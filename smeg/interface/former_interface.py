@@ -32,7 +32,7 @@ BATCH_INTERVAL = 0.25
 
 
 class FormerInterface:
-    """`spec` describes the present interface. `wall` gives seconds since 1970."""
+    """`previous_key` is the former key, and `spec` describes the present interface. `wall` gives seconds since 1970."""
 
     def __init__(
         self,
@@ -127,7 +127,7 @@ class FormerInterface:
             self._apply_at = min(self._apply_at, now + RETRY_AFTER)
 
     def _peers(self, interface: Interface, present: InterfaceState, now: float) -> Mapping[bytes, WgPeer]:
-        """The peers of the present interface. For `KEEP_TUNNELS_FOR`, its own former peers that are still members."""
+        """For `KEEP_TUNNELS_FOR`, the peers of `interface` that are still members. After that, those of `present`."""
         if now >= self._keep_tunnels_until or not interface.peers:
             return present.peers
         keys = {member.certified.wireguard for member in self._members.table.values()} | present.peers.keys()

@@ -45,7 +45,7 @@ def former_peers(
             continue
         address = overlay_address(mesh, former.wireguard)
         if members.at(address) is not None:
-            continue
+            continue  # A member has that address now.
         former_prefix, current_prefix = host_prefix(address), host_prefix(member.address)
         # A client's relay has the whole overlay prefix, which includes the relay's own address.
         covering_prefixes = {current_prefix, overlay_prefix(mesh)}

@@ -55,8 +55,9 @@ class HandshakeStarter:
         self._moved: set[bytes] = set()
         """The tunnels in use that the next plan restarts on another path."""
         self.former_relays = FormerRelays()
+        """The tunnels that have just moved from a relay to a direct path."""
 
-    def send_keepalives(self, keys: Iterable[bytes], now: float) -> None:
+    def schedule_keepalives(self, keys: Iterable[bytes], now: float) -> None:
         self._keepalives |= dict.fromkeys(keys, now)
 
     def restart(self, keys: Collection[bytes]) -> None:
@@ -116,7 +117,7 @@ class HandshakeStarter:
             else:
                 margin = self._margin.through_peers(key) if key in relayed else self._margin.of(key)
                 self._restarts[key] = now + (WAIT_AFTER_MOVE if key in self._moved else wait) + margin
-        self.send_keepalives(sorted(self._keepalive_after_plan), now)
+        self.schedule_keepalives(sorted(self._keepalive_after_plan), now)
         self._keepalive_after_plan.clear()
         self._moved.clear()
         return [key for key in needed if planned[key].keepalive]
@@ -139,9 +140,9 @@ class HandshakeStarter:
         # If WireGuard is given the endpoint that it already uses, it chooses its source address again. Otherwise
         # wireguard-go would use an address that the host has lost for another 15 s.
         endpoints = {key: stats[key].endpoint if may_have_roamed and key in stats else None for key in keepalives}
+        interface.send_keepalives({key: at for key, at in endpoints.items() if interface.can_dial(key)})
         without_handshake = [key for key in restarts if key in stats and stats[key].age is None]
         failed = {key: interface.planned[key].endpoint for key in without_handshake if interface.can_dial(key)}
-        interface.send_keepalives({key: at for key, at in endpoints.items() if interface.can_dial(key)})
         interface.send_keepalives(failed, restart=True)
 
 

@@ -107,14 +107,14 @@ class Interface:
         return backend, state
 
     def close(self) -> None:
-        """Remove the interface, if there is one."""
+        """Remove the interface, if there is one. The cache keeps its last state until the next `open`."""
         backend = self.backend
         self.backend = self._host_backend = None
         if backend is not None:
             backend.close()
 
     def apply(self, wanted: InterfaceState) -> tuple[tuple[Operation, ...], list[bytes]]:
-        """Change the open interface to this state. Returns the operations and the added peers. Raises `LocalError`."""
+        """Reach this state. Returns the operations (without resets) and the added peers. Raises `LocalError`."""
         assert self.backend is not None, "the interface is open"
         self.needs_plan = False
         try:
@@ -213,7 +213,7 @@ class Interface:
         return self.backend is not None
 
     def send_keepalives(self, endpoints: Mapping[bytes, Endpoint | None], restart: bool = False) -> None:
-        """Make WireGuard send a keepalive to these peers, and keep these endpoints. None leaves an endpoint as it is.
+        """Make WireGuard send a keepalive to these peers, and set these endpoints. None leaves an endpoint as it is.
         `restart`: remove the peers first, so that a handshake starts at once. Then each needs an endpoint."""
         backend, cached = self.backend, self.peers
         peers = [replace(cached[key], endpoint=endpoint) for key, endpoint in endpoints.items() if key in cached]

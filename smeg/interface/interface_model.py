@@ -1,6 +1,6 @@
 """Models a WireGuard interface in memory, as the cache of a real one and as the state of the `dry-run` backend.
 
-A prefix belongs to one peer only. Like WireGuard, the model silently takes it from its holder if another peer gets it.
+A prefix belongs to one peer only. Like WireGuard, the model silently takes it from its owner if another peer gets it.
 """
 
 from __future__ import annotations
@@ -50,9 +50,8 @@ class InterfaceModel:
             self._state,
             addresses=tuple(sorted(self._addresses)),
             routes=tuple(sorted(self._routes[Table.MAIN])),
-            unmarked_routes=tuple(sorted(self._routes[Table.UNMARKED])),
-            own_routes=tuple(sorted(self._routes[Table.OWN])),
-            peers={},
+            unmarked_routes=tuple(sorted(self._routes[Table.UNMARKED])),  # For packets without WireGuard's fwmark.
+            own_routes=tuple(sorted(self._routes[Table.OWN])),  # For packets from the interface's own addresses.
         )
 
     def apply(self, operations: Iterable[Operation]) -> None:
@@ -73,8 +72,8 @@ class InterfaceModel:
                     self._routes[table].discard(prefix)
                 case RemovePeer(key):
                     self._release_prefixes(self._peers.pop(key, None))
-                case SetPeer(peer, adds):
-                    if adds and (before := self._peers.get(peer.public_key)):
+                case SetPeer(peer, keeps_old_prefixes):
+                    if keeps_old_prefixes and (before := self._peers.get(peer.public_key)):
                         peer = replace(peer, allowed_ips=tuple({*before.allowed_ips, *peer.allowed_ips}))
                     self._set_peer(peer)
 
@@ -87,10 +86,10 @@ class InterfaceModel:
         before = peers.get(peer.public_key)
         self._release_prefixes(before)
         for prefix in peer.allowed_ips:
-            holder = owners.get(prefix)
-            if holder is not None:
-                left = tuple(other for other in peers[holder].allowed_ips if other != prefix)
-                peers[holder] = replace(peers[holder], allowed_ips=left)
+            owner = owners.get(prefix)
+            if owner is not None:
+                left = tuple(other for other in peers[owner].allowed_ips if other != prefix)
+                peers[owner] = replace(peers[owner], allowed_ips=left)
             owners[prefix] = peer.public_key
         if peer.endpoint is None and before is not None and before.endpoint is not None:
             peer = replace(peer, endpoint=before.endpoint)

@@ -97,9 +97,8 @@ class InterfacePlanner:
                 # Members have answered at these endpoints when this node joined with an invitation code.
                 self.is_outdated |= self.endpoints.set_code_endpoints(message.endpoints, view.members)
             case m.RoutesChanged():
-                view = replace(view, routes=message.routes, own_routes=message.own_routes)
-                view = replace(view, device_ipv4=message.device_ipv4)
-                self._set_view(replace(view, ipv4=message.ipv4, ipv4_addresses=message.ipv4_addresses))
+                view = replace(view, routes=message.routes, own_routes=message.own_routes, ipv4=message.ipv4)
+                self._set_view(replace(view, ipv4_addresses=message.ipv4_addresses, device_ipv4=message.device_ipv4))
             case m.InterfaceConfigured():
                 self._set_view(replace(view, mtu=message.mtu, keepalive=message.keepalive))
             case m.DialBacksExpected():
@@ -130,7 +129,7 @@ class InterfacePlanner:
         self.is_outdated |= before.roamed_relays != after.roamed_relays
 
     def drop_expired(self) -> None:
-        """Remove the tunnels of expired devices, and of members' rotated keys that have expired."""
+        """Remove the tunnels of expired devices (`static_clients` in the view), and of members' expired former keys."""
         valid, view = still_valid(self._devices, self._wall()), self.view
         served_devices = tuple(device for device in valid if device.wireguard not in self._standby)
         standby = tuple(device.wireguard for device in valid if device.wireguard in self._standby)

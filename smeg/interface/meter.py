@@ -88,10 +88,10 @@ class PathMeter:
         """Measure the paths to these members, and to the devices among these addresses. If only small packets get
         through to a relayed member, the path to its relay is measured, too."""
         view, relayed = self._planner.view, self._planner.relayed
-        relays = {relayed[key] for key in self._paths.small_packets_only() & relayed.keys()}
+        measured = {*members, *{relayed[key] for key in self._paths.small_packets_only() & relayed.keys()}}
         self._devices = device_routes(view, self._interface.planned)
         devices = longest_matches(addresses, self._devices)
-        self._paths.used([*{*members, *relays}, *devices], view.mtu, now, relayed, self._margin.direct_path_delay)
+        self._paths.note_traffic([*measured, *devices], view.mtu, now, relayed, self._margin.direct_path_delay)
 
     def restart(self, members: Container[NodeKey]) -> None:
         self._paths.restart(members)
@@ -118,7 +118,7 @@ class PathMeter:
             self._send(echo)
         may_have_lower_mtus = self._route_mtus is None or bool(self._route_mtus)
         # Such routes may have changed, so each round of requests checks them.
-        if (echoes and may_have_lower_mtus) or self._paths.sizes() != self._member_mtus:
+        if (echoes and may_have_lower_mtus) or self._paths.mtus() != self._member_mtus:
             self._apply_route_mtus()
         members = self._planner.view.members
         quality = {key: each for key, each in self._paths.quality().items() if key in members}
@@ -138,17 +138,17 @@ class PathMeter:
             if key is not None and number == HOST_PING:
                 out.append(m.HostProbeAnswered(self._mesh, key))
             elif key is not None:
-                self._paths.answered(key, number, seconds)
+                self._paths.record_reply(key, number, seconds)
         return out
 
     def _apply_route_mtus(self) -> None:
         state = self._interface.without_peers()
         if state is not None:
-            self._member_mtus = self._paths.sizes()
+            self._member_mtus = self._paths.mtus()
             self._ipv4_mtus = ipv4_route_mtus(self._planner.view, self._member_mtus, self._devices)
-            sizes = ipv6_route_mtus(self._planner.view, state, self._member_mtus, self._devices)
-            if sizes != self._route_mtus and self._interface.limit_packet_sizes(sizes):
-                self._route_mtus = sizes
+            route_mtus = ipv6_route_mtus(self._planner.view, state, self._member_mtus, self._devices)
+            if route_mtus != self._route_mtus and self._interface.limit_packet_sizes(route_mtus):
+                self._route_mtus = route_mtus
 
 
 class Echo(Struct, frozen=True):
@@ -205,7 +205,7 @@ class MeasuredPaths:
         self._mtu = 0
         self._numbers = count(1)
 
-    def used(
+    def note_traffic(
         self, members: Iterable[NodeKey], mtu: int, now: float, relayed: Container[NodeKey] = (), delay: float = 0.0
     ) -> None:
         """Note traffic with these members. `mtu` is the interface's. A new `relayed` path waits `delay` longer."""
@@ -243,7 +243,7 @@ class MeasuredPaths:
         echoes = []
         for key, path in list(self._paths.items()):
             path.expire(schedule.now)
-            path.is_idle = path.is_idle or schedule.is_due(path.used_at + USED_FOR, USED_FOR / 2)
+            path.is_idle = path.is_idle or schedule.is_due(path.used_at + USED_FOR, slack=USED_FOR / 2)
             if path.is_idle:
                 if schedule.is_due(path.used_at + USED_FOR + REMEMBER_SIZE_FOR):
                     del self._paths[key]
@@ -254,7 +254,7 @@ class MeasuredPaths:
                 echoes.append(echo)
         return echoes
 
-    def answered(self, key: NodeKey, number: int, seconds: float) -> None:
+    def record_reply(self, key: NodeKey, number: int, seconds: float) -> None:
         """Record a reply. `seconds` is computed from a timestamp in the reply, and so cannot be trusted."""
         path = self._paths.get(key)
         if path is None or number not in path.unanswered or seconds > ECHO_TIMEOUT:
@@ -269,10 +269,10 @@ class MeasuredPaths:
             path.search.round_trip = seconds
         path.search.answered(size, sent_at)
 
-    def sizes(self) -> dict[NodeKey, int]:
+    def mtus(self) -> dict[NodeKey, int]:
         """The MTU for each member for which it is less than that of the interface."""
-        sizes = {key: path.search.size for key, path in self._paths.items()}
-        return {key: max(size, MIN_MTU) for key, size in sizes.items() if size < self._mtu}
+        mtus = {key: path.search.size for key, path in self._paths.items()}
+        return {key: max(mtu, MIN_MTU) for key, mtu in mtus.items() if mtu < self._mtu}
 
     def small_packets_only(self) -> frozenset[NodeKey]:
         """The members in use to which only small packets get through."""

@@ -72,12 +72,12 @@ class TunnelMonitor:
         self._underlay = underlay
         self._margin = TimeoutMargin[bytes]()
         self._searches = EndpointSearches(interface.public_key, self._margin)
-        self._udp = UdpTests(interface.private_key, entropy, wall, self._margin)
+        self._udp_state = UdpTests(interface.private_key, entropy, wall, self._margin)
         self._probes = PathProbes(interface.private_key, entropy, lambda key, at: planner.may_use(key, at, clock()))
         self.port = SharedPort(interface.public_key, self._probes, descriptors.part(), interface.read_stats, clock)
         self.handshakes = HandshakeStarter(interface, planner, self._searches, self._margin)
-        self._udp_tester = UdpTester(self._udp, interface, planner, underlay, self.port, self._searches)
-        self._prober = DirectProber(self._probes, interface, planner, self.port, self._udp)
+        self._udp_tester = UdpTester(self._udp_state, interface, planner, underlay, self.port, self._searches)
+        self._prober = DirectProber(self._probes, interface, planner, self.port, self._udp_state)
         self._diagnoser = Diagnoser(
             interface, planner, self.port, self._udp_tester, self._searches, self._margin, entropy, wall
         )
@@ -106,7 +106,7 @@ class TunnelMonitor:
     def opened(self, now: float) -> None:
         """Start monitoring the new interface, and share its UDP port for relayed packets and probes."""
         self.port.opened(self._underlay.open_port(self._planner.view.listen_port))
-        self._udp.opened(now)
+        self._udp_state.opened(now)
         self._meter.opened()
         if self._interval:
             self._poll_at = now + self._interval
@@ -114,7 +114,7 @@ class TunnelMonitor:
     def handle(self, message: Message, now: float) -> None:
         # Earlier failures say nothing about a member once either end has a new address.
         if outdated := self._outdated.apply(message):
-            self._udp.forget_failures(outdated, now)
+            self._udp_state.forget_failures(outdated, now)
             self._searches.forget_failures(self._planner.wireguard_keys(outdated).values(), now)
             self._meter.restart(outdated)
             if any(key in outdated for key in self._planner.view.by_tcp):
@@ -146,14 +146,14 @@ class TunnelMonitor:
                     self.handshakes.restart([message.wireguard])
             case m.LinkRestored() if self._planner.view.needs_keepalives:
                 # A NAT that has lost one mapping has probably lost the others. Peers learn the new ones from a packet.
-                self.handshakes.send_keepalives(self._tunnels_to_keep_open(), now)
+                self.handshakes.schedule_keepalives(self._tunnels_to_keep_open(), now)
                 # A host that was restarted has lost its session. An unanswered ping shows that.
                 self._meter.ping_host(message.member, now)
                 self.poll_soon(now)
             case m.PeerHeartbeatMissed():
                 # If the NAT has forgotten this client, these packets open the tunnels again. They start no handshakes.
                 stats = self._interface.read_stats()
-                self.handshakes.send_keepalives([key for key in stats if has_session(stats[key])], now)
+                self.handshakes.schedule_keepalives([key for key in stats if has_session(stats[key])], now)
                 self.poll_soon(now)
             case m.PairLeftRelay() if len(ends := self._planner.wireguard_keys((message.one, message.other))) == 2:
                 self.port.end_sessions(ends[message.one], ends[message.other], now)
@@ -181,11 +181,11 @@ class TunnelMonitor:
     def _paths_changed(self, now: float) -> None:
         planner, by_tcp = self._planner, self._planner.view.by_tcp
         self._meter.paths_changed()
-        self._udp.set_tcp_members(by_tcp, now)
+        self._udp_state.set_tcp_members(by_tcp, now)
         self._udp_restored &= by_tcp.keys()
         # The other end may have asked for a relay, although the direct tunnel seems to work from here. So test it.
         detoured = {key for key, hop in planner.view.agreed_hops.items() if key != hop}
-        untested = self._with_decrypting_relay(detoured - self._detoured - by_tcp.keys())
+        untested = self._on_older_version(detoured - self._detoured - by_tcp.keys())
         self._detoured = detoured
         self._searches.suspect(self._interface.peers.keys() & planner.wireguard_keys(untested).values(), now)
         new_by_tcp = planner.wireguard_keys(by_tcp.keys() - self._planned_by_tcp.keys())
@@ -203,19 +203,19 @@ class TunnelMonitor:
             view, stats = self._planner.view, interface.read_stats()
             interface.send_keepalives(drift.stuck_on_closed_tcp(view, closed, stats, interface.planned))
 
-    def _with_decrypting_relay(self, keys: Iterable[NodeKey]) -> set[NodeKey]:
-        """The members among these whose packets a relay has to decrypt, because of an older version."""
+    def _on_older_version(self, keys: Iterable[NodeKey]) -> set[NodeKey]:
+        """The members among these for which an older version is in use, so that a relay has to decrypt."""
         return set(filter(Relays(self._planner.view.members, self._planner.view.pruned).is_decrypted, keys))
 
     def plan_applied(self, added: list[bytes], now: float) -> None:
         """Call this after each update of the interface. `added`: the WireGuard peers that are new."""
         planner = self._planner
         relayed = planner.relayed_keys()
-        is_new = self._udp.is_new(now)
+        interface_is_new = self._udp_state.is_new(now)
         self._searches.set_peers(self._interface.planned, relayed)
         self.port.set_relayed(relayed)
         self._prober.update(now)
-        if is_new or (not self._reports.has_reported_traffic and planner.view.is_client):
+        if interface_is_new or (not self._reports.has_reported_traffic and planner.view.is_client):
             # Members that want a tunnel with a client have to know its addresses. A new peer may have to find clients.
             self._poll_by(now + WAKE_DELAY)
         elif self.handshakes.former_relays.is_monitored:
@@ -224,16 +224,16 @@ class TunnelMonitor:
         # After a move between UDP and TCP, the other end learns from a packet where to answer.
         before, after = self._planned_by_tcp, planner.view.by_tcp
         moved = [key for key in {**before, **after} if before.get(key) != after.get(key)]
-        self.handshakes.send_keepalives(planner.wireguard_keys(moved).values(), now)
+        self.handshakes.schedule_keepalives(planner.wireguard_keys(moved).values(), now)
         self._planned_by_tcp = after
-        wait = WAIT_AFTER_START if is_new else HIGHER_KEY_WAIT
+        wait = WAIT_AFTER_START if interface_is_new else HIGHER_KEY_WAIT
         self._expect_handshakes(self.handshakes.plan_applied(added if self._interval else (), wait, now), now)
 
     def _expect_handshakes(self, keys: Iterable[bytes], now: float) -> None:
         planned = self._interface.planned
         endpoints = {key: at for key in keys if key in planned and (at := planned[key].endpoint) is not None}
         if endpoints:
-            self._udp.handshake_started(now)
+            self._udp_state.handshake_started(now)
             missing = self._udp_tester.in_missing_family(endpoints.values())
             self._searches.begin(endpoints, now, unreachable=[key for key, at in endpoints.items() if at in missing])
 
@@ -271,7 +271,7 @@ class TunnelMonitor:
         if self._poll_at is not None:
             self._prober.act(schedule)
             # These parts can act only on fresh counters of WireGuard, so each of their timeouts causes a poll.
-            parts = self._searches, self._udp, self._diagnoser.initiator
+            parts = self._searches, self._udp_state, self._diagnoser.initiator
             poll_at = min(self._poll_at, *(part.next_poll() for part in parts))
             if schedule.is_due(max(poll_at, self._retry_read_at)):
                 out = self._poll(schedule.now)
@@ -299,7 +299,7 @@ class TunnelMonitor:
             self._set_idle(wake_on=self._underlay.traffic_descriptor())
         polled = self._reports.evaluate(stats, interface.planned, self._prober.use_answers(), now)
         test_steps = self._diagnoser.poll(stats, polled, in_use, now)
-        udp_blocked, diagnoses = self._udp.udp_blocked, self._diagnoses()
+        udp_blocked, diagnoses = self._udp_state.udp_blocked, self._diagnoses()
         polled = replace(polled, udp_restored=self._udp_restored, udp_blocked=udp_blocked, diagnoses=diagnoses)
         out = [m.PeerStatsRead(self._mesh, stats), *self._reports.publish(polled), *test_steps, *devices]
         out += self._reports.publish_traffic(active)
@@ -338,7 +338,7 @@ class TunnelMonitor:
     def _diagnoses(self) -> Mapping[NodeKey, Diagnosis]:
         """The diagnoses to report. If a tunnel on TCP answers a test by UDP, that suggests an MTU problem. But UDP may
         just have come back, so this counts only once full-size probes are being sent."""
-        without_large_probes = self._planner.view.by_tcp.keys() - self._udp.answering_by_udp
+        without_large_probes = self._planner.view.by_tcp.keys() - self._udp_state.answering_by_udp
         found = self._diagnoser.initiator.diagnoses
         premature = {key for key in found.keys() & without_large_probes if found[key].cause is Cause.ANSWERED}
         return {key: diagnosis for key, diagnosis in found.items() if key not in premature}
@@ -353,7 +353,7 @@ class TunnelMonitor:
             self._meter.ping_host(relay, now)
 
     def _retry_and_test_udp(self, stats: Stats, now: float) -> None:
-        answering_before = self._udp.answering_by_udp
+        answering_before = self._udp_state.answering_by_udp
         answers = self._udp_tester.take_answers()
         for _, packet in answers:
             self._diagnoser.initiator.receive_packet(packet)
@@ -361,7 +361,7 @@ class TunnelMonitor:
         self._update_udp_restored(now)
         self._retry_handshakes(self._searches.due(now), now)
         self._udp_tester.send_due(stats, now)
-        for key in self._udp.answering_by_udp - answering_before:
+        for key in self._udp_state.answering_by_udp - answering_before:
             self._begin_large_probes(key, now)
 
     def _begin_large_probes(self, key: NodeKey, now: float) -> None:
@@ -374,10 +374,10 @@ class TunnelMonitor:
             self._probes.suspect_stale_mapping(view.members[key].certified.wireguard, now)
 
     def _update_udp_restored(self, now: float) -> None:
-        restored = self._planner.wireguard_keys(self._udp.answering_by_udp - self._udp_restored)
+        restored = self._planner.wireguard_keys(self._udp_state.answering_by_udp - self._udp_restored)
         if restored and self.port.is_usable:
             # Large packets have to get through, too. Members of an older version do not answer probes.
-            older = self._with_decrypting_relay(restored)
+            older = self._on_older_version(restored)
             restored = {key: wg for key, wg in restored.items() if wg in self._probes.answered or key in older}
         if restored:
             self._udp_restored |= restored.keys()

@@ -1,6 +1,6 @@
 """Computes the operations that turn a WireGuard interface into its desired state, in an order that loses no packets.
 
-WireGuard gives a prefix to one peer only. If another peer is given it, WireGuard silently takes it from its holder. So
+WireGuard gives a prefix to one peer only. If another peer is given it, WireGuard silently takes it from its owner. So
 a peer that loses a prefix is changed before the peer that gains it, and no operation here takes a prefix away silently.
 
 If there are new routes, they are added before old ones are removed, so what stays reachable always has a route.
@@ -63,14 +63,14 @@ def compute_operations(
     added = [AddRoute(prefix, table) for table, before, after in routes for prefix in sorted(after - before)]
     removed = [RemoveRoute(prefix, table) for table, before, after in routes for prefix in sorted(before - after)]
     # If no routes are added, old ones are removed first, because they would shadow those of another interface.
-    operations: list[Operation] = [*settings] if added else [*settings, *removed]
+    remove_first, remove_last = [] if added else removed, removed if added else []
     keys = sorted({*present.peers, *wanted.peers} if only is None else only)
-    operations += [RemovePeer(key) for key in keys if key in present.peers and key not in wanted.peers]
+    operations: list[Operation] = [RemovePeer(key) for key in keys if key in present.peers and key not in wanted.peers]
     operations += _set_peers(present, wanted, configured, [key for key in keys if key in wanted.peers])
     # The kernel identifies an address without its prefix length, so the old one has to be removed first.
     operations += [RemoveAddress(address) for address in sorted(set(link.addresses) - set(wanted.addresses))]
     operations += [AddAddress(address) for address in sorted(set(wanted.addresses) - set(link.addresses))]
-    return (*operations, *added, *removed) if added else tuple(operations)
+    return (*settings, *remove_first, *operations, *added, *remove_last)
 
 
 def batches(operations: tuple[Operation, ...]) -> Iterator[tuple[Operation, ...]]:
@@ -85,12 +85,12 @@ def batches(operations: tuple[Operation, ...]) -> Iterator[tuple[Operation, ...]
 
 def _check_owners(present: InterfaceModel, wanted: InterfaceState, changes: Mapping[bytes, SetPeer]) -> None:
     """Raise `LocalError` if two peers are to have one prefix. At least one of the two would be in `changes`."""
-    owners: dict[IPv6Network, bytes] = {}
+    new_owners: dict[IPv6Network, bytes] = {}
     for key in changes:
         for prefix in wanted.peers[key].allowed_ips:
-            holder = present.owner(prefix)
-            stays = holder is not None and holder in wanted.peers and holder not in changes
-            if owners.setdefault(prefix, key) != key or stays:
+            owner = present.owner(prefix)
+            stays = owner is not None and owner in wanted.peers and owner not in changes
+            if new_owners.setdefault(prefix, key) != key or stays:
                 raise LocalError("plan-conflict", f"{prefix} is planned for two WireGuard peers at once")
 
 
@@ -116,15 +116,15 @@ def _set_peers(
 
 def _releases_first(changes: Mapping[bytes, SetPeer], present: InterfaceModel) -> list[SetPeer]:
     """Order the changes so that a peer gives up a prefix before another one gets it."""
-    holders = ((key, present.owner(prefix)) for key, change in changes.items() for prefix in change.peer.allowed_ips)
-    losing = {holder for key, holder in holders if holder != key}
+    owners = ((key, present.owner(prefix)) for key, change in changes.items() for prefix in change.peer.allowed_ips)
+    losing = {owner for key, owner in owners if owner != key}
     releases, remaining = [], dict(changes)
     for key, peer in ((key, change.peer) for key, change in changes.items() if key in losing):
         kept = tuple(prefix for prefix in peer.allowed_ips if present.owner(prefix) == key)
         if kept == peer.allowed_ips:
             releases.append(remaining.pop(key))
         else:
-            # This peer also gains prefixes, and has to wait until their holders have released them.
+            # This peer also gains prefixes, and has to wait until their owners have released them.
             releases.append(SetPeer(replace(peer, allowed_ips=kept, endpoint=None)))
     return [*releases, *remaining.values()]
 

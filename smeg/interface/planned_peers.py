@@ -66,15 +66,15 @@ class PlannedPeers:
         if view.members.decrypting_relays and any(map(view.paths.relays.is_decrypted, affected)):
             return self._plan_from_scratch(view, choose)
         self._view = view
-        old_peer_keys = self._update_hops(view, affected)
+        old_wireguard_keys = self._update_hops(view, affected)
         tables, routed = routes_of(view, self.hops, self._neighbours, self._underlay_addresses)
         affected |= changed_keys(self._routed, routed)
         self._routed = routed
         neighbours = [self._neighbours[key] for key in sorted(affected) if key in self._neighbours]
         addresses = {each.key: [host_prefix(each.address)] for each in neighbours if each.key in self._next_hops}
-        peers = member_peers(view, self.hops, neighbours, (addresses, routed), choose)
-        deletions = dict.fromkeys(old_peer_keys, None)
-        self._peers = self._peers.change({**deletions, **peers})
+        wg_peers = member_peers(view, self.hops, neighbours, (addresses, routed), choose)
+        deletions = dict.fromkeys(old_wireguard_keys, None)
+        self._peers = self._peers.change({**deletions, **wg_peers})
         return with_other_peers(view, self.hops, self._peers, tables)
 
     def _plan_from_scratch(self, view: View, choose: ChooseEndpoints) -> InterfaceState | None:
@@ -117,10 +117,10 @@ class PlannedPeers:
             self._add_neighbour(view.members[key], key in hops.relayed)
         for key in affected:
             self._next_hops.pop(key, None)
-            self._dependencies.replace(key, _deciding_peers(view, key, key in hops.to))
+            self._dependencies.replace(key, _deciding_peers(view, key, gets_packets=key in hops.to))
         self._next_hops.update(hops.to)
         self._relayed = self._relayed.change({key: hops.relayed.get(key) for key in affected})
-        self.hops = Hops(self._neighbours.keys(), self._next_hops, None, self._relayed)
+        self.hops = Hops(self._neighbours.keys(), to=self._next_hops, relayed=self._relayed)
         return gone
 
     def _add_neighbour(self, member: Member, is_relayed: bool) -> None:
@@ -142,8 +142,8 @@ class PlannedPeers:
 def _deciding_peers(view: View, key: NodeKey, gets_packets: bool) -> tuple[NodeKey, ...]:
     """On a peer: the peers whose changes may give this client another path. This node's own key stands for any peer.
 
-    A joining peer may replace another node as the standby relay. That needs no update, because this node cannot become
-    the standby relay while the replaced one lives."""
+    If another peer is the standby relay, a joining peer may take that role from it. That needs no update: this node
+    ranks behind that other peer, and so cannot become the standby relay while it lives."""
     client = view.members.table.get(key)
     if view.is_client or client is None or client.role is not Role.CLIENT:
         return ()

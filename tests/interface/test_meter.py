@@ -52,7 +52,7 @@ class Link:
         started = self.now
         while self.now < started + seconds and not until():
             if used:
-                self.paths.used([ONE], MTU, self.now)
+                self.paths.note_traffic([ONE], MTU, self.now)
             echoes, self.deadline = act_until_settled(self.paths.take_due, self.now)
             for echo in echoes:
                 self.sent += 1
@@ -62,12 +62,12 @@ class Link:
             self.now = min(started + seconds, self.now + 1.0 if used else self.deadline or started + seconds)
             while self.answers and self.answers[0][0] <= self.now:
                 _, echo, took = self.answers.pop(0)
-                self.paths.answered(echo.to, echo.number, took)
+                self.paths.record_reply(echo.to, echo.number, took)
         return self.now - started
 
     @property
     def size(self) -> int:
-        return self.paths.sizes().get(ONE, MTU)
+        return self.paths.mtus().get(ONE, MTU)
 
 
 @QUICK
@@ -178,7 +178,7 @@ def test_one_packet_costs_one_measurement_whose_result_is_reported_for_a_while()
 
 def test_a_relayed_path_is_measured_when_it_lasts_or_moves() -> None:
     paths, other = MeasuredPaths(), NodeKey(bytes([1]) * 32)
-    paths.used([ONE, other], MTU, 0.0, relayed={ONE, other})
+    paths.note_traffic([ONE, other], MTU, 0.0, relayed={ONE, other})
     assert paths.take_due(Schedule(0.0)) == []
     paths.restart({other})
     assert [(echo.to, echo.size) for echo in paths.take_due(Schedule(0.9))] == [(other, MTU), (other, SMALL_PROBE)]
@@ -190,7 +190,7 @@ def test_a_relayed_path_is_measured_when_it_lasts_or_moves() -> None:
 
 def test_the_mtu_of_a_path_through_lagging_relays_is_measured_later() -> None:
     paths = MeasuredPaths()
-    paths.used([ONE], MTU, 0.0, relayed={ONE}, delay=8.0)
+    paths.note_traffic([ONE], MTU, 0.0, relayed={ONE}, delay=8.0)
     assert paths.take_due(Schedule(RELAYED_DELAY + 7.9)) == []
     assert [echo.size for echo in paths.take_due(Schedule(RELAYED_DELAY + 8.0))] == [MTU, SMALL_PROBE]
 
@@ -198,11 +198,11 @@ def test_the_mtu_of_a_path_through_lagging_relays_is_measured_later() -> None:
 def test_of_many_members_the_first_ones_are_measured() -> None:
     paths = MeasuredPaths()
     keys = [NodeKey(number.to_bytes(32, "big")) for number in range(2 * MAX_MEASURED)]
-    paths.used(keys, MTU, 0.0)
+    paths.note_traffic(keys, MTU, 0.0)
     assert [echo.to for echo in paths.take_due(Schedule(0.0)) if echo.size == SMALL_PROBE] == keys[:MAX_MEASURED]
     # When the first ones have fallen silent, others get their turn.
     paths.take_due(Schedule(USED_FOR))
-    paths.used(keys[MAX_MEASURED:], MTU, USED_FOR)
+    paths.note_traffic(keys[MAX_MEASURED:], MTU, USED_FOR)
     assert {echo.to for echo in paths.take_due(Schedule(USED_FOR))} == set(keys[MAX_MEASURED:])
 
 
@@ -220,9 +220,9 @@ def test_pings_lost_during_an_outage_do_not_count_as_loss() -> None:
 @pytest.mark.parametrize("claimed", [1e300, float("inf")])
 def test_a_reply_with_an_impossible_time_counts_as_lost(claimed: float) -> None:
     link = Link(1500)
-    link.paths.used([ONE], MTU, 0.0)
+    link.paths.note_traffic([ONE], MTU, 0.0)
     for echo in link.paths.take_due(Schedule(0.0)):
-        link.paths.answered(ONE, echo.number, claimed)
+        link.paths.record_reply(ONE, echo.number, claimed)
     assert link.paths.quality() == {}
     link.mtu = 1340
     link.run(60)

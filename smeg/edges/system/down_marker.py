@@ -12,8 +12,8 @@ from pathlib import Path
 from smeg.default_paths import config_files, control_socket, default_folders
 from smeg.errors import LocalError
 
-CONFIG_FILES = config_files(True, {})
-SOCKET = control_socket(default_folders(True, {})[1])
+CONFIG_FILES = config_files(root=True, environ={})
+SOCKET = control_socket(default_folders(root=True, environ={})[1])  # The system daemon's, in its default `runtimeDir`.
 MARKERS = tuple(file.with_name("down") for file in CONFIG_FILES)
 """The second file is for machines with a read-only `/etc`."""
 DOWN = "down"

@@ -1,6 +1,8 @@
 """Locates the folder in which smegmesh is installed, and reads the manifest that describes that build.
 
-`smeg/edges/packaging/` builds and installs such folders. An installation by pip or pipx has no manifest.
+An installation by pip or pipx has no manifest. `install.sh` puts each build into `PREFIX.versions/VERSION-HASH`. The
+link `PREFIX` leads to the build in use, and `PREFIX.versions/previous` to the one before. The rollback script
+`PREFIX.versions/go-back` exists only while an upgrade is unconfirmed.
 """
 
 from __future__ import annotations
@@ -94,8 +96,7 @@ def own_sources() -> Path | None:
 
 
 def version_before_upgrade(folder: Path | None) -> str | None:
-    """The version to which this installation rolls back unless its upgrade is confirmed. None if no upgrade is pending.
-    `install.sh` describes the files."""
+    """The version to which this installation rolls back unless its upgrade is confirmed. None if none is pending."""
     if folder is None or not (folder.parent / "go-back").exists():
         return None
     try:

@@ -44,7 +44,7 @@ class ReadToken(Request, frozen=True):
 
 
 class BindControlSocket(Request, frozen=True):
-    """Returns `ControlGroups` and the socket's descriptor. The socket file stays until the call is closed."""
+    """Returns `ControlGroups` and the socket's descriptor. The file stays until the daemon hangs up on this request."""
 
 
 class ReopenLog(Request, frozen=True):
@@ -56,7 +56,7 @@ class RemoveLater(Request, frozen=True):
 
 
 class RunHook(Request, frozen=True):
-    """Returns an error message, which is empty on success. Closing the call early kills the hook."""
+    """Returns an error message, which is empty on success. The hook is killed if the daemon hangs up first."""
 
     hook: Hook
     mesh: Label

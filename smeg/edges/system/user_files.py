@@ -55,7 +55,7 @@ def new_file(path: Path, mode: int) -> Iterator[Callable[[str | bytes], None]]:
 
 
 def read_text(file: str) -> str:
-    """The text of a file, or of standard input for `-`. Raises `LocalError` (`config-unreadable`)."""
+    """The text of a configuration or rules file; `-` is standard input. Raises `LocalError` (`config-unreadable`)."""
     try:
         with nullcontext(sys.stdin.buffer) if file == "-" else open(file, "rb") as opened:
             data = opened.read(_MAX_BYTES + 1)

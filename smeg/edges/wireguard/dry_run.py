@@ -1,4 +1,4 @@
-"""Fakes a WireGuard interface in memory, for the simulator and for users who may not create a real one.
+"""Fakes a WireGuard `Backend` in memory, for the simulator and for users who may not create an interface.
 
 As in the real backends, each allowed IP belongs to one peer, and port 0 means any port. Nothing on the host changes.
 """
@@ -19,12 +19,10 @@ _FIRST_DYNAMIC_PORT = 49152
 
 
 class DryRunBackend:
-    """A `Backend` in memory."""
-
     kind = "dry-run"
 
     def __init__(self) -> None:
-        self._state: InterfaceModel | None = None
+        self._model: InterfaceModel | None = None
 
     def open(self, spec: InterfaceSpec) -> None:
         check_name(spec.name)
@@ -40,17 +38,17 @@ class DryRunBackend:
             routes=(),
             peers={},
         )
-        self._state = InterfaceModel(state)
+        self._model = InterfaceModel(state)
 
     def read(self) -> InterfaceState:
         return self._require_open().state()
 
     def apply(self, operations: tuple[Operation, ...]) -> None:
-        device = self._require_open()
+        model = self._require_open()
         for operation in operations:
             if isinstance(operation, SetInterface):
                 check_mtu("the interface", operation.mtu)
-            device.apply((operation,))
+            model.apply((operation,))
 
     def handshakes(self) -> Mapping[bytes, PeerStats]:
         return {key: PeerStats(peer.endpoint, None, 0, 0) for key, peer in self.read().peers.items()}
@@ -59,9 +57,9 @@ class DryRunBackend:
         pass
 
     def close(self) -> None:
-        self._state = None
+        self._model = None
 
     def _require_open(self) -> InterfaceModel:
-        if self._state is None:
-            raise device_gone("that was never opened, or closed since,")
-        return self._state
+        if self._model is None:
+            raise device_gone("that was never opened, or closed since,")  # Reads "the interface ... is gone".
+        return self._model

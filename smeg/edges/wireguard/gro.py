@@ -53,16 +53,16 @@ def _active_features(link: str) -> set[str]:
         blocks = (len(names) + 31) // 32
         request = struct.pack("=II", _ETHTOOL_GFEATURES, blocks) + bytes(blocks * _FEATURE_BLOCK.size)
         response = _ethtool(sock, link, request)
-    active = [word for (word,) in _FEATURE_BLOCK.iter_unpack(response[8:])]
-    return {name for number, name in enumerate(names) if active[number // 32] >> number % 32 & 1}
+    bitmaps = [word for (word,) in _FEATURE_BLOCK.iter_unpack(response[8:])]  # After `cmd` and `size`.
+    return {name for number, name in enumerate(names) if bitmaps[number // 32] & (1 << (number % 32))}
 
 
 def _feature_names(sock: socket.socket) -> list[str]:
     """The names by bit number. They are the same for all links."""
     response = _ethtool(sock, "lo", struct.pack("=IIQI", _ETHTOOL_GSSET_INFO, 0, 1 << _ETH_SS_FEATURES, 0))
-    (count,) = struct.unpack_from("=I", response, 16)
+    *_, count = struct.unpack("=IIQI", response)  # struct ethtool_sset_info
     request = struct.pack("=III", _ETHTOOL_GSTRINGS, _ETH_SS_FEATURES, count) + bytes(count * _NAME_BYTES)
-    names = _ethtool(sock, "lo", request)[12:]
+    names = _ethtool(sock, "lo", request)[12:]  # After `cmd`, `string_set` and `len`.
     return [names[at : at + _NAME_BYTES].rstrip(b"\0").decode() for at in range(0, len(names), _NAME_BYTES)]
 
 

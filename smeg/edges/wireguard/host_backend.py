@@ -119,8 +119,8 @@ class HostBackend(ABC):
             addresses=addresses,
             routes=routes[Table.MAIN],
             peers={},
-            unmarked_routes=routes[Table.UNMARKED],
-            own_routes=routes[Table.OWN],
+            unmarked_routes=routes[Table.UNMARKED],  # For packets without WireGuard's fwmark.
+            own_routes=routes[Table.OWN],  # For packets from the interface's own addresses.
             has_misplaced_routes=interface.routes.has_misplaced(all_routes),
         )
 
@@ -155,7 +155,7 @@ class HostBackend(ABC):
         return self._watch.descriptors if self._watch is not None else ()
 
     def has_changed(self) -> bool:
-        return self._watch is not None and self._watch.take_changed()
+        return self._watch is not None and self._watch.take_changed()  # Each change is reported only once.
 
     def _change_peers(self, operations: Iterable[SetPeer | RemovePeer]) -> None:
         try:
@@ -166,7 +166,7 @@ class HostBackend(ABC):
 
     def _require_open(self) -> OpenInterface:
         if self._interface is None:
-            raise device_gone("that was never opened, or closed since,")
+            raise device_gone("that was never opened, or closed since,")  # Reads "the interface ... is gone".
         return self._interface
 
     # Implemented by each backend.

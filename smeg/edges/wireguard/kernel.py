@@ -79,8 +79,6 @@ which only the first has more than the key and prefixes."""
 
 
 class KernelBackend(HostBackend):
-    """A `Backend` for the kernel's own WireGuard. It raises the errors that `Backend` documents."""
-
     kind = "kernel"
     link_kind = "wireguard"
 

@@ -20,7 +20,7 @@ from ipaddress import IPv4Address, IPv6Address, ip_address
 
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.system.interfaces import MESH_PREFIX, is_internal
-from smeg.edges.system.sockets import IP_PKTINFO, JUMP_IF_EQUAL, attach_filter
+from smeg.edges.system.sockets import IP_PKTINFO, JUMP_IF_EQUAL, attach_filter, closed_on_error
 from smeg.edges.underlay.addresses import source_address
 from smeg.edges.wireguard.background_offload import BackgroundOffload
 from smeg.edges.wireguard.relay_offload import RelayOffload
@@ -81,7 +81,7 @@ class WireGuardPort:
 
     def _open(self, family: socket.AddressFamily) -> socket.socket:
         raw = socket.socket(family, socket.SOCK_RAW | socket.SOCK_NONBLOCK, socket.IPPROTO_UDP)
-        try:
+        with closed_on_error(raw):
             if family == socket.AF_INET6:
                 raw.setsockopt(_SOL_RAW, _IPV6_CHECKSUM, _CHECKSUM_OFFSET)
                 raw.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_RECVPKTINFO, 1)
@@ -90,9 +90,6 @@ class WireGuardPort:
             with suppress(PermissionError):
                 raw.setsockopt(socket.SOL_SOCKET, socket.SO_MARK, DIRECT_MARK)
             _attach_filter(raw, self._port, ())
-        except OSError:
-            raw.close()
-            raise
         return raw
 
     def set_session_filter(self, sessions: Collection[int]) -> None:

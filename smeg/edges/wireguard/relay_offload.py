@@ -67,8 +67,7 @@ class RelayOffload:
         real_links = {link for link in links if link.index != _LOOPBACK_INDEX}
         uses_gro = {link: link in real_links and may_coalesce(link.name, self._socket_uses_gro) for link in links}
         wanted = relay_rules.build_ruleset(self._port, routes, uses_gro)
-        nft_error = self._write(relay_rules.for_old_nft(wanted) if self._nft_is_old else wanted)
-        if nft_error:
+        if nft_error := self._write(relay_rules.for_old_nft(wanted) if self._nft_is_old else wanted):
             self.problem = SLOW_RELAY.problem(f"{_SLOW_MESSAGE}: {nft_error}", nft_remedy(nft_error))
             self._written = None
             self.close()

@@ -77,16 +77,17 @@ EMPTY_RULESET = Ruleset({}, {}, {})
 
 
 def build_ruleset(port: int, routes: Mapping[Flow, Route], links: Mapping[Link, bool]) -> Ruleset:
-    """The rules that forward these flows from the local UDP port `port`. They arrive on `links`."""
+    """The rules that forward these flows from the local UDP `port`. `links` says for each ingress if it uses GRO."""
     chains: dict[str, tuple[str, ...]] = {}
     elements: dict[_Element, str] = {}
     bulk_flows: dict[Endpoint, list[Flow]] = {}
+    any_link_uses_gro = any(links.values())
     for flow, route in routes.items():
         chain = _chain_name("to", flow.to)
         chains[chain] = _receiver_rules(port, flow.to, route, links)
         elements[_Element(_FLOW_MAP, flow.source, _receiver_index(flow))] = chain
         headers = _IP_HEADER_BYTES[_ip_version(flow.to)] + _UDP_HEADER_BYTES
-        if any(links.values()) and 0 < flow.packet_bytes <= route.mtu - headers:
+        if any_link_uses_gro and 0 < flow.packet_bytes <= route.mtu - headers:
             bulk_flows.setdefault(flow.source, []).append(flow)
     for sender, flows in bulk_flows.items():
         chain = _chain_name("transfer", sender)
@@ -146,7 +147,7 @@ def listed_flows(listing: str) -> frozenset[Flow]:
     return frozenset(
         Flow(
             Endpoint(host, int(port)),
-            int.from_bytes(int(index, 16).to_bytes(4, "big"), "little"),
+            int.from_bytes(int(index, 16).to_bytes(4, "big"), "little"),  # The inverse of `_receiver_index`.
             Endpoint(to.replace("_", ":"), int(to_port)),
             local=sources.get(f"to-{to}-{to_port}", DEFAULT_SOURCE),
         )
@@ -170,10 +171,9 @@ def _receiver_index(flow: Flow) -> str:
 def table_text(table: str, port: int, wanted: Ruleset) -> str:
     """A script for `nft -f` that creates the table."""
     lines = [f"table netdev {table} {{", *_maps_and_entry_chains(port, wanted.by_sender)]
-    for link in sorted(wanted.links, key=lambda link: link.index):
+    for link, uses_gro in sorted(wanted.links.items(), key=lambda item: item[0].index):
         hook = f'type filter hook ingress device "{link.name}" priority -500; policy accept;'
-        entry_chain = _GRO_CHAIN if wanted.links[link] else _NO_GRO_CHAIN
-        lines += [f"chain from-{link.index} {{", hook, f"goto {entry_chain}", "}"]
+        lines += [f"chain from-{link.index} {{", hook, f"goto {_GRO_CHAIN if uses_gro else _NO_GRO_CHAIN}", "}"]
     return "\n".join([*lines, "}", changes_text(table, EMPTY_RULESET, wanted)])
 
 

@@ -1,6 +1,6 @@
 """Reads and changes links, addresses, routes and policy routing rules over rtnetlink.
 
-It sends the requests, and translates errors into `LocalError`. `route_messages.py` encodes and decodes the messages.
+`route_messages.py` encodes and decodes the messages. A `family` argument is an IP version, 4 or 6.
 """
 
 from __future__ import annotations
@@ -9,7 +9,7 @@ import errno
 import os
 from ipaddress import IPv4Interface, IPv6Interface, ip_address
 from pathlib import Path
-from socket import AF_INET, AF_INET6, NETLINK_ROUTE
+from socket import NETLINK_ROUTE
 
 from msgspec import Struct
 from pyroute2.netlink import nlmsg, rtnl
@@ -120,18 +120,18 @@ class RouteSocket:
 
     def addresses(self, index: int) -> tuple[IPv6Interface, ...]:
         """The IPv6 addresses of an interface, sorted, without the link-local ones. Empty if it is gone."""
-        on_link = (each for link_index, each in self._addresses(AF_INET6, index) if link_index == index)
+        on_link = (each for link_index, each in self._addresses(6, index) if link_index == index)
         return tuple(sorted(each for each in on_link if isinstance(each, IPv6Interface) and not each.is_link_local))
 
     def all_addresses(self) -> list[tuple[int, IPv4Interface | IPv6Interface]]:
         """The addresses of both families, each with the index of its interface."""
-        return [*self._addresses(AF_INET, 0), *self._addresses(AF_INET6, 0)]
+        return [*self._addresses(family=4, index=0), *self._addresses(family=6, index=0)]
 
     def _addresses(self, family: int, index: int) -> list[tuple[int, IPv4Interface | IPv6Interface]]:
         subject = f"interface {index}" if index else "the kernel"
         with translate_errors("read the addresses", subject, ignored=GONE_ERRNOS):
-            replies = self._request(rtnl.RTM_GETADDR, DUMP, message(ifaddrmsg, family=family, index=index))
-            return [(each["index"], codec.decode_address(each)) for each in replies if each["family"] == family]
+            replies = self._request(rtnl.RTM_GETADDR, DUMP, message(ifaddrmsg, family=FAMILIES[family], index=index))
+            return [(one["index"], codec.decode_address(one)) for one in replies if one["family"] == FAMILIES[family]]
         return []
 
     def add_address(self, link: Link, address: IPv4Interface | IPv6Interface) -> None:

@@ -43,6 +43,7 @@ class Underlay(Resolver):
         return self._pings.take_replies() if self._pings is not None else []
 
     def send_from_other_port(self, packet: bytes, endpoints: tuple[Endpoint, ...]) -> None:
+        """Send from an ephemeral port, to test UDP independently of WireGuard's own port."""
         self._udp_probes.send(packet, endpoints)
 
     def take_other_port_answers(self) -> list[tuple[Endpoint, bytes]]:

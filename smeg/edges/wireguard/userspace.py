@@ -126,8 +126,7 @@ class UserspaceBackend(HostBackend):
         raise INTERFACE_GONE.error(message, "hung")
 
     def _set(self, action: str, request: bytes) -> None:
-        error_number = self._uapi().set(request)
-        if error_number:
+        if error_number := self._uapi().set(request):
             raise error_for_errno(error_number, action, self._require_open().spec.name)
 
     def _wait_until(self, ready: Callable[[], bool], name: str) -> None:
