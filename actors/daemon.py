@@ -53,12 +53,9 @@ LEFTOVERS_BY_SIGNAL = {
     signal.SIGUSR1: Leftovers.EVERYTHING,
 }
 """SIGTERM may mean a stop or a restart, so the tunnels stay for a while."""
-HANDSHAKE_INTERVAL = 5.0
-"""Seconds between two polls of WireGuard."""
-LOCK_TIMEOUT = 2.0
-"""Seconds to wait for an earlier daemon to unlock the state folder."""
+WIREGUARD_POLL_SECONDS = 5.0
+STATE_LOCK_TIMEOUT_SECONDS = 2.0
 SHUTDOWN_TIMEOUT = LEAVE_TIMEOUT_SECONDS + sum(timeout for _, timeout in STAGES) + 2.0
-"""Seconds that a graceful shutdown may take in all."""
 
 
 def production_environment(
@@ -93,7 +90,7 @@ def production_environment(
         return environment
     return replace(
         environment,
-        handshake_interval=HANDSHAKE_INTERVAL,
+        handshake_interval=WIREGUARD_POLL_SECONDS,
         routed=used_ipv4,
         notify_ready=notify_ready,
         remove_later=lambda: remove_later(config.state_dir / LOCK_FILE),
@@ -211,7 +208,7 @@ def serve(
 def run(
     config: Config, read: Callable[[], Config], clean_up: bool, separation: Separation = NOT_SEPARATED
 ) -> Problem | None:
-    """Wait until an earlier daemon has exited, then `serve`. `clean_up`: only remove its leftover interfaces."""
+    """Wait until an earlier daemon has exited, then `serve`. With `clean_up`, only remove its leftover interfaces."""
     configure_logs(config.log_level, config.log_format)
     if separation.has_helper:
         threading.Thread(target=_exit_with_helper, name="root helper", daemon=True).start()
@@ -224,7 +221,7 @@ def run(
         return None
     try:
         if not clean_up:
-            wait_until_unlocked(config.state_dir, LOCK_TIMEOUT, SHUTDOWN_TIMEOUT)
-        return serve(config, read, clean_up, separation)
+            wait_until_unlocked(config.state_dir, STATE_LOCK_TIMEOUT_SECONDS, SHUTDOWN_TIMEOUT)
+        return serve(config, read, clean_up_only=clean_up, separation=separation)
     except LocalError as error:
         return error.problem

@@ -50,7 +50,7 @@ _NO_INTERNET_REASON = "its users get no answer from the internet"
 
 
 class _AclTables:
-    """Keeps each mesh's access rules (ACL) in the kernel. The Rules actor compiles them to an nftables `filter`."""
+    """Keeps one nftables table for each mesh's access rules (ACL). The Rules actor compiles its content, `filter`."""
 
     def __init__(self, reconciler: HostReconciler) -> None:
         self._reconciler = reconciler
@@ -156,7 +156,7 @@ class HostActor(Actor):
                 self._times.check_after_pause(reconcile_at)
             schedule.wake_at(self._times.next_at)
             self._counters.act(schedule)
-        self._poll_descriptors(schedule)
+        self._update_watched_descriptors(schedule)
         yield from self._state_messages()
         self._update_problems(schedule)
         if self._outcome is not None:
@@ -180,7 +180,7 @@ class HostActor(Actor):
         self._route_changes.close()
         self._reconciler.close()
 
-    def _poll_descriptors(self, schedule: Schedule) -> None:
+    def _update_watched_descriptors(self, schedule: Schedule) -> None:
         descriptors = (*self._monitor.descriptors, *self._route_changes.descriptors(schedule))
         if descriptors != self._descriptors:
             self._descriptors = descriptors
@@ -250,6 +250,7 @@ class HostActor(Actor):
             priority = self._preemption[family].update(rules.diversion, self.runtime.now())
             if priority is not None:
                 preempted_priority[family] = priority
+        # Only shared IPv4 subnets need stateless address rewriting (1:1 NAT), and the test for it runs `nft`.
         can_rewrite = bool(self._meshes.settings.shared.ipv4) and self._reconciler.tables.can_rewrite_packets()
         return replace(facts, preempted_priority=preempted_priority, can_rewrite_packets=can_rewrite)
 
@@ -260,7 +261,7 @@ class HostActor(Actor):
 
     def _state_messages(self) -> Iterator[Message]:
         if self._outcome is not None:
-            yield from (checked for checked, _ in self._outcome.offers)
+            yield from (report for report, _problems in self._outcome.offers)
             yield from self._outcome.for_devices
             yield self._outcome.denied_to_exit_users
             yield self._outcome.ipv4_routed

@@ -81,13 +81,16 @@ def _run_daemon(path: Path | None, state_dir: Path | None, clean_up: bool) -> No
     folder = state_folder(source.parse(source.read()).state_dir)
     if clean_up:
         refuse_if_locked(folder)
+    # The lock keeps the previous daemon's delayed clean-up from removing the interfaces during the slow imports.
     with nullcontext() if clean_up else early_lock(folder), _gc_paused():
         from actors.node.config_file import ConfigFile
 
         file = ConfigFile(path, state_dir, environ)
         config = file.read()
+        # A new name in the file wins over one that `smeg-cli rename` has saved.
         file.delete_superseded_name()
         from actors.daemon import run
+
     sys.setswitchinterval(SWITCH_INTERVAL)
     problem = run(config, file.reload, clean_up, separation)
     if problem is not None and problem.code in (REPLACED_BY_RESTORE.code, DUPLICATE_IDENTITY.code):

@@ -10,7 +10,6 @@ from smeg.problems.daemon import CLOCK_DIFFERS
 EARLIEST_PLAUSIBLE_TIME = 1_704_067_200
 """The beginning of 2024 as Unix time. smegmesh did not exist yet."""
 TOLERATED_SKEW = 60
-"""Seconds of clock skew that are not reported."""
 NTP_ADVICE = "a service such as chrony or systemd-timesyncd keeps it synchronised"
 
 
@@ -29,6 +28,7 @@ def check_clock(wall: int) -> None:
 
 
 def plausible_time(wall: int, earliest: int, latest: int) -> int:
+    """`wall` if it is in the range. Otherwise the clock is wrong and says nothing, so this returns `earliest`."""
     return wall if earliest <= wall <= latest else earliest
 
 

@@ -90,8 +90,8 @@ class Since:
     """Admins can remove dead members with `forget`. Older members keep them (`smeg/local/admin/forgetting.py`), so the
     failure detector still counts them in its digests: `smeg/liveness/core.py`, `smeg/liveness/member_states.py`."""
     DEVICE_NUMBERS: Final = 7
-    """Older members know neither the IPv4 addresses nor the tags of devices. A device's peer translates its packets to
-    them: all of `smeg/routing/legacy_destinations.py`, and `smeg/host/meshes.py`, `smeg/host/packet_path.py`."""
+    """Older members know neither the IPv4 addresses nor the tags of devices. The peer translates a device's packets to
+    older members: all of `smeg/routing/legacy_destinations.py`, `smeg/host/meshes.py`, `smeg/host/packet_path.py`."""
     EXIT_DNS: Final = 7
     """Older exit nodes forward DNS in the kernel, so their daemon may be down: `smeg/routing/faulty_exits.py`."""
     BACKUP_PEERS: Final = 7
@@ -125,5 +125,5 @@ class Since:
     # Release 1.5 speaks version 9.
 
     SPLIT_DNS_SERVERS: Final = 9
-    """Older members ask only the first server of a split DNS domain, at port 53, and ignore which subnet's location
-    is set for a server that is a member. `smeg/names/record_warnings.py` warns of that."""
+    """Older members ask only the first server of a split DNS domain, at port 53. If that server is a member, they
+    ignore the domain's `site` (the location of a shared subnet). `smeg/names/record_warnings.py` warns of that."""

@@ -34,7 +34,7 @@ class TokenBucket:
         return True
 
     def grant(self, tokens: float, most: float) -> None:
-        """Add bonus tokens up to a level of `most`, which may exceed `burst`."""
+        """Add bonus tokens until the bucket holds at most `most` tokens. That limit may exceed `burst`."""
         self._tokens = max(self._tokens, min(most, self._tokens + tokens))
 
     def spend(self, now: float, tokens: float) -> None:

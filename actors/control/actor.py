@@ -48,11 +48,10 @@ from smeg.problems.daemon import ACTOR_STUCK
 from smeg.problems.kind import DEFAULT_REMEDY
 from smeg.schedule import Schedule
 
-REQUEST_TIMEOUT = 60.0
-"""Seconds that another actor has to answer a request."""
+REPLY_TIMEOUT_SECONDS = 60.0
 MAX_WAITING = 256
 LOADING_TIMEOUT = 5.0
-"""Seconds that a request waits for the first states of a starting mesh."""
+"""Seconds that a request waits for the first state snapshots of a starting mesh."""
 
 
 class _Pending(Struct, frozen=True):
@@ -93,7 +92,7 @@ class ControlActor(Actor):
             case m.Reply():
                 if pending := self._forwarded_by_id.pop(message.request_id, None):
                     self._log_change(pending.command, message)
-                    self._reply(pending.client, self._answer_in(message, pending.command))
+                    self._reply(pending.client, self._result_or_problem(message, pending.command))
             case m.MetricsAsked():
                 return [m.MetricsPage(self._metrics(now))]
             case m.Tick():
@@ -150,30 +149,30 @@ class ControlActor(Actor):
 
     def _dispatch(self, pending: _Pending, schedule: Schedule) -> Iterable[Message]:
         """Validate the arguments, then defer, answer or forward the request. Raises `LocalError`."""
-        command, now = find(pending.command.name, pending.command.arguments), schedule.now
-        arguments = validate_arguments(command, pending.command.arguments)
+        declared, now = find(pending.command.name, pending.command.arguments), schedule.now
+        arguments = validate_arguments(declared, pending.command.arguments)
         query, mesh = Query(self._cache, now, self.runtime.wall()), arguments.get("mesh", "")
-        awaits_states = len(self._awaiting_mesh) < MAX_WAITING and must_wait_for_snapshots(self._cache, command, mesh)
-        if awaits_states and not schedule.is_due(pending.since + LOADING_TIMEOUT):
+        may_wait = len(self._awaiting_mesh) < MAX_WAITING and must_wait_for_snapshots(self._cache, declared, mesh)
+        if may_wait and not schedule.is_due(pending.since + LOADING_TIMEOUT):
             self._awaiting_mesh.append(pending)
             return []
-        if lacks_members(self._cache, command, mesh):
+        if lacks_members(self._cache, declared, mesh):
             raise LocalError("mesh-not-ready", "the members are still being loaded", "try again in a moment")
-        if command is METRICS:
+        if declared is METRICS:
             self._reply(pending.client, MetricsText(text=self._metrics(now)))
-        elif command is WHY and self._config.has_interfaces:
-            self._reply(pending.client, verify_with_kernel(QUERIES[command](query, arguments)))
-        elif command in QUERIES:
-            self._reply(pending.client, QUERIES[command](query, arguments))
+        elif declared is WHY and self._config.has_interfaces:
+            self._reply(pending.client, verify_with_kernel(QUERIES[declared](query, arguments)))
+        elif declared in QUERIES:
+            self._reply(pending.client, QUERIES[declared](query, arguments))
         else:
-            if validate_against_cache := PRECHECKS.get(command):
+            if validate_against_cache := PRECHECKS.get(declared):
                 validate_against_cache(query, arguments)
-            return self._forward(pending.client, Command(command.name, arguments), schedule)
+            return self._forward(pending.client, Command(declared.name, arguments), schedule)
         return []
 
     def _forward(self, client: bytes, command: Command, schedule: Schedule) -> list[Message]:
         """Hand a command to the exit checker or the Node actor, and await its `Reply`. Raises `LocalError`."""
-        schedule.wake_at(schedule.now + REQUEST_TIMEOUT)
+        schedule.wake_at(schedule.now + REPLY_TIMEOUT_SECONDS)
         if len(self._forwarded_by_id) >= MAX_WAITING:
             raise LocalError("busy", f"too many requests are waiting ({MAX_WAITING})", "try again in a moment")
         self._last_request_id = request_id = self._last_request_id + 1
@@ -188,7 +187,8 @@ class ControlActor(Actor):
         queues = {short_name(slot): QueueStats(address.waiting, address.dropped) for slot, address in addresses.items()}
         return self._cache.metrics(now, queues, own_resource_usage())
 
-    def _answer_in(self, reply: m.Reply, command: Command) -> Mapping[str, object] | Problem:
+    def _result_or_problem(self, reply: m.Reply, command: Command) -> Mapping[str, object] | Problem:
+        """The client's answer. The hint of a problem in a mesh gets the names of that mesh's admins."""
         if reply.problem is None:
             return reply.result or {}
         with suppress(LocalError):
@@ -203,7 +203,7 @@ class ControlActor(Actor):
     def _expire_forwarded(self, schedule: Schedule) -> None:
         problem = Problem("timeout", "smeg-node did not finish in time", "see `smeg-cli status`")
         for request_id, pending in list(self._forwarded_by_id.items()):
-            if schedule.is_due(pending.since + REQUEST_TIMEOUT):
+            if schedule.is_due(pending.since + REPLY_TIMEOUT_SECONDS):
                 del self._forwarded_by_id[request_id]
                 self._reply(pending.client, problem)
 

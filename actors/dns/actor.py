@@ -7,8 +7,8 @@
    that would disable resolved's fallback servers, `ResolvedAvoided` requests `/etc/hosts` instead.
 5. `NameCheck` looks up a name in each domain through the host's resolver, so that `status` can say whether it works.
 
-A short name is a single label, such as `web`. An accepted domain is a split DNS domain that the host's owner has let a
-mesh serve.
+A short name is a single label, such as `web`. Split DNS domains are external to the mesh zone, and a mesh serves one
+only if the host's owner has accepted it.
 """
 
 from __future__ import annotations
@@ -41,12 +41,10 @@ from smeg.schedule import Schedule
 
 RETRY_INTERVAL = 5.0
 """Seconds between two attempts to bind. A mesh address exists only while its interface does."""
-REPORT_INTERVAL = 10.0
-"""Seconds between two reports of the query counters."""
-SHORT_NAMES_INTERVAL = 5.0
-"""Seconds between two checks of the short names for conflicts."""
+COUNTER_REPORT_SECONDS = 10.0
+CONFLICT_CHECK_SECONDS = 5.0
 SHORT_NAMES_DELAY = 0.5
-"""Seconds from a change of the zone until such a check."""
+"""Seconds from a change of the zone until the short names are checked for conflicts."""
 _RESOLVED_FALLBACK_NOTE = RESOLVED_FALLBACK.problem(
     "the names of members are in the hosts file, because systemd-resolved has only its FallbackDNS= servers, and "
     f"before version {FIXED_IN_VERSION} it would stop asking them if smeg-node registered there"
@@ -71,7 +69,7 @@ class _ShortNames:
             self.check_soon(schedule.now)
         if not schedule.is_due(self._check_at):
             return []
-        self._check_at = schedule.now + SHORT_NAMES_INTERVAL
+        self._check_at = schedule.now + CONFLICT_CHECK_SECONDS
         self.assignment = self.manager.decide(schedule.now)
         self._zone.set_short_names({label: name.mesh for label, name in self.assignment.assigned.items()})
         self._checked_zone_version = self._zone.version
@@ -94,7 +92,8 @@ class DnsActor(Actor):
         checks_resolver: bool = False,
     ) -> None:
         """`short_names_path`: the file that remembers what each short name resolves to. `resolved`: whether to register
-        with systemd-resolved. `upstream` is the key `dnsUpstream`. `checks_resolver`: whether to run `NameCheck`."""
+        with systemd-resolved. `upstream` is the key `dnsUpstream`. `checks_resolver`: whether to run `NameCheck`.
+        `is_metered`: whether traffic is expensive, so that the lookups for short names are repeated less often."""
         super().__init__(runtime)
         self._addresses = addresses
         self._port = port
@@ -103,8 +102,8 @@ class DnsActor(Actor):
         self._registered_zone_version = 0
         self._zone = Zone(addresses, tuple(zone.split(".")))
         self._responder = Responder(self._zone)
-        self._external = ExternalQueries(upstream, self._bound_endpoints)
-        self._forwarded_count = 0
+        self._forwarded = ExternalQueries(upstream, self._bound_endpoints)
+        self._non_zone_query_count = 0
         manager = ShortNameManager(self, self._zone, short_names_path, overrules_resolver=False, is_metered=is_metered)
         self._short_names = _ShortNames(manager, self._zone)
         self._name_check = NameCheck(self, self._is_resolver_ready)
@@ -139,7 +138,7 @@ class DnsActor(Actor):
                     self.runtime.log("warning", "systemd-resolved may still have the accepted domains", problem=error)
                 self._resolved = None
             case m.SleptOrMoved():
-                self._external.reset()
+                self._forwarded.reset()
                 self._name_check.restart(now)
             case m.HostnameResolved():
                 # The host's resolver has answered for a short name.
@@ -151,9 +150,9 @@ class DnsActor(Actor):
             self._listen(schedule.now)
         for server in self._servers.values():
             server.act(schedule)
-        self._external.act(schedule)
+        self._forwarded.act(schedule)
         if self._zone.external.accepted:
-            self._external.check_upstream(schedule)
+            self._forwarded.check_upstream(schedule)
         out: list[Message] = []
         if self._resolved is not None and self._servers:
             out += self._register(self._resolved, schedule)
@@ -172,11 +171,11 @@ class DnsActor(Actor):
     def problems(self) -> Iterable[Problem]:
         registration = self._resolved.problems if self._resolved is not None else ()
         avoided = [_RESOLVED_FALLBACK_NOTE] if self._avoids_resolved else []
-        return (*self._bind_problems.values(), *registration, *avoided, *self._external.problems())
+        return (*self._bind_problems.values(), *registration, *avoided, *self._forwarded.problems())
 
     def close(self) -> None:
         self._short_names.manager.close()
-        self._external.close()
+        self._forwarded.close()
         for server in self._servers.values():
             server.close()
         if self._resolved is not None:
@@ -193,7 +192,7 @@ class DnsActor(Actor):
         self.runtime.log("warning", "could not ask systemd-resolved for its servers", problem=error)
 
     def _serve(self, now: float) -> None:
-        self._external.forwarder.receive(now)
+        self._forwarded.forwarder.receive(now)
         for server in self._servers.values():
             for query in server.receive(self._zone.allows_client, now):
                 is_own = query.client.is_loopback or query.client == server.address
@@ -203,14 +202,14 @@ class DnsActor(Actor):
         self._name_check.note_query(query.raw)
         choice = route_query(query.raw, client)
         if not isinstance(choice, FromZone):
-            self._forwarded_count += 1
+            self._non_zone_query_count += 1
         match choice:
             case FromZone():
                 query.reply(self._responder.answer(query.raw, query.tcp, now))
             case Reply(raw):
                 query.reply(raw)
             case ToSplitDns() | ToUpstream():
-                self._external.forward(choice, query, now)
+                self._forwarded.forward(choice, query, now)
 
     def _listen(self, now: float) -> None:
         self._bind_retry_at = None
@@ -224,7 +223,8 @@ class DnsActor(Actor):
             except LocalError as error:
                 self._bind_retry_at = now + RETRY_INTERVAL
                 self._bind_problems[address] = error.problem
-        self.address.watch((self._external.forwarder.descriptor, *(each.descriptor for each in self._servers.values())))
+        servers = (server.descriptor for server in self._servers.values())
+        self.address.watch((self._forwarded.forwarder.descriptor, *servers))
 
     def _register(self, resolved: ResolvedLinks, schedule: Schedule) -> list[Message]:
         """Keep this server registered with systemd-resolved, with a search domain for the short names."""
@@ -275,10 +275,10 @@ class DnsActor(Actor):
         return self._resolved is None or not self._resolved.has_pending_registration()
 
     def _take_report(self, schedule: Schedule) -> m.DnsServed:
-        """Report a change of the addresses or zones immediately, and new queries every `REPORT_INTERVAL`."""
+        """Report a change of the addresses or zones immediately, and new queries every `COUNTER_REPORT_SECONDS`."""
         endpoints = tuple(server.endpoint for server in self._servers.values())
         zones = tuple(zone for mesh in self._zone.started for zone in self._zones_of(mesh) if not self._avoids_resolved)
-        counts = self._responder.query_count + self._forwarded_count, self._responder.dropped
+        counts = self._responder.query_count + self._non_zone_query_count, self._responder.dropped
         if counts != self._reported_counts and schedule.is_due(self._report_at):
-            self._reported_counts, self._report_at = counts, schedule.now + REPORT_INTERVAL
-        return m.DnsServed(endpoints, *self._reported_counts, zones, self._external.lacks_upstream)
+            self._reported_counts, self._report_at = counts, schedule.now + COUNTER_REPORT_SECONDS
+        return m.DnsServed(endpoints, *self._reported_counts, zones, self._forwarded.lacks_upstream)

@@ -34,10 +34,8 @@ from smeg.problems.names import CONTAINER_DNS_UNUSABLE, CONTAINERS_NO_RESOLVER
 from smeg.rate_limits import TokenBucket, TokenBuckets
 from smeg.schedule import Schedule
 
-RETRY_INTERVAL = 2.0
-"""Seconds between two attempts to listen at an interface."""
-RATE, BURST = 4000.0, 8000.0
-"""The token bucket for all queries together, per second."""
+LISTEN_RETRY_SECONDS = 2.0
+TOTAL_QUERIES_PER_SECOND, TOTAL_BURST = 4000.0, 8000.0
 RATE_PER_CONTAINER, BURST_PER_CONTAINER = 2000.0, 4000.0
 _QUERY_ID_BYTES = 2
 _MAX_BUCKETS = 4096
@@ -62,14 +60,14 @@ class ContainerDnsActor(Actor):
         self._resolvers = resolvers
         own_host = str(CONTAINER_DNS)
         self._forwarder = DnsForwarder(lambda: [(host, port) for host, port in resolvers() if host != own_host])
-        self._upstream_health = UpstreamHealth()
+        self._resolver_health = UpstreamHealth()
         self._bridges = m.ContainerBridges({})
         self._listeners: dict[int, ExitDnsListener] = {}
         """By interface index, which changes when an interface is recreated."""
         self._listen_at: float | None = None
         """None at first: after a restart, the Host actor reports the bridges only once the meshes are known."""
         self._bind_problem: Problem | None = None
-        total = TokenBucket(RATE, BURST)
+        total = TokenBucket(TOTAL_QUERIES_PER_SECOND, TOTAL_BURST)
         self._rate_limit = TokenBuckets(RATE_PER_CONTAINER, BURST_PER_CONTAINER, total, _MAX_BUCKETS)
         self._pending = PendingQueries()
         self._in_flight: dict[tuple[bytes, bool], list[OnAnswer]] = {}
@@ -86,17 +84,17 @@ class ContainerDnsActor(Actor):
             case m.ContainerBridges():
                 self._bridges, self._listen_at = message, now
             case m.SleptOrMoved():
-                self._upstream_health.reset()
+                self._resolver_health.reset()
                 self._forwarder.split_dns_health.reset()
         return []
 
     def act(self, schedule: Schedule) -> Iterable[Message]:
         if schedule.is_due(self._listen_at):
             self._listen()
-            self._listen_at = None if self._bind_problem is None else schedule.now + RETRY_INTERVAL
+            self._listen_at = None if self._bind_problem is None else schedule.now + LISTEN_RETRY_SECONDS
             schedule.wake_at(self._listen_at)
-        for query in self._upstream_health.take_due_probes(schedule):
-            self._ask(ToResolvers(query), fresh_query(query), False, lambda answer: None, schedule.now)
+        for query in self._resolver_health.take_due_probes(schedule):
+            self._ask(ToResolvers(query), fresh_query(query), tcp=False, done=lambda answer: None, now=schedule.now)
         self._forwarder.act(schedule)
         for listener in self._listeners.values():
             listener.act(schedule)
@@ -106,7 +104,7 @@ class ContainerDnsActor(Actor):
         yield from self._forwarder.split_dns_health.problems()
         if self._bind_problem is not None:
             yield self._bind_problem
-        if self._upstream_health.is_down:
+        if self._resolver_health.is_down:
             servers = ", ".join(host for host, _ in self._resolvers())
             message = f"no DNS server of this host resolves the queries of containers: {servers}"
             yield CONTAINERS_NO_RESOLVER.problem(message, address=CONTAINER_DNS)
@@ -156,7 +154,8 @@ class ContainerDnsActor(Actor):
 
         def finish(answer: bytes | None) -> None:
             if isinstance(to, ToResolvers):
-                self._upstream_health.record(to.query, is_resolved(answer), now, self.runtime.now(), is_refused(answer))
+                answered_at = self.runtime.now()
+                self._resolver_health.record(to.query, is_resolved(answer), now, answered_at, is_refused(answer))
             for receiver in self._in_flight.pop(key):
                 receiver(answer)
 

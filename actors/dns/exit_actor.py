@@ -15,7 +15,7 @@ from contextlib import suppress
 from functools import partial
 from ipaddress import IPv6Address
 
-import dns.message
+from dns.message import Message as Query
 from msgspec import Struct
 
 from actors.runtimes.address import ActorKind
@@ -51,8 +51,7 @@ from smeg.rate_limits import TokenBucket, TokenBuckets
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 
-CHECK_INTERVAL = 2.0
-"""Seconds between two checks whether this actor listens at each interface."""
+LISTENER_CHECK_SECONDS = 2.0
 RATE, BURST = 2000.0, 4000.0
 """The token bucket for all queries together, per second."""
 RATE_PER_CLIENT, BURST_PER_CLIENT = 500.0, 1000.0
@@ -77,7 +76,8 @@ class ExitDnsActor(Actor):
         is_exit: bool = True,
         device_server: Server | None = None,
     ) -> None:
-        """`node`: this node's id. `zone`: the meshes' DNS zone. `device_server` is the key `deviceDns`."""
+        """`node`: this node's id. `zone`: the meshes' DNS zone. Without `is_exit`, only devices are answered.
+        `device_server` (the key `deviceDns`) resolves the queries of devices instead of the host's resolvers."""
         super().__init__(runtime)
         self._node = node
         self._port = port
@@ -93,9 +93,9 @@ class ExitDnsActor(Actor):
         self._forwarder = DnsForwarder(resolvers)
         self._denied_networks: tuple[Network, ...] | None = None
         self._logged_errors: set[int | None] = set()
-        self._resolvers_health = UpstreamHealth()
-        self._device_server = device_server
-        self._device_server_health = UpstreamHealth()
+        self._resolver_health = UpstreamHealth()
+        self._device_dns = device_server
+        self._device_dns_health = UpstreamHealth()
         self._ready_interfaces: dict[str, m.InterfaceReady] = {}
         self._bound: dict[int, _BoundInterface] = {}
         """By interface index, which changes when an interface is recreated."""
@@ -118,12 +118,12 @@ class ExitDnsActor(Actor):
                 for by_mesh in (self._ready_interfaces, self._devices, self._device_services):
                     by_mesh.pop(mesh, None)
                 self._check_at = now
-            case m.DevicesServed(mesh, clients):
-                details = (client.details for client in clients if client.details is not None)
+            case m.DevicesServed(mesh, devices):
+                details = (device.details for device in devices if device.details is not None)
                 self._devices[mesh] = {overlay_address(mesh, each.wireguard): each for each in details}
             case m.SleptOrMoved():
-                self._resolvers_health.reset()
-                self._device_server_health.reset()
+                self._resolver_health.reset()
+                self._device_dns_health.reset()
                 self._forwarder.split_dns_health.reset()
             case m.DnsDeniedNetworks(networks):
                 self._denied_networks = networks
@@ -143,29 +143,29 @@ class ExitDnsActor(Actor):
 
     def act(self, schedule: Schedule) -> Iterable[Message]:
         self._forwarder.act(schedule)
-        for query in self._resolvers_health.take_due_probes(schedule):
-            record = partial(self._record_health, query, schedule.now)
-            self._forwarder.ask(query, fresh_query(query), False, record, schedule.now)
-        for query in self._device_server_health.take_due_probes(schedule):
-            self._ask_device_server(query, fresh_query(query), False, lambda answer: None, schedule.now)
+        for query in self._resolver_health.take_due_probes(schedule):
+            record = partial(self._record_health, self._resolver_health, query, schedule.now)
+            self._forwarder.ask(query, fresh_query(query), tcp=False, done=record, now=schedule.now)
+        for query in self._device_dns_health.take_due_probes(schedule):
+            self._ask_device_dns(query, fresh_query(query), tcp=False, done=lambda answer: None, now=schedule.now)
         for bound in self._bound.values():
             bound.listener.act(schedule)
-        reason = "its DNS servers resolve no names" if self._is_exit and self._resolvers_health.is_down else ""
+        reason = "its DNS servers resolve no names" if self._is_exit and self._resolver_health.is_down else ""
         out: list[Message] = [m.ExitDegraded(self.kind.value, reason)]
         if schedule.is_due(self._check_at):
-            self._check_at = schedule.now + CHECK_INTERVAL
+            self._check_at = schedule.now + LISTENER_CHECK_SECONDS
             out.append(self._listen())
         return out
 
     def problems(self) -> Iterable[Problem]:
         yield from self._forwarder.split_dns_health.problems()
-        if self._resolvers_health.is_down:
+        if self._resolver_health.is_down:
             servers = ", ".join(host for host, _ in self._resolvers())
             clients_text = "the users of this exit node" if self._is_exit else "devices"
             message = f"no DNS server of this host resolves the queries of {clients_text}: {servers}"
             yield EXIT_NO_RESOLVER.problem(message)
-        if self._device_server is not None and self._device_server_health.is_down:
-            message = f"the DNS server {Endpoint(*self._device_server)} does not resolve the queries of devices"
+        if self._device_dns is not None and self._device_dns_health.is_down:
+            message = f"the DNS server {Endpoint(*self._device_dns)} does not resolve the queries of devices"
             yield DEVICE_DNS_UNUSABLE.problem(message, "server")
 
     def close(self) -> None:
@@ -224,8 +224,8 @@ class ExitDnsActor(Actor):
         if (names := self._names.refresh_names(mesh)) is None:
             return None
         hidden = self._hidden_meshes(*(each.mesh for each in names.meshes))
-        host = self._device_services.get(mesh) or m.DeviceServices(mesh)
-        return Device(names, hidden, self._node, host, device.exit, has_device_dns=self._device_server is not None)
+        services = self._device_services.get(mesh) or m.DeviceServices(mesh)
+        return Device(names, hidden, self._node, services, device.exit, has_device_dns=self._device_dns is not None)
 
     def _forward(self, to: ForwardedQuery, received: RedirectedQuery, now: float) -> None:
         raw, tcp, reply = received.raw, received.tcp, partial(self._pending.reply, received)
@@ -235,7 +235,7 @@ class ExitDnsActor(Actor):
 
         def done(answer: bytes | None) -> None:
             if isinstance(to, ToResolvers):
-                self._record_health(to.query, now, answer)
+                self._record_health(self._resolver_health, to.query, now, answer)
             reply(to.rewrite_answer(answer))
 
         match to:
@@ -244,25 +244,25 @@ class ExitDnsActor(Actor):
             case ToExit():
                 self._forwarder.ask(to.query, raw, tcp, done, now, to.interface)
             case ToDeviceDns():
-                self._ask_device_server(to.query, raw, tcp, done, now)
+                self._ask_device_dns(to.query, raw, tcp, done, now)
             case ToOriginalServer():
                 self._forwarder.ask_server(to.server, to.query, raw, tcp, done, now)
 
-    def _ask_device_server(self, query: dns.message.Message, raw: bytes, tcp: bool, done: OnAnswer, now: float) -> None:
+    def _ask_device_dns(self, query: Query, raw: bytes, tcp: bool, done: OnAnswer, now: float) -> None:
         def record(answer: bytes | None) -> None:
-            self._device_server_health.record(query, is_resolved(answer), now, self.runtime.now(), is_refused(answer))
+            self._record_health(self._device_dns_health, query, now, answer)
             done(answer)
 
-        assert self._device_server is not None
-        self._forwarder.ask_server(self._device_server, query, raw, tcp, record, now)
+        assert self._device_dns is not None
+        self._forwarder.ask_server(self._device_dns, query, raw, tcp, record, now)
 
     def _hidden_meshes(self, *visible: str) -> HiddenMeshes:
         if visible not in self._hidden:
             self._hidden[visible] = hidden_meshes(self._zone, *visible)
         return self._hidden[visible]
 
-    def _record_health(self, query: dns.message.Message, asked_at: float, answer: bytes | None) -> None:
-        self._resolvers_health.record(query, is_resolved(answer), asked_at, self.runtime.now(), is_refused(answer))
+    def _record_health(self, health: UpstreamHealth, query: Query, asked_at: float, answer: bytes | None) -> None:
+        health.record(query, is_resolved(answer), asked_at, self.runtime.now(), is_refused(answer))
 
     def _public_server(self, received: RedirectedQuery) -> Server | None:
         """The query's original destination, if the users of this exit node may reach it and it is not this host."""

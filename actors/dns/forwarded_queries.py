@@ -29,10 +29,8 @@ MAX_PENDING = 256
 """Forwarded queries in flight. Further ones get SERVFAIL."""
 MAX_REPEATS = 8
 """Upstream queries in flight with the same question. This limit breaks forwarding loops."""
-NOTE_SECONDS = 300.0
-"""How long `status` shows a failed upstream query."""
-CHECK_EVERY = 5.0
-"""Seconds between two checks whether the upstream servers can be found."""
+FAILURE_SHOWN_SECONDS = 300.0
+UPSTREAM_CHECK_SECONDS = 5.0
 _PREAMBLE = "a query in an accepted domain has failed, because the mesh lacks the name, and"
 
 
@@ -87,8 +85,8 @@ class ExternalQueries:
 
     def check_upstream(self, schedule: Schedule) -> None:
         """Keep `lacks_upstream` up to date. This is needed only while the host accepts a split DNS domain."""
-        if not self._configured and schedule.is_due(self._check_at, slack=CHECK_EVERY):
-            self._check_at = schedule.now + CHECK_EVERY
+        if not self._configured and schedule.is_due(self._check_at, slack=UPSTREAM_CHECK_SECONDS):
+            self._check_at = schedule.now + UPSTREAM_CHECK_SECONDS
             self.lacks_upstream = not is_upstream_known()
 
     def reset(self) -> None:
@@ -117,7 +115,7 @@ class ExternalQueries:
             if not is_resolved(answer):
                 failure = self._no_answer_problem(asked) if asked else _no_server_problem(upstream, scopes)
                 if failure is not None:
-                    self._failure, self._shown_until = failure, now + NOTE_SECONDS
+                    self._failure, self._shown_until = failure, now + FAILURE_SHOWN_SECONDS
             self._pending_by_question -= Counter([(name, record_type)])
             self._reply(received, to.rewrite_answer(answer))
 

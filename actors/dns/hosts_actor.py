@@ -30,16 +30,15 @@ from smeg.schedule import Schedule
 
 FIRST_WRITE_DELAY = 10.0
 """Seconds after which the entries of a crashed daemon are removed, if no mesh has started."""
-WRITE_DELAY = 0.2
-"""Seconds for which changes are collected before the file is written."""
+WRITE_DEBOUNCE_SECONDS = 0.2
 MIN_WRITE_INTERVAL_SECONDS = 2.0
 CHECK_INTERVAL = 5.0
 """Seconds between two checks that the file still has the entries, and that no short name has a new conflict."""
 
 
-def _overlapping_networks(meshes: Iterable[Network], routed: list[IPv4Network]) -> list[Network]:
+def _overlapping_networks(networks: Iterable[Network], routed: list[IPv4Network]) -> list[Network]:
     """The meshes' IPv4 networks that overlap another network of this host. Their addresses are left out."""
-    return [mesh for mesh in meshes if isinstance(mesh, IPv4Network) and any(map(mesh.overlaps, routed))]
+    return [network for network in networks if isinstance(network, IPv4Network) and any(map(network.overlaps, routed))]
 
 
 class HostsActor(Actor):
@@ -76,7 +75,7 @@ class HostsActor(Actor):
         self._zone.update(message)
         changed = self._zone.version != self._written_version or isinstance(message, m.HostnameResolved)
         if changed and self._zone.started:
-            self._write_at = min(self._write_at, max(now + WRITE_DELAY, self._earliest_write))
+            self._write_at = min(self._write_at, max(now + WRITE_DEBOUNCE_SECONDS, self._earliest_write))
         return []
 
     def act(self, schedule: Schedule) -> Iterable[Message]:
@@ -101,18 +100,18 @@ class HostsActor(Actor):
         self._routed.close()
 
     def _update_file(self, now: float) -> Iterable[Message]:
-        decision = self._short_names.decide(now)
+        assignment = self._short_names.decide(now)
         if self._short_names.awaits_resolver and not self._has_waited_for_resolver:
             # Most resolvers answer at once. Wait once, to write a new member's FQDN and short name together.
             self._has_waited_for_resolver = True
-            self._write_at = now + WRITE_DELAY
+            self._write_at = now + WRITE_DEBOUNCE_SECONDS
             return []
         self._has_waited_for_resolver = False
         self._written_version = self._zone.version
         self._write_at = now + CHECK_INTERVAL
         self._earliest_write = now + MIN_WRITE_INTERVAL_SECONDS
         try:
-            is_up_to_date = self._write_if_changed(decision, now)
+            is_up_to_date = self._write_if_changed(assignment, now)
         except LocalError as error:
             self._written_inputs, self._written_records = None, frozenset()
             self._first_failure = self._first_failure or error.problem
@@ -120,29 +119,30 @@ class HostsActor(Actor):
         if not is_up_to_date:
             self._written_inputs, self._write_at = None, self._earliest_write
             return []
-        return self._report(decision)
+        return self._report(assignment)
 
-    def _write_if_changed(self, decision: Assignment, now: float) -> bool:
+    def _write_if_changed(self, assignment: Assignment, now: float) -> bool:
         """Returns False if another program has the file open. Raises `LocalError`."""
         overlapping = _overlapping_networks(self._zone.zones_by_network(), self._routed.networks())
-        inputs = (self._zone.revision, decision, overlapping, self._file.fingerprint())
+        # Unlike `version`, `revision` also counts the updates that change no DNS answer.
+        inputs = (self._zone.revision, assignment, overlapping, self._file.fingerprint())
         if inputs == self._written_inputs:
             return True
-        is_written = self._write_names(decision, overlapping, now)
+        is_written = self._write_names(assignment, overlapping, now)
         self._first_failure = None
         if is_written:
             self._written_inputs = inputs
-            self._after_write(decision, overlapping, now)
+            self._after_write(assignment, overlapping, now)
         return is_written
 
-    def _after_write(self, decision: Assignment, overlapping: list[Network], now: float) -> None:
+    def _after_write(self, assignment: Assignment, overlapping: list[Network], now: float) -> None:
         fqdns = {name for name, _ in self._zone.fqdn_entries()}
         records = self._zone.all_dns_records()
         addressable = [(mesh, each) for mesh, each in records if usable(mesh.addresses_of(each.target), overlapping)]
         # A record outside the mesh zone is in the file only if it has an FQDN entry.
         in_file = [(mesh.id, each) for mesh, each in addressable if not each.is_external or each.base in fqdns]
         self._written_records = frozenset(in_file)
-        self._undecided = decision.undecided(record.key for _, record in self._written_records if "." not in record.key)
+        self._undecided = assignment.undecided(each.key for _, each in self._written_records if "." not in each.key)
         if self._name_check is not None:
             self._name_check.set_probes(self._probes(overlapping), now)
 
@@ -156,26 +156,26 @@ class HostsActor(Actor):
                 probes[domain] = Probe(mesh.networks, f"{label}.{domain}")
         return probes
 
-    def _report(self, decision: Assignment) -> list[Message]:
-        """Report the conflicts of short names: those with foreign lines of the file, and those in `decision`."""
-        left_out = [name for label, name in decision.assigned.items() if label not in self._file.short_names]
+    def _report(self, assignment: Assignment) -> list[Message]:
+        """Report the conflicts of short names: those with foreign lines of the file, and those in `assignment`."""
+        left_out = [name for label, name in assignment.assigned.items() if label not in self._file.short_names]
         found = {name.long: m.ShortNameClash(name.label, name.long, m.ShortNameOwner.HOSTS_FILE) for name in left_out}
-        clashes = [*found.values(), *(clash for clash in decision.clashes if clash.long not in found)]
+        clashes = [*found.values(), *(clash for clash in assignment.clashes if clash.long not in found)]
         return [*self._short_names.report(clashes), m.DomainsApplied(self.kind.value, self._zone.external.accepted)]
 
-    def _write_names(self, decision: Assignment, overlapping: list[Network], now: float) -> bool:
-        meshes, mesh_ids = self._zone.zones_by_network(), self._zone.mesh_ids()
+    def _write_names(self, assignment: Assignment, overlapping: list[Network], now: float) -> bool:
+        zones, ids = self._zone.zones_by_network(), self._zone.mesh_ids()
         fqdns = [(name, usable(addresses, overlapping)) for name, addresses in self._zone.fqdn_entries()]
         entries = without_addresses_in(overlapping, self._zone.host_entries())
-        owners = {(name.label, name.mesh) for name in decision.assigned.values()}
-        # The first entry with a label gets the short name, so the owners come first.
-        names = [(label, mesh, ips) for label, mesh, ips in entries if (label, mesh_ids[mesh]) in owners]
-        names += [(label, mesh, ips) for label, mesh, ips in entries if (label, mesh_ids[mesh]) not in owners]
-        without_short_name = {label for label, _, _ in names} - decision.assigned.keys()
+        owners = {(name.label, name.mesh) for name in assignment.assigned.values()}
+        # The first entry with a host label gets it as its short name, so the owners come first.
+        names = [(host, mesh_label, ips) for host, mesh_label, ips in entries if (host, ids[mesh_label]) in owners]
+        names += [(host, mesh_label, ips) for host, mesh_label, ips in entries if (host, ids[mesh_label]) not in owners]
+        without_short_name = {label for label, _, _ in names} - assignment.assigned.keys()
         try:
-            return self._file.write(names, meshes, without_short_name, now, long_names=fqdns)
+            return self._file.write(names, zones, without_short_name, now, long_names=fqdns)
         except LocalError:
             if fqdns:
                 # The privileged helper may have refused a name outside the mesh zone. Write the members' names anyway.
-                self._file.write(names, meshes, without_short_name, now)
+                self._file.write(names, zones, without_short_name, now)
             raise

@@ -1,4 +1,4 @@
-"""Decides which members get a short name (a single label, such as `web`) on this host, and saves the decisions.
+"""Decides which members get a short name (a single label, such as `web`) on this host, and saves these bindings.
 
 A label may already mean something else, so the host's resolver is asked about each one. `ShortNameOwners` decides.
 """
@@ -28,47 +28,47 @@ class ShortNameManager:
         is_metered: bool,
         serves_dns: Callable[[], bool] = lambda: False,
     ) -> None:
-        """`actor` gets `HostnameResolved` when a lookup finishes. `path` stores the decisions. `overrules_resolver`:
+        """`actor` gets `HostnameResolved` when a lookup finishes. `path` stores the bindings. `overrules_resolver`:
         whether a short name takes precedence over the resolver's answer, as in `/etc/hosts`. `serves_dns`: whether
         other machines may get the short names from this host."""
         self._source = actor.kind.value
         self._zone = zone
         self._path = path
         self._serves_dns = serves_dns
-        self._resolver = ShortNames(lambda: actor.address.tell(m.HostnameResolved()), is_metered=is_metered)
-        self._saved: dict[str, str] = {}
+        self._lookups = ShortNames(lambda: actor.address.tell(m.HostnameResolved()), is_metered=is_metered)
+        self._saved_bindings: dict[str, str] = {}
         try:
-            self._saved = read_bindings(path)
+            self._saved_bindings = read_bindings(path)
         except LocalError as error:
             actor.runtime.log("warning", "the saved short names are lost", problem=str(error.problem))
-        self._owners = ShortNameOwners(self._saved, overrules_resolver)
+        self._owners = ShortNameOwners(self._saved_bindings, overrules_resolver)
         self._save_problem: Problem | None = None
-        self._decision = Assignment({}, ())
-        self._decided_revision: tuple[int, int] | None = None
+        self._assignment = Assignment({}, ())
+        self._assigned_revision: tuple[int, int] | None = None
         self.awaits_resolver = False
-        """Whether the last decision left out a new name because its lookup is still running."""
+        """Whether the last assignment left out a new name because its lookup is still running."""
 
     def decide(self, now: float) -> Assignment:
-        """The decision for the zone's current members. It is cached, and saved when it changes."""
-        is_current_decision = self._owners.is_settled and self._save_problem is None and self._resolver.is_current(now)
-        if self._decided_revision != self._zone.revision or not is_current_decision:
-            self._decision = self._recompute(now)
-            self._decided_revision = self._zone.revision
-        return self._decision
+        """The assignment for the zone's current members. It is cached, and its bindings are saved when they change."""
+        is_current = self._owners.is_settled and self._save_problem is None and self._lookups.is_current(now)
+        if self._assigned_revision != self._zone.revision or not is_current:
+            self._assignment = self._recompute(now)
+            self._assigned_revision = self._zone.revision
+        return self._assignment
 
     def report(self, clashes: Iterable[m.ShortNameClash]) -> list[m.ShortNamesDecided]:
         """The message for `status` and for the containers' DNS. Call this once the names resolve."""
         clashes = tuple(clashes)
-        # If the owner is `MEMBER`, the member has kept its short name, although the resolver knows that name too.
+        # A member loses its short name in a clash, unless it is the owner.
         lost = {clash.long for clash in clashes if clash.owner is not m.ShortNameOwner.MEMBER}
-        in_force = {label: name.mesh for label, name in self._decision.assigned.items() if name.long not in lost}
+        in_force = {label: name.mesh for label, name in self._assignment.assigned.items() if name.long not in lost}
         # A clash of this node's own name is harmless. Only the zone can tell which name that is just after a rename.
         meshes = self._zone.started.values()
         of_others = tuple(clash for clash in clashes if not any(mesh.is_own_name(clash.label) for mesh in meshes))
         return [m.ShortNamesDecided(self._source, of_others, self._save_problem, in_force)]
 
     def close(self) -> None:
-        self._resolver.close()
+        self._lookups.close()
 
     def _recompute(self, now: float) -> Assignment:
         zone = self._zone
@@ -78,20 +78,20 @@ class ShortNameManager:
         labels = {name.label for name in names}
         # It is no conflict if the resolver returns the same address as the mesh, as for an office's printer.
         host_addresses = {ip_network(addresses[0]) for _, _, addresses in entries if addresses[0].version == 4}
-        lookups = self._resolver.refresh(labels, [*mesh_networks, *host_addresses], now)
+        lookups = self._lookups.refresh(labels, [*mesh_networks, *host_addresses], now)
         new_labels = labels - self._owners.remembered.keys()
         # Whether this host serves DNS matters only for new labels, so it is not checked otherwise.
-        decision = self._owners.decide(names, lookups, now, serves_dns=bool(new_labels) and self._serves_dns())
+        assignment = self._owners.decide(names, lookups, now, serves_dns=bool(new_labels) and self._serves_dns())
         self.awaits_resolver = bool(labels - lookups.keys() - self._owners.remembered.keys())
         self._save()
-        return decision
+        return assignment
 
     def _save(self) -> None:
         bindings = self._owners.remembered
         try:
-            if bindings != self._saved:
+            if bindings != self._saved_bindings:
                 write_bindings(self._path, bindings)
-                self._saved = dict(bindings)
+                self._saved_bindings = dict(bindings)
             self._save_problem = None
         except LocalError as error:
             self._save_problem = error.problem

@@ -42,8 +42,8 @@ from smeg.membership.address_book import AddressBook
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 
-COUNT_SECONDS = 2.0
-QUIET_COUNT_SECONDS = 10.0
+REPORT_INTERVAL = 2.0
+QUIET_REPORT_INTERVAL = 10.0
 """Seconds between two reports of the counters: in general, and while only UDP heartbeats arrive."""
 LIMITS = Limits()
 CLIENT_LIMITS = replace(LIMITS, keepalive=30.0, user_timeout=1.5)
@@ -71,9 +71,11 @@ class GossipActor(Actor):
         self._dial_backs = DialBacks(keys.curve)
         self._key_queries = KeyQueries(self._resolver, self._random)
         self._tunnels = TunnelSockets(lambda mesh, key, data: self.outbox.send_packets(mesh, key, data, runtime.now()))
+
         self._addresses = OwnAddresses(self._own, self._address_book, self._random, runtime.now())
         self._address_book.is_on_link = self._addresses.is_on_link
         self._interruptions = SuspendAndRoamingDetector(self._addresses.local, suspended_seconds())
+
         self._listen_problem: Problem | None = None
         self._unknown_senders = 0
         self._last_report_at = self._next_report_at = 0.0
@@ -97,11 +99,11 @@ class GossipActor(Actor):
         transport.dial_only(self._address_book.may_dial)
         self._outbox = Outbox(transport, self._address_book, self._resolver, self._heartbeats)
         self._resolver.listen(lambda: self.address.tell(m.HostnameResolved()))
-        self._poll_descriptors()
-        self._next_report_at = now + COUNT_SECONDS
+        self._update_watched_descriptors()
+        self._next_report_at = now + REPORT_INTERVAL
         return [m.GossipReady(transport.port, self._addresses.local)]
 
-    def _poll_descriptors(self) -> None:
+    def _update_watched_descriptors(self) -> None:
         always = self.transport.descriptor(), self._tunnels.descriptor, *self._addresses.descriptors
         self.address.watch(always if self._heartbeats.is_polled else (*always, self._heartbeats.descriptor))
 
@@ -122,7 +124,7 @@ class GossipActor(Actor):
     def _handle_slow_path(self, message: Message, now: float) -> Iterable[Message]:
         match message:
             case m.Readable():
-                self._next_report_at = min(self._next_report_at, self._last_report_at + COUNT_SECONDS)
+                self._next_report_at = min(self._next_report_at, self._last_report_at + REPORT_INTERVAL)
                 self._addresses.check_kernel(now)
                 self._tunnels.forward_packets(now)
             case m.SendToKeyHolders():
@@ -140,7 +142,7 @@ class GossipActor(Actor):
                 self._adapt_to_role(now)
                 return self._addresses.take_changes()
             case m.MembersFoundAt():
-                # These endpoints have answered when this node redeemed a short invitation code.
+                # This node has joined with an invitation code, which members have served at these endpoints.
                 self._address_book.set_code_endpoints(message)
             case m.DialBack():
                 self._dial_backs.begin(message, self._resolver.endpoints, now)
@@ -223,7 +225,7 @@ class GossipActor(Actor):
         should_poll = is_client and not is_metered
         if self._heartbeats.is_polled != should_poll:
             self._heartbeats.is_polled = should_poll
-            self._poll_descriptors()
+            self._update_watched_descriptors()
         fast = self._address_book.is_undiallable(self._own) and not is_metered
         if fast != self._fast_keepalive:
             self._fast_keepalive = fast
@@ -278,9 +280,10 @@ class GossipActor(Actor):
             self._send_batch(now)
 
     def _read_and_send(self, now: float) -> list[Message]:
-        """Read and send one batch only, because other actors get the results only when this method returns."""
+        """Read and send one batch only, because other actors get the results only when this method returns. A barrier's
+        reply must follow all heartbeats that have arrived, so these are then read even while reading is paused."""
         out: list[Message] = []
-        self._barriers.after_send(self.transport.fair_queue_round(), now)
+        self._barriers.after_send(connections=self.transport.fair_queue_round(), now=now)
         batch = self.transport.receive(now)
         self._links.has_traffic |= bool(batch.messages)
         for inbound in batch.messages:
@@ -289,8 +292,8 @@ class GossipActor(Actor):
             except RemoteError:
                 self._unknown_senders += 1
         out += self._handle_events(batch.events, now)
-        # Each socket has either yielded a full batch or is drained.
-        replies = self._barriers.poll_replies(self._limits.batch, batch.more)
+        # The barriers may count a full batch as read, because a socket that has yielded less is drained.
+        replies = self._barriers.poll_replies(self._limits.batch, is_more_waiting=batch.more)
         self._send_batch(now)
         read_datagrams = self._heartbeats.read_now if replies else self._heartbeats.read
         return [*out, *read_datagrams(self.transport, now), *replies]
@@ -327,7 +330,7 @@ class GossipActor(Actor):
             out += self._refresh_addresses(now)
         self._links.sample_rtts(self.transport, now)
         if schedule.is_due(self._next_report_at, TIMER_SLACK):
-            self._last_report_at, self._next_report_at = now, now + QUIET_COUNT_SECONDS
+            self._last_report_at, self._next_report_at = now, now + QUIET_REPORT_INTERVAL
             out.append(self._counters())
         if self._has_backlog():
             schedule.wake_at(now)

@@ -48,13 +48,13 @@ class FlushBarriers:
             if barrier.unread is None and self._queue.has_sent(barrier.last_number):
                 barrier.unread, barrier.sent_at = connections, now
 
-    def poll_replies(self, messages: int, is_more_waiting: bool) -> list[m.CaughtUp]:
-        """Count `messages` as read, and remove and answer the completed barriers. Deliver waiting datagrams first."""
+    def poll_replies(self, read_count: int, is_more_waiting: bool) -> list[m.CaughtUp]:
+        """Remove and answer the completed barriers. The caller must deliver waiting datagrams before the replies."""
         replies = []
         for mesh, barrier in list(self._barriers.items()):
             if barrier.unread is None:
                 continue
-            barrier.unread -= messages
+            barrier.unread -= read_count
             if barrier.unread <= 0 or not is_more_waiting:
                 del self._barriers[mesh]
                 replies.append(m.CaughtUp(mesh, barrier.asked_at, self._last_heard.pop(mesh, {}), barrier.sent_at))
@@ -62,8 +62,8 @@ class FlushBarriers:
 
     def members_changed(self, mesh: str, members: Container[NodeKey]) -> None:
         """Forget former members. In an idle mesh, the next barrier may be far away."""
-        if heard := self._last_heard.get(mesh):
-            self._last_heard[mesh] = {member: at for member, at in heard.items() if member in members}
+        if last_heard := self._last_heard.get(mesh):
+            self._last_heard[mesh] = {member: at for member, at in last_heard.items() if member in members}
 
     def mesh_stopped(self, mesh: str) -> None:
         self._barriers.pop(mesh, None)

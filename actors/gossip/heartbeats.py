@@ -70,9 +70,9 @@ class UdpHeartbeats:
             # The wall clock may have jumped, but the datagram cannot be older than the last reading.
             arrived_at = min(now, max(self._read_at, now - each.age)) if self.is_polled else None
             shared_mesh = None
-            for name, beat in each.beats:
-                if name in meshes and (sender := self._address_book.holder(meshes[name], each.curve)) is not None:
-                    shared_mesh = meshes[name]
+            for hashed, beat in each.beats:
+                if hashed in meshes and (sender := self._address_book.holder(meshes[hashed], each.curve)) is not None:
+                    shared_mesh = meshes[hashed]
                     senders.setdefault((shared_mesh, beat, arrived_at), []).append(sender)
             if each.ack is not None and shared_mesh is not None:
                 transport.send(each.curve, shared_mesh, HEARTBEAT.value, each.ack)

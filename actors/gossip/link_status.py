@@ -1,6 +1,6 @@
 """Turns the Gossip actor's connection events into reports on failed links, RTTs and reached hosts.
 
-It also redials the members that the failure detector monitors. A `curve` is a node's CurveZMQ public key.
+It also redials the monitored members, starting at their endpoint `first`. A `curve` is a node's CurveZMQ public key.
 """
 
 from collections.abc import Iterator
@@ -19,13 +19,12 @@ from smeg.schedule import Schedule
 
 MEASURE_EVERY = 1.0
 """Seconds between two RTT samples. An upload slows a link at once, and timeouts must grow before they expire."""
-MAX_HOSTS = 1024
-"""Addresses of other nodes that are remembered for each mesh."""
-_TIMEOUTS = (Reason.HANDSHAKE_TIMEOUT, Reason.NO_ANSWER)
+MAX_REACHED_HOSTS_PER_MESH = 1024
+_HANDSHAKE_TIMEOUTS = (Reason.HANDSHAKE_TIMEOUT, Reason.NO_ANSWER)
 OUTCOMES = {
     Reason.REFUSED: Outcome.REFUSED,
     Reason.UNREACHABLE: Outcome.SILENT,
-    **dict.fromkeys((Reason.CLOSED, Reason.NO_HANDSHAKE, Reason.DENIED, *_TIMEOUTS), Outcome.ACCEPTED),
+    **dict.fromkeys((Reason.CLOSED, Reason.NO_HANDSHAKE, Reason.DENIED, *_HANDSHAKE_TIMEOUTS), Outcome.ACCEPTED),
 }
 """The result of the TCP connect in a failed attempt. For any other reason, the endpoint was not tried."""
 
@@ -64,15 +63,16 @@ class LinkStatus:
         yield from self.monitored.connected(curve, endpoint)
         for mesh in self._address_book.meshes_of(curve):
             before = self._reached_hosts.get(mesh, frozenset())
-            if endpoint.host not in before and len(before) < MAX_HOSTS:
+            if endpoint.host not in before and len(before) < MAX_REACHED_HOSTS_PER_MESH:
                 self._reached_hosts[mesh] = before | {endpoint.host}
                 yield m.HostsReached(mesh, self._reached_hosts[mesh])
 
     def connect_failed(self, event: ConnectFailed, transport: Transport, now: float) -> Iterator[Message]:
         """Report a failed attempt to every mesh for which the key was dialled, and to the failure detector."""
         curve, endpoint, reason = event.curve, event.endpoint, event.reason
+        is_silent, is_timeout = reason is Reason.UNREACHABLE, reason in _HANDSHAKE_TIMEOUTS
         for mesh in self._address_book.meshes_of(curve):
-            yield m.LinkFailed(mesh, curve, endpoint, str(reason), reason is Reason.UNREACHABLE, reason in _TIMEOUTS)
+            yield m.LinkFailed(mesh, curve, endpoint, str(reason), silent=is_silent, handshake_timed_out=is_timeout)
         if transport.reaches(curve):
             self.monitored.reached(curve)
         else:

@@ -18,9 +18,7 @@ from smeg.membership.address_book import AddressBook, ConnectionTarget
 from smeg.schedule import Schedule
 
 HOLD_SECONDS = 5.0
-"""Seconds for which messages wait for a connection."""
-MAX_HELD_MESSAGES, MAX_HELD_BYTES = 64, 512 * 1024
-"""The limits for each receiver."""
+MAX_MESSAGES_PER_RECEIVER, MAX_BYTES_PER_RECEIVER = 64, 512 * 1024
 MAX_HELD_RECEIVERS = 1024
 
 Outgoing = m.SendMember | m.SendNonMember
@@ -38,7 +36,7 @@ class HeldMessages:
     def add(self, message: Outgoing) -> None:
         self.messages.append(message)
         self._bytes += len(message.payload)
-        while len(self.messages) > MAX_HELD_MESSAGES or self._bytes > MAX_HELD_BYTES:
+        while len(self.messages) > MAX_MESSAGES_PER_RECEIVER or self._bytes > MAX_BYTES_PER_RECEIVER:
             self._bytes -= len(self.messages.popleft().payload)
 
     def drop(self, mesh: str, channel: m.Channel) -> None:
@@ -64,7 +62,7 @@ class Outbox:
         except RemoteError:
             self.unknown_receivers += 1
             return
-        if self._flush_or_wait(target):
+        if self._must_hold_after_flush(target):
             self._hold(target, message, now)
         else:
             self._transmit(target.curve, message)
@@ -79,7 +77,7 @@ class Outbox:
             except RemoteError:
                 self.unknown_receivers += 1
                 continue
-            if self._flush_or_wait(target):
+            if self._must_hold_after_flush(target):
                 self._hold(target, m.SendMember(message.mesh, message.channel, key, message.payload), now)
             elif self._heartbeats.send(target, message, self.transport, self.resolve, now):
                 datagrams += 1
@@ -94,7 +92,7 @@ class Outbox:
         receiver reflects it to the clones, and is recorded so that its responses are accepted."""
         self._address_book.add_reflector(message)
         target, channel = ConnectionTarget(message.curve, message.endpoints), m.Channel.TWINS
-        if self._flush_or_wait(target):
+        if self._must_hold_after_flush(target):
             self._hold(target, m.SendNonMember(message.mesh, channel, target.curve, message.payload), now)
         else:
             self.transport.send_on_all_connections(target.curve, message.mesh, channel.value, message.payload)
@@ -105,7 +103,7 @@ class Outbox:
             target = self._address_book.member(mesh, key)
         except RemoteError:
             return False
-        if self._flush_or_wait(target):
+        if self._must_hold_after_flush(target):
             self.dial(target.curve, target.endpoints, now)
             return False
         return self.transport.send(target.curve, mesh, m.Channel.TUNNEL.value, payload)
@@ -129,8 +127,8 @@ class Outbox:
         for curve in [curve for curve, held in self._held.items() if schedule.is_due(held.until)]:
             self.unanswered += len(self._held.pop(curve).messages)
 
-    def _flush_or_wait(self, target: ConnectionTarget) -> bool:
-        """Whether a new message must wait for a dial. If connected, older messages are flushed, to keep the order.
+    def _must_hold_after_flush(self, target: ConnectionTarget) -> bool:
+        """Flush the held messages if connected, to keep the order. Returns whether a new one must wait for a dial.
         Without an endpoint to dial, waiting is useless: the transport drops the message, and counts that."""
         if not self.transport.reaches(target.curve):
             return bool(target.endpoints)

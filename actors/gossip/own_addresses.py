@@ -15,10 +15,9 @@ from smeg.edges.underlay.addresses import local_addresses
 from smeg.local.connectivity.address_discovery import AddressDiscovery
 from smeg.membership.address_book import AddressBook
 
-REFRESH_EVERY = 30.0
-"""Seconds between two readings of this host's own addresses."""
+REFRESH_INTERVAL_SECONDS = 30.0
 DEBOUNCE_SECONDS = 0.3
-"""Debounces the kernel's address notifications, in seconds. Often several addresses change together."""
+"""The kernel often reports several changes of addresses together."""
 
 
 class OwnAddresses:
@@ -30,7 +29,7 @@ class OwnAddresses:
         self.descriptors = self._monitor.descriptors
         self.discovery = AddressDiscovery()
         self.local = local_addresses()
-        self.refresh_at = now + REFRESH_EVERY
+        self.refresh_at = now + REFRESH_INTERVAL_SECONDS
         self._reported = m.AddressesFound(self.local, seen=())
         self._networks = read_local_networks()
 
@@ -44,7 +43,7 @@ class OwnAddresses:
 
     def refresh(self, now: float) -> set[str]:
         """Returns the local addresses that are gone."""
-        self.refresh_at = now + REFRESH_EVERY
+        self.refresh_at = now + REFRESH_INTERVAL_SECONDS
         before, found = self.local, local_addresses()
         self._networks = read_local_networks()
         # Keep an address while it is assigned, even if another VPN has taken over the default route.
@@ -53,7 +52,7 @@ class OwnAddresses:
 
     def take_changes(self) -> Iterable[Message]:
         """The addresses at which this host seems reachable, if they have changed since the last call."""
-        member_keys = self._address_book.curves
+        member_keys = self._address_book.curves  # The members' CurveZMQ public keys.
         found = m.AddressesFound(self.local, seen=self.discovery.adopt_majority(member_keys, self.local))
         if found == self._reported:
             return []
@@ -63,7 +62,7 @@ class OwnAddresses:
     def confirm_public_address(self, outbox: Outbox, now: float) -> None:
         """On a peer: dial one more peer if the connected ones disagree about this host's public address."""
         book, member_keys = self._address_book, self._address_book.curves
-        is_peer = book.is_client(self._own) is False
+        is_peer = book.is_client(self._own) is False  # None means that the role is not known yet.
         if not is_peer or not self.discovery.try_extra_dial(member_keys, self.local):
             return
         if others := set(book.peers(but=self._own)).difference(outbox.transport.dialled()):

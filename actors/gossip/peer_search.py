@@ -1,4 +1,4 @@
-"""Redials some peers periodically while this node is isolated from all members of a mesh.
+"""Redials some peers, each known by its CurveZMQ public key (`curve`), while this node reaches no member of a mesh.
 
 It reports the last result at each endpoint, from which `status` diagnoses the cause. Suspend or roaming clears them.
 """
@@ -39,8 +39,7 @@ _RESULT_BY_REASON = {
 
 class _Peer(Struct):
     key: NodeKey
-    published: dict[Endpoint, Endpoint] = field(default_factory=dict)
-    """Resolved endpoint → the endpoint in the peer's record. They differ for a host name."""
+    published_by_resolved: dict[Endpoint, Endpoint] = field(default_factory=dict)
     results: dict[Endpoint, DialResult] = field(default_factory=dict)
     previous: tuple[m.DialledEndpoint, ...] = ()
     """The results of the last round. They are reported until a host name's new address has a result."""
@@ -49,10 +48,10 @@ class _Peer(Struct):
 
     def report(self) -> Iterator[m.DialledEndpoint]:
         # This node is isolated, so a connection that has lasted for a whole round has delivered nothing.
-        results = dict.fromkeys(self.published, DialResult.SILENT) if self.connected_rounds > 1 else self.results
-        without_result = set(self.published.values())
-        for endpoint, published in self.published.items():
-            if result := results.get(endpoint):
+        is_silent = self.connected_rounds > 1
+        without_result = set(self.published_by_resolved.values())
+        for endpoint, published in self.published_by_resolved.items():
+            if result := DialResult.SILENT if is_silent else self.results.get(endpoint):
                 address = endpoint.host if endpoint != published else ""
                 without_result.discard(published)
                 yield m.DialledEndpoint(self.key, published, result, address)
@@ -86,7 +85,7 @@ class PeerSearch:
     def connect_failed(self, event: ConnectFailed, transport: Transport) -> None:
         for search in self._search_by_mesh.values():
             peer = search.peer_by_curve.get(event.curve)
-            if peer is not None and event.endpoint in peer.published and (result := self._classify(event, transport)):
+            if peer and event.endpoint in peer.published_by_resolved and (result := self._classify(event, transport)):
                 peer.connected_rounds = 0
                 peer.results[event.endpoint] = result
 
@@ -115,21 +114,22 @@ class PeerSearch:
         """Redial one peer. Returns its new state, with the earlier results for the endpoints that it still has."""
         target, transport = self._address_book.member(mesh, member.key), outbox.transport
         before = search.peer_by_curve.get(target.curve) or _Peer(member.key)
-        peer = _Peer(member.key, published=_published_by_resolved(target.endpoints, outbox, now))
+        peer = _Peer(member.key, _published_by_resolved(target.endpoints, outbox, now))
         unresolved = dict.fromkeys(self._resolver.unresolved(target.endpoints), DialResult.NAME_NOT_FOUND)
         self._resolver.resolve_again(target.endpoints, now)
         transport.close_stalled((target.curve,), now)
         if transport.reaches(target.curve):
             peer.connected_rounds = before.connected_rounds + 1
             return peer
-        peer.results = {each: result for each, result in before.results.items() if each in peer.published} | unresolved
+        peer.results = {each: result for each, result in before.results.items() if each in peer.published_by_resolved}
+        peer.results |= unresolved
         peer.previous = tuple(each for each in before.report() if each.result is not DialResult.SILENT)
-        transport.redial(target.curve, outbox.resolve(target.endpoints, now), None, now)
+        transport.redial(target.curve, outbox.resolve(target.endpoints, now), first=None, now=now)
         return peer
 
 
 def _published_by_resolved(endpoints: tuple[Endpoint, ...], outbox: Outbox, now: float) -> dict[Endpoint, Endpoint]:
-    """An endpoint that does not resolve maps to itself."""
+    """Map resolved endpoints to those in the peer's record. An endpoint that does not resolve maps to itself."""
     found: dict[Endpoint, Endpoint] = {}
     for published in endpoints:
         resolved = list(filter(None, map(canonical_endpoint, outbox.resolve((published,), now))))

@@ -9,7 +9,8 @@ together (`meshes.py`). A command that the failed actor has not answered gets an
 **Commands** that change something arrive from the Control actor. `commands.py` executes or forwards them. Some override
 the configuration at runtime. With a token in its configuration, the node joins without a command (`ConfiguredJoin`).
 
-**Shutdown.** `stop_order.py` stops the actors in stages. Without a successor, an ephemeral member leaves first.
+**Shutdown.** `stop_order.py` stops the actors in stages. Unless the next daemon takes over the tunnels, this node first
+leaves the meshes in which it is ephemeral. `Leftovers` says what stays on the host for that next daemon.
 
 Steps that have to wait for another actor are taken in `act`, which runs when the inbox is empty. An actor is identified
 by its slot: the pair of its kind and its mesh id, which is empty for daemon-wide actors.
@@ -288,7 +289,7 @@ class Node(Actor):
                 self._deferred.append(request)
                 return []
             helpers = self._factory, self._supervisor, self._meshes, self._reloading, self._configured_join
-            return dispatch(CommandContext(request, now, *helpers, self._devices, self._deferred.append))
+            return dispatch(CommandContext(request, now, *helpers, self._devices, defer=self._deferred.append))
         except LocalError as error:
             return [m.Reply(request.request_id, problem=error.problem)]
 

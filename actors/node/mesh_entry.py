@@ -49,7 +49,7 @@ class MeshPhase(Enum):
 class MeshEvent(Enum):
     RESTART = auto()
     ACTORS_ENDED = auto()
-    """All actors have stopped, and any restart backoff is over."""
+    """All actors have stopped, and the time to retry (`retry_at`) has come, if the phase has one."""
     LOADED = auto()
     LOAD_FAILED = auto()
     PAUSE = auto()
@@ -69,13 +69,13 @@ _NEXT_PHASE = {
     (MeshPhase.PAUSED_UNREADABLE, MeshEvent.ACTORS_ENDED): MeshPhase.PAUSED_LOADING,
     (MeshPhase.PAUSED_LOADING, MeshEvent.LOADED): MeshPhase.PAUSED,
     (MeshPhase.PAUSED, MeshEvent.RESUME): MeshPhase.RUNNING,
-    # `DiskFailed` also reports failed writes, so the load may still succeed after LOAD_FAILED.
+    # Any disk error in the mesh causes LOAD_FAILED, even a failed write. So the load may still succeed afterwards.
     (MeshPhase.RESTARTING, MeshEvent.LOADED): MeshPhase.RUNNING,
     (MeshPhase.PAUSED_UNREADABLE, MeshEvent.LOADED): MeshPhase.PAUSED,
     **{(phase, MeshEvent.END): MeshPhase.STOPPING for phase in MeshPhase if phase not in _ENDING},
     (MeshPhase.STOPPING, MeshEvent.ACTORS_ENDED): MeshPhase.DELETING,
 }
-_WAITING = (MeshPhase.RESTARTING, MeshPhase.PAUSED_UNREADABLE)
+_WAITING_TO_LOAD = (MeshPhase.RESTARTING, MeshPhase.PAUSED_UNREADABLE)
 _LOADING = (MeshPhase.LOADING, MeshPhase.PAUSED_LOADING)
 _PAUSED = (MeshPhase.PAUSING, MeshPhase.PAUSED_LOADING, MeshPhase.PAUSED_UNREADABLE, MeshPhase.PAUSED)
 _ORIGINS = {MeshProgress.CREATING: Origin.FOUNDED, MeshProgress.JOINING: Origin.JOINED}
@@ -98,7 +98,7 @@ class MeshEntry(Struct):
     problem: Problem | None = None
     """Why the mesh has ended. None if this node has left it."""
     ended: EndedMesh | None = None
-    """The same reason, if the Store has to save it for `status`."""
+    """The record of `problem` that the Store saves for `status`. None if the mesh was never established."""
     retry_at: float = 0.0
     """The earliest time to read the mesh again, while `is_waiting`."""
 
@@ -126,11 +126,11 @@ class MeshEntry(Struct):
 
     @property
     def is_waiting(self) -> bool:
-        return self.phase in _WAITING
+        return self.phase in _WAITING_TO_LOAD
 
     @property
     def is_restarting(self) -> bool:
-        return self.phase in _WAITING + _LOADING
+        return self.phase in _WAITING_TO_LOAD + _LOADING
 
     @property
     def is_member(self) -> bool:
@@ -166,7 +166,7 @@ class MeshEntry(Struct):
         return [m.ForgetMesh(self.stored.id, self.ended)] if self.phase is MeshPhase.DELETING else []
 
     def add_request(self, request_id: int) -> None:
-        """The oldest ids are dropped: the control socket admits no more requests at a time, so they have timed out."""
+        """Keep only the newest ids. Older ones have timed out, because the control socket limits pending requests."""
         self.request_ids = [*self.request_ids[-MAX_PENDING_REQUESTS:], request_id]
 
     def answer_requests(self, result: Mapping[str, object] | None, problem: Problem | None = None) -> list[Message]:

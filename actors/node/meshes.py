@@ -39,7 +39,6 @@ _NO_INTERFACE, _NO_PORT = "", 0
 MAX_MESHES = 64
 PORTS_TRIED = 16
 LOAD_RETRY = 5.0
-"""Seconds until a mesh that could not be read is read again."""
 END_SHOWN_FOR = 7 * DAY
 """Seconds for which `status` shows why a membership has ended. A node in no mesh shows it until it joins one."""
 
@@ -196,7 +195,7 @@ class Meshes(dict[str, MeshEntry]):
             self.start(entry)
 
     def pause(self, reason: Problem, now: float) -> list[Message]:
-        """Stop all meshes until `resume`. A mesh that was being created or joined ends instead."""
+        """Pause all meshes until `resume`. A mesh that was being created or joined ends instead."""
         self.pause_reason = reason
         out: list[Message] = []
         for mesh, entry in self.items():
@@ -217,7 +216,7 @@ class Meshes(dict[str, MeshEntry]):
                 self.start(entry)
 
     def stop(self, mesh: str, problem: Problem | None, now: float) -> None:
-        """End the mesh on this node. `problem` is None if the node has left it."""
+        """End the membership for good: the mesh is deleted from disk. `problem` is None if the node has left it."""
         entry = self.get(mesh)
         # A pause also emits `MeshStopped` without a problem, which must not be taken for leaving.
         if entry is None or (problem is None and entry.is_paused) or entry.is_ending:

@@ -77,7 +77,7 @@ class ReloadHandler:
         config = self._factory.config
         handler = OVERRIDE_HANDLERS[find(request.command, request.arguments)]
         overridden, result = handler(config, request.arguments, self._runtime.wall())
-        if request.arguments.get("use") is True:
+        if request.arguments.get("use") is True:  # This command starts using an exit node.
             self._factory.environment.check_exit_use()
         change = compare(config, overridden)
         environment = self._environment_for(change)
@@ -145,9 +145,9 @@ class ReloadHandler:
         return self._apply(change, self._environment_for(change), schedule.now)
 
     def expire_exit_off(self) -> None:
-        """`exit off` overrides one value of `exitUse`, saved as `turned_off`. Drop it once the key has changed, so that
-        it does not return with the old value. Without a daemon, smeg-cli does not know the value, and saves "*", which
-        `is_exit_turned_off` matches with any value. Replace that by the present value instead."""
+        """`exit off` applies to one value of `exitUse`, which is saved as `turned_off`. If `exitUse` has changed since,
+        drop the override, so that it cannot return with the old value. If the override is "*", which smeg-cli saves
+        while no daemon runs and which matches any value, pin it to the current `exitUse`."""
         config = self._factory.config
         if config.exit.turned_off not in ("", config.exit_use):
             override = replace(config.exit, turned_off=config.exit_use if config.is_exit_turned_off else "")

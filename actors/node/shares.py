@@ -14,19 +14,19 @@ from smeg.replacing import replace
 
 
 def share(config: Config, arguments: ShareRequest, wall: int) -> Config:
-    if not _is_configured(config, arguments["network"]):
+    if not _is_in_config_file(config, arguments["network"]):
         return replace(config, shared=config.shared.with_share(arguments))
     if config.shared_in_force.with_share(arguments) != config.shared_in_force:
         raise set_in_configuration_error("share", f"how {arguments['network']} is shared")
     return config
 
 
-def _is_configured(config: Config, network: str) -> bool:
+def _is_in_config_file(config: Config, network: str) -> bool:
     return read_network(network) in {each.network for each in config.share}
 
 
 def unshare(config: Config, arguments: SubnetArguments, wall: int) -> Config:
-    if _is_configured(config, arguments["network"]):
+    if _is_in_config_file(config, arguments["network"]):
         raise set_in_configuration_error("share", f"that {arguments['network']} is shared")
     config.shared_in_force.check_is_shared(read_network(arguments["network"]))
     return replace(config, shared=config.shared.without_share(arguments["network"]))

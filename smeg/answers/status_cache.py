@@ -87,13 +87,11 @@ class StatusCache:
         self._dns: m.DnsServed | None = None
         self._avoids_resolved = False
         """Whether the DNS actor leaves systemd-resolved unconfigured, so that its names do not resolve here."""
-        self._short_names: dict[str, m.ShortNamesDecided] = {}
-        """By the actor that reported them."""
+        self._short_names_by_actor: dict[str, m.ShortNamesDecided] = {}
         self._external_domains = ExternalDomains()
         self._applied_domains: dict[str, Mapping[str, str]] = {}
         """The external DNS domains (`smeg-cli name accept`) that each name service has applied."""
-        self._record_reports: dict[str, m.DnsRecordsApplied] = {}
-        """By the actor that reported them."""
+        self._record_reports_by_actor: dict[str, m.DnsRecordsApplied] = {}
         self._metrics_served: m.MetricsServed | None = None
         self._gossip_port = 0
         self._keys_without_backup = m.KeysWithoutBackup(frozenset())
@@ -139,9 +137,9 @@ class StatusCache:
             case m.DomainsApplied():
                 self._applied_domains[message.source] = message.domains
             case m.DnsRecordsApplied():
-                self._record_reports[message.source] = message
+                self._record_reports_by_actor[message.source] = message
             case m.ShortNamesDecided():
-                self._short_names[message.source] = message
+                self._short_names_by_actor[message.source] = message
             case m.MetricsServed():
                 self._metrics_served = message
             case m.KeysWithoutBackup():
@@ -172,8 +170,8 @@ class StatusCache:
         if "prober" in ended:
             self._uplink, self._unrouted = None, frozenset()
         for actor in ended:
-            self._short_names.pop(actor, None)
-            self._record_reports.pop(actor, None)
+            self._short_names_by_actor.pop(actor, None)
+            self._record_reports_by_actor.pop(actor, None)
             self._journal.problems.forget_actor(actor)
 
     def find(self, text: str) -> MeshView:
@@ -292,20 +290,20 @@ class StatusCache:
     @property
     def _name_services(self) -> NameServices:
         actors = {actor.name for actor in self._supervision.actors} - ({"dns"} if self._avoids_resolved else set())
-        return {each: self._record_reports.get(each) for each in ("hosts", "dns") if each in actors}
+        return {each: self._record_reports_by_actor.get(each) for each in ("hosts", "dns") if each in actors}
 
     @property
     def _short_names_in_force(self) -> m.ShortNamesDecided | None:
         """The decisions on single-label names. The resolver reads the hosts file before it queries DNS."""
-        return self._short_names.get("hosts") or self._short_names.get("dns")
+        return self._short_names_by_actor.get("hosts") or self._short_names_by_actor.get("dns")
 
     def _problems_and_notes(self, views: Collection[MeshView], now: float) -> tuple[list[Problem], list[Problem]]:
         """Problems make the daemon unhealthy. Notes do not."""
-        reported = self._journal.problems.of([view.id for view in views])
-        of_daemon = self._journal.problems.of(meshes=[])
-        of_meshes = ((view, each) for view in views for each in self._journal.problems.of([view.id]))
+        problems_of = self._journal.problems.of  # Always includes the problems of the daemon itself.
+        reported, daemon_wide = problems_of([view.id for view in views]), problems_of(meshes=[])
+        of_meshes = ((view, each) for view in views for each in problems_of([view.id]) if each not in daemon_wide)
         # The hint of a mesh's problem names the admins of that mesh.
-        hinted = {problem: view.with_admin_hint(problem) for view, problem in of_meshes if problem not in of_daemon}
+        hinted = {problem: view.with_admin_hint(problem) for view, problem in of_meshes}
         found = [with_withdrawal_reasons(hinted.get(each, each), views, self.node, self.policy) for each in reported]
         for view in views:
             found += map(view.with_admin_hint, name_conflicts(view, self.node))

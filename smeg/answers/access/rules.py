@@ -39,8 +39,8 @@ _SPOOFING_REASONS = {
     Kind.OUTSIDE: "any bridge between the meshes can spoof its address",  # A source in another mesh.
     Kind.MEMBER: "relays decrypt such packets, because of an older version or a relay that cannot do without",
 }
-"""Why a packet's source address may be spoofed, for each kind of source. A member's can only if a relay decrypts,
-which it must for older versions, and if it lacks the capability NET_RAW."""
+"""Why a packet's source address may be spoofed, for each kind of source. A member's address can be spoofed only by a
+relay that decrypts. A relay decrypts for older versions, or if it lacks the capability NET_RAW."""
 
 
 class RulesReport:
@@ -113,7 +113,7 @@ class RulesReport:
         return [self._enforcement_row(key, over_allowed_by.get(key, ())) for key in table]
 
     def _enforcement_row(self, key: NodeKey, over_allowed: Sequence[Entity]) -> EnforcingMember:
-        """Whether a member enforces the newest rules. It would treat `over_allowed` as part of a wider network."""
+        """Whether a member enforces the newest rules. Its older version wrongly allows `over_allowed`."""
         member, current = self._view.table[key], self._current
         published_documents = self._view.facts.annexes.get(key, {})
         version, problem = read_report(published_documents)
@@ -144,6 +144,7 @@ class RulesReport:
         former = map(node_id, self._view.former_members.nodes())
         checked = check_proposal(text, self._entities, self._meshes, rules_of(self._current), former)
         signed = checked.signed
+        # A node whose database has lost the rules denies all connections.
         enforced = SignedRules("") if self._view.facts.settings.are_rules_lost else rules_of(self._current)
         allows = signed.rules is not None and bool(signed.rules.allow)
         changes, version_conflict, locks_out = [], None, False

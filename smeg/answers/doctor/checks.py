@@ -74,7 +74,7 @@ def _check_wireguard(facts: Facts, config: Config) -> Iterable[Finding]:
         return
     has_kernel = facts.kernel_module is not None
     is_tun_denied = facts.root and bool(facts.tun_error)
-    has_tun = facts.tun_error is not None  # An empty error means that /dev/net/tun can be opened.
+    has_tun = facts.tun_error is not None  # The error is None if /dev/net/tun is missing, and empty if it opens.
     has_userspace = facts.program is not None and has_tun and not is_tun_denied
     if config.backend in ("auto", "kernel") and has_kernel:
         detail = "has WireGuard" if facts.kernel_module == "loaded" else "can load WireGuard when needed"
@@ -99,6 +99,7 @@ def _check_wireguard(facts: Facts, config: Config) -> Iterable[Finding]:
         if facts.program and not has_userspace and config.backend != "kernel":
             hint = NO_BACKEND.hint("closed_tun" if is_tun_denied else "tun")
         yield Finding("wireguard", State.WRONG, "; ".join(missing), hint)
+
     if facts.daemon is None and not facts.access_denied and not facts.net_admin:
         yield Finding("permission", State.WARNING, "this user is not allowed to create network interfaces",
                       "start smeg-node as root or with the capability NET_ADMIN")  # fmt: skip
@@ -241,13 +242,12 @@ def _check_dns(facts: Facts, config: Config) -> Iterable[Finding]:
     if facts.lookup_errors and not any(facts.lookup_errors.values()):
         yield Finding("dns", State.GOOD, f"the names of endpoints resolve: {', '.join(sorted(facts.lookup_errors))}")
     address = " and ".join(facts.daemon.dns_addresses) if facts.daemon is not None else ""
-    serves_dns = facts.resolver_error is not None
     if facts.resolver_error:
         message = f"smeg-node serves DNS at {address}, but this host's resolver does not query it: "
         message += facts.resolver_error
         hint = "`smeg-cli manual dns` explains how to set up systemd-resolved, dnsmasq and unbound"
         yield Finding("dns", State.WARNING, message, hint)
-    elif serves_dns:
+    elif facts.resolver_error == "":  # It is None if the daemon serves no DNS.
         yield Finding("dns", State.GOOD, f"this host's resolver queries smeg-node at {address} for mesh names")
 
 

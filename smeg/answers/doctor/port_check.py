@@ -4,7 +4,8 @@ If no member could run the test, the finding names the active firewalls instead.
 other peers needs no open port, unless its configuration asks it to accept connections.
 
 In a member's result, `tcp`, `udp` and `ping` say whether that probe arrived, and are missing if it was skipped.
-`udp` is None if nothing arrived, but the member has not shown that it can send UDP.
+`udp` is None if nothing arrived, but the member has not shown that it can send UDP. `outside` says whether the member
+is outside this host's LAN, which is assumed if the key is missing.
 """
 
 from __future__ import annotations
@@ -105,8 +106,8 @@ def _needs_no_port(test: MeshPortTest, facts: Facts, config: Config) -> bool:
     if any(result["tcp"] or result.get("udp") for result in outside):
         return False
     missed = [result for result in tested if not result["tcp"] or result.get("udp") is False]
-    is_reachable_in_lan = missed == outside
-    return bool(missed) and (facts.daemon.is_client or is_reachable_in_lan)
+    is_missed_only_from_outside = missed == outside
+    return bool(missed) and (facts.daemon.is_client or is_missed_only_from_outside)
 
 
 def _probe_results(test: MeshPortTest, facts: Facts, config: Config) -> Iterator[_ProbeResult]:
@@ -182,16 +183,16 @@ def _invitation_port_findings(facts: Facts, config: Config) -> Iterator[Finding]
 def _how_to_open(facts: Facts, config: Config, port: Port | None, interface: str) -> str:
     """The advice for a closed port covers all ports that may be closed, so that one fix is enough."""
     if port is None:
-        found = {each.name: list(each.pings.get(interface, ())) for each in facts.firewalls}
+        by_firewall = {firewall.name: list(firewall.pings.get(interface, ())) for firewall in facts.firewalls}
     else:
-        ports = [port, *_unreached_ports(facts, config)]
-        found = {
-            each.name: [command for one in ports for command in each.ports.get(one, ())]
-            for each in facts.firewalls
-            if each.ports.get(port)
+        closed_ports = [port, *_unreached_ports(facts, config)]
+        by_firewall = {
+            firewall.name: [command for closed in closed_ports for command in firewall.ports.get(closed, ())]
+            for firewall in facts.firewalls
+            if firewall.ports.get(port)
         }
-    if commands := [command for each in found.values() for command in each]:
-        return _with_commands("allow it with", commands, [name for name, each in found.items() if each])
+    if commands := [command for firewall_commands in by_firewall.values() for command in firewall_commands]:
+        return _with_commands("allow it with", commands, [name for name in by_firewall if by_firewall[name]])
     if facts.firewall_errors:
         return f"run this as root, to see the firewall of this host ({facts.firewall_errors[0]})"
     if port is None:

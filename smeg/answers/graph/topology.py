@@ -134,14 +134,15 @@ def _add_member(graph: Graph, row: MemberRow, mesh: str) -> str:
 
 
 def _add_route(graph: Graph, route: RouteRow, mesh_keys: Mapping[str, str]) -> None:
-    """Add the bridges of one route, from mesh to mesh, and the prefix that the last hop advertises."""
+    """Add the hops of one route. Hop i is the bridge from mesh i to mesh i + 1 of the path. If the last hop has no
+    mesh to lead to, it is the member that advertises the prefix."""
     mesh_names, hops = _strings(route.get("path")), _strings(route.get("bridges"))
     if not mesh_names or not hops:
         return
     prefix = str(route.get("prefix", ""))
     mesh = _mesh_key(graph, mesh_names[0], mesh_keys)
-    for number, name in enumerate(hops, start=1):
-        is_first, is_last, is_bridge = number == 1, number == len(hops), number < len(mesh_names)
+    for index, name in enumerate(hops):
+        is_first, is_last, is_bridge = index == 0, index == len(hops) - 1, index + 1 < len(mesh_names)
         # Only the first hop is known by its id. The others are told apart by name and mesh.
         key = f"node {route.get('node')}" if is_first else f"bridge {name} of {mesh}"
         is_new = key not in graph.nodes
@@ -149,7 +150,7 @@ def _add_route(graph: Graph, route: RouteRow, mesh_keys: Mapping[str, str]) -> N
         if is_new or not is_first:  # Otherwise it has its edge as a member.
             graph.add_edge(mesh, key, EdgeKind.BRIDGE)
         if is_bridge:
-            mesh = _mesh_key(graph, mesh_names[number], mesh_keys)
+            mesh = _mesh_key(graph, mesh_names[index + 1], mesh_keys)
             if (mesh, key, EdgeKind.MEMBER) not in graph.edges:
                 graph.add_edge(key, mesh, EdgeKind.BRIDGE, prefix if is_last else "")
         else:

@@ -3,6 +3,7 @@
 In the JSON, `first_peer` and `spare` are a device's primary and backup peer, `warm` is a client's standby relay, and
 `rights` are a member's permissions. `epoch` counts the leader's liveness rounds. `own` is this node, `now` is monotonic
 seconds, and `wall` is Unix time. Members report subnets and handshakes in signed documents called annexes.
+`view.facts` is the replicated state of the mesh, and `facts.at(wall)` is that state at a given time.
 """
 
 from __future__ import annotations
@@ -32,7 +33,7 @@ from smeg.model.devices.device_list import Device, backup_peer_of
 from smeg.model.devices.handshake_reports import published_report
 from smeg.model.devices.numbers import why_without_ipv4
 from smeg.model.membership.role_reasons import role_reason
-from smeg.model.routes.load_balancing import DEFAULT
+from smeg.model.routes.load_balancing import DEFAULT as DEFAULT_ROUTE
 from smeg.model.routes.route_policy import RoutePolicy
 from smeg.model.routes.shares import Share
 from smeg.model.settings.tags import tags_of_device
@@ -67,7 +68,7 @@ def mesh_row(view: MeshView, own: NodeKey, names: DnsNames = NO_NAMES) -> MeshRo
         "leader_name": view.display_name(leader) if leader is not None else "",
         "admins": view.admin_names,
         "epoch": view.epoch,
-        "rules_trial_until": view.rules_trial_until or None,
+        "rules_trial_until": view.rules_trial_until or None,  # When unconfirmed access rules roll back.
         "state": view.state,
     }
 
@@ -79,7 +80,7 @@ def own_advertisements(views: Collection[MeshView], own: NodeKey, policy: RouteP
         return []
     published = [_advertisement_fields(view, own, view.facts.shares.get(own, ())) for view in views]
     active = {network for each in published for network in each["shares"]}
-    active |= {str(DEFAULT) for each in published if each["exit"]}
+    active |= {str(DEFAULT_ROUTE) for each in published if each["exit"]}
     networks = [*sorted(map(str, ipv4_subnets)), *map(str, sorted(ipv6_prefixes))]
     return [{"network": network, "active": network in active} for network in dict.fromkeys(networks)]
 
@@ -242,7 +243,7 @@ def _relays(view: MeshView, member: Member) -> tuple[list[NodeName], NodeName | 
 
 def _other_addresses(view: MeshView, member: Member, ipv4: IPv4Address | None, wall: int) -> OtherAddresses:
     found: OtherAddresses = {} if ipv4 is None else {"ipv4": str(ipv4)}
-    if member.certified.curve in view.found_at:
+    if member.certified.curve in view.found_at:  # Where it has served this node's invitation code.
         found["found_at"] = str(view.found_at[member.certified.curve])
     if (former := member.certified.former) is not None and former.until > wall:
         found["former_address"] = str(overlay_address(view.id, former.wireguard))

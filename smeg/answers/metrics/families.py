@@ -28,8 +28,7 @@ from smeg.core import Message
 from smeg.documents.keys import NodeKey
 from smeg.model.tunnels.interface import KINDS, PeerStats
 
-LATENCY_BOUNDS = (0.5, 1, 2, 3, 4, 5, 6, 8, 10, 15, 30, 60)
-"""The upper bounds of the histogram's buckets, in seconds."""
+LATENCY_BUCKETS_SECONDS = (0.5, 1, 2, 3, 4, 5, 6, 8, 10, 15, 30, 60)
 PREDECLARED_CODES = (
     "accept-failed", "advertise-refused", "bridged-around", "clock-differs", "double-counter", "hosts-unwritten",
     "membership-ending", "membership-expired", "membership-orphaned", "membership-quarantined",
@@ -67,7 +66,7 @@ class MeshCounters(Struct):
     messages: Counter[type[Message]] = field(default_factory=Counter)
     events: Counter[str] = field(default_factory=Counter)
     route_changes: int = 0
-    latency: Histogram = field(default_factory=lambda: Histogram(LATENCY_BOUNDS))
+    latency: Histogram = field(default_factory=lambda: Histogram(LATENCY_BUCKETS_SECONDS))
     operations: Mapping[str, int] = field(default_factory=lambda: dict.fromkeys(KINDS.values(), 0))
     received: int = 0
     sent: int = 0
@@ -117,8 +116,6 @@ class EventCounters:
 
 
 class Readings(Struct, frozen=True):
-    """The inputs for one scrape."""
-
     node: NodeKey
     status: Status
     views: Collection[MeshView]

@@ -47,8 +47,9 @@ def refresh_dns_names(views: Collection[MeshView], suffix: str, services: NameSe
 
 
 def _resolves_on_this_host(zone: str, services: NameServices) -> bool:
-    checks = (report.checks for report in services.values() if report is not None and report.checks)
-    return any(each.get(closest(zone, each) or "") is CheckResult.FOUND for each in checks)
+    """Whether a test lookup has succeeded for any service. The closest domain that encloses the zone decides."""
+    results = (report.checks for report in services.values() if report is not None and report.checks)
+    return any(by_domain.get(closest(zone, by_domain) or "") is CheckResult.FOUND for by_domain in results)
 
 
 def _unique_label(view: MeshView, address: IPv6Address) -> str | None:
@@ -57,5 +58,5 @@ def _unique_label(view: MeshView, address: IPv6Address) -> str | None:
         names = (record.name, record.profile.alias)
         return next((name for name in names if view.name_index.members_named(name) == (key,)), None)
     labels = view.name_index.device_labels(address)
-    # The hosts file has no names of the form DEVICE.PEER.
+    # Several labels mean a name of the form DEVICE.PEER, which the hosts file lacks.
     return labels[0] if len(labels) == 1 else None

@@ -2,6 +2,7 @@
 
 A record outside the mesh's zone needs a domain that the host's owner has accepted (`smeg-cli name accept`). In the
 JSON, `site` names the location of a shared subnet, and `undecided` are the names whose conflict check is pending.
+A forwarded record is a split DNS domain. The `base` of a record is its name without a wildcard.
 """
 
 from __future__ import annotations
@@ -140,7 +141,7 @@ class NamesReport:
         return target in self._view.table
 
     def _state(self, record: DnsRecord) -> NameState:
-        if not any(self._exists(each.host) for each in record.servers):
+        if not any(self._exists(each.host) for each in record.servers):  # Without split DNS, that is just the target.
             return "no-target"
         if record.is_external and self._external_domains.mesh_of(record.base) != self._view.id:
             return "not-accepted"
@@ -165,9 +166,9 @@ class NamesReport:
         results = []
         for source, report in self._services.items():
             if source == "dns" or self._fits_hosts_file(record):
-                is_in_force = report is not None and (self._view.id, record) in report.given
+                is_served = report is not None and (self._view.id, record) in report.given
                 domain = record.base if source == "dns" and record.is_external else self._zone
-                results.append(_domain_result(report, domain) if is_in_force else None)
+                results.append(_domain_result(report, domain) if is_served else None)
         return _combine_results(results)
 
 
