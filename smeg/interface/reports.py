@@ -1,6 +1,7 @@
 """Tells the Paths actor what the polls of WireGuard have shown: which tunnels are used, and which do not answer.
 
 A tunnel that does not answer is *silent*. The Paths actor agrees on another next hop with the member.
+A relay has *roamed* if WireGuard reaches it at another endpoint than the planned one.
 """
 
 from __future__ import annotations
@@ -48,11 +49,12 @@ class TunnelReports:
         proven: AbstractSet[NodeKey],
         now: float,
     ) -> m.TunnelsPolled:
-        """Build the report. `proven` are the members that have answered a hole-punching probe."""
+        """Build the report, and pin new TCP endpoints. `proven` are the members that answered a hole-punching probe."""
         planner, view, last = self._planner, self._planner.view, self.last_report
         silent = planner.endpoints.silences(self._searches.silent, planner.relayed, view)
         # A tunnel that uses a relay answers. Only the probes show whether it would without the relay.
-        for key in ({*view.agreed_hops, *view.silent_peers} - proven) & planner.relayed.keys():
+        unproven_relayed = ({*view.agreed_hops, *view.silent_peers} - proven) & planner.relayed.keys()
+        for key in unproven_relayed:
             if not self._try_pin_tcp(view.members[key], stats):
                 silent[key] = last.silent.get(key) or m.Silence(now, ())
         unrelayed = planner.wireguard_keys(view.direct_candidates.keys() - planner.relayed.keys())

@@ -1,7 +1,7 @@
 """Computes the MTU of the kernel routes to and through the members whose path MTU is below that of the interface.
 
-The same holds for a device that has its tunnel with this node. Its WireGuard key takes the place of a member's key.
-`Table.OWN` has the `own_routes`, for packets from this node's own address. The other tables have the `routes`.
+Devices with a tunnel to this node (`View.static_clients`) are treated like members, under their WireGuard keys.
+`Table.OWN` is for packets from this node's own address, and `Table.UNMARKED` for those without the bypass fwmark.
 """
 
 from __future__ import annotations
@@ -53,6 +53,7 @@ def ipv6_route_mtus(
         if route.via in path_mtus and route.prefix.subnet_of(overlay)
         for table in mesh_tables
     }
+    # The routes to prefixes outside the overlay.
     in_kernel = {(table, prefix) for table in Table for prefix in state.routes_in(table)}
     for routes, tables in ((view.routes, (Table.MAIN, Table.UNMARKED)), (view.own_routes, (Table.OWN,))):
         for route in routes:

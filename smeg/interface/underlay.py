@@ -41,6 +41,6 @@ class Underlay(Resolver, Protocol):
         """Open WireGuard's own UDP port for relayed packets and probes, which WireGuard itself does not handle."""
 
     def listen(self, resolved: Callable[[], None]) -> None:
-        """Call `resolved`, from any thread, when the address of a name has become known."""
+        """Register a callback. `resolved` is called, from any thread, whenever a DNS name has been resolved."""
 
     def close(self) -> None: ...

@@ -62,16 +62,15 @@ class AntiEntropy:
         self._probes = probes
         self._recipients = recipients
         self._dissemination = dissemination
-        self.root = EMPTY_ROOT
-        """The digest of this node's replica."""
+        self.replica_digest = EMPTY_ROOT
         self._root_changed_at = 0.0
         self._root_mismatches = Mismatches()
         self._state_mismatches = Mismatches()
-        self._root_repairs = TokenBuckets(1 / REPAIR_INTERVAL, 1.0, None, MAX_UNMONITORED)
-        self._state_repairs = TokenBuckets(1 / STRAY_CLIENT_INTERVAL, 1.0, None, MAX_UNMONITORED)
+        self._unmonitored_limits = TokenBuckets(1 / REPAIR_INTERVAL, burst=1.0, total=None, most=MAX_UNMONITORED)
+        self._stray_limits = TokenBuckets(1 / STRAY_CLIENT_INTERVAL, burst=1.0, total=None, most=MAX_UNMONITORED)
 
     def set_root(self, root: bytes, now: float) -> None:
-        self.root = root
+        self.replica_digest = root
         self._root_changed_at = now
 
     def update(self) -> None:
@@ -82,19 +81,20 @@ class AntiEntropy:
     def compare(self, sender: NodeKey, beat: HeartbeatMessage, own_lag: float, now: float) -> list[Message]:
         """Compare the digests in a heartbeat. Call this before the heartbeat is recorded as a sign of life."""
         wait = repair_delay(own_lag, beat.lag)
+        same_root, same_states = beat.root == self.replica_digest, beat.states == self._states.digest
         if sender in self._probes.monitored:
-            repair_root = self._root_mismatches.record_comparison(sender, beat.root == self.root, wait, now)
+            repair_root = self._root_mismatches.record_comparison(sender, same_root, wait, now)
             states_wait = 0.0 if self._is_new_client(sender, beat) else wait
-            is_equal = beat.states == self._states.digest
-            repair_states = self._state_mismatches.record_comparison(sender, is_equal, states_wait, now)
+            repair_states = self._state_mismatches.record_comparison(sender, same_states, states_wait, now)
         elif sender in self._recipients.members:
             # The sender believes that this node monitors it, so it has missed some joins or failures.
-            misses_documents = beat.root != self.root and now > self._root_changed_at + wait
-            repair_root = misses_documents and self._root_repairs.take(sender, now)
-            misses_reports = self._recipients.is_stray_client(sender) and beat.states != self._states.digest
-            repair_states = misses_reports and self._state_repairs.take(sender, now)
+            misses_documents = not same_root and now > self._root_changed_at + wait
+            repair_root = misses_documents and self._unmonitored_limits.take(sender, now)
+            misses_reports = not same_states and self._recipients.is_stray_client(sender)
+            repair_states = misses_reports and self._stray_limits.take(sender, now)
         else:
             return []
+
         out: list[Message] = []
         if repair_states and self._recipients.try_spend_on(sender, self._dissemination.repair_cost, now):
             out += self._dissemination.repair(sender)
@@ -111,7 +111,7 @@ class AntiEntropy:
         """Report which of the live monitored members have the same replica."""
         online = frozenset(key for key in self._probes.monitored if key not in self._states.offline)
         agreeing = frozenset(key for key in online if self._has_same_root(key, now))
-        return [m.ReplicasCompared(self._recipients.mesh, self.root, agreeing, online - agreeing)]
+        return [m.ReplicasCompared(self._recipients.mesh, self.replica_digest, agreeing, online - agreeing)]
 
     def _has_same_root(self, key: NodeKey, now: float) -> bool:
         # Over a metered link the next heartbeat may take a minute, so an older one counts.

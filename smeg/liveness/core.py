@@ -3,11 +3,12 @@
 - The failure detector: `heartbeat_schedule` sends heartbeats, `probes` pings the members whose heartbeats are missing,
   and `failure_detector` declares a member dead when a quorum of its observers (the peers that monitor it) suspects it.
 - A mesh-wide roll call in numbered rounds (epochs): `leader` decides when an epoch starts, and `epochs`
-  spreads the answers. A member that misses three epochs in a row is pruned.
+  spreads the answers in `REFRESH` messages. A member that misses three epochs in a row is pruned.
 
 Both write their results into `member_states`, and `reports` publishes these to the other actors. `lag` measures how far
 this node is behind with its work, so that it does not mistake its own delay for the silence of others. To measure
-that, it sends a *barrier* through its own queues. `hiding` takes long-dead ephemeral members out of the member list.
+that, it sends a *barrier* through its own queues. Its `working_time` is a clock that omits this delay.
+`hiding` hides long-dead ephemeral members from the other actors. This one still tracks them (`with_hidden`).
 """
 
 from __future__ import annotations
@@ -79,12 +80,13 @@ class Heartbeat(Scheduled):
         self._local_health = LocalHealth()
         self._isolation = isolation = Isolation(random)
         self._recipients = recipients = Recipients(mesh, own, states, isolation, probes, budget)
+        # The roll call.
         self._pruner = pruner = Pruner(roll_call, states, probes)
-        self._leadership = Leadership(own, roll_call, states, isolation, recipients, pruner, random, has_heartbeats)
+        leadership = Leadership(own, roll_call, states, isolation, recipients, pruner, random, has_heartbeats)
+        self._leadership = leadership
         self._hiding = HiddenMembers(own, detection.hide_after, dead_for, roll_call, states, recipients, random)
-        self._epochs = Epochs(
-            own, roll_call, states, self._leadership, recipients, probes, pruner, random, has_heartbeats
-        )
+        self._epochs = Epochs(own, roll_call, states, leadership, recipients, probes, pruner, random, has_heartbeats)
+        # The failure detector, and the reports.
         self._dissemination = Dissemination(own, roll_call, states, recipients, self._epochs)
         self._detector = FailureDetector(own, states, probes, recipients, self._dissemination, lag_monitor, budget)
         self._beats = HeartbeatSchedule(recipients, probes)
@@ -273,7 +275,7 @@ class Heartbeat(Scheduled):
         if self._recipients.is_metered and self._recipients.observers != observers:
             self._beats.next_at = now
         self._anti_entropy.update()
-        self._dissemination.update(now)
+        self._dissemination.note_states_changed(now)
         self._leadership.update(now)
         new_neighbours = [key for key in self._recipients.neighbours if key not in neighbours] if neighbours else []
         return [
@@ -305,7 +307,7 @@ class Heartbeat(Scheduled):
     def act(self, schedule: Schedule) -> list[Message]:
         out = self._lag_monitor.update(schedule.now)
         if self._has_heartbeats:
-            out += self._send_beats(schedule)
+            out += self._run_heartbeat_timer(schedule)
             out += self._search_for_contacts(schedule)
         out += self._epochs.act(schedule, self._hiding.hidden)
         out += self._hiding.dial(schedule)
@@ -319,14 +321,14 @@ class Heartbeat(Scheduled):
 
     def _reachability(self) -> Reachability:
         members, is_peer, monitored = self._recipients.members, self._recipients.is_peer, self._probes.monitored
-        sources = members.ranks.keys if is_peer else members.rings.peers
-        if len(members) < 2 or not sources:
+        expected_senders = members.ranks.keys if is_peer else members.rings.peers
+        if len(members) < 2 or not expected_senders:
             return Reachability.NONE
         if is_peer:
             are_silent = self._isolation.is_active
         else:
             are_silent = bool(monitored) and all(peer.timed_out for peer in monitored.values())
-        are_pruned = all(self._states.is_pruned(key) or key == self._own for key in sources)
+        are_pruned = all(self._states.is_pruned(key) or key == self._own for key in expected_senders)
         return Reachability.SILENT if are_silent or are_pruned else Reachability.ALIVE
 
     def _poll_timeouts_due(self, schedule: Schedule) -> bool:
@@ -343,19 +345,19 @@ class Heartbeat(Scheduled):
         return self._detector.check(read_until, self._may_be_cut_off(now), now) if self._has_heartbeats else []
 
     def _own_beat(self, lag: float) -> bytes:
-        beat = HeartbeatMessage(self._roll_call.epoch, self._anti_entropy.root, self._states.digest, lag)
+        beat = HeartbeatMessage(self._roll_call.epoch, self._anti_entropy.replica_digest, self._states.digest, lag)
         return beat.pack(PayloadKind.BEAT.value)
 
-    def _send_beats(self, schedule: Schedule) -> list[Message]:
-        """Send a due heartbeat to the first half of the observers, and to the clients whose round-robin turn it is. The
-        second half of the observers gets it half a second later, which is between two due heartbeats."""
+    def _run_heartbeat_timer(self, schedule: Schedule) -> list[Message]:
+        """Send a due heartbeat to half of the observers, and to the clients whose turn it is. The other half gets it
+        half a second later. Once per heartbeat, also check for isolation, measure the lag and report the digests."""
         now, lag = schedule.now, self._lag_monitor.lag(schedule.now)
         self._beats.note_epoch(self._roll_call.epoch, now)
         if not self._beats.is_due(schedule):
             second_half = self._beats.take_second_half(schedule)
             return self._recipients.send_all(second_half, self._own_beat(lag)) if second_half else []
         out: list[Message] = []
-        first_half = self._beats.take_first_half((self._anti_entropy.root, self._states.digest), lag, now)
+        first_half = self._beats.take_first_half((self._anti_entropy.replica_digest, self._states.digest), lag, now)
         clients = self._beats.take_client_turn()
         if self._own in self._recipients.members:
             out += self._recipients.send_all(first_half, self._own_beat(lag))

@@ -1,8 +1,8 @@
 """Floods SWIM-style state updates (alive, daemon down, dead) through the mesh, and refutes those about this node.
 
-An update that is new to this node is merged into `member_states`, and forwarded to the neighbours. `flap_damping` may
-delay it. Each update carries the epoch: the current round of the *roll call*, a periodic liveness check that every
-member answers. An answer to a later epoch also refutes a failure.
+A new update is merged into `member_states`, and forwarded to the neighbours. One that says down or dead is a *report*,
+which `flap_damping` may delay. Each update carries the epoch: the current round of the *roll call*, a periodic liveness
+check that every member answers. An answer to a later epoch also refutes a report.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ RECENT_FOR = 2.0
 PARTITION_THRESHOLD = 8
 """If more members than this are offline, the cause is probably a partition."""
 REPORTS_PER_UNIT = 4
-"""So many failure reports in an anti-entropy repair cost one token of the rate limit on all extra work."""
+"""So many reports in an anti-entropy repair cost one unit of the work budget, up to half of its `RESERVE` for peers."""
 
 
 class Dissemination:
@@ -64,8 +64,8 @@ class Dissemination:
         self._damping.forget(member)
         self._early_reports.pop(member, None)
 
-    def update(self, now: float) -> None:
-        """Tell flap damping who is back, and detect a partition. Call this after member states have changed."""
+    def note_states_changed(self, now: float) -> None:
+        """Tell flap damping who is back, and detect a partition."""
         for member in self._damping.recently_reported(now):
             if member not in self._states.offline and not self._damping.is_held(member):
                 self._damping.note_alive(member, now)
@@ -115,7 +115,7 @@ class Dissemination:
         if early is not None and self._is_stale_refutation(update, early, sender):
             # Repeat the report with the right incarnation. A member that is really alive refutes it again.
             report = StateUpdate(update.member, update.incarnation, early.epoch, early.state)
-            self._states.merge(report, now, self._is_outdated(report))
+            self._states.merge(report, now, outdated=self._is_outdated(report))
             return self._send([report.member], [report])
         if not self._is_plausible(update):
             # Older releases still send updates about members that an admin has removed with `forget`.
@@ -132,7 +132,7 @@ class Dissemination:
 
     def _is_plausible(self, update: StateUpdate) -> bool:
         """Whether the update is about a member, and not from an epoch so far ahead that it would beat all true ones."""
-        # A client on a metered link learns of new epochs late.
+        # A client on a metered link (paid by volume) learns of new epochs late.
         extra = round(METERED_TIMEOUT / self._roll_call.interval) if self._recipients.is_metered else 0
         return update.member in self._recipients.members and update.epoch <= self._roll_call.epoch + KEPT_EPOCHS + extra
 
@@ -140,7 +140,7 @@ class Dissemination:
         return self._roll_call.answered_after(update.member, update.last_epoch_alive)
 
     def _apply(self, update: StateUpdate, source: NodeKey | None, now: float) -> None:
-        if self._states.merge(update, now, self._is_outdated(update)):
+        if self._states.merge(update, now, outdated=self._is_outdated(update)):
             if update.state is MemberState.ALIVE:
                 # The member could not answer the epochs in which it was dead.
                 self._roll_call.exempt(update.member)

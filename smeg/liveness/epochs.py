@@ -3,7 +3,7 @@
 1. A peer that learns of a new epoch answers it, also on behalf of its live clients, and floods it at once.
 2. It collects answers for a short time, and forwards them to two peers. Clients get them with the next epoch.
 3. If answers of live members are missing, it requests them from two peers.
-4. When the time for answers is over, `pruning` prunes the members that have missed three epochs in a row.
+4. When the answer window is over, `pruning` prunes the members that have missed three epochs in a row.
 5. Every two seconds a few nodes send each offline peer the newest epoch, so that it can answer and come back.
 
 A client sends its peers only the answers that their messages lack. That is usually nothing, but it connects two peers
@@ -34,11 +34,11 @@ RECONNECT_EVERY = 2.0
 RECONNECTING_NODES = 8
 """Nodes that try to reach each offline peer, on average. Otherwise thousands would dial a host that is switched off."""
 TO_CLIENTS_AFTER = 0.8
-"""The fraction of the time for answers after which clients get them."""
+"""The fraction of the answer window after which clients get them."""
 FETCH_AFTER = 0.4
-"""The fraction of the time for answers after which missing ones are requested."""
+"""The fraction of the answer window after which missing answers are requested."""
 FETCH_EVERY = 0.3
-"""The fraction of that time between two requests."""
+"""The fraction of the answer window between two requests."""
 
 
 class Epochs:
@@ -90,8 +90,8 @@ class Epochs:
         if is_behind and self._recipients.try_reserve_reply(sender, now):
             return [*out, self.send_history(sender)]
         if answers:
-            lacks_some = not self._forwards(sender) and self._roll_call.is_incomplete(epoch, member_list_hash, answers)
-            must_reply = lacks_some and not self._recipients.is_metered
+            fills_gaps_of_sender = not self._forwards(sender) and not self._recipients.is_metered
+            must_reply = fills_gaps_of_sender and self._roll_call.is_incomplete(epoch, member_list_hash, answers)
         else:
             # A message without answers is a request for them.
             must_reply = not is_behind and self._recipients.try_reserve_reply(sender, now)

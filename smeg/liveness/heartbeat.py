@@ -22,20 +22,20 @@ class HeartbeatMessage(Struct, frozen=True):
     epoch: int
     """The sender's current round of the roll call, a periodic liveness check that every member has to answer."""
     root: bytes
-    """The digest of the sender's replica of the membership documents."""
+    """The root hash of the sender's replica of the membership documents."""
     states: int
     """The digest of the members that the sender knows to be reported dead."""
     lag: float
     """Seconds by which the next heartbeats may be late, because the sender is short of CPU or sends fewer of them."""
 
     def pack(self, kind: bytes) -> bytes:
-        lag = min(round(self.lag * 1000), 2**32 - 1)
-        return _BEAT.pack(kind, self.epoch, self.root, self.states, lag)
+        lag_ms = min(round(self.lag * 1000), 2**32 - 1)
+        return _BEAT.pack(kind, self.epoch, self.root, self.states, lag_ms)
 
     @classmethod
     def unpack(cls, payload: bytes) -> HeartbeatMessage:
         """Raises `RemoteError`."""
         if len(payload) != BEAT_BYTES:
             raise RemoteError("malformed", f"a heartbeat has {BEAT_BYTES} bytes, not {len(payload)}")
-        _, epoch, root, states, lag = _BEAT.unpack(payload)
-        return cls(epoch, root, states, lag / 1000)
+        _, epoch, root, states, lag_ms = _BEAT.unpack(payload)
+        return cls(epoch, root, states, lag_ms / 1000)

@@ -1,15 +1,15 @@
 """Decides when this node sends heartbeats, and to which of its observers (the members that monitor it).
 
-While nothing changes, only the two primary observers get heartbeats, and rarely if this node's link is metered (paid by
-volume). After a change, all do. Half of the observers get each heartbeat half a second later than the others.
+To save CPU, only two observers get heartbeats while nothing changes, and rarely on a metered link (paid by volume).
+After a change, all do. Half of them get each heartbeat half a second later, so one half notices a failure sooner.
 
 The CPU wake-up is most of a heartbeat's cost, so sending and receiving are coalesced. Each peer shifts its heartbeats
 to the phase at which the last epoch (a round of a mesh-wide liveness check) arrived. That is about the same on all
 peers, whatever their clocks say. A heartbeat that is nearly due goes out when another one arrives. A client reads
 heartbeats only when it sends one or is about to ping, so it sends shortly after its peers.
 
-A peer with hundreds of clients serves them round-robin: each gets only every second or third heartbeat
-(`heartbeat_turns`). These clients keep their own phase, because thousands of heartbeats must not reach a peer at once.
+A peer with hundreds of clients serves them round-robin: each gets one heartbeat in `heartbeat_turns`, which is two
+or three. These clients keep their own phase, because thousands of heartbeats must not reach a peer at once.
 """
 
 from __future__ import annotations
@@ -27,15 +27,15 @@ from smeg.schedule import Schedule
 EARLY_SECONDS = 0.08
 """A heartbeat goes out up to this long before its time."""
 MAX_SHIFT_SECONDS = 0.04
-"""The most by which one heartbeat moves towards its phase. This plus `EARLY_SECONDS` is half of the delay that an
-observer tolerates before it pings."""
+"""The most by which one heartbeat moves towards its phase. With `EARLY_SECONDS` that is 0.12 s, about half of the
+delay that an observer tolerates before it pings."""
 TO_ALL_FOR = 2.5 * HEARTBEAT_INTERVAL
 """Seconds after a change for which all observers get heartbeats, so that they notice if they have missed it."""
 TO_ALL_EVERY = 120.0
 """Seconds without a change after which all observers get a heartbeat, because idle connections are closed."""
 CLIENT_PHASE = 0.2
-"""Seconds from a peer's heartbeat to its client's. The client sends `EARLY_SECONDS` sooner, which is halfway to the
-time at which it would ping the peer."""
+"""Seconds from a peer's heartbeat to its client's. Less `EARLY_SECONDS` that is 0.12 s, which leaves the peer's
+heartbeat time to arrive."""
 
 
 class HeartbeatSchedule:
@@ -71,7 +71,7 @@ class HeartbeatSchedule:
 
     def take_first_half(self, digests: tuple[bytes, int], lag: float, now: float) -> list[NodeKey]:
         """Return the observers that get the due heartbeat at once, and schedule the second half and the next heartbeat.
-        The clients of this peer are left to `take_client_turn`."""
+        `digests` are those of the replica and of the dead members. Clients are left to `take_client_turn`."""
         self._note_contents((digests, ceil(lag)), now)
         # Observers that run release 0.1 expect every heartbeat.
         is_quiet = now > self._to_all_until and not self._recipients.members.has_v0_1_member

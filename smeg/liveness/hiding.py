@@ -4,9 +4,9 @@ Like pruning, hiding is a local decision, and nothing is signed for it. Hidden m
 `MembersChanged.members`, so they get no DNS name and no tunnel. Only gossip still knows them, so a hidden member comes
 back like any pruned one: by answering an epoch, a round of the mesh-wide roll call.
 
-A node that has just started would show long-dead members for another `hideAfter`, and pick neighbours among them. So it
-asks a few members for how long each has been pruned (`PRUNED_EPHEMERALS`), and prunes these members at once. A false
-reply has effect only until the next epoch. Times are monotonic seconds.
+A node that has just started would show hidden members for another `hideAfter`, and pick neighbours among them. So it
+asks a few live members which ephemeral members they have pruned, and for how long (`PRUNED_EPHEMERALS`). It prunes
+those at once. A false reply has effect only until the next epoch. Times are monotonic seconds.
 """
 
 from __future__ import annotations
@@ -57,7 +57,7 @@ class HiddenMembers:
     ) -> None:
         self._own = own
         self._hide_after = hide_after
-        self._dead_for = dead_for
+        self._pruned_before_start = dead_for
         self._roll_call = roll_call
         self._states = states
         self._recipients = recipients
@@ -70,7 +70,7 @@ class HiddenMembers:
         self._has_documents = False
         self._asking_until = -inf
         self._asked: set[NodeKey] = set()
-        self._reply_limits = TokenBuckets(1 / ASKING_SECONDS, 4.0, None, MAX_REQUESTERS)
+        self._reply_limits = TokenBuckets(1 / ASKING_SECONDS, burst=4.0, total=None, most=MAX_REQUESTERS)
 
     def update(self, now: float) -> None:
         """Recompute `hidden`, after the members or their states have changed."""
@@ -110,13 +110,13 @@ class HiddenMembers:
         self._has_documents = True
         if any(member.is_ephemeral for member in self._recipients.members.table.values()):
             self._asking_until = now + ASKING_SECONDS
-        self._prune_long_dead(self._dead_for, now)
+        self._prune_listed(self._pruned_before_start, now)
         # A node that has just joined has not heard from anybody else yet.
         admitter = own.certified.countersigner
         return self.ask(admitter, now) if admitter is not None else []
 
     def ask(self, key: NodeKey, now: float) -> list[Message]:
-        """Ask a member that is probably alive for its long-dead members, unless enough members were asked."""
+        """Ask a member that is probably alive for its pruned ephemeral members, unless enough members were asked."""
         if now >= self._asking_until or len(self._asked) >= ASKED_MEMBERS:
             return []
         member = self._recipients.members.get(key)
@@ -131,18 +131,18 @@ class HiddenMembers:
             raise RemoteError("malformed", "the list of dead members cannot be read")
         if items:
             if sender in self._asked and now < self._asking_until:
-                self._prune_long_dead(dict(map(_ENTRY.unpack, items)), now)
+                self._prune_listed(dict(map(_ENTRY.unpack, items)), now)
             return []
         if not self._pruned_since or not self._reply_limits.take(sender, now):
             return []
         entries = (_ENTRY.pack(key, int(now - since)) for key, since in self._pruned_since.items())
         return [self._recipients.send(sender, payload) for payload in chunks(PayloadKind.PRUNED_EPHEMERALS, entries)]
 
-    def _prune_long_dead(self, dead_for: Mapping[bytes, float], now: float) -> None:
+    def _prune_listed(self, pruned_for: Mapping[bytes, float], now: float) -> None:
         members, last_missed = self._recipients.members, self._roll_call.epoch - 1
-        listed = [key for key in members if key[:PREFIX_BYTES] in dead_for] if dead_for else []
+        listed = [key for key in members if key[:PREFIX_BYTES] in pruned_for] if pruned_for else []
         for key in listed:
             if key != self._own and members[key].is_ephemeral and not self._roll_call.answered_after(key, last_missed):
                 self._states.prune(key, last_missed, now)
-                since = now - min(dead_for[key[:PREFIX_BYTES]], self._hide_after)
+                since = now - min(pruned_for[key[:PREFIX_BYTES]], self._hide_after)
                 self._pruned_since[key] = min(since, self._pruned_since.get(key, now))

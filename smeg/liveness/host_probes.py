@@ -1,8 +1,8 @@
 """Schedules ICMP pings through the tunnel to a client whose daemon is silent, to notice when its host fails, too.
 
-One reply is not enough: a laptop that suspends stops its processes before its network, and a peer without a gossip
-connection to a client never hears its daemon. So the host has to go on answering. This module counts the unanswered
-probes. The caller sends them, and reports replies only once the daemon is declared down. Times are monotonic seconds.
+One reply does not prove that the host stays up: a suspending laptop still answers briefly. So the host is probed for as
+long as its daemon is silent, which is for ever on a peer without a gossip connection to it. This module counts the
+unanswered probes. The caller sends them, and reports replies once the daemon is declared down. Times are monotonic.
 """
 
 from __future__ import annotations

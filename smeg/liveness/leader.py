@@ -50,7 +50,6 @@ class Leadership:
         self._random = random
         self._has_heartbeats = has_heartbeats
         self.leader: NodeKey | None = None
-        """As of the last `update`."""
         self._waiting_since = 0.0
         """When the last epoch began, or when the leader took over."""
         self._last_change_at = 0.0
@@ -64,14 +63,15 @@ class Leadership:
         self._waiting_since = self._last_change_at = now
 
     def members_changed(self, now: float) -> None:
-        """Restart the wait for an epoch if this node has had no other leader, so a new one gets the full timeout."""
+        """If this node leads or has no leader, restart the wait, so that a new leader gets the full timeout."""
         if self.leader in (None, self._own):
             self._waiting_since = now
 
     def update(self, now: float) -> None:
-        """Determine the leader, after the members or their states have changed."""
+        """Set `leader`, after the members or their states have changed."""
         self._end_idle(now)
-        leader = next((key for key in self._recipients.members.rings.peers if key not in self._states.offline), None)
+        peers_sorted_by_key = self._recipients.members.rings.peers
+        leader = next((key for key in peers_sorted_by_key if key not in self._states.offline), None)
         if leader != self.leader:
             self.leader = leader
             self._waiting_since = now

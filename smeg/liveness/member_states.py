@@ -180,7 +180,7 @@ class MemberStates:
         return update.state is MemberState.DEAD or (update.state is MemberState.DAEMON_DOWN and not self._restart_grace)
 
     def merge(self, update: StateUpdate, now: float, outdated: bool) -> bool:
-        """Apply an update, and return whether to forward it. `outdated`: the member has answered a later epoch."""
+        """Apply an update, and return whether to forward it. It is `outdated` if the member has answered since."""
         if not self.is_newer(update):
             return False
         self._newest[update.member] = update

@@ -64,7 +64,7 @@ class _Outage(Struct):
     quick_retries: int = QUICK_RETRIES
 
     def add_to_round(self, endpoint: Endpoint, outcome: Outcome) -> Endpoint | None:
-        """Once every dialled endpoint has an outcome, start a new round. Returns one that refused, if none accepted."""
+        """Record an outcome. If it completes the round and no endpoint accepted, return an endpoint that refused."""
         self.round_outcomes[endpoint] = outcome
         if not self.dialled_endpoints or any(each not in self.round_outcomes for each in self.dialled_endpoints):
             return None
@@ -116,7 +116,7 @@ class MonitoredLinks:
         if curve in self._outages or not self._monitored_as(curve) or not self._address_book.endpoints_of(curve):
             return
         dialled_at = self._history(curve).dialled_at
-        # Do not dial a member in a loop that accepts connections and drops them at once.
+        # Avoid a dial loop with a member that accepts connections and drops them at once.
         just_dialled = dialled_at is not None and now < dialled_at + RETRY_SECONDS[0]
         self._outages[curve] = _Outage(now + self._random.uniform(*RETRY_SECONDS) if just_dialled else now)
 

@@ -116,10 +116,11 @@ class Probes:
 
     def beat_received(self, key: NodeKey, lag: float, now: float) -> None:
         member = self.monitored[key]
-        member.lag, member.timeout = lag, self._timeout(key, max(lag, self.grace.assumed_lag(key, now)))
+        member.lag = lag
+        member.timeout = self._timeout(key, max(lag, self.grace.assumed_lag(key, now)))
         if not member.was_heard:
             self.grace.arrived(key, now)
-        member.was_heard = True
+            member.was_heard = True
         member.reset(now)
 
     def note_other_traffic(self, heard: Mapping[NodeKey, float], read_until: float) -> None:
@@ -154,7 +155,6 @@ class Probes:
             member.expect_answer(MISSED_AFTER * member.timeout, now)
 
     def next_check_at(self, is_cut_off: bool) -> float:
-        """When the next ping or timeout is due."""
         pings = [member.ping_at for member in self.monitored.values() if member.waiting_since is not None]
         return min([*pings, *(member.timeout_at() for _, member in self._may_time_out(is_cut_off))], default=inf)
 
@@ -176,6 +176,7 @@ class Probes:
         return due
 
     def _extend_start_grace(self) -> None:
+        """After this node's start, each first heartbeat prolongs the grace period of the members not yet heard."""
         for key, member in self.monitored.items():
             if not member.was_heard and not member.timed_out and member.last_seen < self.grace.start_ends_at(key):
                 member.reset(self.grace.for_all_until)

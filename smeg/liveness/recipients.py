@@ -84,7 +84,7 @@ class Recipients:
         return FLOOD_PAUSE_PER_CLIENT * len(self.own_clients)
 
     def for_heartbeats(self, *, is_quiet: bool) -> tuple[NodeKey, ...]:
-        """The observers that get a heartbeat: only the first two if nothing has changed recently (`is_quiet`). An
+        """The observers that get a heartbeat. On a peer without recent changes (`is_quiet`), only the first two do. An
         isolated client adds some contacts, which reply: see `is_stray_client`."""
         if self.is_peer:
             return self.observers[:PRIMARY_OBSERVERS] if is_quiet else self.observers
@@ -106,17 +106,17 @@ class Recipients:
         return is_client and sender not in self._probes.monitored
 
     def for_answers(self) -> list[NodeKey]:
-        """The members with which this node exchanges the answers to epochs."""
+        """The members with which this node exchanges roll-call answers."""
         return list(_distinct(self._connected_peers, self._isolation.contacts))
 
     def clients_for_answers(self) -> list[NodeKey]:
-        """The clients that get the answers to epochs from this peer: its own, and those among its contacts."""
+        """The clients that get roll-call answers from this peer: its own, and those among its contacts."""
         is_peer = self.members.rings.is_peer
         contacts = [key for key in self._isolation.contacts if not is_peer(key)] if self.is_peer else ()
         return self.without_metered(_distinct(self.own_clients, contacts))
 
     def without_metered(self, keys: Iterable[NodeKey]) -> list[NodeKey]:
-        """Leave out the own clients on metered links. They get only state updates, and replies to their heartbeats."""
+        """Leave out own clients on metered links (paid by volume). They get only updates, and replies to heartbeats."""
         return [key for key in keys if key not in self._metered_clients]
 
     def is_metered_client(self, key: NodeKey) -> bool:

@@ -28,7 +28,6 @@ class Reachability(Enum):
     """The state of the members from which this node could hear: on a client the peers, and on a peer all members."""
 
     NONE = auto()
-    """There is no other member."""
     ALIVE = auto()
     SILENT = auto()
     """All are pruned, or the monitored members do not answer pings."""

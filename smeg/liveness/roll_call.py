@@ -41,6 +41,7 @@ MAX_BACKLOG = 64
 """Epochs that may be entered at once after this process was paused."""
 MAX_FIRST_EPOCH = 2**40
 """The highest number that is accepted for the first epoch that a node learns of."""
+TAG_BYTES = 8
 _EPOCH = struct.Struct(">Q")
 _HEAD = struct.Struct(">QB")
 _BITMAP, _PRESENT, _ABSENT = 0, 1, 2
@@ -65,12 +66,11 @@ class RollCall:
         self.batch_time = min(BATCH_TIME, interval / 8)
         self.epoch = 0
         self._checked_epoch = 0
-        """The last epoch that was checked for silent members."""
         self._member_lists: list[Ranks] = [Ranks.of(())]
         """The current list, followed by earlier ones."""
         self._expected_members = Ranks.of(())
-        self._expected = 0
-        """The same members, which have to answer, as a bitmap over the current list."""
+        self._expected_bits = 0
+        """The members that have to answer, as a bitmap over the current list."""
         self._epochs: dict[int, _Epoch] = {}
         self._newest_readable = self._newest_unreadable = -1
         """The newest epochs for which answers came that refer to a known list of members, and to an unknown one."""
@@ -81,15 +81,14 @@ class RollCall:
         return self._member_lists[0]
 
     def set_members(self, ranks: Ranks, members: Ranks) -> None:
-        """`ranks` is the list to which answers refer, `members` those on it that have to answer. A new member counts as
-        having answered all earlier epochs."""
+        """Answers refer to the list `ranks`. Only its `members` have to answer, and new ones only later epochs."""
         if ranks is self.ranks and members is self._expected_members:
             return
         if ranks is not self.ranks:
             self._switch_list(ranks)
         joined = [members.keys[rank] for rank in members.since(self._expected_members).added_ranks]
         self._expected_members = members
-        self._expected = ranks.everybody if ranks is members else ranks.since(members).translate(members.everybody)
+        self._expected_bits = ranks.everybody if ranks is members else ranks.since(members).translate(members.everybody)
         if self._epochs:
             self._exempt_so_far(ranks.bits(joined))
 
@@ -142,7 +141,7 @@ class RollCall:
         return rank is not None and bool(self._missing_since(epoch) >> rank & 1)
 
     def _missing_since(self, epoch: int) -> int:
-        missing = self._expected
+        missing = self._expected_bits
         for number, each in self._epochs.items():
             if number >= epoch:
                 missing &= ~(each.answered | each.exempt)
@@ -204,7 +203,6 @@ class RollCall:
         return [(epoch, 1 << rank)]
 
     def keys(self, bits: int) -> list[NodeKey]:
-        """The members in a bitmap."""
         return [self.ranks.keys[rank] for rank in ranks_in(bits)]
 
     def message(self, epochs: Iterable[int]) -> bytes:
@@ -221,24 +219,24 @@ class RollCall:
         """The members that have answered neither the newest epoch nor the one before it, as bits by rank."""
         if (before := self._epochs.get(self.epoch - 1)) is None:
             return 0
-        return self._expected & ~(before.answered | before.exempt | self._epochs[self.epoch].answered)
+        return self._expected_bits & ~(before.answered | before.exempt | self._epochs[self.epoch].answered)
 
     def history(self) -> bytes:
         """The payload with all answers that are remembered."""
         return self.message(self._epochs)
 
     def answers_due_at(self) -> float:
-        """When the time for answers to the newest epoch is over."""
+        """When the answer window of the newest epoch ends."""
         return self._epochs[self.epoch].seen_at + self.grace
 
     def next_check_at(self) -> float | None:
-        """When the time for answers is over for the oldest epoch that has not been checked."""
+        """When the answer window of the oldest unchecked epoch ends."""
         if self._checked_epoch == self.epoch:
             return None
         return min(each.seen_at for epoch, each in self._epochs.items() if epoch > self._checked_epoch) + self.grace
 
     def take_epoch_to_check(self, now: float) -> int:
-        """At `next_check_at` or later: the newest epoch whose time for answers is over."""
+        """At `next_check_at` or later: the newest epoch whose answer window has ended."""
         self._checked_epoch = max(epoch for epoch, each in self._epochs.items() if now >= each.seen_at + self.grace)
         return self._checked_epoch
 
@@ -249,7 +247,7 @@ class RollCall:
         if any(at not in self._epochs for at in range(oldest, epoch + 1)) or not self._were_spaced_out(oldest, epoch):
             return []
         missing = self._missing_since(oldest)
-        if self._newest_unreadable >= oldest and self._has_outdated_list(answered=self._expected & ~missing):
+        if self._newest_unreadable >= oldest and self._has_outdated_list(answered=self._expected_bits & ~missing):
             return []
         return [key for key in self.keys(missing) if key != self._own]
 
@@ -268,8 +266,8 @@ def read(items: list[bytes]) -> tuple[int, bytes, list[bytes]]:
     """The newest epoch, the tag of the list, and the answers in a payload. Raises `RemoteError`."""
     if not items or len(items) > KEPT_EPOCHS + 1:
         raise RemoteError("malformed", "the refresh has no epoch, or too many")
-    (head,) = expect(items[:1], 16)
-    return _EPOCH.unpack(head[:8])[0], head[8:], items[1:]
+    (head,) = expect(items[:1], _EPOCH.size + TAG_BYTES)
+    return _EPOCH.unpack_from(head)[0], head[_EPOCH.size :], items[1:]
 
 
 def ranks_in(bits: int) -> list[int]:

@@ -37,12 +37,12 @@ MAX_LIVE_ANNEXES = MAX_ANNEXES - MAX_TOMBSTONES
 
 
 def non_route_bodies(advertised: m.AdvertisementsChanged) -> dict[str, bytes]:
-    """By label, the bodies with this node's IPv4 host number, its shared subnets, the seconds for which it has held
-    disputed addresses (`seniority`), its upstream exit nodes (`chain`), and the prefixes that it cannot forward to."""
+    """By label, the non-empty bodies with the routing state other than routes."""
     bodies = {
         ipv4.LABEL: ipv4.body(advertised.number) if advertised.number else b"",
         # Even an empty list of subnets asks all members to have IPv4 addresses.
         shares.LABEL: shares.body(advertised.shares) if advertised.shares or advertised.ipv4_for_all else b"",
+        # How long this node has held disputed addresses, its upstream exit nodes, and prefixes it cannot forward to.
         seniority.LABEL: seniority.body(advertised.held_for),
         exit_chains.LABEL: exit_chains.body(advertised.chain),
         withheld_offers.LABEL: withheld_offers.body(advertised.withheld),
@@ -64,14 +64,14 @@ class OwnAnnexes:
         self._replicated: Mapping[str, Annex] = {}
         """This node's annexes as the local replica of the mesh's documents has them."""
         self.has_changes = False
-        self._publish_at = 0.0
+        self._sign_at = 0.0
         self._left_out = 0
 
     def begin(self, record: OwnRecordWriter, on_disk: Iterable[Annex], now: float) -> None:
         self._writer = AnnexWriter(self._mesh, self._identity, record, on_disk)
         self._writer.merge(self._replicated.values())
         self._resume_evictions(self._writer)
-        self._publish_at = now if self._writer.empty else now + RESTART_DELAY
+        self._sign_at = now if self._writer.empty else now + RESTART_DELAY
 
     def set_advertisements(self, message: m.AdvertisementsChanged) -> None:
         self._routing_state = message
@@ -85,7 +85,7 @@ class OwnAnnexes:
         has_newer = self._writer.merge(self._replicated.values())
         if has_newer:
             self.has_changes = True
-            self._publish_at = max(self._publish_at, now + CONFLICT_DELAY)
+            self._sign_at = max(self._sign_at, now + CONFLICT_DELAY)
             self._resume_evictions(self._writer)
         return has_newer
 
@@ -120,7 +120,7 @@ class OwnAnnexes:
     def next_revision_at(self) -> float | None:
         """When to call `sign_changes`. None if nothing has changed, or before `begin` and `set_advertisements`."""
         is_ready = self._writer is not None and self._routing_state is not None
-        return self._publish_at if is_ready and self.has_changes else None
+        return self._sign_at if is_ready and self.has_changes else None
 
     def sign_changes(self, now: float) -> tuple[bytes, ...]:
         """Sign the annexes that differ from the newest ones. Call this only when `next_revision_at` has come."""
@@ -134,7 +134,7 @@ class OwnAnnexes:
         bodies |= bodies_of_advertisements(self._mesh, chosen.advertisements, chosen.foreign_proofs, self._identity)
         documents = self._writer.sign_changes(bodies)
         if documents:
-            self._publish_at = now + MIN_INTERVAL
+            self._sign_at = now + MIN_INTERVAL
         return documents
 
     def problems(self) -> list[Problem]:

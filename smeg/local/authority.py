@@ -165,18 +165,18 @@ class Authority:
         return certificate, seed
 
     def invite(self, arguments: InviteRequest, contacts: tuple[Contact, ...]) -> tuple[Secret, tuple[bytes, ...]]:
-        """Create a token that names `contacts` as bootstrap peers. Returns it with the documents to publish: the
-        admin's certificate, then the invitation. Raises `LocalError`."""
+        """Create a token with `contacts` as bootstrap peers, usable until `deadline`, for certificates that last `term`
+        seconds. Returns it, and the admin's certificate and the invitation to publish. Raises `LocalError`."""
         admin, seed = self.admin()
         check_clock(self._wall())
         role, prefixes = Role(arguments.get("role", "peer")), _parse_prefixes(arguments.get("prefixes", ()))
         via = _bootstrap_addresses(arguments.get("via", ()), contacts)
         if len(prefixes) > MAX_PREFIXES:
             raise LocalError("bad-argument", f"an invitation can have at most {MAX_PREFIXES} prefixes", _SEE_HELP)
-        expires, is_ephemeral = self._latest_expiry(admin), arguments.get("ephemeral", False)
-        grant = Grant(role, prefixes, exit=arguments.get("exit", False), expires=expires, ephemeral=is_ephemeral)
+        grant_ends, is_ephemeral = self._latest_expiry(admin), arguments.get("ephemeral", False)
+        grant = Grant(role, prefixes, exit=arguments.get("exit", False), expires=grant_ends, ephemeral=is_ephemeral)
         token_key, uses = new_secret(self._entropy), arguments.get("uses", 1)
-        deadline = min(self._wall() + arguments.get("expires", TOKEN_HOURS * 3600), expires)
+        deadline = min(self._wall() + arguments.get("expires", TOKEN_HOURS * 3600), grant_ends)
         key, serial, term = node_key(token_key), self._wall(), CERTIFICATE_LIFETIME
         invite = new_invite(admin.document, seed, key, serial, uses=uses, deadline=deadline, grant=grant, term=term)
         token = write_token(self._stored.name, admin.document, invite, token_key, contacts, via)

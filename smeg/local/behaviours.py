@@ -31,7 +31,8 @@ from smeg.model.membership.record_settings import MeshSettings
 
 
 class Behaviours:
-    """The named attributes are those that `command_queue.py` or `core.py` call directly."""
+    """The named attributes are those that `command_queue.py` or `core.py` call directly. `HistoryLists` signs the index
+    of the audit log, and `ReflectorChoice` picks the members that help to detect a second daemon with these keys."""
 
     def __init__(self, context: MeshContext, settings: MeshSettings) -> None:
         self.context = context

@@ -108,7 +108,7 @@ class ContactAttempts:
         self._give_up_at = min(self._give_up_limit, max(self._give_up_at, self._next_contact_at))
 
     def link_failed(self, message: m.LinkFailed, now: float) -> None:
-        """Remember the reason. If all endpoints of this contact have failed, go on to the next contact."""
+        """Note a failure, which is `silent` if it timed out. Once all endpoints have failed, ask the next contact."""
         self.connected.discard(message.curve)
         self._handshake_timed_out |= message.handshake_timed_out
         if message.silent and message.endpoint not in self._failures:

@@ -47,6 +47,7 @@ class MeshContext:
         self.directory = MemberDirectory(node_key(keys.identity), stored.id, stored.name)
         self.authority = Authority(stored, verifier, entropy, wall, keys.identity)
         self.setting_signer = SettingSigner(stored.id, self.authority, self.directory, wall)
+        # New access rules must have a higher version than the last saved ones, even if the database was lost.
         self.setting_signer.continue_above(RULES, stored.manifest.rules_version)
         self.committer = Committer(stored)
         self.publisher = Publisher(self.directory, keys.identity, self.committer)

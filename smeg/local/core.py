@@ -4,7 +4,8 @@
 is a member and its signed record is on disk, and `MeshStopped` when the node has left, was removed or failed to join.
 
 Each background task is a `Behaviour`. The `Committer` writes changes to disk before they are gossiped. The `Publisher`
-signs this node's record and its annexes, the documents that it publishes beside the record.
+signs this node's record and its annexes, the documents that it publishes beside the record. A *dial-back* tests whether
+this node accepts connections. Its `presence` reports say when it last saw other members.
 """
 
 from __future__ import annotations
@@ -231,7 +232,7 @@ class Mesh(Scheduled):
             writer.resume(on_disk.record)
         elif self._origin is Origin.RESUMED:
             writer.resume_without_record(context.random)
-            _set_first_expiry(writer, max(context.wall(), on_disk.certified.admitted_at))
+            _start_lease(writer, max(context.wall(), on_disk.certified.admitted_at))
         self._publisher.begin(writer, on_disk.annexes, now)
         self._behaviours.renewer.resume(on_disk.annexes)
         self._recovery.begin(now)
@@ -259,7 +260,7 @@ class Mesh(Scheduled):
         self._handshake = None
         self._committer.stored = replace(self._committer.stored, admission=result.admission, contacts=result.contacts)
         writer = self._new_writer(result.certified)
-        _set_first_expiry(writer, result.certified.admitted_at)
+        _start_lease(writer, result.certified.admitted_at)
         if result.earlier_counter:
             # Invalidate what this node published in its earlier membership: annexes below the `floor` are void.
             writer.raise_counter(result.earlier_counter)
@@ -273,7 +274,7 @@ class Mesh(Scheduled):
         return OwnRecordWriter(self._context.mesh, self._context.keys.identity, wanted, certified)
 
     def _save_first_record(self, now: float, rules: tuple[bytes, ...] = ()) -> list[Message]:
-        """Save the mesh's files, this node's certificates and record, and the documents with the access rules."""
+        """Save the files, certificates, record and access rules. Report any endpoints typed in an invitation code."""
         self._lifecycle.enter(State.SAVING)
         self._behaviours.presence.begin(now)
         self._behaviours.role.update_record()
@@ -283,16 +284,16 @@ class Mesh(Scheduled):
         is_record_new = may_sign and writer.sign_if_changed() is not None
         documents = (*stored.admission, *rules, self._publisher.record.raw)
 
-        # A full disk must not stop a mesh that worked before. If the record is new, the write is repeated until it
-        # succeeds. Otherwise everything is on disk already.
+        # A full disk must not stop a mesh that worked before.
         def failed(problem: Problem, now: float) -> list[Message]:
             if self._origin is Origin.RESUMED:
                 return [m.Publish(stored.id, documents), *self._first_record_saved(now)]
             return self._stop(problem)
 
-        retry, saved = self._origin is Origin.RESUMED and is_record_new, self._first_record_saved
+        # Only a new record has to be retried. Everything else of a resumed mesh is on disk already.
+        retry = self._origin is Origin.RESUMED and is_record_new
+        saved = self._first_record_saved
         self._committer.commit(Change(files=stored, documents=documents, retry=retry, on_saved=saved, on_failed=failed))
-        # Report the endpoints, if any, that the user typed as part of an invitation code.
         return self._behaviours.contacts.report_code_endpoints()
 
     def _first_record_saved(self, now: float) -> list[Message]:
@@ -327,7 +328,7 @@ class Mesh(Scheduled):
         return [m.MeshStopped(self._context.mesh, problem)]
 
 
-def _set_first_expiry(writer: OwnRecordWriter, time: int) -> None:
-    """Set the expiry of an ephemeral member's first record, but no tally (count of token uses). `time` is Unix time."""
+def _start_lease(writer: OwnRecordWriter, time: int) -> None:
+    """If this node is ephemeral, start the lease that keeps it from being garbage-collected. `time` is Unix time."""
     if writer.certified.grant.ephemeral:
         writer.set_expiry_and_tally(time + EPHEMERAL_LEASE_SECONDS)

@@ -3,6 +3,7 @@
 It caches the latest updates from the Membership and Heartbeat actors. Some nodes are not in `members`: *hidden* ones
 are offline ephemeral members, *quarantined* ones joined with an overused token, and *forgotten* ones were removed by
 `forget` until they return. A `Contact` is a peer's gossip key (ZeroMQ CURVE) and endpoints, for bootstrapping.
+An *offline* member is either pruned ("dead" in field names), or only its daemon is down.
 """
 
 from __future__ import annotations
@@ -115,19 +116,17 @@ class MemberDirectory:
         return any(key != self.own and self.is_up(key) for key in self.members)
 
     def contacts(self, limit: int, code_endpoints: Mapping[bytes, Endpoint] | None = None) -> tuple[Contact, ...]:
-        """The contacts of at most `limit` peers. Dead peers come last.
-
-        `code_endpoints` has the endpoints at which short invitation codes were redeemed, by the inviter's CURVE key.
-        These inviters come first, unless the endpoint is a private address that the inviter publishes anyway: a saved
-        copy of that address may soon belong to another host.
-        """
+        """The contacts of at most `limit` peers: inviters first, dead peers last. `code_endpoints` has the endpoints at
+        which short invitation codes were redeemed, by the inviter's CURVE key."""
         inviters = []
         for curve, endpoint in (code_endpoints or {}).items():
             holder = self.members.holder(curve)
             if holder is None:
                 continue
             published = self.members[holder].record.gossip
-            if not is_private(endpoint.host) or all(endpoint.host != each.host for each in published):
+            # A saved copy of a private address may soon belong to another host, so the published one is preferred.
+            is_published_private = is_private(endpoint.host) and any(endpoint.host == each.host for each in published)
+            if not is_published_private:
                 inviters.append(Contact(curve, published, endpoint))
         listed = {contact.curve for contact in inviters}
         in_order = chain(self._live_peers(), self._peers(lambda member: not self._seems_alive(member)))
@@ -173,7 +172,6 @@ class MemberDirectory:
         return is_time_limited(certified, self.issuers.get(certified.admin))
 
     def is_up(self, node: NodeKey) -> bool:
-        """Whether a member is neither offline nor pruned."""
         return node not in self._offline and node not in self._pruned
 
     def is_pruned(self, node: NodeKey) -> bool:

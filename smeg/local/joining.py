@@ -105,8 +105,8 @@ class JoinHandshake:
         self._verifier = verifier
         self._attempts = ContactAttempts(token, now)
         self._search = BootstrapSearch(token, x25519_public(keys.curve), verifier, now)
-        term = token.invite.term
-        self._grant = replace(grant, expires=min(grant.expires, wall + term)) if term else grant
+        lifetime_seconds = token.invite.term
+        self._grant = replace(grant, expires=min(grant.expires, wall + lifetime_seconds)) if lifetime_seconds else grant
         self._serials = _Serials(wall)
         self.certificate = self._new_certificate()
         self._received_certificates: dict[bytes, Certificate] = {}
@@ -116,9 +116,9 @@ class JoinHandshake:
     def _new_certificate(self) -> Document:
         keys, token = self._keys, self._token
         proof = prove_keys(token.mesh, keys.node, keys.wireguard, keys.curve)
-        public = x25519_public(keys.wireguard), x25519_public(keys.curve)
+        wireguard, curve = x25519_public(keys.wireguard), x25519_public(keys.curve)
         serial, grant = self._serials.current, self._grant
-        return new_node(token.invite.document, token.seed, keys.node, *public, serial=serial, grant=grant, proof=proof)
+        return new_node(token.invite.document, token.seed, keys.node, wireguard, curve, serial, grant, proof)
 
     def poll(self, schedule: Schedule) -> list[Message]:
         if self.result is not None or self.problem is not None:
@@ -230,8 +230,8 @@ class JoinHandshake:
 def join_again(
     context: MeshContext, role: OwnRole, alarms: MembershipAlarms, contacts: StoredContacts, request: m.Request
 ) -> list[Message]:
-    """Handle a token for a mesh that this node is already in. If all members have changed their addresses, the token's
-    contacts reconnect this node."""
+    """Handle a token for a mesh that this node is already in. Its contacts reconnect a node that has lost all members.
+    If it came from a short code, `given_at` is the endpoint that served it, which the first contact has as `found`."""
     alarms.check_member()
     stored, publisher, arguments = context.committer.stored, context.publisher, request.arguments
     token = read_token(str(arguments.get("token", "")), str(arguments.get("given_at", "")))

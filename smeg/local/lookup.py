@@ -81,6 +81,7 @@ def find_node_or_device(context: MeshContext, text: str) -> NodeKey | FoundDevic
 
 @handles(IDENTIFY)
 def identify(context: MeshContext, arguments: IdentifyRequest) -> Change[IdPrefixMatch]:
+    """Say which other node a text matches by id prefix, for the user to confirm. None if a name or device matches."""
     directory, text = context.directory, arguments["node"]
     node = find_node_or_device(context, text) if arguments.get("devices") else find_node(directory, text)
     if isinstance(node, FoundDevice) or node == directory.own or _has_name(directory, node, text):

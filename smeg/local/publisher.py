@@ -100,10 +100,10 @@ class Publisher:
                 if self._writer.merge_members(message.members):
                     self._conflicts.note_conflict(now)
             case m.DuplicatePaused() if self._writer is not None:
-                # Members with the duplicate's record connect to the duplicate, so that record may never arrive here.
+                # The other daemon has stepped down. Skip past its counter, because its last record may never arrive.
                 self._writer.raise_counter(message.counter + COUNTER_SKIP)
                 self._writer.supersede(self.record)
-                self._conflicts.end()
+                self._conflicts.clear()
             case m.RecordUpkeep() if self._writer is not None:
                 # A renewed lease for an ephemeral member, or a new tally: the signed counts of token uses.
                 self._writer.set_expiry_and_tally(message.lease_end, message.tally)
@@ -183,8 +183,7 @@ class ConflictBackoff:
         self._last_conflict_at = now
         self.paused_until = now + self._backoff.failed(now)
 
-    def end(self) -> None:
-        """Clear the conflict, because the other daemon has stepped down."""
+    def clear(self) -> None:
         self._last_conflict_at, self.paused_until = None, 0.0
 
     def act(self, schedule: Schedule) -> None:

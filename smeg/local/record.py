@@ -29,7 +29,7 @@ from smeg.model.membership.members import Members
 from smeg.replacing import replace
 
 COUNTER_JUMP = 2**20
-"""After a loss of the database, the counter jumps by a random multiple of this, far above any value used before."""
+"""After a loss of the database, the counter jumps by a random multiple of this. A higher record is superseded later."""
 
 
 def contents_of(record: Record) -> OwnRecord:
@@ -64,6 +64,7 @@ class OwnRecordWriter:
         return Role.CLIENT if self.wanted.client else self.certified.role
 
     def resume(self, record: Record) -> None:
+        """Keep the learned fields of the record on disk. `collision` counts the moves to another overlay address."""
         self.raise_counter(record.counter)
         self.wanted = replace(
             self.wanted,
@@ -106,10 +107,7 @@ class OwnRecordWriter:
         """Force a new record above this one, unless a newer one exists already."""
         if self.record is None or self.record.counter <= record.counter:
             self.raise_counter(record.counter)
-            self._force_new_record()
-
-    def _force_new_record(self) -> None:
-        self._written = None
+            self._written = None
 
     def has_changed_relay(self) -> bool:
         published_via = self.record.via if self.record is not None else ()
@@ -177,7 +175,7 @@ class OwnRecordWriter:
         self.wanted = replace(self.wanted, earlier_holders=earlier_holders)
 
     def set_expiry_and_tally(self, lease_end: int, tally: bytes | None = None) -> None:
-        """Set what the garbage collection of ephemeral members needs: the expiry, which never decreases, and the
+        """Set what the garbage collection of ephemeral members needs: `lease_end`, which never decreases, and the
         `tally` (counts of token uses), if one is given."""
         self.wanted = replace(self.wanted, lease_end=max(self.wanted.lease_end, lease_end))
         if tally is not None:
@@ -200,7 +198,7 @@ class OwnRecordWriter:
     def revert_profile(self, profile: NodeProfile) -> None:
         """Roll back to this profile, because the newest record could not be saved."""
         self.wanted = replace(self.wanted, profile=profile)
-        self._force_new_record()
+        self._written = None
 
     def leave(self, wall: int) -> Document:
         """Sign the document by which this node leaves the mesh. `wall` is in Unix seconds."""

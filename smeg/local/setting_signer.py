@@ -26,9 +26,11 @@ from smeg.replacing import replace
 
 
 class _Harm(IntEnum):
+    """What overwriting a slot costs, least first."""
+
     NONE = 0
     LOSES_SUPERSEDED_CHANGE = 1
-    RISKS_CHANGE = 2
+    MAY_LOSE_CHANGE = 2
     LOSES_CHANGE = 3
 
 
@@ -114,7 +116,7 @@ class SettingSigner:
         first = max(state.highest_number, self._last.get(state.name, 0)) + 1
 
         def cost(number: int) -> tuple[_Harm, int]:
-            key = per_admin_key(setting_key(state.name, number, 0), b"", signer)
+            key = per_admin_key(setting_key(state.name, number, part=0), invite=b"", by=signer)
             replaced = next((each for each in state.versions if each.setting.key == key), None)
             if replaced is None:
                 return _Harm.NONE, 0
@@ -122,7 +124,7 @@ class SettingSigner:
             # Of two superseded changes, the older one is overwritten.
             return harm, replaced.number if harm is _Harm.LOSES_SUPERSEDED_CHANGE else 0
 
-        return min(first, first + 1, key=cost)
+        return min(first, first + 1, key=cost)  # These two numbers cover both slots.
 
 
 def _causal_context(state: MergedState, seen: VersionVector) -> CausalContext:
@@ -143,10 +145,10 @@ def _harm_of_overwriting(
         # Each admin keeps its own concurrent change, because other admins may overwrite their copies of it.
         is_authors_last_version = replaced.setting.by == change.by and change.by not in other_signers
         stays_needed = is_concurrent and not (is_permanent or is_being_copied)
-        return _Harm.RISKS_CHANGE if is_authors_last_version and stays_needed else _Harm.NONE
+        return _Harm.MAY_LOSE_CHANGE if is_authors_last_version and stays_needed else _Harm.NONE
     if is_being_copied:
         # A long value is split into several documents. While these arrive, neither version is complete.
-        return _Harm.RISKS_CHANGE if len(replaced.setting.value) > PART_BYTES else _Harm.NONE
+        return _Harm.MAY_LOSE_CHANGE if len(replaced.setting.value) > PART_BYTES else _Harm.NONE
     if is_concurrent:
         return _Harm.LOSES_CHANGE
     # A superseded change takes effect again if the later ones are rolled back.

@@ -87,7 +87,7 @@ def renew_admins(context: MeshContext) -> None:
 
 
 def _certify(context: MeshContext, key: NodeKey, serial: int, grant: Grant, renewed_at: int = 0) -> tuple[bytes, ...]:
-    """Certify `key` as an admin with the root key. Only a renewal has a time."""
+    """Certify `key` as an admin. `serial` is the certificate's. `renewed_at` is that of the change: 0 if it is new."""
     signer, root = context.authority.root()
     certificate = context.verifier.read(new_admin(root, key, serial, grant).raw)
     assert isinstance(certificate, AdminCertificate)

@@ -49,7 +49,7 @@ def _parse_annex(body: bytes) -> tuple[bytes, ...]:
 
 
 def offered_certificates(body: bytes, containing: bytes = b"") -> Iterator[bytes]:
-    """The documents in an annex that contain the bytes `containing`. Empty if the annex is malformed."""
+    """The documents in an annex that contain the bytes `containing`. `reads_bytes` finds none in a malformed one."""
     return (raw for raw in _parse_annex(body) if containing in raw)
 
 
@@ -129,7 +129,7 @@ class CertificateRenewer(Behaviour):
 
     def act(self, schedule: Schedule) -> list[Message]:
         if self._authority.has_root() != self._had_root:
-            # The owner may have brought the root key only for a moment, to renew the admins.
+            # The owner may have brought the root key, which certifies admins, only for a moment to renew them.
             self._had_root, self._check_at = self._authority.has_root(), _AT_ONCE
         # Before the members are known, the certificates that were resumed would be dropped.
         if self._grace_ends_at is None or not schedule.is_due(self._check_at):
@@ -179,10 +179,9 @@ class CertificateRenewer(Behaviour):
     def members_with_old_permissions(self) -> list[Member]:
         """The other members that have not adopted the changed permissions that this node offers them."""
         all_members = self._directory.all_members()
-        offers = ((all_members[node], each) for node, each in self._pending.items() if node in all_members)
-        changing = ((member, each) for member, each in offers if _changes_permissions(each, member))
-        waiting = (member for member, each in changing if self._is_still_needed(member, each))
-        return [member for member in waiting if member.key != self._directory.own]
+        nodes = (node for node in self._pending if node in all_members and node != self._directory.own)
+        changing = (all_members[node] for node in nodes if _changes_permissions(self._pending[node], all_members[node]))
+        return [member for member in changing if self._is_still_needed(member, self._pending[member.key])]
 
     def offer(self, member: Member, grant: Grant) -> None:
         """Offer a member a certificate with other permissions. Raises `LocalError`."""
@@ -197,8 +196,8 @@ class CertificateRenewer(Behaviour):
         others = (each for node, each in self._pending.items() if node != certificate.key)
         return sum(len(each.document.raw) for each in (certificate, *others)) <= ANNEX_BYTES
 
-    def _try_add(self, certificate: NodeCertificate) -> bool:
-        """Offer a certificate if it fits into the annex, or is the only one. Returns whether it is offered."""
+    def _try_offer(self, certificate: NodeCertificate) -> bool:
+        """Offer a certificate if it fits, and return whether it does. A lone one always does, or it would expire."""
         has_room = self._pending.keys() <= {certificate.key} or self._fits(certificate)
         if has_room:
             self._pending[certificate.key] = certificate
@@ -221,8 +220,9 @@ class CertificateRenewer(Behaviour):
             wireguard, proof, former = request.wireguard, request.proof, request.former(certified, wall)
         elif former is not None and former.until <= wall:
             former = None
-        keys, renewal = (certified.node, wireguard, certified.curve), replace(renewal, former=former)
-        document = new_node(admin.document, secret, *keys, certified.serial, grant, proof=proof, renewal=renewal)
+        renewal = replace(renewal, former=former)
+        node, curve = certified.node, certified.curve
+        document = new_node(admin.document, secret, node, wireguard, curve, certified.serial, grant, proof, renewal)
         return self._parse(document.raw)
 
     def _parse(self, raw: bytes) -> NodeCertificate:
@@ -253,7 +253,7 @@ class CertificateRenewer(Behaviour):
             is_new_request = pending is None and request is not None and is_responsible_for(node)
             if is_new_request or (pending is not None and not _has_wanted_keys(pending, member, request)):
                 grant = self.newest_grant(member)
-                self._try_add(self._sign(member, replace(grant, expires=min(grant.expires, admin_expires))))
+                self._try_offer(self._sign(member, replace(grant, expires=min(grant.expires, admin_expires))))
 
     def _renew_expiring(self, admin_expires: int) -> None:
         """Renew certificates past half their lifetime, the most urgent first, while they fit into the annex. A member
@@ -273,5 +273,5 @@ class CertificateRenewer(Behaviour):
             and is_responsible_for(member.key)
         ]
         for member in sorted(due, key=lambda member: member.certified.expires):
-            if not self._try_add(self._sign(member, replace(member.certified.grant, expires=until))):
+            if not self._try_offer(self._sign(member, replace(member.certified.grant, expires=until))):
                 break

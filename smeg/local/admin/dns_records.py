@@ -1,8 +1,8 @@
 """Handles the commands by which an admin adds and removes DNS records and split DNS domains.
 
 All records are one mesh-wide setting: a last-writer-wins map from a record's key to a `RecordWrite`, which has the
-record or a tombstone. A key is relative to the mesh's zone, or ends in a dot if the name is outside that zone. A *site*
-names the location of a shared subnet, and so tells overlapping subnets apart.
+record or a tombstone. A key is relative to the mesh's zone, or ends in a dot if the name is outside that zone. Without
+wildcard and final dot, it is the record's `base`. A *site* names a location, and so tells overlapping subnets apart.
 """
 
 from __future__ import annotations
@@ -65,10 +65,10 @@ class DnsRecordCommands:
         members = self._directory.all_members()
         servers = {each: each.text(lambda node: members[node].record.name) for each in record.servers}
         denied = {each: members_denied_access(self._context, each) for each in servers}
-        refused = dict.fromkeys(chain.from_iterable(denied.values()))
+        all_denied = dict.fromkeys(chain.from_iterable(denied.values()))
         warnings = [access_denied_warning(names, servers[each], each.port) for each, names in denied.items() if names]
         warnings += old_version_warnings(self._context.facts, [record])
-        return self._write(record.key, record, servers=servers.values(), refused=refused, warnings=warnings)
+        return self._write(record.key, record, servers=servers.values(), denied=all_denied, warnings=warnings)
 
     @method_handles(commands.REMOVE_NAME)
     def remove(self, arguments: commands.RecordArguments) -> Change[commands.ChangedName]:
@@ -129,16 +129,16 @@ class DnsRecordCommands:
                 raise LocalError("name-taken", f"{key} already resolves to a device", "choose another name")
 
     def _write(
-        self, key: str, record: DnsRecord | None, servers: _Texts = (), refused: _Texts = (), warnings: _Texts = ()
+        self, key: str, record: DnsRecord | None, servers: _Texts = (), denied: _Texts = (), warnings: _Texts = ()
     ) -> Change[commands.ChangedName]:
         """Write the record, or a tombstone for None. An unchanged entry is signed only to resolve a conflict."""
         merged = self._directory.facts.settings.merged_names
-        has_conflict = key in merged.lost
-        is_changed = key not in merged.writes or merged.writes[key].record != record or has_conflict
+        overrode_concurrent_write = key in merged.lost
+        is_changed = key not in merged.writes or merged.writes[key].record != record or overrode_concurrent_write
         response = commands.ChangedName(
             name=self._full_name(key),
             domain=record.base if record is not None and record.is_external else None,
-            refused=list(refused),
+            refused=list(denied),
             servers=list(servers),
             warnings=list(warnings),
             changed=is_changed,

@@ -53,10 +53,12 @@ def evict(context: MeshContext, arguments: EvictRequest) -> Change[Evicted]:
     targets = [target] if target is not None else []
     if with_admitted:
         targets += admitted_transitively(directory.all_members(), node, directory.own)
+
     evictions = _plan_evictions(directory, targets)
     documents: list[bytes] = []
     for effects in evictions:
         documents += [*_sign_eviction(context, effects, reason), *remove_if_admin(context, effects.target)]
+
     invites = {effects.target.certified.joined_with for effects in evictions}
     removed = [each for effects in evictions for each in (effects.target, *effects.removed)]
     response: Evicted = {
@@ -79,9 +81,8 @@ def _plan_evictions(directory: MemberDirectory, targets: list[Member]) -> list[E
         member = queue.popleft()
         if member.key not in evictions:
             effects = evictions[member.key] = effects_of_evicting(member, directory.with_hidden, directory.quarantined)
-            # A certificate that an admin has renewed has no `parent`: it no longer depends on the admitting node.
-            needs_own_eviction = [each for each in effects.removed if each.certified.parent is None]
-            queue += needs_own_eviction
+            # A renewed certificate has no `parent`, the admitting node, and so needs an eviction of its own.
+            queue += [each for each in effects.removed if each.certified.parent is None]
     return list(evictions.values())
 
 
@@ -119,9 +120,9 @@ def _sign_eviction(context: MeshContext, effects: EvictionEffects, reason: str) 
     by, serial, invite = admin.document, target.certified.serial, target.certified.joined_with
     exempt = key_prefixes(effects.exempt_keys)
     legacy = seal_evict(mesh, target.key, serial, by, secret, staying=exempt, reason=reason, invite=invite, at=wall)
-    listed, closes_invite = _keys_to_list(effects)
+    permanent_exempt, closes_invite = _keys_to_list(effects)
     eviction = read_as_eviction(legacy)
-    permanent = seal_permanent_eviction(mesh, eviction, by, secret, staying=listed, closed=closes_invite, at=wall)
+    permanent = seal_permanent_eviction(mesh, eviction, by, secret, permanent_exempt, closed=closes_invite, at=wall)
     signed = [by, legacy, permanent]
     if (earlier := _replaced_eviction(context.directory, target.key)) is not None:
         signed.append(seal_permanent_eviction(mesh, earlier, by, secret, earlier.staying, earlier.closed, at=wall))
@@ -196,7 +197,7 @@ def _is_exempt(certified: CertifiedNode, target: Member) -> bool:
 
 
 def _is_other_invite_user(certified: CertifiedNode, target: Member) -> bool:
-    """Whether another node has used the invitation of `target`, and its certificate does not depend on `target`."""
+    """Whether this is another node's unrenewed certificate from the invitation of `target`, but independent of it."""
     if certified.invite is None or certified.invite != target.certified.joined_with or certified.node == target.key:
         return False
     return all(each.countersigner != target.key for each in certified.with_ancestors())

@@ -2,7 +2,8 @@
 
 It is published in two formats (`smeg/model/devices/evictions.py`): as a mesh-wide setting, which outlasts the admin's
 membership, and in an annex, a signed document that the admin's node publishes beside its record. Release 1.3 and older
-read only the annex. The `facts` are the state that is derived from the mesh's documents.
+read only the annex. The `directory` is the in-memory view of the mesh, and its `facts` are derived from the mesh's
+documents. The `committer` saves and publishes a `Change`, and with `retry` repeats a failed write.
 """
 
 from __future__ import annotations

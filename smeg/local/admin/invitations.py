@@ -68,7 +68,7 @@ def list_tokens(context: MeshContext, arguments: InMesh) -> Change[Tokens]:
 
 
 def usable_tokens(context: MeshContext, invites: Collection[bytes | None]) -> list[TokenRow]:
-    selected = {key: each for key, each in _invites(context.directory).items() if key in invites}
+    selected = {hash_: each for hash_, each in _invites(context.directory).items() if hash_ in invites}
     return [row for row in _token_rows(context, selected) if row["state"] == "valid"]
 
 
@@ -77,17 +77,17 @@ def _token_rows(context: MeshContext, invites: Mapping[bytes, InviteCertificate]
     users, uses, cancelled = _current_users(directory), directory.use_counts(), _cancelled(directory)
     rows: list[TokenRow] = [
         {
-            "id": _token_id(key),
-            "state": "cancelled" if key in cancelled else _token_state(context, invitation, uses[key]),
+            "id": _token_id(hash_),
+            "state": "cancelled" if hash_ in cancelled else _token_state(context, invitation, uses[hash_]),
             "made": invitation.serial,
             "expires": invitation.deadline,
             "uses": invitation.uses,
-            "used": uses[key],
-            "used_by": sorted(each.record.name for each in users.get(key, ()) if not directory.is_hidden(each.key)),
+            "used": uses[hash_],
+            "used_by": sorted(each.record.name for each in users.get(hash_, ()) if not directory.is_hidden(each.key)),
             "ephemeral": invitation.grant.ephemeral,
             **grant_as_json(invitation.grant),
         }
-        for key, invitation in invites.items()
+        for hash_, invitation in invites.items()
     ]
     return sorted(rows, key=lambda row: (row["made"], row["id"]))
 
@@ -103,13 +103,13 @@ def _token_state(context: MeshContext, invitation: InviteCertificate, used: int)
 @handles(commands.CANCEL_TOKEN)
 def cancel_token(context: MeshContext, arguments: commands.CancelTokenRequest) -> Change[CancelledToken]:
     directory = context.directory
-    key = _find_invitation(directory, arguments["token"])
-    users = _current_users(directory).get(key, [])
-    response = CancelledToken(id=_token_id(key), used_by=sorted(each.record.name for each in users), changed=True)
-    if key in _cancelled(directory) or TokenSummary.of(_invites(directory)[key]) in directory.retired_tokens():
+    hash_ = _find_invitation(directory, arguments["token"])
+    users = _current_users(directory).get(hash_, [])
+    response = CancelledToken(id=_token_id(hash_), used_by=sorted(each.record.name for each in users), changed=True)
+    if hash_ in _cancelled(directory) or TokenSummary.of(_invites(directory)[hash_]) in directory.retired_tokens():
         context.authority.require_admin()
         return Change(response={**response, "changed": False})
-    return Change(documents=_sign_closing(context, key, _users_to_keep(directory, key)), response=response)
+    return Change(documents=_sign_closing(context, hash_, _users_to_keep(directory, hash_)), response=response)
 
 
 class TokenExpiry(Behaviour):
@@ -147,27 +147,27 @@ class TokenExpiry(Behaviour):
         closed = {revocation.invite for revocation in directory.documents(Revocation)}
         invites, retired = _invites(directory), directory.retired_tokens()
         close_times = {
-            key: self._close_at(invitation, now)
-            for key, invitation in invites.items()
+            hash_: self._close_at(invitation, now)
+            for hash_, invitation in invites.items()
             if invitation.issuer == admin.document.hash
-            and key not in closed
+            and hash_ not in closed
             and TokenSummary.of(invitation) not in retired
         }
-        expired = [key for key, close_at in close_times.items() if close_at <= now]
+        expired = [hash_ for hash_, close_at in close_times.items() if close_at <= now]
         if expired:  # A used-up token needs no closing, because members reject any further user.
-            use_counts = _use_counts(directory)
-            self._close([key for key in expired if use_counts.get(key, 0) < invites[key].uses])
+            use_counts = _uses_seen_by_members(directory)
+            self._close([hash_ for hash_ in expired if use_counts.get(hash_, 0) < invites[hash_].uses])
         return min((close_at for close_at in close_times.values() if close_at > now), default=None)
 
-    def _close(self, keys: list[bytes]) -> None:
+    def _close(self, hashes: list[bytes]) -> None:
         """Close these invitations, except those with more current members than a list can hold."""
         users = self._context.directory.users_by_invite()
-        for key in keys:
-            staying = users.get(key, set())
+        for hash_ in hashes:
+            staying = users.get(hash_, set())
             if len(staying) > MAX_LIST_ENTRIES:
-                staying = _users_to_keep(self._context.directory, key)
+                staying = _users_to_keep(self._context.directory, hash_)
             if len(staying) <= MAX_LIST_ENTRIES:
-                self._context.committer.commit(Change(documents=_sign_closing(self._context, key, staying)))
+                self._context.committer.commit(Change(documents=_sign_closing(self._context, hash_, staying)))
 
     def _close_at(self, invitation: InviteCertificate, now: float) -> float:
         """When to close an invitation, by the monotonic clock."""
@@ -176,21 +176,21 @@ class TokenExpiry(Behaviour):
         return max(close_at, self._grace_ends_at) if is_from_earlier_start else close_at
 
 
-def _use_counts(directory: MemberDirectory) -> dict[bytes, int]:
-    """Members do not count garbage-collected users. So these count here only if the token will be retired soon."""
+def _uses_seen_by_members(directory: MemberDirectory) -> dict[bytes, int]:
+    """The uses of each invitation. Garbage-collected users count only if all members support retiring the token."""
     if directory.with_hidden.all_support_retiring:
         return directory.use_counts()
-    return {key: len(users) for key, users in directory.users_by_invite().items()}
+    return {hash_: len(users) for hash_, users in directory.users_by_invite().items()}
 
 
-def _users_to_keep(directory: MemberDirectory, key: bytes) -> set[NodeKey]:
+def _users_to_keep(directory: MemberDirectory, hash_: bytes) -> set[NodeKey]:
     """The nodes that have joined with this invitation, and are members or in a member's certificate chain."""
-    users = {member.key for member in _current_users(directory).get(key, [])}
+    users = {member.key for member in _current_users(directory).get(hash_, [])}
     credentials = (each for member in directory.all_members().values() for each in member.certified.with_ancestors())
-    return users | {each.node for each in credentials if each.invite == key}
+    return users | {each.node for each in credentials if each.invite == hash_}
 
 
-def _sign_closing(context: MeshContext, key: bytes, staying: Collection[NodeKey]) -> tuple[bytes, ...]:
+def _sign_closing(context: MeshContext, hash_: bytes, staying: Collection[NodeKey]) -> tuple[bytes, ...]:
     """Sign the closing of the invitation with this hash. Of its users, only `staying` remain members."""
     admin, secret = context.authority.admin()
     if len(staying) > MAX_LIST_ENTRIES:
@@ -199,14 +199,14 @@ def _sign_closing(context: MeshContext, key: bytes, staying: Collection[NodeKey]
             "cannot be cancelled, and only expires"
         )
         raise LocalError("too-many-admitted", message, "remove unwanted members with `smeg-cli evict`")
-    token = TokenSummary.of(_invites(context.directory)[key])
-    closing = seal_invite_revocation(context.mesh, key, admin.document, secret, staying, context.wall(), token)
+    token = TokenSummary.of(_invites(context.directory)[hash_])
+    closing = seal_invite_revocation(context.mesh, hash_, admin.document, secret, staying, context.wall(), token)
     return admin.document.raw, closing.raw
 
 
 def _find_invitation(directory: MemberDirectory, text: str) -> bytes:
     candidates = _invites(directory) if len(text) >= _MIN_ID_PREFIX else {}
-    found = [key for key in candidates if _token_id(key).startswith(text.lower())]
+    found = [hash_ for hash_ in candidates if _token_id(hash_).startswith(text.lower())]
     if len(found) != 1:
         message = f"{text!r} could be any of {len(found)} tokens" if found else f"no token has the id {text!r}"
         raise LocalError("unknown-token", message, "`smeg-cli list-tokens --all` shows the ids")
@@ -214,7 +214,7 @@ def _find_invitation(directory: MemberDirectory, text: str) -> bytes:
 
 
 def _invites(directory: MemberDirectory) -> dict[bytes, InviteCertificate]:
-    return {key: each for key, each in directory.issuers.items() if isinstance(each, InviteCertificate)}
+    return {hash_: each for hash_, each in directory.issuers.items() if isinstance(each, InviteCertificate)}
 
 
 def _cancelled(directory: MemberDirectory) -> set[bytes]:
@@ -238,5 +238,5 @@ def _current_users(directory: MemberDirectory) -> dict[bytes, list[Member]]:
     return found
 
 
-def _token_id(key: bytes) -> str:
-    return node_id(NodeKey(key))[:ID_LENGTH]
+def _token_id(hash_: bytes) -> str:
+    return node_id(NodeKey(hash_))[:ID_LENGTH]

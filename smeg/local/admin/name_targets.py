@@ -92,17 +92,17 @@ class TargetFinder:
 
 
 def members_denied_access(context: MeshContext, server: DnsServer) -> list[str]:
-    """The names of the members that the access rules block from a DNS server by UDP or by TCP."""
+    """The names of the members that the access rules block from a DNS server by UDP or TCP. Empty without rules."""
     directory, facts, host = context.directory, context.facts, server.host
     rules = rules_of(facts.settings.rules.setting)
     address = facts.sites.address_of(host) if isinstance(host, SubnetHost) else directory.all_members()[host].address
     if rules.text is None or address is None:
         return []
     access = rules.access(known_entities(facts))
-    evaluator = Evaluator(access, ())
+    evaluator = Evaluator(access, asked=())
     target = next(iter(evaluator.at(ip_network(address), is_source=False)), None)
     if target is None:
         return []
     ports = read_service(f"{server.port}/udp"), read_service(f"{server.port}/tcp")
-    members = ((each.name, evaluator.side(i)) for i, each in enumerate(access.entities) if each.kind is Kind.MEMBER)
-    return [name for name, side in members if not all(evaluator.verdict(side, target, port).allowed for port in ports)]
+    sources = ((each.name, evaluator.side(i)) for i, each in enumerate(access.entities) if each.kind is Kind.MEMBER)
+    return [name for name, each in sources if not all(evaluator.verdict(each, target, port).allowed for port in ports)]

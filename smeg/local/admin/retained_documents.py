@@ -27,11 +27,11 @@ class _Rank(IntEnum):
     WHOLE_MESH = 1
     """Changes of admins, lists that confirm members as legitimate, and settings such as the access rules."""
     REVOCATION = 2
-    """Evicts a known node or a device, or closes a token that may outlast the admin."""
+    """Evicts a known node or a device, or closes an invite that may outlast the admin."""
     CERTIFICATE = 3
     OTHER = 4
-    UNUSED_TOKEN = 5
-    """Concerns a token without users, which becomes invalid with its admin anyway."""
+    UNUSED_INVITE = 5
+    """Concerns an invite without users, which becomes invalid with its admin anyway."""
 
 
 _SETTING_RANKS = {Importance.WHOLE_MESH: _Rank.WHOLE_MESH, Importance.REVOCATION: _Rank.REVOCATION}
@@ -82,11 +82,11 @@ class _Ranker:
                 return _Rank.WHOLE_MESH
             case SettingPart(setting=name):
                 if tags.is_invitation_setting(name) and name not in self._settings_of_used_invites:
-                    return _Rank.UNUSED_TOKEN
+                    return _Rank.UNUSED_INVITE
                 if (kind := kind_of_setting(name)) is not None:
                     return _SETTING_RANKS.get(kind.importance, _Rank.OTHER)
             case InviteRevocation():
-                return _Rank.REVOCATION if document.invite in self._surviving_invites else _Rank.UNUSED_TOKEN
+                return _Rank.REVOCATION if document.invite in self._surviving_invites else _Rank.UNUSED_INVITE
             case NodeEviction() if document.subject in self._known_nodes:
                 return _Rank.REVOCATION
         return _Rank.OTHER

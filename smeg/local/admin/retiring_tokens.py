@@ -42,12 +42,12 @@ class TokenRetirement(Behaviour):
     def act(self, schedule: Schedule) -> list[Message]:
         if not schedule.is_due(self._check_at):
             return []
-        lists = self._poll_due_lists()
-        self._check_at = schedule.now + CHECK_INTERVAL if lists else None
-        self._connected_checks = self._connected_checks + 1 if lists and self._is_well_connected() else 0
+        due = self._poll_due_periods()
+        self._check_at = schedule.now + CHECK_INTERVAL if due else None
+        self._connected_checks = self._connected_checks + 1 if due and self._is_well_connected() else 0
         if self._connected_checks >= CONNECTED_CHECKS:
             self._connected_checks = 0
-            for latest, in_use in lists.items():
+            for latest, in_use in due.items():
                 self._context.committer.commit(Change(documents=_sign_cutoff(self._context, latest, in_use)))
         return []
 
@@ -55,29 +55,30 @@ class TokenRetirement(Behaviour):
         """Whether this node would know the users of its tokens. The smaller side of a partition does not: it drops the
         ephemeral members of the other side."""
         directory = self._directory
-        lacks_documents = directory.is_catching_up or directory.facts.settings.loss is not None
-        if lacks_documents or self._context.committer.has_unpublished_documents:
+        has_lost_documents = directory.facts.settings.loss is not None
+        if directory.is_catching_up or has_lost_documents or self._context.committer.has_unpublished_documents:
             return False
         peers = [key for key in directory.members.rings.peers if not directory.members[key].is_ephemeral]
         reaches_half_of_peers = 2 * sum(map(directory.is_up, peers)) >= len(peers)
         return directory.is_any_other_up() and reaches_half_of_peers
 
-    def _poll_due_lists(self) -> dict[TokenSummary, set[bytes]]:
-        """Refresh the tokens. Returns the `in_use` list for each period that is due, by its last token to retire."""
+    def _poll_due_periods(self) -> dict[TokenSummary, set[bytes]]:
+        """Refresh the tokens. Returns the `in_use` set of each due period, keyed by the newest token to retire."""
         directory = self._directory
         if not directory.with_hidden.all_support_retiring or not self._context.authority.is_admin():
             return {}
         retired = directory.retired_tokens()
         self._tokens = {token for token in self._tokens | self._known_tokens() if token not in retired}
         used = {invite[:PREFIX_BYTES] for invite in directory.users_by_invite()}
+
         # Wait a whole day for late users to become known. `DateChanged` triggers the next check.
         yesterday = (self._context.wall() // DAY - 1) * DAY
         retiring = {token for token in self._tokens if token.deadline < yesterday and token.invite not in used}
         last_by_period = {token.period: token for token in sorted(retiring, key=lambda token: token.deadline)}
-        lists = {latest: self._exceptions(latest, retiring, used) for latest in last_by_period.values()}
-        return {latest: in_use for latest, in_use in lists.items() if len(in_use) <= MAX_LIST_ENTRIES}
+        due = {latest: self._in_use(latest, retiring, used) for latest in last_by_period.values()}
+        return {latest: in_use for latest, in_use in due.items() if len(in_use) <= MAX_LIST_ENTRIES}
 
-    def _exceptions(self, latest: TokenSummary, retiring: set[TokenSummary], used: set[bytes]) -> set[bytes]:
+    def _in_use(self, latest: TokenSummary, retiring: set[TokenSummary], used: set[bytes]) -> set[bytes]:
         """The invitations that stay valid although they expired before the cutoff that retires `latest`."""
         previous = self._directory.retired_tokens().list_for(latest)
         cutoff = _cutoff(latest, previous)

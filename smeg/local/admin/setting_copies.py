@@ -80,20 +80,20 @@ class SettingCopies(Behaviour):
 
     def _due_copies(self, states: Mapping[str, MergedState]) -> Iterator[Callable[[], SignedVersion]]:
         for state in (states[name] for name in LAST_WRITER_WINS if name in states):
-            checked = self._checked_times(state)
+            in_future = self._future_flags(state)
             # Decide only by what will be signed, or admins with different clocks would override each other for ever.
-            decided = state.with_checked_times(checked)
-            winner_has_highest_number, has_new_checks = decided.is_legacy_compatible, checked != state.in_future
-            if has_new_checks or not winner_has_highest_number:
+            decided = state.with_checked_times(in_future)
+            winner_has_highest_number = decided.is_legacy_compatible
+            if in_future != state.in_future or not winner_has_highest_number:
                 yield partial(self._signer.sign_copy, decided)
 
-    def _checked_times(self, state: MergedState) -> dict[ChangeId, bool]:
-        """For each concurrent change whose timestamp some admin could check, whether it is in the future."""
-        clock, checked = self._directory.facts.settings.clock, dict(state.in_future)
+    def _future_flags(self, state: MergedState) -> dict[ChangeId, bool]:
+        """Whether each concurrent change is dated in the future, once an admin has checked it by the others' clocks."""
+        clock, flags = self._directory.facts.settings.clock, dict(state.in_future)
         if clock.is_checked and len(state.concurrent) > 1:
             for id_ in (each.change.id for each in state.concurrent):
-                checked[id_] = checked.get(id_, False) or (state.name, id_) in clock.in_future
-        return checked
+                flags[id_] = flags.get(id_, False) or (state.name, id_) in clock.in_future
+        return flags
 
     def _due_merges(self, states: Mapping[str, MergedState]) -> Iterator[Callable[[], SignedVersion]]:
         for values_for_old_release in filter(None, (kind.legacy_values for kind in KINDS)):
@@ -103,8 +103,8 @@ class SettingCopies(Behaviour):
     def _delay(self, states: Mapping[str, MergedState]) -> float:
         """Seconds to wait before signing. The admin that began a trial rolls it back at once."""
         admin, _ = self._context.authority.admin()
-        own_versions = (each.settings[0] for each in states.values() if each.settings[0].by == admin.document.hash)
-        has_own_trial = any(summary(version).until for version in own_versions)
+        highest_versions = (state.settings[0] for state in states.values())
+        has_own_trial = any(each.by == admin.document.hash and summary(each).until for each in highest_versions)
         if has_own_trial:
             return 0.0
         up = [key for key in self._directory.admin_nodes() if self._directory.is_up(key)]

@@ -36,19 +36,13 @@ _JOINER, _INVITER = b"joiner", b"inviter"
 
 class _Keys:
     def __init__(self, shared: bytes) -> None:
-        self._shared = shared
+        self.proof = _derive(shared, b"smeg-code-proof")
+        self.receipt = _derive(shared, b"smeg-code-rcpt")
+        self.box = SecretBox(_derive(shared, b"smeg-code-box"))
 
-    def proof(self) -> bytes:
-        return self._derive(b"smeg-code-proof")
 
-    def receipt(self) -> bytes:
-        return self._derive(b"smeg-code-rcpt")
-
-    def box(self) -> SecretBox:
-        return SecretBox(self._derive(b"smeg-code-box"))
-
-    def _derive(self, purpose: bytes) -> bytes:
-        return blake2b(key=self._shared, digest_size=PROOF_BYTES, person=purpose).digest()
+def _derive(shared: bytes, purpose: bytes) -> bytes:
+    return blake2b(key=shared, digest_size=PROOF_BYTES, person=purpose).digest()
 
 
 class Joiner:
@@ -62,19 +56,19 @@ class Joiner:
     def prove(self, answer: bytes) -> bytes:
         """The joiner's proof, computed from the inviter's SPAKE2 message. Raises `RemoteError`."""
         self._keys = _Keys(_finish(self._side, answer))
-        return self._keys.proof()
+        return self._keys.proof
 
     def decrypt(self, box: bytes) -> bytes:
         """Decrypt the token. Raises `RemoteError` if it was not encrypted with the key from this exchange."""
         assert self._keys is not None, "prove comes first"
         try:
-            return bytes(self._keys.box().decrypt(box))
+            return bytes(self._keys.box.decrypt(box))
         except CryptoError as error:
             raise RemoteError("code-forged", "the answer is not from the machine that created this code") from error
 
     def receipt(self) -> bytes:
         assert self._keys is not None, "prove comes first"
-        return self._keys.receipt()
+        return self._keys.receipt
 
 
 class Inviter:
@@ -87,13 +81,13 @@ class Inviter:
         self._keys = _Keys(_finish(side, message))
 
     def check_proof(self, proof: bytes) -> bool:
-        return compare_digest(proof, self._keys.proof())
+        return compare_digest(proof, self._keys.proof)
 
     def encrypt(self, token: bytes) -> bytes:
-        return bytes(self._keys.box().encrypt(token))
+        return bytes(self._keys.box.encrypt(token))
 
     def check_receipt(self, receipt: bytes) -> bool:
-        return compare_digest(receipt, self._keys.receipt())
+        return compare_digest(receipt, self._keys.receipt)
 
 
 def read_opening(opening: bytes) -> tuple[int, bytes]:
@@ -106,8 +100,7 @@ def read_opening(opening: bytes) -> tuple[int, bytes]:
 
 def _finish(side: SPAKE2_A | SPAKE2_B, message: bytes) -> bytes:
     if len(message) != MESSAGE_BYTES:
-        # The library does not check the length. It reads a short message as a number, which now and then is a valid
-        # point.
+        # The library does not check the length, and now and then reads a short message as a valid point.
         raise RemoteError("malformed", "this is not a SPAKE2 message")
     try:
         return bytes(side.finish(message))

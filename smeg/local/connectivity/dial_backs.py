@@ -48,6 +48,7 @@ ROUND_TIMEOUT = 5.0
 """Seconds to wait for the results, or more if this node's link is slow."""
 ROUND_TRIPS = 6
 """Round trips until a tester can report a success: five for its handshake, one for the request."""
+SPARE_TRIPS = 2
 
 RATE = 0.5
 """Tests per second for one member."""
@@ -76,7 +77,7 @@ class Outcome(Enum):
 
     @staticmethod
     def in_record(record: Record) -> Outcome:
-        """The outcome that a published record implies. A peer's record does not say which protocol has failed."""
+        """A record's `client` is its reason for being one. A peer that is not diallable gives none: assume NEITHER."""
         if not record.diallable:
             return Outcome.NEITHER
         return next((outcome for outcome in Outcome if outcome.value == record.client), Outcome.DIALLABLE)
@@ -103,7 +104,7 @@ class Round:
         self._began_at = now
         self._pings: dict[NodeKey, bool] = {}
         """By tester, whether this node has answered its ping."""
-        self.ends_at = now + max(ROUND_TIMEOUT, round_trip.time_for(ROUND_TRIPS + 2)) if testers else now
+        self.ends_at = now + max(ROUND_TIMEOUT, round_trip.time_for(ROUND_TRIPS + SPARE_TRIPS)) if testers else now
         self.unanswered = list(testers)
         self.results: dict[NodeKey, m.DialBackResult] = {}
         self.inconclusive: dict[NodeKey, bool] = {}
@@ -158,9 +159,8 @@ class Round:
 
     def _row(self, tester: NodeKey, name: str) -> PortTest:
         row: PortTest = {"member": name}
-        if tester in self.results:
-            row["tcp"], row["udp"] = self.results[tester].tcp, self.results[tester].udp
-            row["outside"] = self.results[tester].outside
+        if (result := self.results.get(tester)) is not None:
+            row["tcp"], row["udp"], row["outside"] = result.tcp, result.udp, result.outside
         if tester in self.inconclusive:
             row["tcp"], row["udp"], row["outside"] = True, None, self.inconclusive[tester]
         if tester in self._pings:
