@@ -1,7 +1,7 @@
-"""Declares the `status` problems of reaching other members. Each has a code, a severity, a meaning and a default hint.
+"""Declares the `status` problems of reaching other members. Each has a code, a severity, a meaning and a remedy.
 
-`explains` lists the consequences of a problem, which `status` hides while it lasts. It is spelled out before `**` even
-if empty, for the type checker. Other keyword arguments are alternative hints, which the reporting code selects by name.
+`explains` lists the consequences of a problem, which `status` hides while it lasts. Other keyword arguments are
+alternative remedies, selected by name. Calls that unpack a dict pass `explains=()` explicitly, for the type checker.
 """
 
 from __future__ import annotations

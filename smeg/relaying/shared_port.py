@@ -61,7 +61,7 @@ class SharedPort:
         self._filtered_indexes: frozenset[int] = frozenset()
         """The receiver indexes of the sessions whose data packets the port receives."""
         self._flows: frozenset[Flow] = frozenset()
-        """The flows that the kernel forwards."""
+        """The sessions that the kernel forwards, as one *flow* for each direction."""
         self._offload_at = inf
         self._offloaded_at = -inf
         self._session_ends_at: deque[float] = deque()
@@ -132,7 +132,7 @@ class SharedPort:
             kind = packet[:4]
             if kind not in (DATA, INITIATION, RESPONSE, COOKIE):
                 if (answer := self._probes.receive(packet, source)) is not None:
-                    _send_from_candidates(port, answer, source)
+                    _send_from_each_address(port, answer, source)
             elif (endpoint := self._route(port, source, packet, now)) is None:
                 has_unforwarded_handshake |= kind != DATA
             elif kind == RESPONSE:
@@ -140,12 +140,12 @@ class SharedPort:
             elif kind == DATA:
                 port.send(packet, endpoint, port.local_addresses.latest(endpoint))
             else:
-                _send_from_candidates(port, packet, endpoint)
+                _send_from_each_address(port, packet, endpoint)
         if responses:
             # The socket filter has to accept the new sessions before their responses let data follow.
             self._update_filter(port, now)
         for packet, endpoint in responses:
-            _send_from_candidates(port, packet, endpoint)
+            _send_from_each_address(port, packet, endpoint)
         return has_unforwarded_handshake
 
     def _route(self, port: WireGuardPort, source: Endpoint, packet: bytes, now: float) -> Endpoint | None:
@@ -187,19 +187,19 @@ class SharedPort:
             self._offload(self._port, schedule.now)
 
     def _offload(self, port: WireGuardPort, due_by: float) -> None:
-        sessions = self._table.flows(due_by)
-        flows = frozenset(replace(flow, local=port.local_addresses.latest(flow.to)) for flow in sessions)
+        due_flows = self._table.flows(due_by)
+        flows = frozenset(replace(flow, local=port.local_addresses.latest(flow.to)) for flow in due_flows)
         if flows != self._flows:
             self._flows, self._offloaded_at = flows, self._clock()
             port.offload(flows)
 
     def _update_filter(self, port: WireGuardPort, now: float) -> None:
         """Let the socket filter pass the data packets of the relayed sessions, and schedule their offload."""
-        sessions = self._table.receiver_indexes()
-        if sessions != self._filtered_indexes:
+        indexes = self._table.receiver_indexes()
+        if indexes != self._filtered_indexes:
             self._offload_at = min(self._offload_at, self._table.next_offload(now))
-            self._filtered_indexes = sessions
-            port.set_session_filter(sessions)
+            self._filtered_indexes = indexes
+            port.set_session_filter(indexes)
 
     def end_sessions(self, one: bytes, other: bytes, now: float) -> None:
         """These two members have agreed on a direct path. Stop relaying their packets after `MOVE_GRACE`."""
@@ -207,7 +207,7 @@ class SharedPort:
         self._session_ends_at.append(now + MOVE_GRACE)
 
     def take_answers(self) -> list[tuple[Endpoint, bytes]]:
-        """The answers to this node's own handshakes since the last call, each with its source."""
+        """The responses to this node's own handshakes since the last call, each with its source."""
         return [self._own_responses.popleft() for _ in range(len(self._own_responses))]
 
     def send(self, packet: bytes, to: Endpoint) -> None:
@@ -233,7 +233,8 @@ class SharedPort:
         self._port = None
 
 
-def _send_from_candidates(port: WireGuardPort, packet: bytes, to: Endpoint) -> None:
+def _send_from_each_address(port: WireGuardPort, packet: bytes, to: Endpoint) -> None:
+    """Send a copy from each local address that the receiver may expect, because a NAT on its side drops the others."""
     for address in port.local_addresses.candidates(to):
         port.send(packet, to, address)
 

@@ -46,13 +46,13 @@ HANDSHAKE_RATE = 20.0
 """The handshakes that one neighbour may begin per second."""
 HANDSHAKE_BURST = 200.0
 TRANSFER_PACKETS = 64
-"""So many large packets of one size to one receiver are a bulk *transfer*, whose GRO batches the kernel can forward."""
+"""This many large packets of one size to one receiver are a *transfer*. The kernel forwards its GRO batches."""
 MIN_TRANSFER_PACKET_BYTES = 1000
 TRANSFER_PAUSE_SECONDS = 0.3
-"""A sender's transfer is replaced by a newer one when it has paused for so long."""
+"""A sender's transfer is replaced by a newer one when it has paused for this long."""
 OFFLOAD_PACKETS = 16
-"""A new session is handed to the kernel after so many packets in one direction. Most pairs end or move to a direct path
-before that, and one run of `nft` costs as much CPU time as a hundred packets."""
+"""A new session is handed to the kernel after this many packets in one direction. Most pairs end or move to a direct
+path before that, and one run of `nft` costs as much CPU time as a hundred packets."""
 RENEWAL_OFFLOAD_AFTER = 0.3
 """Seconds until a rekeyed session is offloaded if its predecessor was, so that it survives a stop of the daemon."""
 MAX_SENDERS = 4096
@@ -84,9 +84,9 @@ class _PacketRun(Struct):
 class _Initiation(Struct):
     """A handshake that a neighbour has begun."""
 
-    neighbour: bytes
-    member: bytes
-    """The responder. It may be further away than the neighbour that gets the packet."""
+    from_neighbour: bytes
+    responder: bytes
+    """It may be further away than the neighbour that gets the packet."""
     at: float
     blocks_until: float
     """Until when an initiation in the opposite direction is dropped."""
@@ -101,7 +101,7 @@ class _Session(Struct):
     """The two members whose session it is."""
     until: float
     offload_at: float
-    """From when the kernel forwards them: `inf` until `OFFLOAD_PACKETS` have passed, `-inf` if it did at the start."""
+    """From when the kernel forwards them: `inf` before `OFFLOAD_PACKETS`, `-inf` if offloaded before a restart."""
     packets: int = 0
 
 
@@ -181,8 +181,8 @@ class RelayTable:
             return self._route_response(packet, sender, now)
         if kind == COOKIE and len(packet) == COOKIE_BYTES:
             # A host under load sends a cookie reply to either packet of a handshake.
-            initiation = self._initiations.get((sender, packet[4:8]))
-            return self._endpoints.get(initiation.neighbour) if initiation else self._route_data(packet, sender, now)
+            pending = self._initiations.get((sender, packet[4:8]))
+            return self._endpoints.get(pending.from_neighbour) if pending else self._route_data(packet, sender, now)
         return None
 
     def _route_data(self, packet: bytes, sender: bytes, now: float) -> Endpoint | None:
@@ -225,13 +225,13 @@ class RelayTable:
         if now >= self._expired_at + EXPIRE_EVERY:
             self.expire(now)
         neighbour = self._next_hops[member]
-        request = neighbour, packet[4:8]
+        key = neighbour, packet[4:8]
         # A packet that comes again is in a loop of relays that disagree about the path. A copied index would end
         # the session or the initiation that has it.
-        is_repeated = request in self._initiations or request in self._sessions
+        is_repeated = key in self._initiations or key in self._sessions
         if neighbour == sender or is_repeated or self._crosses(member, sender, now):
             return None
-        self._initiations[request] = _Initiation(sender, member, now, now + CROSSING_WINDOW)
+        self._initiations[key] = _Initiation(sender, member, now, now + CROSSING_WINDOW)
         return self._endpoints.get(neighbour)
 
     def _find_receiver(self, packet: bytes) -> bytes | None:
@@ -250,30 +250,30 @@ class RelayTable:
     def _crosses(self, member: bytes, sender: bytes, now: float) -> bool:
         """Whether `member` has just sent an initiation to the sender itself."""
         return any(
-            initiation.member == sender
-            and initiation.neighbour == self._next_hops[member]
+            initiation.responder == sender
+            and initiation.from_neighbour == self._next_hops[member]
             and now < initiation.blocks_until
             for initiation in self._initiations.values()
         )
 
     def _route_response(self, packet: bytes, sender: bytes, now: float) -> Endpoint | None:
         # A response has the responder's new index, followed by the index from the initiation.
-        index, request = packet[4:8], (sender, packet[8:12])
-        initiation = self._initiations.get(request)
-        if initiation is None or (initiation.neighbour, index) in self._sessions:
+        index, key = packet[4:8], (sender, packet[8:12])
+        initiation = self._initiations.get(key)
+        if initiation is None or (initiation.from_neighbour, index) in self._sessions:
             return None
-        del self._initiations[request]
+        del self._initiations[key]
         for earlier in self._initiations.values():
-            if (earlier.member, earlier.neighbour) == (initiation.member, initiation.neighbour):
+            if (earlier.responder, earlier.from_neighbour) == (initiation.responder, initiation.from_neighbour):
                 earlier.blocks_until = now
         # The neighbour may be another relay. Only the response shows which member has started the handshake.
-        ends = frozenset({initiation.member, self._find_receiver(packet) or initiation.neighbour})
+        ends = frozenset({initiation.responder, self._find_receiver(packet) or initiation.from_neighbour})
         is_renewal = any(each.ends == ends and each.offload_at <= now for each in self._sessions.values())
         until = now + RELAYED_SESSION_LIFETIME
         offload_at = now + RENEWAL_OFFLOAD_AFTER if is_renewal else inf
-        self._sessions[request] = _Session(initiation.neighbour, ends, until, offload_at)
-        self._sessions[initiation.neighbour, index] = _Session(sender, ends, until, offload_at)
-        return self._endpoints.get(initiation.neighbour)
+        self._sessions[key] = _Session(initiation.from_neighbour, ends, until, offload_at)
+        self._sessions[initiation.from_neighbour, index] = _Session(sender, ends, until, offload_at)
+        return self._endpoints.get(initiation.from_neighbour)
 
     def resume(self, flows: Iterable[Flow], now: float) -> None:
         """Adopt the sessions that the previous daemon has offloaded to the kernel."""
@@ -290,9 +290,7 @@ class RelayTable:
         senders = {sender for sender, _ in self._sessions}
         self._large_packet_runs = {sender: run for sender, run in self._large_packet_runs.items() if sender in senders}
         self._bulk_transfers = {sender: each for sender, each in self._bulk_transfers.items() if sender in senders}
-        self._initiations = {
-            key: initiation for key, initiation in self._initiations.items() if now < initiation.at + RESPONSE_TIMEOUT
-        }
+        self._initiations = {key: each for key, each in self._initiations.items() if now < each.at + RESPONSE_TIMEOUT}
 
     def end(self, one: bytes, other: bytes, at: float) -> None:
         """Let the present sessions between two members expire at this time."""

@@ -22,11 +22,11 @@ def ambiguous_names(meshes: Collection[RoutedMesh], configured: Container[str]) 
 
 
 def bridged_by_others(meshes: Collection[RoutedMesh]) -> frozenset[tuple[str, str]]:
-    """The pairs of own meshes (A, B) that other nodes connect, where this node bridges B but not A. This node cannot
-    tell the packets of A and B apart when both pass through it."""
-    joined = [mesh for mesh in meshes if mesh.is_routing]
-    unbridged = {mesh.id for mesh in joined if not mesh.policy.bridge}
-    bridged = [mesh for mesh in joined if mesh.policy.bridge]
+    """The pairs of own meshes (A, B) where this node bridges B to some third mesh, and only other nodes bridge A to B.
+    This node cannot tell the packets of A and B apart when both pass through it."""
+    routing = [mesh for mesh in meshes if mesh.is_routing]
+    unbridged = {mesh.id for mesh in routing if not mesh.policy.bridge}
+    bridged = [mesh for mesh in routing if mesh.policy.bridge]
     forwards_between_meshes = len(bridged) > 1
     if not unbridged or not forwards_between_meshes:
         return frozenset()
@@ -34,7 +34,8 @@ def bridged_by_others(meshes: Collection[RoutedMesh]) -> frozenset[tuple[str, st
 
 
 def with_names(advertisement: Advertisement, own_name: str, meshes: Mapping[str, RoutedMesh]) -> Advertisement:
-    """Add this node's name and the crossed mesh's name to the last hop, for display in meshes that know neither."""
+    """Add this node's name to the last hop, and that of the mesh which it *crosses* towards the prefix (`hop.mesh`,
+    empty for an originator). They are for display in meshes that know neither."""
     routes = []
     for route in advertisement.routes:
         *before, last = route.hops

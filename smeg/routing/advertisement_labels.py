@@ -53,7 +53,7 @@ def annex_bodies(
 
 
 def _pack_within_limit(routes: list[AdvertisedRoute]) -> bytes:
-    """Pack as many routes as fit into one annex. A `mask` has a bit per slice of the prefix; the fullest come first."""
+    """Pack as many routes as fit into one annex. Those whose `mask` covers most of the prefix come first."""
     kept: list[AdvertisedRoute] = []
     for route in sorted(routes, key=lambda route: (-route.mask.bit_count(), route.mask)):
         if len(pack_routes([*kept, route])) <= MAX_ROUTE_BYTES:

@@ -123,10 +123,8 @@ class OwnClaims:
     def published_values(self) -> dict[str, int]:
         """The values to publish: the age of each contested claim, and the start of each configured claim."""
         claims = self._claims.items()
-        starts = {
-            seniority.start_time_key(claim): state.configured_at for claim, state in claims if state.configured_at
-        }
-        return starts | {claim: state.published_age for claim, state in claims if state.published_age}
+        starts = {seniority.start_time_key(claim): each.configured_at for claim, each in claims if each.configured_at}
+        return starts | {claim: each.published_age for claim, each in claims if each.published_age}
 
     def next_check(self) -> float | None:
         """When to call `try_keep` again, even if nothing changes."""

@@ -2,12 +2,13 @@
 
 `handle` stores the latest inputs of each mesh in its `RoutedMesh`. Then `act` takes these steps:
 
-1. `_update_mesh` verifies the advertisements in the members' annexes (their signed documents), and passes the valid
+1. `_update_mesh` verifies the advertisements in the members' annexes (their signed documents), and passes the usable
    ones to the `PathVector`. Those of a dead member are dropped, so the failure of a bridge acts as a withdrawal.
 2. The `PathVector` chooses the shortest routes, with a hold-down before a longer one to prevent loops.
 3. `_update_offers` withholds this node's *offers* (its subnets and exit node service) that do not work.
 4. `RoutesChanged` gives the routes to the WireGuard device actor, which installs them in WireGuard and the kernel.
-5. `AdvertisementsChanged` gives this node's own advertisements to `smeg.local`, which signs and publishes them.
+5. `AdvertisementsChanged` gives this node's own advertisements to `smeg.local`, which signs and publishes them. It also
+   has *proofs*, the certificates of the bridges on these routes, and the host `number` of this node's IPv4 address.
 
 A node in several meshes has an address in each. WireGuard checks source addresses, so packets from each address have to
 take the route that an ordinary member of that mesh would take. Hence there is one table for forwarded packets, and an
@@ -211,14 +212,14 @@ class RoutingTable(Scheduled):
             self._changed_meshes |= self._meshes.keys()
         for mesh in sorted(self._changed_meshes & self._meshes.keys()):
             self._update_mesh(mesh, now)
-        if any(routed.received.proofs_changed for routed in self._meshes.values()):
+        if any(routed.received.certificates_changed for routed in self._meshes.values()):
             for routed in self._meshes.values():
-                routed.received.proofs_changed = False
+                routed.received.certificates_changed = False
                 # Advertisements that are re-advertised may need the new certificates.
                 routed.must_publish = True
 
     def _update_mesh(self, mesh: str, now: float) -> None:
-        """Update a mesh's device routes and IPv4 addresses, and pass its valid advertisements to the tables."""
+        """Update a mesh's device routes and IPv4 addresses, and pass its usable advertisements to the tables."""
         routed = self._meshes[mesh]
         if not routed.is_member:
             return
@@ -244,9 +245,9 @@ class RoutingTable(Scheduled):
 
     def _update_own_tables(self) -> None:
         """If this node has several addresses, keep a table for each of them."""
-        joined = [routed for routed in self._meshes.values() if routed.is_routing]
-        for routed in joined:
-            routed.update_own_table(self._originated, has_other_addresses=len(joined) > 1)
+        routing = [routed for routed in self._meshes.values() if routed.is_routing]
+        for routed in routing:
+            routed.update_own_table(self._originated, has_other_addresses=len(routing) > 1)
 
     def _update_offers(self) -> set[IPv6Network]:
         """Decide in each mesh which offers to withhold. Returns the prefixes for which that has changed."""
@@ -274,7 +275,7 @@ class RoutingTable(Scheduled):
     def _update_advertisement(self, routed: RoutedMesh, prefix: IPv6Network) -> None:
         advertisement = self.path_vector.advertisement(routed.id, prefix)
         if advertisement is None:
-            routed.refused.discard(prefix)
+            routed.forbidden_by_certificate.discard(prefix)
         elif routed.admit_advertisement(advertisement):
             advertisement = with_names(advertisement, routed.received.members[self._own].record.name, self._meshes)
         else:
@@ -287,7 +288,8 @@ class RoutingTable(Scheduled):
         if not routed.is_routing:
             return []
         unsent = {prefix for each in self._meshes.values() for prefix in each.unsent_routes & routed.unpublished}
-        ready = [prefix for prefix in routed.unpublished if prefix not in unsent or prefix not in routed.advertisements]
+        waiting_for_routes = unsent & routed.advertisements.keys()
+        ready = [prefix for prefix in routed.unpublished if prefix not in waiting_for_routes]
         if not (ready or routed.must_publish) or not self._poll_may_publish(routed, schedule):
             return []
         advertisements = routed.publish(ready)
@@ -302,7 +304,7 @@ class RoutingTable(Scheduled):
             ipv4_for_all=self._policy.ipv4_for_all or withholds_subnet,
             chain=routed.chain,
             withheld=routed.withheld,
-            held_for=routed.ipv4.held_for,
+            held_for=routed.ipv4.seniority,
         )
         return [message]
 
@@ -314,7 +316,7 @@ class RoutingTable(Scheduled):
         found = list(routed.ipv4.problems())
         own = routed.received.members.get(self._own)
         name = own.record.name if own is not None else "NODE"
-        for prefix in (*sorted(routed.refused), *map(mapped, sorted(routed.ipv4.refused))):
+        for prefix in (*sorted(routed.forbidden_by_certificate), *map(mapped, sorted(routed.ipv4.refused))):
             is_allowed_elsewhere = any(each.may_offer(prefix) for each in self._meshes.values() if each is not routed)
             make_problem = offer_limited if is_allowed_elsewhere else advertise_refused
             found.append(make_problem(unmapped(prefix), routed.name, name))

@@ -25,18 +25,18 @@ class FaultyExits:
     """The health of the exit nodes in one mesh that this node's policy accepts."""
 
     def __init__(self) -> None:
-        self.down: frozenset[NodeKey] = frozenset()
+        self.daemon_down: frozenset[NodeKey] = frozenset()
         """All members whose daemon is down while their host is up."""
         self.impaired: dict[NodeKey, str] = {}
         """The reason that each impaired exit node reports."""
         self._names: dict[NodeKey, str] = {}
         self._dns_exits: frozenset[NodeKey] = frozenset()
-        """The exit nodes that run a DNS server. Those set up by `advertiseDefaults` have neither that nor IPv4."""
+        """The exit nodes that run a DNS server. Legacy exit nodes, which have no IPv4 address, run none."""
 
     def update(self, received: ReceivedAdvertisements, with_ipv4: Collection[NodeKey]) -> None:
         """Refresh the health of the exit nodes. `with_ipv4` are the members that have an IPv4 address."""
-        exits = {node: received.members[node].record for node, routes in received.valid().items() if DEFAULT in routes}
-        # Members publish why they withhold a route. A reason for a route that is still advertised marks an impairment.
+        exits = {node: received.members[node].record for node, routes in received.usable().items() if DEFAULT in routes}
+        # Members publish in annexes (signed documents) why they withhold a route. If it is advertised, it is impaired.
         reasons = withheld_offers(received.members, received.annexes) if exits else {}
         self.impaired = {node: reasons[node][DEFAULT] for node in exits if DEFAULT in reasons.get(node, ())}
         self._names = {node: record.name for node, record in exits.items()}
@@ -46,7 +46,7 @@ class FaultyExits:
         """The exit node for all DNS queries while the daemon of a `used` one is down; otherwise None."""
         if not self._without_daemon(used):
             return None
-        return min(self._dns_exits - self.down, key=lambda node: (node in self.impaired, node), default=None)
+        return min(self._dns_exits - self.daemon_down, key=lambda node: (node in self.impaired, node), default=None)
 
     def problems(self, used: Collection[NodeKey]) -> Iterator[Problem]:
         for node in sorted(self.impaired.keys() & used):
@@ -59,4 +59,4 @@ class FaultyExits:
                 yield EXIT_DAEMON_DOWN.problem(message, name=name)
 
     def _without_daemon(self, used: Collection[NodeKey]) -> list[NodeKey]:
-        return sorted(node for node in used if node in self.down and node in self._dns_exits)
+        return sorted(node for node in used if node in self.daemon_down and node in self._dns_exits)

@@ -10,11 +10,9 @@ from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from weakref import WeakValueDictionary
 
-from smeg.documents.annexes import Annex
 from smeg.documents.certificates import Certificate, Countersignature, Grant, NodeCertificate
 from smeg.documents.keys import NodeKey
-from smeg.documents.records import CertifiedNode, Record
-from smeg.documents.removes import Remove
+from smeg.documents.records import CertifiedNode
 from smeg.documents.verifier import Verifier
 from smeg.errors import RemoteError
 from smeg.membership.chain import Chain
@@ -28,13 +26,14 @@ class _Proof:
     def __init__(self, mesh: str, published: Mapping[bytes, Certificate], verifier: Verifier) -> None:
         self.chain = Chain(mesh, verifier)
         self.certified_nodes: dict[NodeKey, CertifiedNode] = {}
-        for key, certificate in published.items():
+        for certificate_hash, certificate in published.items():
+            # Either kind is a credential: it admits a node to the mesh.
             if isinstance(certificate, Countersignature | NodeCertificate):
-                self._verify_chain(key, published)
+                self._verify_chain(certificate_hash, published)
 
-    def _verify_chain(self, key: bytes, published: Mapping[bytes, Certificate]) -> None:
+    def _verify_chain(self, certificate_hash: bytes, published: Mapping[bytes, Certificate]) -> None:
         try:
-            certified = self.chain.verify_credential(key, published)
+            certified = self.chain.verify_credential(certificate_hash, published)
         except RemoteError:
             # The certificate is invalid, or its issuer is missing. The other certificates may still be valid.
             return
@@ -52,10 +51,8 @@ class ForeignMembers:
     """The members of other meshes that one bridge's certificates prove."""
 
     def __init__(self, certificates: Iterable[bytes], verifier: Verifier) -> None:
-        self._proofs = {
-            mesh: _cached_proof(mesh, published, verifier)
-            for mesh, published in _by_mesh(certificates, verifier).items()
-        }
+        by_mesh = _by_mesh(certificates, verifier)
+        self._proofs = {mesh: _cached_proof(mesh, published, verifier) for mesh, published in by_mesh.items()}
 
     def grant(self, mesh: str, node: NodeKey, wall: int) -> Grant | None:
         """The permissions of a node in a mesh; None if no certificate proves that it is a member at this time."""
@@ -89,6 +86,6 @@ def _by_mesh(certificates: Iterable[bytes], verifier: Verifier) -> dict[str, dic
     for raw in certificates:
         with suppress(RemoteError):
             parsed = verifier.read(raw)
-            if not isinstance(parsed, Record | Remove | Annex):
+            if isinstance(parsed, Certificate):
                 found.setdefault(parsed.document.mesh, {})[parsed.document.hash] = parsed
     return found

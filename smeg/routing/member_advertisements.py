@@ -42,7 +42,7 @@ ANNEX_COST = 16
 CERTIFICATE_COST_DIVISOR = 4
 """Only a quarter of the size of certificates counts, because most of them were verified before."""
 OwnGrant = Callable[[str, NodeKey], Grant | None]
-"""Returns the permissions of a member of one of this node's own meshes."""
+"""Returns the permissions of any member of a mesh to which this node belongs."""
 
 _advertisements: WeakValueDictionary[tuple[str, NodeKey, str, bytes], Advertisement] = WeakValueDictionary()
 """The cache of advertisements with valid syntax and signatures, by mesh, author, label and body."""
@@ -63,7 +63,7 @@ class MemberAdvertisements:
         self._verifier = verifier
         self._annexes: Mapping[str, Annex] = {}
         self._last_inputs: _Inputs | None = None
-        self._own_grants: dict[tuple[str, NodeKey], Grant] = {}
+        self._grants_used: dict[tuple[str, NodeKey], Grant] = {}
         """The results of `own_grant` on which the checks have relied, by mesh and node."""
         self._certificates: tuple[bytes, ...] = ()
         self._parsed: dict[str, Advertisement | RemoteError] = {}
@@ -93,13 +93,14 @@ class MemberAdvertisements:
     ) -> None:
         """Update `advertisements` and `problem`. `overlays` are the prefixes of all of this node's meshes."""
         inputs = _Inputs(member.certified, overlays, wall)
-        grants = {key: grant for key in self._own_grants if (grant := own_grant(*key))}
-        is_still_valid = self._is_unaffected_by(inputs) and grants == self._own_grants
-        self._own_grants = grants
-        is_postponed = annexes is not self._annexes and not self._rate_limit.has(now)
+        grants = {key: grant for key in self._grants_used if (grant := own_grant(*key))}
+        is_still_valid = self._is_unaffected_by(inputs) and grants == self._grants_used
+        self._grants_used = grants
+        has_new_annexes = annexes is not self._annexes
+        is_postponed = has_new_annexes and not self._rate_limit.has(now)
         self.check_at = now + self._rate_limit.seconds_until_token() if is_postponed else None
         changed: set[str] = set()
-        if annexes is not self._annexes and not is_postponed:
+        if has_new_annexes and not is_postponed:
             before = self._certificates
             changed = self._read_changes(annexes, now)
             if self._certificates is not before and not set(before) <= set(self._certificates):
@@ -157,7 +158,7 @@ class MemberAdvertisements:
 
         def grant_of(mesh: str, node: NodeKey) -> Grant | None:
             if grant := own_grant(mesh, node):
-                self._own_grants[mesh, node] = grant
+                self._grants_used[mesh, node] = grant
             return grant or self.foreign_proofs.grant(mesh, node, inputs.wall)
 
         rejected = dict(self._rejected)

@@ -65,8 +65,8 @@ class MeshIpv4:
         """The claims that this node has given up, while its annexes still have them."""
         self._lost_ranges: set[Range] = set()
         """Automatic ranges lost in conflicts. They stay the last choice for good, as a competitor may return to one."""
-        self.held_for: Mapping[str, int] = {}
-        """The age in seconds of each contested claim."""
+        self.seniority: Mapping[str, int] = {}
+        """What this node publishes: the age of each contested claim, and the start time of each configured one."""
         self._losses: list[tuple[Problem, float]] = []
         """The reports of addresses and ranges that were lost in conflicts, and until when each is shown."""
         self._unmet_problems: list[Problem] = []
@@ -98,7 +98,7 @@ class MeshIpv4:
 
         `facts` has the members and what they publish. `wanted` are the subnets that this node is to share now.
         `needed`: it needs an address in any case. Returns whether its annexes, and whether the routes have changed."""
-        own_before = self.number, self.shares, self.held_for
+        own_before = self.number, self.shares, self.seniority
         routes_before = self._network, self._numbers, self._subnet_routers
         self._network = facts.network
         self._unmet_problems = []
@@ -113,10 +113,10 @@ class MeshIpv4:
         if not self.initial_sync.is_awaited and (unmet := self.configured.problem(self.number, facts)):
             self._unmet_problems.append(unmet)
         self._claims.set_claims(_claims(self.number, self.shares), self.initial_sync is InitialSync.COMPLETE, now)
-        self.held_for = self._claims.published_values()
+        self.seniority = self._claims.published_values()
         self._losses = [(loss, until) for loss, until in self._losses if until > now]
         self._choose_subnet_routers(facts, pruned, now)
-        own_changed = own_before != (self.number, self.shares, self.held_for)
+        own_changed = own_before != (self.number, self.shares, self.seniority)
         return own_changed, routes_before != (self._network, self._numbers, self._subnet_routers)
 
     def _choose_subnet_routers(self, facts: MeshFacts, pruned: Collection[NodeKey], now: float) -> None:
@@ -134,7 +134,7 @@ class MeshIpv4:
 
     def _accepts(self, network: IPv4Network) -> bool:
         """Whether to route a network. Ranges bypass the import filter, as they cannot shadow the host's networks. A
-        real prefix belongs to one of the sites that share it, so it is routed only once all members are known."""
+        subnet's own prefix leads to only one of the sites that share it, so it waits until all members are known."""
         return network.subnet_of(self._network) or (self.imports.permits(network) and not self.initial_sync.is_awaited)
 
     def problems(self) -> list[Problem]:
@@ -174,25 +174,25 @@ class MeshIpv4:
         if not allowed:
             self.shares = ()
             return
-        kept, owners = self._defend_ranges(facts, now)
+        kept, holders = self._defend_ranges(facts, now)
         if self.initial_sync.is_awaited:
             allowed = [share for share in allowed if share.location in kept.values()]
-        chosen = shares.allocate_ranges(allowed, owners, self._lost_ranges)
-        self.shares = tuple(self._drop_taken_range(share, owners) for share in chosen)
+        chosen = shares.allocate_ranges(allowed, holders, self._lost_ranges)
+        self.shares = tuple(self._drop_taken_range(share, holders) for share in chosen)
 
     def _defend_ranges(self, facts: MeshFacts, now: float) -> tuple[dict[Range, Location], dict[Range, Location]]:
-        """Resolve the conflicts over this node's ranges. Returns the owners of those it keeps, and of all ranges."""
+        """Resolve the conflicts over this node's ranges. Returns the (site, subnet) of those it keeps, and of all."""
         shared = facts.shares
         inherited = (each for each in shared.get(self._own, ()) if range_claim(each.range) not in self._yielded)
         held = [share for share in self.shares or inherited if share.range]
         kept = {share.range: share.location for share in held if self._try_keep_range(share, facts, now)}
         self._lost_ranges |= {share.range for share in held if isinstance(share.range, int)} - kept.keys()
         others = {node: listed for node, listed in shared.items() if node != self._own}
-        # The first step fixes the order: if the routers of one site have several ranges, all of them take the first.
-        owners = shares.range_holders({**others, self._own: held})
-        # Of the ranges that others claim, this node owns only those that it has kept.
-        owners |= shares.range_holders(others)
-        return kept, owners | kept
+        # The key order matters: if the routers of one site have several ranges, all of them take the first.
+        in_agreed_order = shares.range_holders({**others, self._own: held})
+        # Of the ranges that others claim, this node holds only those that it has kept.
+        held_by_others = shares.range_holders(others)
+        return kept, in_agreed_order | held_by_others | kept
 
     def _try_keep_range(self, share: Share, facts: MeshFacts, now: float) -> bool:
         members, annexes, shared = facts.members, facts.annexes, facts.shares
@@ -206,10 +206,11 @@ class MeshIpv4:
         if all(each.range != share.range for each in shared.get(self._own, ())):
             # This share is not published now, so the others do not know its range. It is lost once another takes it.
             return False
-        winner = shares.range_holders({**shared, self._own: self._with_ages((share,), shared)})[share.range]
-        holder = min((node for node, location in competitors.items() if location == winner), default=None)
+        winning_location = shares.range_holders({**shared, self._own: self._with_ages((share,), shared)})[share.range]
+        holder = min((node for node, location in competitors.items() if location == winning_location), default=None)
         mapped = shares.range_of(self._network, share)
-        loss = problems.range_lost(share.network, mapped, members[holder or min(competitors)].record.name)
+        assert mapped is not None, "only a share that has a range can lose it"
+        loss = problems.mapped_subnet_lost(share.network, mapped, members[holder or min(competitors)].record.name)
         return self._defend(Conflict(claim, competitors, holder), facts, loss, now)
 
     def _with_ages(self, own: Collection[Share], shared: Mapping[NodeKey, Collection[Share]]) -> tuple[Share, ...]:
@@ -222,7 +223,7 @@ class MeshIpv4:
         if not isinstance(share.range, IPv4Network) or ranges.get(share.range, share.location) == share.location:
             return share
         site, _ = ranges[share.range]
-        self._unmet_problems.append(problems.range_taken(share.network, share.range, site))
+        self._unmet_problems.append(problems.mapped_subnet_taken(share.network, share.range, site))
         return replace(share, range=0)
 
     def _choose_number(self, facts: MeshFacts, wall: int, now: float) -> None:
@@ -245,7 +246,7 @@ class MeshIpv4:
         self._numbers = valid_numbers.change(removals)
 
     def _taken(self, facts: MeshFacts) -> Collection[int]:
-        """All published numbers, even those of nodes that are excluded for now, which may become members again."""
+        """All published numbers, even those of nodes that are not members now, because they may become so again."""
         publishers = facts.numbers.publishers
         return {*publishers, *self.taken_numbers} if self.taken_numbers else publishers
 

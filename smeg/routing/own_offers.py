@@ -4,9 +4,9 @@ An offer is withheld, so that another member takes over, if the host has no rout
 failed, or if a chained exit node has lost its upstream exit node. IPv4 subnets are IPv4-mapped IPv6 prefixes here, and
 `DEFAULT` stands for the exit node service.
 
-A new offer waits until the Host actor reports that it is set up. One from before a restart does not, because the kernel
-still has the previous daemon's setup. An offer that was set up stays until it fails, even if a later report omits it: a
-withdrawal would reset its users' connections.
+With `policy.awaits_host`, a new offer waits until the Host actor reports that it is set up. One from before a restart
+does not, because the kernel still has the previous daemon's setup. An offer that was set up stays until it fails, even
+if a later report omits it: a withdrawal would reset its users' connections.
 """
 
 from __future__ import annotations
@@ -61,13 +61,13 @@ class OwnOffers:
         """The offers that do not work."""
         self.impaired: Withheld = {}
         """The exit node service with its fault, if it is still advertised, but only as a last resort."""
-        self.held_back: frozenset[IPv6Network] = frozenset()
+        self.withheld: frozenset[IPv6Network] = frozenset()
         """The offers not to advertise: the `failures`, and those that have not been checked yet."""
 
     def inherit(self, own: Mapping[str, Annex]) -> None:
         """Adopt the offers in this node's annexes, the signed documents that it published before its restart."""
-        shared = shares.read_body(own[shares.LABEL].body) if shares.LABEL in own else ()
-        published = frozenset((*advertised(own), *(ipv4.mapped(share.network) for share in shared)))
+        ipv4_subnets = shares.read_body(own[shares.LABEL].body) if shares.LABEL in own else ()
+        published = frozenset((*advertised(own), *(ipv4.mapped(share.network) for share in ipv4_subnets)))
         self._ready_offers |= published - self._report.failed
 
     def set_report(self, report: m.AdvertisementsChecked) -> None:
@@ -75,19 +75,16 @@ class OwnOffers:
         self._ready_offers = (self._ready_offers | report.checked) - report.failed
 
     def update(self, policy: RoutePolicy, health: UplinkHealth, exit_failure: str) -> frozenset[IPv6Network]:
-        """`exit_failure`: why this exit node cannot forward, or "". Returns the offers whose `held_back` changed."""
+        """Update `withheld`, and return its changes. `exit_failure`: why this exit node cannot forward, or ""."""
         wanted = policy.offers
-        failures = self._all_failures(policy, health, exit_failure)
+        of_exit = {DEFAULT: exit_failure} if exit_failure else {}
+        # Quoted, because other hosts display the reason, where "this host" would seem to mean them.
+        of_host = dict.fromkeys(self._report.failed, f'it reports "{self._report.reason}"')
+        failures = {**of_exit, **health.failures(policy), **of_host}
         self.failures = {prefix: reason for prefix, reason in failures.items() if prefix in wanted}
         any_impairment = max(health.impairments.values(), default="")  # An arbitrary, but stable choice.
         self.impaired = {DEFAULT: any_impairment} if any_impairment and DEFAULT in wanted else {}
         self._ready_offers &= wanted
-        unchecked = wanted - self._report.checked - self._ready_offers if policy.awaits_host else frozenset()
-        before, self.held_back = self.held_back, unchecked.union(self.failures)
-        return before ^ self.held_back
-
-    def _all_failures(self, policy: RoutePolicy, health: UplinkHealth, exit_failure: str) -> Withheld:
-        of_exit = {DEFAULT: exit_failure} if exit_failure else {}
-        # Quoted, because other hosts display the reason, where "this host" would seem to mean them.
-        of_host = dict.fromkeys(self._report.failed, f'it reports "{self._report.reason}"')
-        return {**of_exit, **health.failures(policy), **of_host}
+        unchecked = (wanted - self._report.checked - self._ready_offers) if policy.awaits_host else frozenset()
+        before, self.withheld = self.withheld, unchecked.union(self.failures)
+        return before ^ self.withheld

@@ -6,7 +6,7 @@ short routes share the load (`smeg.model.routes.load_balancing`):
 
 - A mesh's prefix has `PARTS` equal *parts*, and a `mask` has a bit for each. Every part gets one route. A node's
   *position* is the part with its address; a hop's `near` and `far` are its positions towards and away from the prefix.
-- A prefix that several members originate, such as the default route, is spread over them by rendezvous hashing.
+- A prefix that several members originate is split into subprefixes (*shards*), spread over them by rendezvous hashing.
 
 Packets never loop as long as a change propagates within `HOLD_DOWN`. A node's *distance* to a prefix is the length of
 its route, and is always greater than that of its next hop. A feasibility condition keeps this true:
@@ -207,9 +207,9 @@ class PathVector:
         if prefix == DEFAULT:
             routes = [each for each in routes if each.via not in self._meshes[each.mesh].impaired_exits] or routes
         shortest = min((len(candidate.route.hops) for candidate in routes), default=None)
-        is_transit = self._is_transit() or schedule.now < state.stale_until
+        needs_hold_down = self._is_transit() or schedule.now < state.stale_until
         has_worsened = state.distance is not None and (shortest is None or shortest > state.distance)
-        if has_worsened and is_transit:
+        if has_worsened and needs_hold_down:
             if state.held_until is None:
                 state.held_until = max(schedule.now, state.stale_until) + HOLD_DOWN
             if not schedule.is_due(state.held_until):
@@ -271,19 +271,19 @@ class PathVector:
         """Whether other nodes may send packets to each other through this node."""
         return sum(own_mesh.bridged for own_mesh in self._meshes.values()) > 1
 
-    def _split_load(self, routes: list[CandidateRoute]) -> tuple[CandidateRoute, ...]:
+    def _split_load(self, candidates: list[CandidateRoute]) -> tuple[CandidateRoute, ...]:
         """For each part of a prefix, the cheapest of these equally long routes."""
-        if len(routes) <= 1:
-            return tuple(routes)
-        if not self._is_transit() and all(candidate.is_originator for candidate in routes):
-            return tuple(sorted(routes, key=lambda candidate: (candidate.mesh, candidate.via)))
-        costs = [self._costs(candidate) for candidate in routes]
-        masks: dict[int, int] = {}  # By index in `routes`: the parts for which that route is the cheapest.
+        if len(candidates) <= 1:
+            return tuple(candidates)
+        if not self._is_transit() and all(candidate.is_originator for candidate in candidates):
+            return tuple(sorted(candidates, key=lambda candidate: (candidate.mesh, candidate.via)))
+        costs = [self._costs(candidate) for candidate in candidates]
+        masks: dict[int, int] = {}  # By index in `candidates`: the parts for which that one is the cheapest.
         for part, costs_of_part in enumerate(zip(*costs, strict=True)):
             best, bit = costs_of_part.index(min(costs_of_part)), 1 << part
-            if routes[best].route.mask & bit:
+            if candidates[best].route.mask & bit:
                 masks[best] = masks.get(best, 0) | bit
-        return tuple(replace(routes[best], mask=mask) for best, mask in masks.items())
+        return tuple(replace(candidates[best], mask=mask) for best, mask in masks.items())
 
     def _costs(self, candidate: CandidateRoute) -> list[tuple[float, int]]:
         """The (cost, tie-breaker) of a route to each part of a prefix. The cost is infinite for the parts that the
@@ -315,7 +315,7 @@ class PathVector:
 
     def next_hops(self, prefix: IPv6Network, shard_bits: int) -> list[tuple[str, Route]]:
         """The chosen routes as (mesh, next hop route). A prefix that several members originate is split into
-        `2**shard_bits` subprefixes, and rendezvous hashing assigns each to one of them."""
+        `2**shard_bits` shards, and rendezvous hashing assigns each to one of them."""
         chosen = self.chosen(prefix)
         if not chosen:
             return []
@@ -326,7 +326,7 @@ class PathVector:
             return [(chosen[0].mesh, Route(prefix, chosen[0].via))]
         meshes = {each.via: each.mesh for each in chosen}
         weights = {each.via: each.route.hops[0].weight for each in chosen}
-        originators = {shard: choose_exit(self._own, shard, weights) for shard in _shard(prefix, shard_bits)}
+        originators = {shard: choose_exit(self._own, shard, weights) for shard in _hashed_prefixes(prefix, shard_bits)}
         return [(meshes[via], Route(shard, via)) for shard, via in originators.items()]
 
     def advertisement(self, mesh: str, prefix: IPv6Network) -> Advertisement | None:
@@ -354,7 +354,7 @@ class PathVector:
         return Hop(mesh=towards, node=self._own, near=near, far=into.position, weight=self._weight, mask=mask)
 
 
-def _shard(prefix: IPv6Network, bits: int) -> Iterable[IPv6Network]:
+def _hashed_prefixes(prefix: IPv6Network, bits: int) -> Iterable[IPv6Network]:
     if not bits:
         return [prefix]
     return [prefix, *shards(GLOBAL_UNICAST, bits)] if prefix == DEFAULT else shards(prefix, bits)

@@ -1,6 +1,5 @@
 """Builds the problems that `status` shows when routes or IPv4 addresses cannot be set up as configured.
 
-A *range* is what the messages call a mapped subnet: a part of the mesh's network that is 1:1 NATed to a shared subnet.
 A *site* is a name that tells equal subnets at different locations apart.
 """
 
@@ -80,13 +79,12 @@ def address_unused(address: IPv4Address) -> Problem:
     return routes.IPV4_UNUSED.problem(message)
 
 
-def range_lost(network: IPv4Network, mapped: IPv4Network | None, competitor: str) -> Problem:
-    """`mapped` is never None, because only a share that has a range can lose it."""
+def mapped_subnet_lost(network: IPv4Network, mapped: IPv4Network, competitor: str) -> Problem:
     message = f"{network} no longer has the mapped subnet {mapped}: {competitor} had taken it, too, and keeps it"
     return routes.MAPPED_SUBNET_CHANGED.problem(message)
 
 
-def range_taken(network: IPv4Network, mapped: IPv4Network, site: str) -> Problem:
+def mapped_subnet_taken(network: IPv4Network, mapped: IPv4Network, site: str) -> Problem:
     message = f"{network} is shared without a mapped subnet, because the site {site} has {mapped}"
     return routes.MAPPED_SUBNET_TAKEN.problem(message, network=network)
 

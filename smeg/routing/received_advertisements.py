@@ -57,10 +57,10 @@ class ReceivedAdvertisements:
         self.configured_exit_id = ""
         """The id of the exit node that the policy names. Empty if it names none, or none was found."""
         self._verified: dict[NodeKey, MemberAdvertisements] = {}
-        self._valid: dict[NodeKey, Advertisements] = {}
+        self._usable_by_node: dict[NodeKey, Advertisements] = {}
         self._recovered: dict[NodeKey, float] = {}
         """The nodes that have come back, and when all of their routes count again."""
-        self.proofs_changed = False
+        self.certificates_changed = False
         """Whether the certificates of any member have changed since this was last set to False."""
 
     def set_pruned(self, pruned: frozenset[NodeKey], now: float) -> None:
@@ -110,25 +110,25 @@ class ReceivedAdvertisements:
             if (verified := self._track_member(node)) is not None:
                 certificates_before = verified.foreign_proofs
                 verified.check(self.members[node], self.annexes[node], overlays, own_grant, wall, now)
-                self.proofs_changed |= verified.foreign_proofs is not certificates_before
-            advertisements = self._usable(node, policy)
-            if not _has_same_objects(advertisements, self._valid.get(node, {})):
+                self.certificates_changed |= verified.foreign_proofs is not certificates_before
+            advertisements = self._usable_of(node, policy)
+            if not _has_same_objects(advertisements, self._usable_by_node.get(node, {})):
                 changed[node] = advertisements
             if advertisements:
-                self._valid[node] = advertisements
+                self._usable_by_node[node] = advertisements
             else:
-                self._valid.pop(node, None)
+                self._usable_by_node.pop(node, None)
         return changed
 
     def refused(self) -> list[Problem]:
         """One problem for each member with rejected advertisements."""
         return [verified.problem for _, verified in sorted(self._verified.items()) if verified.problem is not None]
 
-    def valid(self) -> Mapping[NodeKey, Advertisements]:
-        return self._valid
+    def usable(self) -> Mapping[NodeKey, Advertisements]:
+        return self._usable_by_node
 
     def crossed_meshes(self) -> set[str]:
-        advertisements = (each for by_prefix in self._valid.values() for each in by_prefix.values())
+        advertisements = (each for by_prefix in self._usable_by_node.values() for each in by_prefix.values())
         return {hop.mesh for each in advertisements for route in each.routes for hop in route.hops if hop.mesh}
 
     def certificates(self, advertiser: NodeKey, mesh: str, node: NodeKey) -> tuple[bytes, ...]:
@@ -154,7 +154,7 @@ class ReceivedAdvertisements:
             self._verified[node] = MemberAdvertisements(self._mesh, node, self._verifier)
         return self._verified.get(node)
 
-    def _usable(self, node: NodeKey, policy: MeshPolicy) -> Advertisements:
+    def _usable_of(self, node: NodeKey, policy: MeshPolicy) -> Advertisements:
         if node not in self._verified or node in self.pruned:
             return {}
         advertisements = _accepted(self._verified[node].advertisements, node, policy, node in self.looping)

@@ -57,6 +57,7 @@ class RoutedMesh:
         """The hash bucket of this node's address, for load balancing over bridges. None until the node routes."""
         self.own_table: PathVector | None = None
         """The table for packets from this node's address in this mesh. None if the node has no other address."""
+
         self.advertisements: dict[IPv6Network, Advertisement] = {}
         self.own_certificates: tuple[bytes, ...] = ()
         self.has_restored_distances = False
@@ -69,12 +70,13 @@ class RoutedMesh:
         """Whether to publish although no advertisement has changed: at first, or for new certificates or IPv4."""
         self.offers = OwnOffers(mesh)
         self.withheld: Withheld = {}
-        """The reason for each allowed offer that does not work, or (for the exit node service) works only in part."""
+        """The reason for each allowed offer that has failed, or that is *impaired*: an exit node that works in part."""
         self._forbidden: frozenset[IPv6Network] = frozenset()
         self.chain = ExitChain()
         """The upstream exit nodes of this node, while it is an exit node in this mesh."""
-        self.refused: set[IPv6Network] = set()
+        self.forbidden_by_certificate: set[IPv6Network] = set()
         """The originated prefixes that only the certificate forbids, which is reported as a problem."""
+
         self._device_routes: Routes = {}
         """Routes to devices, through the peers that serve them."""
         self._device_ipv4: Mapping[IPv6Network, IPv6Network] = {}
@@ -82,7 +84,7 @@ class RoutedMesh:
         """The IPv4 networks at members of release 1.2, towards which the packets of devices are masqueraded."""
         self.ipv4 = MeshIpv4(mesh, own)
         self._routes: Routes = {}
-        self._own_routes: Routes = {}
+        self._own_table_routes: Routes = {}
         self._routes_changed = True
         """Whether any routes have changed since the last `RoutesChanged`."""
         self.unsent_routes: set[IPv6Network] = set()
@@ -112,7 +114,7 @@ class RoutedMesh:
         self.unusable.set_liveness(message)
         self.received.set_pruned(self.unusable.keys, now)
         self.ipv4.set_down(message.down, now)
-        self.faulty_exits.down = message.down
+        self.faulty_exits.daemon_down = message.down
 
     def update_device_routes(self) -> None:
         peers = {host_prefix(address): via for address, (via, _) in self.facts.devices.items() if via != self._own}
@@ -124,7 +126,7 @@ class RoutedMesh:
             self._routes_changed = True
 
     def update_ipv4(self, wanted: Collection[Share], needed: bool, wall: int, now: float) -> None:
-        """Update the IPv4 addresses and the shared subnets: see `MeshIpv4.update`."""
+        """Update the IPv4 addresses and the `wanted` shared subnets. `needed`: this node must have an IPv4 address."""
         wanted = [share for share in wanted if self.policy.exports.permits(share.network)]
         self.ipv4.imports, self.ipv4.configured.address = self.policy.imports, self.policy.ipv4_address
         own_changed, routes_changed = self.ipv4.update(self.facts, self.received.pruned, wanted, needed, wall, now)
@@ -150,14 +152,14 @@ class RoutedMesh:
         assert self.position is not None
         if not has_other_addresses:
             self.own_table = None
-            self._routes_changed |= bool(self._own_routes)
-            self._own_routes.clear()
+            self._routes_changed |= bool(self._own_table_routes)
+            self._own_table_routes.clear()
             return
         is_new = self.own_table is None
         self.own_table = self.own_table or PathVector(self._own, originated)
         self.own_table.join(self.id, self.position, bridged=False)
         if is_new:
-            for node, advertisements in (*self.received.valid().items(), (self._own, dict(self.advertisements))):
+            for node, advertisements in (*self.received.usable().items(), (self._own, dict(self.advertisements))):
                 self.own_table.receive(self.id, node, advertisements)
 
     def set_routes(self, prefix: IPv6Network, chosen: tuple[Route, ...]) -> None:
@@ -172,7 +174,7 @@ class RoutedMesh:
         for prefix in sorted(self.own_table.recompute(schedule)):
             next_hops = self.own_table.next_hops(prefix, shard_bits) if prefix != DEFAULT else []
             routes = tuple(route for _, route in next_hops if route.via != self._own)
-            self._routes_changed |= _set_routes(self._own_routes, prefix, routes)
+            self._routes_changed |= _set_routes(self._own_table_routes, prefix, routes)
 
     def update_offers(
         self, policy: RoutePolicy, health: UplinkHealth, exit_failure: str, chain: ExitChain
@@ -183,10 +185,10 @@ class RoutedMesh:
         self._routes_changed |= forbidden != self._forbidden
         self._forbidden = forbidden
         before = self.withheld, self.chain
-        faults = {**self.offers.impaired, **self.offers.failures}
-        self.withheld = {prefix: why for prefix, why in faults.items() if self.may_offer(prefix)}
+        reasons = {**self.offers.impaired, **self.offers.failures}
+        self.withheld = {prefix: why for prefix, why in reasons.items() if self.may_offer(prefix)}
         self.chain = chain if self.may_offer(DEFAULT) else ExitChain()
-        has_ipv4_changed = self.ipv4.withhold(self.offers.held_back)
+        has_ipv4_changed = self.ipv4.withhold(self.offers.withheld)
         self.must_publish |= has_ipv4_changed or before != (self.withheld, self.chain)
         return changed & policy.behind
 
@@ -196,7 +198,7 @@ class RoutedMesh:
         return is_exported and granted is not None and may_advertise(granted, prefix)
 
     def admit_advertisement(self, advertisement: Advertisement) -> bool:
-        """Apply the export filter and the certificate's limits, and record a certificate's refusal in `refused`.
+        """Apply the export filter and the certificate's limits, and update `forbidden_by_certificate`.
         Returns whether the advertisement may be published."""
         prefix = advertisement.prefix
         origin = advertisement.routes[0].hops[0]  # Only a bridge's hop names a mesh.
@@ -209,10 +211,10 @@ class RoutedMesh:
         granted = self.grant(self._own)
         allowed = advertisement.leads_to_mesh or (granted is not None and may_advertise(granted, prefix))
         if is_originator and not allowed:
-            self.refused.add(prefix)
+            self.forbidden_by_certificate.add(prefix)
         else:
-            self.refused.discard(prefix)
-        return allowed and not (is_originator and prefix in self.offers.held_back)
+            self.forbidden_by_certificate.discard(prefix)
+        return allowed and not (is_originator and prefix in self.offers.withheld)
 
     def set_advertisement(self, prefix: IPv6Network, advertisement: Advertisement | None) -> None:
         if advertisement == self.advertisements.get(prefix):
@@ -251,7 +253,7 @@ class RoutedMesh:
         self._routes_changed = False
         self._next_routes_at = now + ROUTES_INTERVAL
         self.unsent_routes.clear()
-        own_only = {prefix: own for prefix, own in self._own_routes.items() if self._routes.get(prefix) != own}
+        own_only = {prefix: own for prefix, own in self._own_table_routes.items() if self._routes.get(prefix) != own}
         routes = _flatten({**self._routes, **self._device_routes})
         ipv4 = self.ipv4.routes(exits=[route.via for route in self._routes.get(DEFAULT, ()) if route.prefix == DEFAULT])
         if self._dns_fallback is not None:

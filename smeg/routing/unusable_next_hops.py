@@ -1,8 +1,8 @@
 """Tracks the members that must not be next hops: pruned members, and those whose host was shut down.
 
 As in BGP graceful restart, a member whose daemon is down keeps its routes for `restartGrace`, because its kernel still
-forwards. But a host that shuts down announces a restart, too, and cannot be probed behind NAT. So the grace period ends
-when its tunnel stops responding. It stays unusable until its daemon is back, as an idle tunnel gives no evidence.
+forwards. But a host that shuts down announces a restart, too, and cannot be probed behind NAT. So a member is unusable
+from when its tunnel stops responding. That lasts until its daemon is back, because an idle tunnel gives no evidence.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ class UnusableNextHops:
 
     @property
     def keys(self) -> frozenset[NodeKey]:
-        return self._liveness.pruned | self._shut_down if self._shut_down else self._liveness.pruned
+        return (self._liveness.pruned | self._shut_down) if self._shut_down else self._liveness.pruned
 
     def set_liveness(self, liveness: m.LivenessChanged) -> None:
         self._liveness = liveness

@@ -2,7 +2,8 @@
 
 A shared IPv4 subnet has a *site*, the label of its location. Two sites may use the same *real* prefix, so the subnet
 also has a *mapped* prefix (1:1 NAT). `MeshFacts` is the state that follows from a mesh's signed documents,
-including the annexes, which a node publishes beside its record, for example to advertise routes.
+including the annexes, which a node publishes beside its record, for example to advertise routes. Its `numbers.kept`
+are the host numbers of the members' IPv4 addresses, after conflicts are resolved.
 """
 
 from __future__ import annotations
@@ -212,6 +213,7 @@ def with_named_networks(entities: Iterable[Entity], named: Mapping[Network, str]
     result = list(entities)
     subnets = [entity for entity in result if entity.kind is Kind.NETWORK]
     other_networks = {network for entity in result if entity.kind is not Kind.NETWORK for network in entity.networks}
+    # The index `i` lets the results of a lookup be sorted into the order of `subnets`.
     by_any_prefix = NetworkIndex((each, (i, each)) for i, subnet in enumerate(subnets) for each in subnet.networks)
     by_real_prefix = NetworkIndex((subnet.real_prefix, subnet) for subnet in subnets)
     reserved = reserved_networks(result)
@@ -245,7 +247,7 @@ def _parts(
         is_fallback = bool(narrower) and not subnet.mapped_prefixes
         is_useless_fallback = is_fallback and any(other.via & subnet.via for other, _ in narrower)  # Same router.
         if not (is_mesh_address or is_mapped_address or is_useless_fallback):
-            networks = _part(subnet, network)
+            networks = _prefixes_of_part(subnet, network)
             text, both_ways = str(networks[0]), subnet.both_ways and not is_fallback
             yield replace(subnet, id=text, name=text, networks=networks, is_part=True, both_ways=both_ways)
 
@@ -269,7 +271,7 @@ def without_mapped_subnets(network: Network) -> tuple[Network, ...]:
     return (network,)
 
 
-def _part(entity: Entity, part: Network) -> tuple[Network, ...]:
+def _prefixes_of_part(entity: Entity, part: Network) -> tuple[Network, ...]:
     """A part of a subnet, under both its real and its mapped prefix."""
     around = next(each for each in entity.networks if contains(each, part))
     offset = int(part.network_address) - int(around.network_address)

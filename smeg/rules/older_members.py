@@ -2,7 +2,8 @@
 
 Before `FIXED_IN`, a network in a rule matched every address in it, including those that belong to members, devices and
 other sites (locations of shared subnets). Sets of entities (members, devices, networks) are bitmaps, as in `access.py`.
-An entity's `via` are the members that filter the packets to it.
+An entity's `via` are the members that filter the packets to it; a device has only one, its peer. A `Grant` is the
+entities on one side of a rule, with its services. `initiators` are the entities that can open connections.
 """
 
 from __future__ import annotations
@@ -23,8 +24,8 @@ FIXED_IN = "1.6.0"
 
 
 def wrongly_allowed(access: Access, older: Set[NodeKey]) -> dict[NodeKey, Sequence[Entity]]:
-    """For each affected one of the `older` members: the entities that it wrongly matches as part of a wide network,
-    where that allows a connection which no rule does."""
+    """Maps each of the `older` members that allows too much to the entities that it wrongly matches in a wide network.
+    A match counts only if it allows a connection that no rule allows."""
     found: defaultdict[NodeKey, Bitmap] = defaultdict(int)
     for node, bitmap in (*_wrong_sources(access, older), *_wrong_destinations(access, older)):
         if bitmap:
@@ -48,7 +49,7 @@ def _wrong_destinations(access: Access, older: Set[NodeKey]) -> Iterator[tuple[N
     inside = _entities_inside(access, ip_versions=(4,))
     for i, device in enumerate(access.entities):
         if device.is_masqueraded and (peer := min(device.via)) in older:
-            for sender, other in permutations((i, access.member_indexes[peer])):
+            for sender, other in permutations((i, access.member_indexes[peer])):  # Each of the two is the sender once.
                 open_to_other = reduce(or_, (destinations for destinations, _ in access.grants_from(other)), 0)
                 yield peer, _overmatched(access.grants_from(sender), inside) & open_to_other & ~(1 << i)
 

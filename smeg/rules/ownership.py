@@ -6,7 +6,7 @@ subnet with the longest matching prefix, because WireGuard accepts it only from 
 
 An entity is a member, a device, a shared subnet, a *part* of one that a rule names, or a network that a rule names but
 no member shares (`Kind.OUTSIDE`). A subnet's `via` are its routers, and its *site* is its location. It is *shadowed* if
-the mesh routes its real prefix to another site.
+the mesh routes its *real* prefix, the unmapped one, to another site.
 """
 
 from __future__ import annotations
@@ -46,12 +46,13 @@ class Ownership:
         supernets = self._subnets.around(network)
         # A part of a subnet owns only addresses that the whole subnet owns.
         location = entity.site, entity.via
-        whole = next((prefix for prefix, subnet in supernets if (subnet.site, subnet.via) == location), network)
-        yield from reserved_overlaps(whole, self._reserved)
+        whole_subnet = next((prefix for prefix, each in supernets if (each.site, each.via) == location), network)
+        yield from reserved_overlaps(whole_subnet, self._reserved)
+
         for prefix, rival in (*supernets, *self._subnets.inside(network)):
-            if prefix.prefixlen > whole.prefixlen:
+            if prefix.prefixlen > whole_subnet.prefixlen:
                 yield prefix
-            elif prefix == whole and is_real_prefix:
+            elif prefix == whole_subnet and is_real_prefix:
                 # Among equal prefixes, a mapped one beats a real one, and a local subnet beats a remote one.
                 is_rival_local = not rival.via.isdisjoint(seen_from)
                 if prefix != rival.real_prefix or (is_remote and is_rival_local):
@@ -59,7 +60,6 @@ class Ownership:
 
     @cached_property
     def _reserved(self) -> NetworkIndex[Network]:
-        """The networks that are reserved for members and devices."""
         return reserved_networks(self._entities)
 
     @cached_property

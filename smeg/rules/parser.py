@@ -66,7 +66,7 @@ class Test(Struct, frozen=True):
     source: str
     destination: str
     services: Services
-    """Reaching one of them is enough. All protocols if the test names no port."""
+    """Reaching one of them is enough. All protocols if the test names no valid port."""
     reach: bool
 
 
@@ -82,7 +82,7 @@ class Rules(Struct, frozen=True):
 
 
 class RulesParser(YamlReader):
-    """Parses one text. `rules` has everything that was valid."""
+    """Parses one text. `rules` has everything that was valid. A test with an invalid port stays, with all ports."""
 
     def __init__(self, text: str) -> None:
         super().__init__(text)
@@ -164,11 +164,11 @@ class RulesParser(YamlReader):
         source = self._name("from", *entries["from"]) if "from" in entries else None
         destination = self._name("to", *entries["to"]) if "to" in entries else None
         values = {key: value for key, (_, value) in entries.items()}
-        services = self._scalar(values["port"], "port", _PORTS, read_service) if "port" in values else EVERYTHING
+        services = self._scalar(values["port"], "port", _PORTS, read_service) if "port" in values else None
         reach = self._scalar(values["reach"], "reach", "yes or no", read_boolean) if "reach" in values else None
-        if source is None or destination is None or services is None or reach is None:
+        if source is None or destination is None or reach is None:
             return None
-        return Test(line, source, destination, services, reach)
+        return Test(line, source, destination, services or EVERYTHING, reach)
 
     def _break_cycles(self, groups: dict[str, tuple[str, ...]]) -> list[str]:
         """Report and empty the groups that contain themselves. Returns all groups, each after those nested in it."""

@@ -1,9 +1,9 @@
 """Runs the `tests:` of an access rules file, which assert that certain connections are allowed or blocked. Each of
 a test's two *sides*, its source and its destination, may stand for many entities: members, devices or networks.
 
-The first pair of entities that contradicts a test fails it. But if a side is a set, such as a group or a tag, pairs of
-an entity with itself are skipped. A pair that no rule can block, such as a host and its own device, gets only a
-warning, because the other pairs are still tested. It does fail a test about that one host, which has no other pairs.
+- A test fails at the first pair of entities that contradicts it.
+- If a side is a set, such as a group or a tag, pairs of an entity with itself are skipped.
+- A pair that no rule can block, such as a host and its own device, only warns, unless the test is about one host.
 """
 
 from __future__ import annotations
@@ -46,25 +46,22 @@ def _findings(evaluator: Evaluator, rules: Rules, test: Test) -> Iterator[Findin
         return
     names = test.source, test.destination
     names_a_set = any(name in (ALL, *rules.groups) or name.startswith(PREFIXES) for name in names)
-    must_judge_every_pair = _is_about_one_host(sources, destinations)
+    # `via` has the members through which an entity is reached.
+    is_about_one_host = len(sources) == 1 and all(each.entity.via & sources[0].entity.via for each in destinations)
     has_warned = False
-    for source, destination, verdict in evaluator.pairs(sources, destinations, test.services, allowed=not test.reach):
+    contradictions = evaluator.pairs(sources, destinations, test.services, allowed=not test.reach)
+    for source, destination, verdict in contradictions:
         if names_a_set and is_same_location(source.entity, destination.entity):
             continue
         pair = _describe_pair(source, destination, test)
         can_rules_fix_it = not verdict.allowed or verdict.rule is not None
-        if can_rules_fix_it or must_judge_every_pair:
+        if can_rules_fix_it or is_about_one_host:
             by_rules = f"the rule on line {verdict.rule.line} allows it" if verdict.rule else "no rule allows it"
             yield Finding(test.line, f"{pair}: {expectation} {verdict.reason or by_rules}")
             return
         if not has_warned:
             has_warned = True
             yield Finding(test.line, f"{pair}: this pair is left out, because {verdict.reason}", fails=False)
-
-
-def _is_about_one_host(sources: list[Side], destinations: list[Side]) -> bool:
-    """Whether there is a single source, and all destinations are reached through the same member (`via`) as it."""
-    return len(sources) == 1 and all(each.entity.via & sources[0].entity.via for each in destinations)
 
 
 def _describe_pair(source: Side, destination: Side, test: Test) -> str:

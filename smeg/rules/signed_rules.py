@@ -1,6 +1,7 @@
 """Validates and encodes a mesh's access rules as admins sign them: the YAML text, and the ids of the nodes it names.
 
-An *entity* is a member, a device or a network, and a *site* the location of a shared subnet (`entities.py`).
+An *entity* is a member, a device or a network, and a *site* the location of a shared subnet (`entities.py`). A network
+is `Kind.OUTSIDE` if rules name it but no member shares it, and a *part* if it lies within a shared subnet.
 
 `check` binds names to ids once, on the signing node, so a member gains nothing by taking another's name later. `pack`
 encodes the value of the signed setting, and `rules_of` decodes it on every member.
@@ -152,27 +153,26 @@ def check(
     if misleading := list(misleading_characters(text)):
         return CheckedRules(SignedRules(text), misleading)
     parsed = read(text)
-    if parsed.mistakes and detect_foreign_file(text):
+    if parsed.mistakes and detect_foreign_file(text):  # It is no rules file at all.
         return CheckedRules(SignedRules(text), parsed.mistakes)
-    names = NameLookup(parsed.rules, entities, meshes, current=current.names, former=former)
-    signed = SignedRules(text, names.ids)
-    if mistakes := sorted({*parsed.mistakes, *parsed.signing_errors, *names.mistakes}):
+    lookup = NameLookup(parsed.rules, entities, meshes, current=current.names, former=former)
+    signed = SignedRules(text, lookup.ids)
+    if mistakes := sorted({*parsed.mistakes, *parsed.signing_errors, *lookup.mistakes}):
         return CheckedRules(signed, mistakes)
     signed = with_parts_of_mapped_subnets(signed, entities)
     access = signed.access(entities)
-    # Only a text without other errors can be tested.
+    # Only a text without other mistakes can be tested.
     findings = list(run_tests(access, parsed.rules))
-    failed = [(each.line, each.message) for each in findings if each.fails]
-    failed += _networks_with_members(access, parsed.rules)
-    warnings = [*parsed.warnings, *names.warnings, *_warnings(access, parsed.rules)]
+    mistakes = [(each.line, each.message) for each in findings if each.fails]
+    mistakes += _networks_with_members(access, parsed.rules)
+    warnings = [*parsed.warnings, *lookup.warnings, *_warnings(access, parsed.rules)]
     warnings += [(each.line, each.message) for each in findings if not each.fails]
-    return CheckedRules(signed, sorted(failed), sorted(warnings), tuple(names.rebound))
+    return CheckedRules(signed, sorted(mistakes), sorted(warnings), tuple(lookup.rebound))
 
 
 def with_parts_of_mapped_subnets(signed: SignedRules, entities: Sequence[Entity]) -> SignedRules:
-    """Make a mapped prefix (1:1 NAT) in the rules cover the narrower prefixes in it that the rules also name, as
-    members infer that only for real prefixes. If the rules name the mapped 10.9.0.0/24 and 10.9.0.5, then `names` binds
-    10.9.0.0/24 to both."""
+    """Members work out containment only for real prefixes, so store it in `names` for mapped ones (1:1 NAT). If the
+    rules name the mapped 10.9.0.0/24 and its part 10.9.0.5, then `names` binds 10.9.0.0/24 to both."""
     networks = {name: network for name in signed.used_names if (network := as_network(name)) is not None}
     with_parts = with_named_networks(entities, {network: name for name, network in networks.items()})
     subnets = (entity for entity in with_parts if entity.kind is Kind.NETWORK)
@@ -185,7 +185,7 @@ def with_parts_of_mapped_subnets(signed: SignedRules, entities: Sequence[Entity]
 
 
 def _networks_with_members(access: Access, rules: Rules) -> Diagnostics:
-    """Errors for source networks that contain members' addresses. Such a rule does not allow these members, although
+    """Mistakes: source networks that contain members' addresses. Such a rule does not allow these members, although
     its author may expect that, and although versions before 1.6.0 would allow them."""
     members = NetworkIndex((entity.real_prefix, entity) for entity in access.entities if entity.kind is Kind.MEMBER)
     around_members = access.where(

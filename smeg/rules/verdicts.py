@@ -104,8 +104,10 @@ class _SideResolver:
         if found and found[0].address == network:
             return found
         if is_source and isinstance(network, IPv6Network):
+            # It may be in another mesh, and only IPv6 is routed between meshes.
             return [Side(Entity(Kind.OUTSIDE, str(network), str(network), (network,)), None), *found]
         if has_public(network):
+            # The internet cannot open connections into a mesh, so it is never a source.
             internet = replace(self.side(self._access.internet_index), address=network)
             return found if is_source else [internet, *found]
         placeholders = filter(self.is_placeholder, map(self.side, indexes(self._access.bitmap(str(network)))))
@@ -138,8 +140,8 @@ class _SideResolver:
 
     @cached_property
     def _routed(self) -> NetworkIndex[_Prefix]:
-        in_mesh = ((i, one) for i, one in enumerate(self._real_access.entities) if one.kind is not Kind.OUTSIDE)
-        return NetworkIndex((each, _Prefix(one, i, each)) for i, one in in_mesh for each in one.routed_networks)
+        in_mesh = ((i, each) for i, each in enumerate(self._real_access.entities) if each.kind is not Kind.OUTSIDE)
+        return NetworkIndex((net, _Prefix(entity, i, net)) for i, entity in in_mesh for net in entity.routed_networks)
 
 
 class Evaluator(_SideResolver):

@@ -56,6 +56,8 @@ class FilePlan(Struct, frozen=True, dict=True):
 
     device: PreparedDevice
     peer: FileTemplate
+    """This node. Its `networks` are those that members route to, and `without_range` the ones among them that have no
+    mapped subnet. `private_ipv6` are the parts of `fd00::/8` that are in use."""
     host: PeerHost
     options: FileOptions
     uses_exit: bool
@@ -122,7 +124,7 @@ class FilePlan(Struct, frozen=True, dict=True):
 
     @cached_property
     def _mesh_networks(self) -> list[Network]:
-        """The overlay prefixes: that of all meshes if possible, or else only this mesh's, and its IPv4 network."""
+        """The IPv4 network, and the prefix of all meshes. With `RANGES` or an endpoint in that, only this mesh's."""
         candidates = [] if RANGES in self.options.networks else [ip_network(ALL_MESHES)]
         all_meshes = disjoint_from(candidates, self.endpoint_addresses)
         own = [each for each in self.requested_networks if is_within(ip_network(self.peer["address"]), [each])]
@@ -130,7 +132,7 @@ class FilePlan(Struct, frozen=True, dict=True):
 
     @cached_property
     def extra_networks(self) -> list[Network]:
-        """The requested networks outside the overlay prefixes, aggregated and cut to `MAX_NETWORKS`."""
+        """The requested networks outside `_mesh_networks`, aggregated and cut to `MAX_NETWORKS`."""
         loop_free = disjoint_from(self.requested_networks, self.endpoint_addresses)
         usable = [each for each in loop_free if not is_within(each, self._mesh_networks)]
         while len(collapse_networks(usable)) > MAX_NETWORKS:

@@ -75,8 +75,8 @@ def new_static_client(
         endpoint_in_file = next(iter(added.get("endpoints") or ()), "")
         shared = _shared_networks(ask, plan, endpoint_in_file) if plan.get("ipv4") else []
         plan["routes"] = [*plan.get("routes", ()), *shared]
-        client = NewClient(name=added["name"], address=added["address"], expires=added["expires"], changed=True)
-        yield client, single_peer_config(added, plan, wireguard_text(key.reveal()), dns, zone)
+        device = NewClient(name=added["name"], address=added["address"], expires=added["expires"], changed=True)
+        yield device, single_peer_config(added, plan, wireguard_text(key.reveal()), dns, zone)
     except BaseException:
         _undo_add(ask, mesh, added["name"], public)
         raise
@@ -149,13 +149,13 @@ def new_device(
         arguments["proof"] = base64(create_proof(seed, template["mesh"]["id"], template["id"]))
     else:
         private_key, arguments = None, _add_request(options, plan, _checked_key(public_key))
-    backup_notes = _backup_peer_notes(ask, plan)
+    backup_remarks = _backup_peer_remarks(ask, plan)
     if warnings := list(endpoint_warnings(plan)):
         warn(warnings)
     added = ask(RENEW_DEVICE({**arguments, "replaces": device.get("wireguard")}) if renew else ADD_DEVICE(arguments))
     try:
         files = _build_files(plan, added, private_key)
-        files["remarks"] += backup_notes
+        files["remarks"] += backup_remarks
         yield files
     except BaseException as error:
         if not renew:
@@ -168,11 +168,10 @@ def new_device(
 
 def _resolve(host: str) -> list[str]:
     """The addresses of a host name. Empty if it does not resolve, which `endpoint_warnings` reports."""
-    try:
+    with suppress(OSError):
         found = socket.getaddrinfo(host, None, type=socket.SOCK_DGRAM)
-    except OSError:
-        return []
-    return sorted({str(address[0]) for *_, address in found})[:MAX_ENDPOINTS]
+        return sorted({str(address[0]) for *_, address in found})[:MAX_ENDPOINTS]
+    return []
 
 
 def _add_request(options: DeviceOptions, plan: FilePlan, wireguard: str) -> AddDeviceRequest:
@@ -203,7 +202,7 @@ def _seed_in_bucket_of_peer(template: FileTemplate) -> Secret:
             return seed
 
 
-def _backup_peer_notes(ask: Ask, plan: FilePlan) -> list[str]:
+def _backup_peer_remarks(ask: Ask, plan: FilePlan) -> list[str]:
     if "spare" not in plan.device:
         return []
     mesh, backup = plan.peer["mesh"]["name"], plan.device["spare"]["name"]

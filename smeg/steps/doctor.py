@@ -103,11 +103,11 @@ def _gather_facts(ask: Ask, config: Config, invitation_port: int = 0) -> Facts:
 def _with_firewalls(facts: Facts, config: Config) -> Facts:
     """Add whether the active firewalls allow this host's ports, and outgoing packets to other members."""
     daemon = facts.daemon
-    tunnels = [name for name, _ in daemon.tunnels] if daemon is not None else []
+    interfaces = [interface for interface, _ in daemon.tunnels] if daemon is not None else []
     udp_ports = daemon.member_ports[:_MAX_MEMBER_PORTS] if daemon is not None else ()
-    others = peer_ports(DEFAULT_GOSSIP_PORT, udp_ports or (config.wireguard_port,))
+    outgoing_ports = peer_ports(DEFAULT_GOSSIP_PORT, udp_ports or (config.wireguard_port,))
     ports, closed_ports = own_ports(facts, config), ports_found_closed(facts, config)
-    firewalls, read_errors = active_firewalls(ports, closed_ports, others, tunnels, facts.links)
+    firewalls, read_errors = active_firewalls(ports, closed_ports, outgoing_ports, interfaces, facts.links)
     return replace(facts, firewalls=firewalls, firewall_errors=read_errors)
 
 
@@ -117,7 +117,7 @@ def _run_port_tests(ask: Ask, daemon: DaemonFacts | None) -> tuple[MeshPortTest,
         # Without real interfaces, this host cannot receive the packets.
         return ()
     with ThreadPoolExecutor(_MAX_PARALLEL_TESTS) as pool:
-        tests = [pool.submit(_test_port, ask, daemon.meshes[name], name, port) for name, port in daemon.tunnels]
+        tests = [pool.submit(_test_port, ask, daemon.meshes[iface], iface, port) for iface, port in daemon.tunnels]
         return tuple(test.result() for test in tests)
 
 
@@ -142,8 +142,8 @@ def _daemon_facts(ask: Ask, config: Config, status: Status, member_lists: list[M
     by_mesh = [(mesh, each.get("members", [])) for mesh, each in zip(meshes, member_lists, strict=True)]
     dns = status.get("names")
     dns_addresses, zones = (tuple(dns["served"]), dns.get("zones", [])) if dns else ((), [])
-    others = (row for _, rows in by_mesh for row in rows if not row.get("self"))
-    ports = {endpoint.rpartition(":")[2] for row in others for endpoint in row.get("endpoints", ())}
+    other_members = (row for _, rows in by_mesh for row in rows if not row.get("self"))
+    member_ports = {endpoint.rpartition(":")[2] for row in other_members for endpoint in row.get("endpoints", ())}
     lan_only = (lan_only_warning(str(mesh.get("name")), rows, config) for mesh, rows in by_mesh)
     non_admin = (mesh for mesh in meshes if not _may_invite(ask, mesh.get("id", "")))
     return DaemonFacts(
@@ -157,7 +157,7 @@ def _daemon_facts(ask: Ask, config: Config, status: Status, member_lists: list[M
         is_client=bool(meshes) and all(mesh.get("role") == "client" for mesh in meshes),
         has_public_peers=all(any(map(_is_other_public_peer, rows)) for _, rows in by_mesh),
         has_devices=any(map(_has_own_devices, member_lists)),
-        member_ports=tuple(sorted(int(port) for port in ports if port.isdecimal())),
+        member_ports=tuple(sorted(int(port) for port in member_ports if port.isdecimal())),
         zone=zones[0] if dns_addresses and zones else "",
         meshes={str(mesh.get("interface")): str(mesh.get("id", "")) for mesh in meshes},
         privileges=status.get("rights"),

@@ -1,6 +1,6 @@
 """Makes this host use an exit node, pause that, or become one, with the checks and the permission that this needs.
 
-In the daemon's responses, `withheld` lists the exit nodes that have withdrawn their default route for now.
+In the daemon's responses, `withheld` lists the exit nodes that do not advertise their default route for now.
 """
 
 from __future__ import annotations
@@ -115,9 +115,9 @@ def _matching_exits(exit_list: ExitList, node: str | None) -> list[ExitRow]:
 
 
 def _exit_ids_named(exit_list: ExitList, text: str) -> list[str]:
-    """The ids of the exit nodes that match a name or id, including withdrawn ones."""
+    """The ids of the exit nodes that match a name or id, including withheld ones."""
     rows: list[Advertiser] = [*exit_list["exits"], *exit_list.get("withheld", ())]
-    return NameResolver(Candidate(row["node"], row["node"], (row["name"],)) for row in rows).meanings(text)
+    return NameResolver(Candidate(row["node"], id=row["node"], names=(row["name"],)) for row in rows).meanings(text)
 
 
 def pause_exit(ask: Ask, seconds: int) -> ExitList:
@@ -149,10 +149,10 @@ def advertise_exit(ask: Ask) -> bool:
 
 
 def check_not_withdrawn(exit_list: ExitList, node: str | None) -> None:
-    """Raises `LocalError` if every exit node that matches `node` (None matches all) has withdrawn its route."""
+    """Raises `LocalError` if every exit node that matches `node` (None matches all) withholds its route."""
     named_ids = _exit_ids_named(exit_list, node or "")
-    withdrawn = (row for row in exit_list.get("withheld", ()) if not node or row["node"] in named_ids)
-    others = [row for row in withdrawn if row["state"] != "self"]
+    withheld = [row for row in exit_list.get("withheld", ()) if not node or row["node"] in named_ids]
+    others = [row for row in withheld if row["state"] != "self"]
     if others and not any(not node or row["node"] in named_ids for row in exit_list["exits"]):
         name, reason = others[0]["name"], others[0]["reason"]
         hint = f"run `smeg-cli status` on {name}, and this command again when that is fixed"

@@ -42,17 +42,17 @@ def new_code(ask: Ask, permissions: AdmissionArguments, control_socket: Path | N
     group can serve codes on the same port at the same time.
     """
     endpoints = _own_endpoints(ask, permissions["mesh"])
-    endpoint = easiest_endpoint(endpoints)
-    if endpoint is None:
+    advertised = easiest_endpoint(endpoints)
+    if advertised is None:
         hint = "set publicEndpoint in the configuration, or create a token with `smeg-cli invite --output FILE`"
         raise LocalError("no-endpoint", "this node does not know an address where others can reach it", hint)
     token = new_token(ask, {**permissions, "uses": 1, "expires": CODE_TOKEN_SECONDS})
-    lan = lan_endpoint(endpoints, endpoint)
-    local = lan or endpoint
-    number, words = offer_token(token, CODE_SECONDS, local.port, group_of(control_socket or default_socket()))
-    if is_private(local.host) and _uses_port_mapping(ask) and (mapped := request_port_mapping(local.port)):
-        return Code(number, words, mapped, local)
-    return Code(number, words, endpoint, lan)
+    lan = lan_endpoint(endpoints, advertised)
+    listening = lan or advertised
+    number, words = offer_token(token, CODE_SECONDS, listening.port, group_of(control_socket or default_socket()))
+    if is_private(listening.host) and _uses_port_mapping(ask) and (mapped := request_port_mapping(listening.port)):
+        return Code(number, words, endpoint=mapped, lan=listening)
+    return Code(number, words, endpoint=advertised, lan=lan)
 
 
 def _own_endpoints(ask: Ask, mesh: str) -> list[Endpoint]:
@@ -66,9 +66,9 @@ def _uses_port_mapping(ask: Ask) -> bool:
 
 
 def may_be_admin(ask: Ask, mesh: str) -> bool:
-    """Whether this node has the root key or is an admin, or an admin's node is unknown and so may be this one. This
-    avoids trying to invite, because the daemon logs every failed command."""
+    """False only if this node is certainly no admin. Check it before inviting: the daemon logs each failed command."""
     admin_list = ask(ADMIN_LIST({"mesh": mesh}))
+    # An admin whose node is unknown may be this one.
     return admin_list["root"] or any(admin["self"] or not admin["node"] for admin in admin_list["admins"])
 
 

@@ -72,21 +72,22 @@ def share_network(
     meshes = _exporting_meshes(existing["meshes"], net, both_ways=both_ways)
     site_label = label_or_text(site or str(status["name"]))
     _check_no_conflict(existing["shares"], own_id, net, mapped_subnet, site_label, is_site_explicit=site is not None)
-    shares = [row for row in existing["shares"] if any(row["mesh"] == mesh["name"] for mesh in meshes)]
+    in_meshes = [row for row in existing["shares"] if any(row["mesh"] == mesh["name"] for mesh in meshes)]
     routes = routes_to([ip_network(net)]) if shares_namespace_with_daemon(status.get("meshes", ())) else []
-    warnings = share_warnings(networks, site_label, [row for row in shares if row["node"] != own_id], routes)
-    own_sites = [row["site"] or site_label for row in shares if (row["node"], row["network"]) == (own_id, net)]
-    warn(warnings, site_label not in own_sites)
+    warnings = share_warnings(networks, site_label, [row for row in in_meshes if row["node"] != own_id], routes)
+    own_sites = [row["site"] or site_label for row in in_meshes if (row["node"], row["network"]) == (own_id, net)]
+    is_new = site_label not in own_sites
+    warn(warnings, is_new)
 
     permitted = _obtain_permission(ask, meshes, own_id, networks)
     is_newly_permitted = any(not mesh["may_share"] for mesh in permitted)
     request = ShareRequest(network=net, site=site_label, translated=translate, range=mapped_subnet, both_ways=both_ways)
     changed = ask(SHARE(request)).get("changed", True) or is_newly_permitted
-    rows, withheld = _await_rows(ask, _expected_fields(request, own_id), len(permitted))
-    problems = _why_unpublished(ask, net, withheld) if len(rows) < len(permitted) else []
-    to_route = [mesh for mesh in permitted if both_ways and any(row["mesh"] == mesh["name"] for row in rows)]
+    published, withheld = _await_rows(ask, _expected_fields(request, own_id), len(permitted))
+    problems = _why_unpublished(ask, net, withheld) if len(published) < len(permitted) else []
+    to_route = [mesh for mesh in permitted if both_ways and any(row["mesh"] == mesh["name"] for row in published)]
     return {
-        "shares": rows,
+        "shares": published,
         "problems": problems,
         "warnings": [*map(problem_row, warnings), *_container_problems(ask, net)],
         "router_routes": _router_routes(net, to_route),

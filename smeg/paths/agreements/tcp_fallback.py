@@ -112,7 +112,7 @@ class TcpFallback:
 
     def _check_initiated(self, schedule: Schedule) -> None:
         context, now = self._context, schedule.now
-        needed = self._needed_members()
+        needed = self._members_needing_tunnel()
         for key in self._initiated:
             tunnel = self._tunnels[key]
             if key not in needed or key in context.udp_restored or context.waits_for(key):
@@ -138,8 +138,8 @@ class TcpFallback:
         for key in self._asked:
             self._transition(key, Event.NO_ANSWER)
             self._backoffs.extend(key, now)
-        recovery_unlikely = (key for key in candidates if self._context.poll_may_ask(key, schedule))
-        due = [key for key in recovery_unlikely if schedule.is_due(self._earliest_request_at(key))]
+        unlikely_to_recover = (key for key in candidates if self._context.poll_may_ask(key, schedule))
+        due = [key for key in unlikely_to_recover if schedule.is_due(self._earliest_request_at(key))]
         if not due:
             return []
         extra_for_slow_link = self._context.margin.least
@@ -150,7 +150,7 @@ class TcpFallback:
         return [self._request(key) for key in chosen]
 
     def _request(self, key: NodeKey) -> Message:
-        # Where relays decrypt the packets, the member may run an older version, which drops a request with a body.
+        # Relays decrypt only for the sake of older versions, and those drop a request that has a body.
         announces_low_mtu = key not in self._context.silent and not self._context.is_decrypted(key)
         message = self._router.new_message(Kind.TCP, key, LOW_MTU_BODY if announces_low_mtu else b"")
         self._reset_for_request(key, Event.ASKED_FOR_TCP, message)
@@ -185,8 +185,7 @@ class TcpFallback:
         """Whether this node is a client with relays. It needs a tunnel with each, as members may send through any."""
         return self._context.client_relays(self._context.own) is not None
 
-    def _needed_members(self) -> frozenset[NodeKey]:
-        """The members with which this node should have a tunnel."""
+    def _members_needing_tunnel(self) -> frozenset[NodeKey]:
         context = self._context
         if (own_relays := context.client_relays(context.own)) is not None:
             return own_relays.all()
@@ -207,7 +206,7 @@ class TcpFallback:
         initiated = self._initiated
         return [
             key
-            for key in sorted(self._needed_members())
+            for key in sorted(self._members_needing_tunnel())
             if self._udp_fails(key)
             and key not in initiated
             and key not in context.with_agreed_path
@@ -229,7 +228,7 @@ class TcpFallback:
     def _earliest_request_at(self, key: NodeKey) -> float:
         """When a tunnel over TCP may be requested. The first call for a member draws its random delay."""
         paused_until = self._backoffs.until(key)
-        # A node that dials no member directly may have only members behind NAT, whose own handshakes come later.
+        # If gossip needs a port forwarded to localhost, all members may be behind NAT. Wait for their handshakes then.
         is_urgent = self._context.udp_blocked and not self._context.gossips_only_via_localhost
         if is_urgent or key not in self._context.silent:
             return paused_until

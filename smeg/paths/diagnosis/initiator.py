@@ -48,12 +48,12 @@ class _Trouble(Struct):
 
 
 class HandshakeTest(Struct):
-    """A test is announced, sends its copies once the ack has brought a `challenge` (a nonce against replays), and then
-    requests a report. The caller sends the copies, and sets `was_sent` and `is_relayed`."""
+    """A test is announced, and the ack brings a `challenge` (a nonce against replays). Then the caller sends one
+    handshake `HANDSHAKE_COPIES` times, and sets `was_sent` and `is_relayed`. Last, a report is requested."""
 
     member: NodeKey
     entropy: bytes
-    """The random bytes from which `initiation` builds the handshake."""
+    """The random bytes from which `initiation` builds the handshake. Its sender `index` identifies the test."""
     troubled_since: float
     next_at: float
     challenge: bytes | None = None
@@ -168,6 +168,6 @@ class Initiator:
         self.diagnoses = {**self.diagnoses, member: diagnosis}
 
     def next_poll(self) -> float:
-        """When these tests need the next poll of WireGuard, or `inf`."""
+        """When to call `take_due` next, or `inf`."""
         begins = min((each.test_at for key, each in self._troubles.items() if key not in self._tests), default=inf)
         return min((max(begins, self._paused_until), *(test.next_at for test in self._tests.values())))

@@ -23,13 +23,13 @@ from smeg.model.timeouts import TimeoutMargin
 from smeg.model.tunnels.interface import PeerStats, has_session
 
 FIRST_TIMEOUT = 2.0
-"""Seconds for the handshake of a new tunnel. The end with the higher key starts 1.5 s after the other."""
+"""Seconds for the handshake of a new tunnel. It covers the higher key's late start (`HIGHER_KEY_WAIT`)."""
 RETURN_GRACE = 3.0
 """Seconds that a daemon which was down has to create its interface and complete its handshakes."""
 ATTEMPT_TIMEOUT = 1.0
 """Seconds for the handshake at every further endpoint."""
 STAGGER = 0.5
-"""Seconds that the end with the higher key waits longer, because handshakes that cross cancel each other for 5 s."""
+"""Seconds by which the end with the higher key retries later, as handshakes that cross cancel each other for 5 s."""
 PAUSE = 5.0
 """Seconds before all endpoints are tried again. This time doubles with each round."""
 LONGEST_PAUSE = 60.0
@@ -41,15 +41,15 @@ UNUSED_AFTER = 30.0
 """Seconds without packets after which handshakes through a relay stop. The next packet starts a new search."""
 TUNNEL_SUSPECTED_AFTER = 2.0
 """Seconds without an answer after which a tunnel is suspected."""
-TRUSTED_TUNNEL_SUSPECTED_AFTER = 12.0
+LONG_TIMEOUT = 12.0
 """The same after a suspicion that was wrong. That happens if packets go in one direction only: a peer that has nothing
 to send answers with an empty packet only after 10 s (KEEPALIVE_TIMEOUT of WireGuard)."""
 LONG_TIMEOUT_FOR = 120.0
-"""Seconds after a wrong suspicion for which the longer timeout applies."""
+"""Seconds after a wrong suspicion for which `LONG_TIMEOUT` applies."""
 CONFIRM_TIMEOUT = 0.3
 """Seconds that a suspected tunnel has to complete a new handshake before it counts as silent."""
 CAUTIOUS_HANDSHAKES = 4
-"""So many handshakes have to fail instead of one, if the tunnel had no session to carry pings or its link is slow."""
+"""This many handshakes have to fail instead of one, if the tunnel had no session to carry pings or its link is slow."""
 PING_INTERVAL = 0.4
 """Seconds between two polls while an answer is overdue."""
 PINGS_PER_POLL = 2
@@ -67,25 +67,25 @@ ROUTINE_KEEPALIVES = 2
 
 
 class Search(Struct):
-    """The attempts for a tunnel that has not answered yet. A failed attempt makes it silent, until the search ends."""
+    """The attempts for a tunnel that has not answered yet. A failed attempt makes it silent, until the search ends.
+
+    If a missing reply began the search, it is `unconfirmed`, as the suspicion may be wrong. First, `extra_handshakes`
+    may fail. The next handshake sets `tested_at`, and the tunnel is silent if that fails for `CONFIRM_TIMEOUT`."""
 
     since: float
     """When the tunnel was created, or when the first packet was sent that got no answer."""
     next_attempt_at: float
     suspected_at: float = -inf
     """Handshakes before this time do not end the search."""
-    pauses: Backoff = field(default_factory=lambda: Backoff(None, PAUSE, LONGEST_PAUSE, inf))
+    pauses: Backoff = field(default_factory=lambda: Backoff(first=PAUSE, longest=LONGEST_PAUSE, reset_after=inf))
     tried: dict[Endpoint, float] = field(default_factory=dict)
     """The endpoints that were tried in this round, and when."""
     is_silent: bool = False
     has_higher_key: bool = False
     """Whether this node has the higher key, so that the other end tries first."""
     unconfirmed: bool = False
-    """Whether the suspicion may be wrong. The next attempt will show it."""
     tested_at: float | None = None
-    """When the last handshake was started that can refute an unconfirmed suspicion."""
     extra_handshakes: int = 0
-    """How many handshakes may fail before that last handshake."""
     retries: int = 0
     used_at: float = -inf
     is_passive: bool = False
@@ -174,7 +174,7 @@ class EndpointSearches:
     def restart(self, peers: Mapping[bytes, Endpoint], now: float) -> None:
         """Begin the searches anew for tunnels that were restarted at these endpoints."""
         for key, endpoint in peers.items():
-            search = self.pending.setdefault(key, Search(now, now, has_higher_key=self._own > key))
+            search = self.pending.setdefault(key, Search(now, next_attempt_at=now, has_higher_key=self._own > key))
             search.next_attempt_at = now + FIRST_TIMEOUT
             search.tried = {endpoint: now}
             search.unconfirmed = False
@@ -196,12 +196,11 @@ class EndpointSearches:
             self.pending[key].next_attempt_at = now
 
     def retry_by(self, keys: Iterable[bytes], at: float) -> None:
-        """Make the next attempt for these tunnels no later than `at`."""
         for key in self.pending.keys() & keys:
             self.pending[key].next_attempt_at = min(self.pending[key].next_attempt_at, at)
 
     def forget_failures(self, keys: Iterable[bytes], now: float) -> None:
-        """Reset the backoff and the longer timeout of these tunnels, because they may have another path now."""
+        """Reset the backoff and the long timeout of these tunnels, because they may have another path now."""
         for key in keys:
             self._long_timeout_until.pop(key, None)
             if (search := self.pending.get(key)) is not None and search.is_silent:
@@ -244,7 +243,7 @@ class EndpointSearches:
                 self._track_relayed_handshake(key, tunnel, key in used, now)
         self._unanswered_since = dict.fromkeys(sorted(self.force_ping & stats.keys()), now) | self._unanswered_since
         self._last_stats, self.force_ping = stats, set()
-        self._suspect_unanswered(now)
+        self._ping_or_suspect_unanswered(now)
         return answered
 
     def _has_sent_data(self, key: bytes, tunnel: PeerStats, last: PeerStats, extra_keepalives: int) -> bool:
@@ -286,13 +285,13 @@ class EndpointSearches:
             retry_at = now + ATTEMPT_TIMEOUT - WAKE_DELAY + self._stagger(key)
             self.pending[key] = Search(now, retry_at, suspected_at=now, has_higher_key=self._own > key)
 
-    def _suspect_unanswered(self, now: float) -> None:
+    def _ping_or_suspect_unanswered(self, now: float) -> None:
         self.to_ping = []
         for key, since in self._unanswered_since.items():
             if key in self.pending:
                 continue
             has_long_timeout = now < self._long_timeout_until.get(key, -inf)
-            timeout = TRUSTED_TUNNEL_SUSPECTED_AFTER if has_long_timeout else TUNNEL_SUSPECTED_AFTER
+            timeout = LONG_TIMEOUT if has_long_timeout else TUNNEL_SUSPECTED_AFTER
             due = since + timeout + self._margin_of(key)
             can_ping = has_session(self._last_stats.get(key))
             if now >= due:
@@ -333,8 +332,8 @@ class EndpointSearches:
     def _retry_at(self, key: bytes, search: Search) -> float:
         """When the next attempt is due. The margin is doubled at one end, so that handshakes do not cross. Each retry
         cancels the previous handshake, so a lagging relay gets more time with each."""
-        backoff = self._relay_lag_of(key) * min(search.retries, RELAYED_RETRIES)
-        return search.next_attempt_at + self._margin_of(key) * (2 if search.has_higher_key else 1) + backoff
+        lag_allowance = self._relay_lag_of(key) * min(search.retries, RELAYED_RETRIES)
+        return search.next_attempt_at + self._margin_of(key) * (2 if search.has_higher_key else 1) + lag_allowance
 
     def _silent_at(self, key: bytes, search: Search) -> float:
         """When a suspected tunnel counts as silent, because its new handshakes were not answered."""

@@ -1,8 +1,8 @@
 """Builds a WireGuard handshake initiation in userspace, to test whether a peer responds at an endpoint.
 
-WireGuard responds only if it knows the sender's key as that of a peer. The running session goes on, but the peer keeps
-the key of the unfinished handshake. If that peer starts the next handshake, it keeps this key instead of the running
-session's key, and so drops the packets that are in flight at that moment.
+WireGuard responds only if the sender is one of its peers. The current session goes on, but there is a side effect: the
+peer stores the unconfirmed session keys. If it starts the next handshake itself, they displace the keys of the current
+session, and the packets in flight are dropped.
 
 The protocol is Noise_IKpsk2, as in section 5.4 of the WireGuard paper (https://www.wireguard.com/papers/wireguard.pdf).
 """

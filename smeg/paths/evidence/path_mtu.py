@@ -45,6 +45,7 @@ class PathMtuSearch:
         self._misses = 0
         """Rounds in a row without an answer at the current size. After one, all sizes are probed."""
         self._is_routine_check = False
+        """Whether this round only confirms the current size, so that it needs no small probe."""
         self._got_no_answer = False
         """Whether not even a small probe was answered in the last round."""
         self._raise_at = inf

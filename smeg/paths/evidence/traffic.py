@@ -17,10 +17,10 @@ def members_at(addresses: Collection[IPv6Address], view: View) -> frozenset[Node
     """The other members that have these addresses, or route the IPv4 subnets that contain them."""
     owners = {key for address in addresses if (key := view.members.at(address)) is not None}
     mapped = [address for address in addresses if address in ALL_IPV4]
-    networks = (route for route in view.ipv4 if route.prefix.prefixlen > ALL_IPV4.prefixlen)
+    subnet_routes = (route for route in view.ipv4 if route.prefix.prefixlen > ALL_IPV4.prefixlen)
     hosts = set(map(host_prefix, mapped))
-    members = (Route(prefix, member) for member, prefix in view.ipv4_addresses.items() if prefix in hosts)
-    return frozenset(owners - {view.own}) | longest_matches(mapped, chain(members, networks))
+    host_routes = (Route(prefix, member) for member, prefix in view.ipv4_addresses.items() if prefix in hosts)
+    return frozenset(owners - {view.own}) | longest_matches(mapped, chain(host_routes, subnet_routes))
 
 
 def next_hops_to(addresses: Collection[IPv6Address], view: View) -> frozenset[NodeKey]:
@@ -46,9 +46,9 @@ def member_routes(view: View, keys: Iterable[NodeKey]) -> Iterator[Route]:
 def ipv4_routes(view: View) -> Iterator[Route]:
     """The routes to IPv4 subnets and devices, as IPv4-mapped IPv6 prefixes."""
     yield from view.ipv4
-    for route in view.routes if view.device_ipv4 else ():
-        if route.prefix in view.device_ipv4:
-            yield Route(view.device_ipv4[route.prefix], route.via)
+    if view.device_ipv4:
+        to_devices = (route for route in view.routes if route.prefix in view.device_ipv4)
+        yield from (Route(view.device_ipv4[route.prefix], route.via) for route in to_devices)
 
 
 def longest_matches(addresses: Collection[IPv6Address], routes: Iterable[Route]) -> frozenset[NodeKey]:
@@ -61,8 +61,7 @@ def longest_matches(addresses: Collection[IPv6Address], routes: Iterable[Route])
     for address in map(int, addresses):
         for length in lengths:
             host_bits = IPV6LENGTH - length
-            via = vias.get((address >> host_bits << host_bits, length))
-            if via is not None:
+            if (via := vias.get((address >> host_bits << host_bits, length))) is not None:
                 hops.add(via)
                 break
     return frozenset(hops)

@@ -45,7 +45,7 @@ RETRY_INTERVAL = 8.0
 """Seconds between its further test packets. This time doubles whenever the tunnel returns to UDP and fails there."""
 LONGEST_RETRY_INTERVAL = 600.0
 STABLE_AFTER = 60.0
-"""Seconds after an answer from which the return to UDP counts as a success."""
+"""Seconds that UDP must keep working before the return to UDP counts as a success."""
 KEEPALIVE_DELAYS = (0.05, 0.2, 1.0)
 """Seconds from a test packet until each keepalive."""
 _Stats = Mapping[bytes, PeerStats]
@@ -114,8 +114,10 @@ class UdpTests:
         return inf if self._waiting_since is None else self._waiting_since + ANSWER_TIMEOUT + self._margin.least
 
     def set_tcp_members(self, members: Iterable[NodeKey], now: float) -> None:
+        """A recent return to UDP is remembered, so that the backoff grows if the tunnel falls back to TCP again."""
         before, self._tcp_members = self._tcp_members, frozenset(members)
-        for key in self._retries.keys() - (before & self._tcp_members):
+        not_continuously_on_tcp = self._retries.keys() - (before & self._tcp_members)
+        for key in not_continuously_on_tcp:
             works_since = self._retries[key].udp_works_since
             if works_since is None or now - works_since >= STABLE_AFTER:
                 del self._retries[key]
@@ -217,7 +219,7 @@ class UdpTests:
     def take_follow_ups(
         self, view: View, planned: Mapping[bytes, WgPeer], stats: _Stats, now: float
     ) -> dict[bytes, Endpoint]:
-        """The peers that have to get a keepalive now, because they got a test packet, each with its endpoint."""
+        """The tunnels that need a keepalive now, because their members got a test packet, each with its endpoint."""
         due = [key for key, times in self._keepalives_at.items() if times[0] <= now and key in view.members]
         later = {key: [at for at in times if at > now] for key, times in self._keepalives_at.items()}
         self._keepalives_at = {key: times for key, times in later.items() if times}

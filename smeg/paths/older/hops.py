@@ -38,6 +38,7 @@ def with_older_members(
         hop = old.via(key)
         is_relayed_client = hop not in (None, key) and not members.rings.is_peer(key)
         if is_relayed_client:
+            # Skip the relays before the last one, unless that one is older, too.
             last_relay = _last_relay(own, members[key], members, pruned)
             hop = old.via(last_relay) if last_relay in decrypted else last_relay
         if hop is not None:
@@ -77,17 +78,16 @@ def _hops_of_peer(own: NodeKey, members: Members, pruned: AbstractSet[NodeKey]) 
             continue
         if key not in pruned:
             to[key] = key if relays.carries_packets_of(own) else relays.relay
-        is_backup_relay = own == relays.standby
-        if relays.carries_packets_of(own) or is_backup_relay:
+        if relays.carries_packets_of(own) or own == relays.standby:
             neighbours.add(key)
     return Hops(neighbours, to)
 
 
-def _hops_of_client(own: Member, members: Members, pruned: AbstractSet[NodeKey], agreed: frozenset[NodeKey]) -> Hops:
+def _hops_of_client(own: Member, members: Members, pruned: AbstractSet[NodeKey], direct: frozenset[NodeKey]) -> Hops:
     own_relays = relays_of(own, members, pruned)
     if own_relays is None:
         return Hops(frozenset(), {})
-    own_relays = replace(own_relays, direct=own_relays.direct | (agreed - {own_relays.relay}))
+    own_relays = replace(own_relays, direct=own_relays.direct | (direct - {own_relays.relay}))
     to = {peer: peer for peer in own_relays.direct}
     # Without direct tunnels, all other clients are reached through the own relay, whichever relay they have.
     others = members.rings.clients if own_relays.direct else ()

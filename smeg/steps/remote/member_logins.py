@@ -51,12 +51,12 @@ class MemberLogins:
 
 
 def unambiguous_names(listing: MemberList, records: Sequence[NameRow], zone: str) -> dict[str, str]:
-    """The members' names by id, without names that also match another member, a device or a DNS record."""
-    rows = listing["members"]
+    """The members' names by id, without names that also match another member, a device ("static") or a DNS record."""
+    rows, devices = listing["members"], listing["statics"]
     resolver = NameResolver([
-        *(Candidate(row["node"], row["node"], (row["name"], row["alias"])) for row in rows),
-        *(Candidate("a device", "", (device["name"],)) for device in listing["statics"]),
-        *(Candidate(row["node"] or "a machine", "", (row["name"].removesuffix(f".{zone}"),)) for row in records),
+        *(Candidate(row["node"], id=row["node"], names=(row["name"], row["alias"])) for row in rows),
+        *(Candidate("a device", id="", names=(device["name"],)) for device in devices),
+        *(Candidate(row["node"] or "a machine", "", names=(row["name"].removesuffix(f".{zone}"),)) for row in records),
     ])  # fmt: skip
     labelled = ((row["node"], row["name"]) for row in rows if is_label(row["name"]))
     return {node: name for node, name in labelled if set(resolver.meanings(name)) == {node}}

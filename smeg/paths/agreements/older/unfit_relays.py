@@ -38,15 +38,15 @@ class UnfitRelays:
         self._last_requests: dict[NodeKey, _LastRequest] = {}
         """If this node is a peer: its last request to each client."""
         self._avoided: dict[NodeKey, float] = {}
-        """If this node is a client: the relays that are unsuitable for a peer, and until when this node avoids them."""
+        """If this node is a client: the relays that are unfit for a peer, and until when this node avoids them."""
 
     def _unfit_relay_of(self, client: NodeKey) -> NodeKey | None:
         context = self._context
         if not context.is_decrypted(client) or (relays := context.client_relays(client)) is None:
             return None
         third_peer = context.detours.get(relays.relay)
-        is_dropped = third_peer is not None and relays.carries_packets_of(third_peer)
-        return relays.relay if is_dropped and not relays.carries_packets_of(context.own) else None
+        has_tunnel_to_third_peer = third_peer is not None and relays.carries_packets_of(third_peer)
+        return relays.relay if has_tunnel_to_third_peer and not relays.carries_packets_of(context.own) else None
 
     def request_other_relay(self, client: NodeKey, now: float) -> list[Message]:
         """Ask a client with an unfit relay to change it. If an earlier request did not help, change the detour, too."""
