@@ -52,7 +52,7 @@ class SaveManifest(Struct, frozen=True):
 
 
 class ForgetMesh(Struct, frozen=True):
-    """Delete the keys and documents of a mesh. The answer is `MeshForgotten`."""
+    """Delete the keys and documents of a mesh. The reply is `MeshForgotten`."""
 
     mesh: str
     ended: EndedMesh | None = None
@@ -70,7 +70,7 @@ class StateSetAside(Struct, frozen=True):
 
 
 class LoadMesh(Struct, frozen=True):
-    """Read one mesh again, so that its actors can be restarted. The answer is `MeshLoaded` or `DiskFailed`."""
+    """Read one mesh again, so that its actors can be restarted. The reply is `MeshLoaded` or `DiskFailed`."""
 
     mesh: str
 
@@ -110,14 +110,14 @@ class TakeBackup(Struct, frozen=True):
 
 
 class NoteBackup(Struct, frozen=True):
-    """Record that the keys of these meshes are in a backup. Answered by a `Reply`."""
+    """Record that the keys of these meshes are in a backup. The reply is a plain `Reply`."""
 
     request_id: int
     meshes: tuple[str, ...]
 
 
 class NoteExport(Struct, frozen=True):
-    """Record that the user has exported the root key of this mesh. Answered by a `Reply`."""
+    """Record that the user has exported the root key of this mesh. The reply is a plain `Reply`."""
 
     request_id: int
     mesh: str

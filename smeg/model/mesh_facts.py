@@ -90,7 +90,7 @@ class MeshFacts(Struct, frozen=True, eq=False, dict=True):
 
     @cached_property
     def ranges(self) -> Mapping[Share, IPv4Network]:
-        """The mapped subnet (1:1 NAT) of each shared subnet, unless it has none or has lost it to another site."""
+        """For each shared subnet, its *range*: the addresses for its 1:1 NAT, unless another site has won them."""
         holders = range_holders(self.shares)
         all_shares = (share for of_member in self.shares.values() for share in of_member)
         return {share: found for share in all_shares if (found := held_range(self.network, share, holders))}
@@ -130,16 +130,14 @@ class MeshFacts(Struct, frozen=True, eq=False, dict=True):
     def validity(self) -> tuple[float, float]:
         """The half-open interval in which this state is valid, in seconds since 1970. Both bounds are expiries: of a
         device, of the admin's certificate in an eviction, or of a member's former address."""
-        lists = annexes_with_label(self.annexes, device_list.LABEL).values()
+        device_lists = annexes_with_label(self.annexes, device_list.LABEL).values()
+        device_expiries = [device.expires for annex in device_lists for device in device_list.read_body(annex.body)]
         eviction_annexes = annexes_with_label(self.annexes, evictions.LABEL)
         bodies = (annex.body for node, annex in eviction_annexes.items() if node in self.members)
-        signed_evictions = (evictions.read_evictions(self.mesh, body) for body in bodies)
+        admin_expiries = [expires for _, expires in (evictions.read_evictions(self.mesh, body) for body in bodies)]
         former_keys = (self.members[key].certified.former for key in self.members.rekeyed)
-        expiries = [
-            *(device.expires for annex in lists for device in device_list.read_body(annex.body)),
-            *(admin_expires for _, admin_expires in signed_evictions),
-            *(former.until for former in former_keys if former is not None),
-        ]
+        address_expiries = [former.until for former in former_keys if former is not None]
+        expiries = [*device_expiries, *admin_expiries, *address_expiries]
         past = (each for each in expiries if each <= self.wall)
         future = (each for each in expiries if self.wall < each < device_list.NEVER)
         return max(past, default=-inf), min(future, default=inf)

@@ -53,8 +53,8 @@ def with_names(
 
     `hostname` is the name of this host. `resolvable` has the single-label names to omit, because the host's resolver
     knows them. If several meshes have a name, the first gets the single-label form. `meshes` are the meshes in which
-    this node is or was. `written` is `own_lines` of the last result. Any of the `long_names` that a foreign line has is
-    omitted.
+    this node is or was. `written` is `own_lines` of the last result. `long_names` are FQDNs without a single-label
+    form. They are omitted if a foreign line has them.
     """
     lines = BytesIO(file).readlines()
     foreign_parts = _foreign_parts(lines, meshes or {}, written - own_lines(file))
@@ -72,7 +72,7 @@ def _merge(parts: list[tuple[bytes, bytes]], wanted: list[bytes]) -> bytes:
     own_words = [() if foreign == line else tuple(line.split()) for line, foreign in parts]
     existing = set(own_words)
     # A reverse lookup finds the first line with an address. If that line is new, the other lines have to follow it.
-    first_by_address = {words[0]: words for words in reversed(unplaced)}
+    first_by_address = {words[0]: words for words in reversed(unplaced)}  # Earlier lines overwrite later ones.
     may_stay = {words for words in unplaced if first_by_address[words[0]] in existing}
     kept = bytearray()
     for (line, foreign), words in zip(parts, own_words, strict=True):
@@ -105,7 +105,6 @@ def may_be_written(address: Address) -> bool:
 
 
 def usable(addresses: Iterable[Address], clashing: Collection[IPv4Network | IPv6Network]) -> tuple[Address, ...]:
-    """The addresses that may be written, except those in the `clashing` networks."""
     return tuple(each for each in addresses if may_be_written(each) and not any(each in net for net in clashing))
 
 

@@ -73,9 +73,9 @@ class MeshNames:
         if claimants := self._aliases.get(label):
             return (alias_holder(self.members, claimants, self._pruned),)
         # `name_keepers` resolves a name conflict: it selects the members that had the name first.
-        holders = self._names.get(label, set())
-        alive = [key for key in holders if key not in self._pruned]
-        return tuple(sorted(name_keepers(self.members, alive or holders))[:MAX_MEMBERS])
+        claimants = self._names.get(label, set())
+        alive = [key for key in claimants if key not in self._pruned]
+        return tuple(sorted(name_keepers(self.members, alive or claimants))[:MAX_MEMBERS])
 
     def is_dead(self, key: NodeKey) -> bool:
         return key in self._pruned
@@ -136,8 +136,8 @@ class MeshNames:
         yield from (name for name in self._names if name not in self._aliases)
 
     def chosen_labels(self) -> list[str]:
-        """The labels that users have chosen: aliases, names, then DNS records. The order matters, because a reverse
-        lookup in the hosts file finds the first label of an address."""
+        """The labels that users have chosen: aliases, names, DNS records that override an alias, then the other
+        records. The order matters, because a reverse lookup in the hosts file finds the first label of an address."""
         aliases, records = self._aliases.keys(), self.dns_records.keys()
         groups = aliases - records, self._names.keys() - aliases - records, records & aliases, records - aliases
         return [label for group in groups for label in sorted(group)]

@@ -30,7 +30,7 @@ class NamedMesh:
         self.interface = ""
         self.own_address = ""
         self.facts = MeshFacts.without_documents(mesh_id)
-        self.routes = m.RoutesChanged(mesh_id, ())
+        self.routing = m.RoutesChanged(mesh_id, ())
         self._for_devices = for_devices
         self.index = MeshNames()
 
@@ -40,8 +40,8 @@ class NamedMesh:
         self.index.dns_records = self.dns_records.labels
         changed = self.index.set_members(facts.members)
         changed |= self.index.devices.replace_all(facts.devices)
-        old, new = ((each.network, each.visible_host_numbers, each.sites) for each in (before, facts))
-        return changed or old != new
+        old_addressing = (before.network, before.visible_host_numbers, before.sites)
+        return changed or old_addressing != (facts.network, facts.visible_host_numbers, facts.sites)
 
     @property
     def dns_records(self) -> DnsRecords:
@@ -53,7 +53,7 @@ class NamedMesh:
 
     @property
     def own_addresses(self) -> tuple[IPv4Address | IPv6Address, ...]:
-        ipv6, ipv4 = IPv6Address(self.own_address), self.routes.address
+        ipv6, ipv4 = IPv6Address(self.own_address), self.routing.address
         return (ipv6,) if ipv4 is None else (ipv6, ipv4.ip)
 
     def member_addresses(self, keys: tuple[NodeKey, ...]) -> tuple[IPv4Address | IPv6Address, ...]:
@@ -102,7 +102,7 @@ class NamedMesh:
     def is_local(self, target: NodeKey | SubnetHost) -> bool:
         """Whether the target is this node, or in a subnet that this node shares."""
         if isinstance(target, SubnetHost):
-            return any(each.site == target.site and target.address in each.network for each in self.routes.shares)
+            return any(each.site == target.site and target.address in each.network for each in self.routing.shares)
         return target in self.index.members and str(self.index.members[target].address) == self.own_address
 
     def is_own_name(self, label: str) -> bool:
@@ -125,10 +125,10 @@ class NamedMesh:
     def routes_to(self, address: IPv4Address | IPv6Address) -> bool:
         """Whether the mesh has a route to an address, other than the default route of an exit node."""
         if isinstance(address, IPv4Address):
-            shared = (each.prefix for each in self.routes.ipv4 if each.prefix != ALL_IPV4)
-            ipv4_mapped_ipv6 = mapped(IPv4Network(address))
-            return any(map(ipv4_mapped_ipv6.subnet_of, shared))
-        prefixes = (each.prefix for each in self.routes.routes if each.prefix.prefixlen > _SHARD_BITS)
+            shared = (each.prefix for each in self.routing.ipv4 if each.prefix != ALL_IPV4)
+            as_ipv6_prefix = mapped(IPv4Network(address))
+            return any(map(as_ipv6_prefix.subnet_of, shared))
+        prefixes = (each.prefix for each in self.routing.routes if each.prefix.prefixlen > _SHARD_BITS)
         return any(address in each for each in (overlay_prefix(self.id), *prefixes))
 
     def to_mapped_address(self, domain: DnsRecord, address: IPv4Address) -> IPv4Address:

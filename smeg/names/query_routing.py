@@ -158,7 +158,7 @@ def _for_device(raw: bytes, device: Device) -> Choice:
     if _is_mdns_name(query):
         return _error(query, dns.rcode.NXDOMAIN)
     has_record = choice is not None and choice.has_record
-    must_use_exit_node = device.has_exit and not host.is_direct
+    must_use_exit_node = device.has_exit and not host.is_direct  # Direct: no exit node and no kill switch applies.
     if must_use_exit_node and host.exit_interface:
         return ToExit(query, hidden, has_record, interface=host.exit_interface)
     if must_use_exit_node:
@@ -177,7 +177,8 @@ def _in_accepted_domain(query: dns.message.Message, zone: Zone) -> Reply | ToSpl
     if question.rdclass != RdataClass.IN or question.rdtype in (RdataType.AXFR, RdataType.IXFR):
         return _error(query, dns.rcode.REFUSED)
     mesh, record = zone.started.get(mesh_id), zone.external.find(name)
-    if record is None and mesh_id in zone.external.dns_records:
+    has_loaded_records = mesh_id in zone.external.dns_records
+    if record is None and has_loaded_records:
         if _is_mdns_name(query):
             return _error(query, dns.rcode.NXDOMAIN)
         return ToUpstream(query, is_endpoint=zone.external.is_endpoint(name))

@@ -82,7 +82,7 @@ class LookupResult(Struct, frozen=True):
 
 
 class Zone(ZoneMeshes):
-    """Answers lookups in all zones, for a DNS server that listens at `addresses`."""
+    """Answers lookups for a DNS server at `addresses`. `for_devices` gives 1:1 NAT addresses even for own subnets."""
 
     def __init__(
         self, addresses: Iterable[IPv4Address | IPv6Address], apex: Name = APEX, for_devices: bool = False
@@ -136,7 +136,7 @@ class Zone(ZoneMeshes):
         return LookupResult(self.apex, exists=False)
 
     def _find_in_mesh(self, mesh: NamedMesh, name: Name) -> LookupResult:
-        """An admin's exact record takes precedence over the names of members, and those over a wildcard record."""
+        """The order of precedence is: an admin's exact record, then members' names, then a wildcard record."""
         key, found = dotted(name), self._automatic_records(mesh, name)
         # `_automatic_records` has already resolved the admin's single-label records, through `label_addresses`.
         record = mesh.dns_records.covering(key) if len(name) > 1 else None

@@ -50,8 +50,8 @@ class ZoneMeshes:
                 changed = self._mesh(mesh_id).set_facts(members_and_settings)
             case m.RoutesChanged(mesh_id):
                 mesh = self._mesh(mesh_id)
-                changed = mesh.routes.shares != message.shares
-                mesh.routes = message
+                changed = mesh.routing.shares != message.shares
+                mesh.routing = message
             case m.LivenessChanged(mesh_id, pruned=pruned):
                 changed = self._mesh(mesh_id).index.set_pruned(pruned)
             case m.Ipv4Routed(networks):
@@ -82,7 +82,6 @@ class ZoneMeshes:
         return self._meshes[mesh_id]
 
     def allows_client(self, address: IPv4Address | IPv6Address) -> bool:
-        """Whether a client with this address may send queries. Only this host itself and members may."""
         networks = (network for mesh in self.started.values() for network in mesh.networks)
         return address.is_loopback or any(address in network for network in networks)
 

@@ -13,7 +13,7 @@ The interface's planner and the commands `why` and `status` all call `choose_pat
 | otherwise | `PUBLISHED` | an endpoint from the member's record |
 
 WireGuard roams: it replies to where the last packet came from. If it was observed at another endpoint than it was
-given, the observed endpoint decides the type of path. `PathState.tcp` is the local port of either end's TCP tunnel.
+given, the observed one decides. A TCP tunnel has a local port (`tcp`), which is `chosen_tcp` if this node initiated it.
 """
 
 from __future__ import annotations
@@ -78,9 +78,8 @@ def choose_path(
 ) -> ChosenPath:
     """`candidate` is the UDP endpoint that `member_endpoints.py` has picked for the member, or for its relay."""
     hop_state = view.state_of(hops.relayed.get(member, member))
-    tcp_initiated_here = hop_state.chosen_tcp
     relay_roamed_to = hop_state.roamed_to if member in hops.relayed else None
-    endpoint = tcp_initiated_here or relay_roamed_to or candidate
+    endpoint = hop_state.chosen_tcp or relay_roamed_to or candidate
     next_hop, observed_at = _next_hop(member, view, hops, observed), observed(member)
     if next_hop is None or member in view.pruned:
         why_none = Reason.DEAD if member in view.pruned else Reason.NO_RELAY
@@ -96,7 +95,7 @@ def choose_path(
 def _next_hop(member: NodeKey, view: View, hops: Hops, observed: ObservedEndpoint) -> NodeKey | None:
     """The planned next hop (the member or its relay), unless WireGuard has roamed to another one."""
     planned, observed_at = hops.first(member), observed(member)
-    has_own_tunnel = hops.via(member) == member
+    has_own_tunnel = hops.via(member) == member  # Otherwise a relay decrypts the packets.
     if observed_at is None or planned is None or not has_own_tunnel:
         return planned
     is_at_planned_relay = planned != member and observed_at == observed(planned)
@@ -114,8 +113,8 @@ def _unrelayed_kind(member: NodeKey, view: View, observed_at: Endpoint | None) -
     state = view.state_of(member)
     if state.tcp is not None and (observed_at or state.chosen_tcp) == state.tcp:
         answers_small_packets = state.agreement.is_udp_mtu_low or state.diagnosis == Diagnosis(Cause.ANSWERED)
-        return PathType.TCP, Reason.UDP_MTU_LOW if answers_small_packets else Reason.NO_ANSWER_BY_UDP
-    return PathType.THROUGH_NAT if state.agreement.udp is AgreedPath.DIRECT else PathType.PUBLISHED, None
+        return PathType.TCP, (Reason.UDP_MTU_LOW if answers_small_packets else Reason.NO_ANSWER_BY_UDP)
+    return (PathType.THROUGH_NAT if state.agreement.udp is AgreedPath.DIRECT else PathType.PUBLISHED), None
 
 
 def _relayed_kind(member: NodeKey, view: View) -> tuple[PathType, Reason]:

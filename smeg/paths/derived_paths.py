@@ -39,14 +39,14 @@ class DerivedPaths:
         self._pruned = pruned
         self._agreed = agreed
         self._silent = silent
-        self._hole_punched = {key for key in hole_punched if key in members}
+        self._direct_or_probed = {key for key in hole_punched if key in members}
         self._direct = {key for key, hop in agreed.items() if key == hop and key in members}
-        self._probed = self._hole_punched - self._direct
+        self._probed = self._direct_or_probed - self._direct
         self.relays = Relays(members, pruned, down)
         self.own_relays = self.relays.of(own) if own.role is Role.CLIENT else None
         """None on a peer, and while no peer is alive."""
-        hops = agreed if own.role is not Role.CLIENT else {}
-        detours = {key: hop for key, hop in hops.items() if key != hop and all(map(self._gets_packets, (key, hop)))}
+        indirect = ((key, hop) for key, hop in agreed.items() if key != hop) if own.role is not Role.CLIENT else ()
+        detours = {key: hop for key, hop in indirect if self._gets_packets(key) and self._gets_packets(hop)}
         self._decrypting_detours = {key: hop for key, hop in detours.items() if hop in members.decrypting_relays}
         self._detours = {key: hop for key, hop in detours.items() if hop not in members.decrypting_relays}
         """On a peer: member → the peer that forwards its encrypted packets by agreement."""
@@ -64,11 +64,11 @@ class DerivedPaths:
         if not decrypted:
             return hops
         direct_clients, _ = self._paths_to_clients(self._members.rings.clients)
-        kept_open = self._hole_punched | direct_clients
+        kept_open = self._direct_or_probed | direct_clients
         return with_older_members(hops, decrypted, self._own, self._members, self._pruned, self._agreed, kept_open)
 
     def hops_to(self, keys: Collection[NodeKey]) -> Hops:
-        """The paths to those of these nodes that are members, if relays decrypt the packets of no member."""
+        """The paths to the members among these nodes. The result is valid only if no relay decrypts packets."""
         next_hops = {key: self._decrypting_detours.get(key, key) for key in keys if self._gets_packets(key)}
         direct_clients, relayed_clients = self._paths_to_clients(keys)
         if self._own.role is not Role.CLIENT:
@@ -79,7 +79,7 @@ class DerivedPaths:
         else:
             # No peer is alive, so this client has only its direct paths.
             next_hops, relayed = {key: key for key in keys if key in self._direct}, {}
-        neighbours = frozenset({*next_hops, *direct_clients, *self._hole_punched.intersection(keys)})
+        neighbours = frozenset({*next_hops, *direct_clients, *self._direct_or_probed.intersection(keys)})
         return Hops(neighbours, to=next_hops, relayed=relayed)
 
     def _paths_to_clients(self, keys: Iterable[NodeKey]) -> tuple[set[NodeKey], dict[NodeKey, NodeKey]]:

@@ -21,10 +21,10 @@ class Hops(Struct, frozen=True):
     """Member → the neighbour that forwards the encrypted packets of this node's tunnel with the member."""
 
     def via(self, member: NodeKey) -> NodeKey | None:
-        """The neighbour whose tunnel gets the packets to a member, and to the prefixes that are routed through it."""
+        """The far end of the tunnel that encrypts the packets to a member, and to the prefixes routed through it."""
         return self.to.get(member, self.default)
 
     def first(self, member: NodeKey) -> NodeKey | None:
-        """The neighbour that gets the packets to a member, whether it can read them or not."""
+        """The neighbour to which the encrypted packets are sent: the far end of their tunnel, or its relay."""
         hop = self.via(member)
         return self.relayed.get(hop, hop) if hop is not None else None

@@ -18,7 +18,7 @@ from smeg.replacing import replace
 
 
 def inherited_paths(view: View, peers: Collection[WgPeer]) -> dict[NodeKey, NodeKey]:
-    """Member → its agreed next hop, which is the member itself for a direct path. `peers`: those of the interface."""
+    """Member → its agreed next hop, which is the member itself for a direct path. `peers` are WireGuard's."""
     own, is_peer = view.members.get(view.own), view.members.rings.is_peer
     if own is None or not any(peer.allowed_ips for peer in peers):
         return {}
@@ -37,11 +37,11 @@ def inherited_paths(view: View, peers: Collection[WgPeer]) -> dict[NodeKey, Node
     return agreed
 
 
-def _actual_hops(view: View, peers: Collection[WgPeer], default: Hops) -> Iterator[tuple[NodeKey, NodeKey]]:
+def _actual_hops(view: View, wg_peers: Collection[WgPeer], default: Hops) -> Iterator[tuple[NodeKey, NodeKey]]:
     """Each other live member with the next hop that its packets take on the interface."""
     members = view.members
     by_wireguard = {member.certified.wireguard: key for key, member in members.table.items()}
-    tunnels = {by_wireguard[peer.public_key]: peer for peer in peers if peer.public_key in by_wireguard}
+    tunnels = {by_wireguard[peer.public_key]: peer for peer in wg_peers if peer.public_key in by_wireguard}
     prefix_owners = {prefix: key for key, peer in tunnels.items() for prefix in peer.allowed_ips}
     # A relayed tunnel shares its relay's endpoint. The relay's own tunnel has a keepalive, or a published endpoint.
     relays = {
@@ -53,7 +53,7 @@ def _actual_hops(view: View, peers: Collection[WgPeer], default: Hops) -> Iterat
         hop = prefix_owners.get(host_prefix(member.address))
         if hop is None or key in view.pruned or key == view.own:
             continue
-        # `via` is the tunnel that encrypts the member's packets, whereas `first` may be a relay that forwards them.
+        # Unless a relay decrypts, the member has a tunnel of its own, whose endpoint shows whether it is relayed.
         has_own_tunnel = hop == key and default.via(key) == key
         if has_own_tunnel and (endpoint := tunnels[key].endpoint) is not None:
             hop = relays.get(endpoint, key)

@@ -2,7 +2,7 @@
 
 The candidates are the endpoints in the member's record, the one at which it answered a join by invitation code, and
 those that a relay has observed. First comes the one where WireGuard worked last, then one at a host that gossip has
-reached. For a negotiated direct path, only the candidates in the agreement count.
+reached. If the two ends have agreed on a hole-punched path, only its `direct_candidates` count.
 
 A choice holds until the caller calls `choose_again`, after a host name was resolved or half a minute has passed. An
 endpoint inside the mesh itself is never chosen. Nor is an unpublished one that is routed into a userspace VPN, which
@@ -54,8 +54,8 @@ class Resolver(Protocol):
 
 
 class _Choice(Struct, frozen=True):
-    published: tuple[Endpoint, ...]
-    """The endpoints in the member's record when this one was chosen."""
+    record_endpoints: tuple[Endpoint, ...]
+    """The endpoints in the member's record (`direct_endpoints`) when this one was chosen."""
     endpoint: Endpoint | None
     is_pinned: bool = False
     """Whether a failover or a reply has led to this endpoint, and not just the order of the candidates."""
@@ -63,7 +63,7 @@ class _Choice(Struct, frozen=True):
     @property
     def is_fixed(self) -> bool:
         """Whether no change in the underlay can affect this choice: it is pinned, or the only published address."""
-        return self.is_pinned or self.published == (self.endpoint,)
+        return self.is_pinned or self.record_endpoints == (self.endpoint,)
 
 
 class MemberEndpoints:
@@ -77,7 +77,7 @@ class MemberEndpoints:
         self.gossip_hosts: frozenset[str] = frozenset()
         """The addresses at which nodes were reached by gossip."""
         self._choices: dict[NodeKey, _Choice] = {}
-        self._unpublished: set[NodeKey] = set()
+        self._pinned_to_unpublished: set[NodeKey] = set()
         self._moved: set[NodeKey] = set()
         """The members whose endpoints have changed since `take_moved`, although their records may be the same."""
         self._checked_members = Members()
@@ -118,13 +118,13 @@ class MemberEndpoints:
             self._store_choice(key, choice)
 
     def _store_choice(self, key: NodeKey, choice: _Choice | None) -> None:
-        self._unpublished.discard(key)
+        self._pinned_to_unpublished.discard(key)
         if choice is None:
             del self._choices[key]
             return
         self._choices[key] = choice
-        if choice.is_pinned and choice.endpoint not in choice.published:
-            self._unpublished.add(key)
+        if choice.is_pinned and choice.endpoint not in choice.record_endpoints:
+            self._pinned_to_unpublished.add(key)
 
     def use(self, member: Member, endpoint: Endpoint, view: View) -> None:
         """Switch to this endpoint: as the candidate of the member's direct path if it has one, otherwise pinned."""
@@ -141,7 +141,7 @@ class MemberEndpoints:
         before = self._last_working
         for key in answered:
             endpoint, member = stats[key].endpoint, view.members.with_wireguard(key)
-            endpoints = self._resolver.candidates(self._published_and_code(member), now) if member is not None else ()
+            endpoints = self._resolver.candidates(self._known_endpoints(member), now) if member is not None else ()
             if endpoint in endpoints and self._by_preference(endpoints)[0] != endpoint:
                 self._last_working = tuple(dict.fromkeys((endpoint, *self._last_working)))[:MAX_REMEMBERED]
         return self._last_working if self._last_working != before else ()
@@ -158,7 +158,7 @@ class MemberEndpoints:
     def _ensure_choice(self, member: Member, view: View, now: float) -> Endpoint | None:
         key = member.key
         choice = self._choices.get(key)
-        if choice is None or choice.published != member.direct_endpoints:
+        if choice is None or choice.record_endpoints != member.direct_endpoints:
             choice = self._new_choice(member, now)
             self._store_choice(key, choice)
         needs_direct_choice = key in view.direct_candidates and key not in self._direct_choices
@@ -167,7 +167,7 @@ class MemberEndpoints:
         return self._direct_choices.get(key, choice.endpoint)
 
     def _new_choice(self, member: Member, now: float) -> _Choice:
-        endpoints = outside_overlay(self._published_and_code(member), self._overlay)
+        endpoints = outside_overlay(self._known_endpoints(member), self._overlay)
         inherited = self._inherited.pop(member.certified.wireguard, None)
         if inherited is not None and endpoints:
             return _Choice(member.direct_endpoints, inherited, is_pinned=True)
@@ -180,7 +180,7 @@ class MemberEndpoints:
         for key, member in view.members.table.items():
             if member.certified.wireguard in peers:
                 choice = self._choices.get(key)
-                if choice is None or choice.published != member.direct_endpoints or not choice.is_fixed:
+                if choice is None or choice.record_endpoints != member.direct_endpoints or not choice.is_fixed:
                     choice = self._new_choice(member, now)
                 chosen[key] = choice
         has_new_endpoint = False
@@ -195,7 +195,6 @@ class MemberEndpoints:
         return has_new_endpoint
 
     def published(self, member: Member, now: float) -> tuple[Endpoint, ...]:
-        """The resolved endpoints in a member's record."""
         return self._resolver.candidates(outside_overlay(member.record.wireguard, self._overlay), now)
 
     def all_resolved(self, member: Member, view: View, now: float) -> tuple[Endpoint, ...]:
@@ -204,15 +203,15 @@ class MemberEndpoints:
     def _possible_endpoints(self, member: Member, view: View, now: float) -> tuple[Endpoint, ...]:
         """All endpoints at which a member may be. Names are not resolved."""
         learned = (at for at in view.state_of(member.key).agreement.endpoints if self.may_use(member, at, now))
-        published = () if member.key in view.direct_candidates else self._published_and_code(member)
-        return outside_overlay((*published, *learned), self._overlay)
+        known = () if member.key in view.direct_candidates else self._known_endpoints(member)
+        return outside_overlay((*known, *learned), self._overlay)
 
     def may_use(self, member: Member, endpoint: Endpoint, now: float) -> bool:
         return not self._resolver.may_be_overlay(endpoint, now) or endpoint in self.published(member, now)
 
     def with_keepalives(self, state: InterfaceState, view: View) -> InterfaceState:
         """Add a keepalive for the members that are reached at unpublished endpoints, and so may be behind NAT."""
-        unpublished = map(view.members.get, self._unpublished)
+        unpublished = map(view.members.get, self._pinned_to_unpublished)
         keys = {member.certified.wireguard for member in unpublished if member is not None}
         kept_open = {key: replace(state.peers[key], keepalive=view.keepalive) for key in keys if key in state.peers}
         return replace(state, peers=TrackedMap.of(state.peers).change(kept_open))
@@ -230,11 +229,11 @@ class MemberEndpoints:
                 # Only another handshake can help. A relay that does not answer has its own search.
                 search.retry(now)
                 restarted.append(key)
-            elif self._try_next(member, search, view, now):
+            elif self._try_next_endpoint(member, search, view, now):
                 restarted.append(key)
         return restarted
 
-    def _try_next(self, member: Member, search: Search, view: View, now: float) -> bool:
+    def _try_next_endpoint(self, member: Member, search: Search, view: View, now: float) -> bool:
         """Choose the next endpoint for a member without a relay. Returns False once all have been tried."""
         # This node waits for a peer behind NAT to initiate. A restart here would only lose that peer's endpoint.
         endpoints = () if view.waits_for(member) else self._possible_endpoints(member, view, now)
@@ -247,11 +246,11 @@ class MemberEndpoints:
         if endpoint is None:
             self._resolver.resolve_again(endpoints, now)
             return False
-        if member.key in view.direct_candidates or by_tcp is None:
+        if member.key in view.direct_candidates or by_tcp is None:  # A local TCP port is never pinned.
             self.use(member, endpoint, view)
         return True
 
-    def _published_and_code(self, member: Member) -> tuple[Endpoint, ...]:
+    def _known_endpoints(self, member: Member) -> tuple[Endpoint, ...]:
         return tunnel_endpoints(self._code_endpoints.get(member.certified.curve), member.direct_endpoints)
 
     def _candidates(self, endpoints: tuple[Endpoint, ...], now: float) -> list[Endpoint]:

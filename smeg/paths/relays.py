@@ -62,8 +62,8 @@ def relays_of(
 ) -> ClientRelays | None:
     """The relays of a client. None while no peer is alive.
 
-    `not_relaying`: members that relay for nobody. `avoided`: these, and members that relay only for clients whose
-    records list them. Both default to `pruned`: all live peers relay, as older versions assume.
+    `not_relaying` relay for nobody. By default these are the `pruned` members, as older versions assume.
+    `avoided` relay at most for the clients whose records list them. By default these are the `not_relaying` ones.
     """
     not_relaying = pruned if not_relaying is None else not_relaying
     avoided = not_relaying if avoided is None else avoided
@@ -108,8 +108,8 @@ class Relays:
             return False
         if member.record.protocol < Since.END_TO_END:
             return True
-        own_relays = self.of(member) if member.role is Role.CLIENT else None
-        return own_relays is not None and own_relays.relay in decrypting
+        its_relays = self.of(member) if member.role is Role.CLIENT else None
+        return its_relays is not None and its_relays.relay in decrypting
 
     def decrypted_members(self) -> frozenset[NodeKey]:
         return frozenset(filter(self.is_decrypted, self._members)) if self._members.decrypting_relays else frozenset()

@@ -74,7 +74,7 @@ def parse_mesh_network(text: str) -> IPv4Network:
 
 
 def free_mesh_network(taken: Collection[IPv4Network], mesh: str = "") -> IPv4Network | None:
-    """A private /16 that overlaps none of `taken`. The `mesh` id, if given, seeds the choice, so meshes differ."""
+    """A private /16 outside `taken`. The `mesh` id seeds the choice; without it, the search descends from 10.255/16."""
     networks = (network for private in PRIVATE for network in reversed(list(private.subnets(new_prefix=MESH_LENGTH))))
     free = [network for network in networks if not any(map(network.overlaps, taken))]
     drawn = int.from_bytes(blake2b(mesh.encode(), digest_size=4).digest()) if mesh else 0
@@ -87,8 +87,8 @@ def is_private(network: IPv4Network) -> bool:
 
 
 def exported_device_network(mesh: str) -> IPv4Network:
-    """The network for devices from `export --static`: the last quarter of the derived network, even if an admin has set
-    another. Their peer NATs these addresses. `devices/numbers.py` allocates those of all other devices."""
+    """The network for devices added by `smeg-cli export --static`: the last quarter of the derived network, even if an
+    admin has set another. Their peer NATs these addresses. `devices/numbers.py` allocates those of other devices."""
     return last_quarter(derived_network(mesh))
 
 
@@ -135,7 +135,6 @@ def published_numbers(annexes: Annexes) -> dict[NodeKey, int]:
 
 
 def body(number: int) -> bytes:
-    """Encode a host number as the body of the annex."""
     return str(number).encode()
 
 

@@ -47,7 +47,7 @@ def body(seconds: Mapping[str, int]) -> bytes:
 
 
 def held_for(annexes: Mapping[str, Annex], claim: str) -> int:
-    """The duration that a member states for a claim, or the time for a `start_time_key`. 0 if it states none."""
+    """The seconds that a member states for a claim (since 1970, for its `start_time_key`). 0 if it states none."""
     return _read(annexes[LABEL].body).get(claim, 0) if LABEL in annexes else 0
 
 

@@ -26,7 +26,7 @@ class Opening(Struct, frozen=True):
     """The port of this host to which the DNS queries of members are redirected, by UDP and TCP; 0 for none."""
     untracked: tuple[IPv4Network | IPv6Network, ...] = ()
     """Networks from which all packets may be allowed without connection tracking, because smegmesh's own nftables table
-    drops all but replies. Empty if that does not hold for all sources of replies."""
+    drops all but replies. Empty unless that table filters every network from which replies can come."""
 
 
 FOR_CONTAINERS = Opening("containers", 4, dns_port=DNS_PORT)

@@ -86,7 +86,7 @@ class HookPolicy:
         return entry_for_mesh(self.meshes, mesh, name) or self.general
 
     def with_variables(self, mesh: str, name: str, node_name: str) -> Hooks:
-        """The hooks of a mesh, with the variables that name the mesh and this node."""
+        """The hooks of the mesh with this id and `name`, with the variables that name the mesh and this node."""
         return replace(self.of(mesh, name), variables=dict(zip(NAME_VARIABLES, (mesh, name, node_name), strict=True)))
 
     @property

@@ -66,7 +66,7 @@ class MeshOnHost(Struct, frozen=True):
     exit_devices: tuple[Network, ...] = ()
     """The addresses of the `devices` that send all their traffic here."""
     foreign_devices: tuple[Network, ...] = ()
-    """The `exit_devices` for which this host is only the backup peer. Any peer can name this host as a backup peer."""
+    """The `exit_devices` of other peers, for which this host is only the backup. Any peer can name it as a backup."""
     has_legacy_exit: bool = False
     """Whether this host's exit runs a release that has no routes to the IPv4 addresses of the `exit_devices`."""
     forwards_between_members: bool = False

@@ -63,7 +63,7 @@ class Ranks:
         self.tag = tag
         """8 bytes that identify the list."""
         self.size = (len(keys) + 7) // 8
-        """Bytes of a bitmap of the list."""
+        """The length in bytes of a bitmap of the list."""
         self.everybody = (1 << len(keys)) - 1
         """The bitmap with the bits of all keys."""
         self._cached_changes: dict[bytes, RankChanges] = {}
@@ -94,8 +94,8 @@ class Ranks:
         return changes
 
     def rank(self, key: NodeKey) -> int | None:
-        at = bisect_left(self.keys, key)
-        return at if at < len(self.keys) and self.keys[at] == key else None
+        index = bisect_left(self.keys, key)
+        return index if index < len(self.keys) and self.keys[index] == key else None
 
     def bits(self, keys: Iterable[NodeKey]) -> int:
         """The bitmap of these keys. Keys that are not in the list are ignored."""

@@ -6,8 +6,8 @@ bridge must be a member of the mesh that it claims to cross, which `smeg.routing
 
 For load balancing (`load_balancing.py`), a prefix is split into 32 *parts* (hash buckets), and each route has a bit
 mask of the parts that it serves. A node's *position* in a mesh is the part that contains its address. In all functions,
-`into` is the mesh into which a route is advertised, and `by` its advertiser. Errors, whose wording is released, say
-"way" for a route and "place" for a position.
+`into` is the mesh into which a route is advertised, and `by` its advertiser. The released error codes say "way" for a
+route, and one message says "place" for a position.
 """
 
 from __future__ import annotations

@@ -21,7 +21,7 @@ from ipaddress import IPv6Address, IPv6Network
 from math import log
 from typing import TYPE_CHECKING
 
-from smeg.prefixes import prefix
+from smeg.prefixes import prefix as make_prefix
 
 if TYPE_CHECKING:
     # Only for types: the command line reads the configuration's defaults, and should not wait for cryptography to load.
@@ -32,7 +32,7 @@ PARTS = 1 << PART_BITS
 ALL_PARTS = (1 << PARTS) - 1
 """All parts, as a mask."""
 MAX_WEIGHT = 255
-DEFAULT = prefix(0, 0)
+DEFAULT = make_prefix(0, 0)
 """The default route."""
 OVERLAY_BITS = 64
 """The length of a mesh's prefix."""
@@ -58,12 +58,12 @@ def prefixes(overlay: IPv6Network, mask: int) -> list[IPv6Network]:
     def cover(first: int, bits: int) -> list[IPv6Network]:
         """The prefixes for the `2**bits` parts that begin with `first`."""
         count = 1 << bits
-        all_parts = (1 << count) - 1
-        parts = (mask >> first) & all_parts
+        full_mask = (1 << count) - 1
+        parts = (mask >> first) & full_mask
         if not parts:
             return []
-        if parts == all_parts:
-            return [prefix(base | (first << (128 - length)), length - bits)]
+        if parts == full_mask:
+            return [make_prefix(base | (first << (128 - length)), length - bits)]
         return cover(first, bits - 1) + cover(first + count // 2, bits - 1)
 
     return cover(0, PART_BITS)

@@ -52,7 +52,7 @@ class Share:
     """A DNS label."""
     range: Range = NO_RANGE
     translated: bool = True
-    """Whether the member masquerades the addresses of others, so that the subnet needs no route back to the mesh."""
+    """Whether the member masquerades (unrelated to the range), so that the subnet needs no route back to the mesh."""
     both_ways: bool = False
     """Whether the hosts in the subnet may initiate connections into the mesh."""
     held_for: int = field(default=0, compare=False)
@@ -64,9 +64,8 @@ class Share:
 
     def fields(self) -> dict[str, object]:
         range_ = self.range if isinstance(self.range, int) else str(self.range)
-        fields = {"network": str(self.network), "site": self.site, "range": range_}
-        optional = {"both_ways": True} if self.both_ways else {}
-        return {**fields, "translated": self.translated, **optional}
+        fields = {"network": str(self.network), "site": self.site, "range": range_, "translated": self.translated}
+        return {**fields, "both_ways": True} if self.both_ways else fields
 
 
 Range = int | IPv4Network

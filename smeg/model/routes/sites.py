@@ -1,6 +1,6 @@
 """Translates between the real address of a host in a shared subnet and the address at which members reach it.
 
-A *site* is the named location of a subnet. A *range* is a mapped subnet (1:1 NAT), which tells overlapping sites apart.
+A *site* names where a subnet is, and the two form a `Location`. Its *range* has the mapped addresses (1:1 NAT).
 """
 
 from __future__ import annotations
@@ -17,13 +17,13 @@ from smeg.model.settings.dns_records import SubnetHost
 class Sites(Struct, frozen=True):
     ranges: Mapping[Location, IPv4Network]
     first_sites: Mapping[IPv4Network, str]
-    """The site to which the real addresses of each shared subnet lead."""
+    """For each subnet, the alphabetically first site that shares it. Its real addresses lead there."""
 
     def mapped_address(self, host: SubnetHost) -> IPv4Address | None:
         """The address of a host in the range of its site. None if its subnet has no range."""
-        for (site, network), mapped_subnet in self.ranges.items():
+        for (site, network), site_range in self.ranges.items():
             if site == host.site and host.address in network:
-                return mapped_subnet[int(host.address) - int(network.network_address)]
+                return site_range[int(host.address) - int(network.network_address)]
         return None
 
     def address_of(self, host: SubnetHost) -> IPv4Address | None:
@@ -41,8 +41,10 @@ class Sites(Struct, frozen=True):
     def hosts_at(self, address: IPv4Address) -> list[SubnetHost]:
         """The reachable hosts that have this real address or, if there are none, this mapped address."""
         candidates = (SubnetHost(site, address) for site in self.names)
-        return [each for each in candidates if self.address_of(each) is not None] or [
-            SubnetHost(site, network[int(address) - int(mapped_subnet.network_address)])
-            for (site, network), mapped_subnet in self.ranges.items()
-            if address in mapped_subnet
+        if with_real_address := [each for each in candidates if self.address_of(each) is not None]:
+            return with_real_address
+        return [
+            SubnetHost(site, network[int(address) - int(site_range.network_address)])
+            for (site, network), site_range in self.ranges.items()
+            if address in site_range
         ]

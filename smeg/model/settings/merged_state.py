@@ -3,7 +3,7 @@
 1. Only *changes* by admins compete. Release 1.2 simply takes the highest number, so a daemon re-signs the winner
    under a higher number. Such a *copy* stands for its original change. It is *void* if the removal of an admin has
    undone that change.
-2. A *trial* (a commit-confirmed change) that has timed out is ignored, as if it had never been signed.
+2. A *trial* (a commit-confirmed change) is valid `until` a deadline. Then it is ignored, as if it was never signed.
 3. A change supersedes all changes in its version vector. The remaining ones are concurrent; usually there is one.
 4. Among concurrent changes the latest timestamp wins, but a timestamp in the future loses.
 
@@ -21,7 +21,7 @@ from msgspec import Struct
 from smeg.documents.removes import AdminChange, AdminDocument, SettingPart
 from smeg.documents.signed_settings import Setting, complete_versions
 from smeg.documents.version_vectors import ChangeId, SettingChange, has_seen
-from smeg.model.settings.rules_value import summary
+from smeg.model.settings.rules_value import summary as value_summary
 from smeg.model.settings.setting_versions import Version, join_vector, read_versions
 from smeg.replacing import replace
 
@@ -52,7 +52,7 @@ class ChangeVersion(Struct, frozen=True):
 
     @property
     def is_trial(self) -> bool:
-        return bool(summary(self.setting).until)
+        return bool(value_summary(self.setting).until)
 
 
 class MergedState(Struct, frozen=True, eq=False, dict=True):
@@ -119,18 +119,18 @@ class MergedState(Struct, frozen=True, eq=False, dict=True):
             return sorted(concurrent, key=lambda each: (each.change.number, each.change.hash), reverse=True)
         return sorted(concurrent, key=self._rank, reverse=True)
 
-    def _is_ended_trial(self, version: ChangeVersion) -> bool:
+    def _is_ended_trial(self, candidate: ChangeVersion) -> bool:
         """Whether a change is a trial that has timed out here, or was ended by a version whose signer had seen it."""
-        if not version.is_trial:
+        if not candidate.is_trial:
             return False
-        id_ = version.change.id
+        id_ = candidate.change.id
         others = (each for each in self.versions if each.change_id != id_ and not each.is_void)
         has_timed_out = (self.name, id_) in self.clock.expired_trials
         return has_timed_out or any(has_seen(each.signer_vector, id_) for each in others)
 
-    def _rank(self, version: ChangeVersion) -> tuple[bool, int, int, bytes]:
+    def _rank(self, candidate: ChangeVersion) -> tuple[bool, int, int, bytes]:
         """The last-writer-wins order: the greatest value wins."""
-        change = version.change
+        change = candidate.change
         own_verdict = (self.name, change.id) in self.clock.in_future
         is_in_future = self.in_future.get(change.id, own_verdict)
         return not is_in_future, change.at, change.number, change.hash
@@ -151,9 +151,9 @@ class MergedState(Struct, frozen=True, eq=False, dict=True):
         """The concurrent changes that lost to the winner, except trials and those with the same content."""
         if self.winner is None:
             return []
-        in_force = summary(self.winner.setting).content
+        in_force = value_summary(self.winner.setting).content
         permanent = (each for each in self.concurrent if not each.is_trial)
-        return [each for each in permanent if summary(each.setting).content != in_force]
+        return [each for each in permanent if value_summary(each.setting).content != in_force]
 
     @cached_property
     def last_conflicting_number(self) -> int:

@@ -39,7 +39,7 @@ MergedStates = Mapping[str, MergedState]
 
 class MergePolicy(Enum):
     LATEST_WINS = auto()
-    """Last writer wins. Members check the timestamps, and an admin signs a copy of the winner for release 1.2."""
+    """The latest change wins. Members check the timestamps, and an admin signs a copy of the winner for release 1.2."""
     ITEM_BY_ITEM = auto()
     """Each member merges the concurrent versions when it reads the setting."""
     ANY_VERSION = auto()
@@ -68,7 +68,7 @@ class SettingKind(Struct, frozen=True, kw_only=True):
     legacy_values: Callable[[MergedStates, MeshAndSigners], Iterable[tuple[MergedState, bytes]]] | None = None
     """Returns the values that an admin has to sign, because release 1.2 reads this kind but does not merge it."""
     conflict: Callable[[MergedStates, MeshAndSigners], Problem | None] | None
-    """Tells admins in `status` that a change has lost. None if no change can lose."""
+    """Tells admins in `status` that a change has lost. None if no change can lose, or another kind reports it."""
     event: str
     """The event name (`what` in the JSON) of its lines in the audit log."""
     history: Callable[[Sequence[Setting], MemberName], Iterable[HistoryLine]] = setting_history.generic_lines
@@ -76,7 +76,7 @@ class SettingKind(Struct, frozen=True, kw_only=True):
     importance: Importance
 
 
-def _last_writer_conflict(
+def _latest_wins_conflict(
     name: str, subject: str, kind: ProblemKind, merged_states: MergedStates, mesh: MeshAndSigners
 ) -> Problem | None:
     """Report a change that has lost under `MergePolicy.LATEST_WINS`. `subject` is what users call the setting."""
@@ -128,14 +128,14 @@ KINDS = (
     SettingKind(
         name=enforced_rules.SETTING,
         merge=MergePolicy.LATEST_WINS,
-        conflict=partial(_last_writer_conflict, enforced_rules.SETTING, "the rules", RULES_CONFLICT),
+        conflict=partial(_latest_wins_conflict, enforced_rules.SETTING, "the rules", RULES_CONFLICT),
         event="rules-changed",
         importance=Importance.WHOLE_MESH,
     ),
     SettingKind(
         name=ipv4.SETTING,
         merge=MergePolicy.LATEST_WINS,
-        conflict=partial(_last_writer_conflict, ipv4.SETTING, "the IPv4 network", IPV4_CONFLICT),
+        conflict=partial(_latest_wins_conflict, ipv4.SETTING, "the IPv4 network", IPV4_CONFLICT),
         event="ipv4-changed",
         history=setting_history.ipv4_lines,
         importance=Importance.WHOLE_MESH,
@@ -160,7 +160,7 @@ KINDS = (
     SettingKind(
         name=split_dns_options.SETTING,
         merge=MergePolicy.ITEM_BY_ITEM,
-        conflict=None,
+        conflict=None,  # `_names_conflict` above also reports the lost changes of this kind.
         event="names-changed",
         history=setting_history.split_dns_lines,
         importance=Importance.WHOLE_MESH,

@@ -7,7 +7,7 @@ is read as two things:
 - The *change* that it stands for (`Version.change`), identified by the admin's certificate and the number under which
   it was first signed. A change supersedes exactly the changes in its version vector (`seen`).
 - The version vector of its signer (`Version.signer_vector`). This supersedes nothing, but can end a *trial* (a
-  commit-confirmed change).
+  commit-confirmed change, whose deadline is `summary(setting).until`).
 
 | The version | stands for |
 |---|---|
@@ -120,7 +120,8 @@ def _is_void(original: SettingChange, settings: Sequence[Setting], removals: Col
         return False
     later = (each for each in settings if each.by == original.by and each.version >= original.number)
     # `original_at` is the time of the change that a version carries, so a later copy of an older change does not count.
-    return not any(each.original_at >= original.at for each in later)
+    has_valid_successor = any(each.original_at >= original.at for each in later)
+    return not has_valid_successor
 
 
 @lru_cache(maxsize=64)
@@ -139,9 +140,9 @@ def _legacy_change(setting: Setting, lower: Sequence[Version], settings: Sequenc
     return Version(setting, _change_of(setting, seen), seen)
 
 
-def _legacy_vector(by: bytes, number: int, lower: Sequence[Version], until: int | None) -> VersionVector:
-    """Estimate a version vector, without the versions that have a causal context and were signed after `until`."""
-    known = [each for each in lower if until is None or each.setting.causal_context is None or each.setting.at <= until]
+def _legacy_vector(by: bytes, number: int, lower: Sequence[Version], cutoff: int | None) -> VersionVector:
+    """Estimate a version vector. Versions with a causal context count only if they were signed by the time `cutoff`."""
+    known = [old for old in lower if cutoff is None or old.setting.causal_context is None or old.setting.at <= cutoff]
     return join_vector([*vector_of(known).items(), (by, max(0, number - 1))])
 
 
@@ -173,5 +174,5 @@ def _legacy_rollback(setting: Setting, lower: Sequence[Version]) -> Version | No
     # Replicas keep two versions of each admin, so the trial and this version have displaced the original. Its number
     # was the one before the trial, and its time is lost (0).
     number = trial.number - 1
-    seen = _legacy_vector(setting.by, number, [each for each in lower if each.number < number], until=trial.setting.at)
+    seen = _legacy_vector(setting.by, number, [each for each in lower if each.number < number], cutoff=trial.setting.at)
     return Version(setting, replace(_change_of(setting, seen), number=number, at=0), signer_vector)

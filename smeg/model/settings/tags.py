@@ -84,8 +84,7 @@ def owner_of(setting: str) -> bytes:
 
 
 def value(tags: Iterable[str]) -> bytes:
-    """The value of the setting for an invitation."""
-    return write_tags(tags, None)
+    return write_tags(tags, admission_id=None)
 
 
 def parse_tags(tags: Iterable[object]) -> frozenset[str]:
@@ -128,8 +127,9 @@ def merged_tags(member: Member, settings: Mapping[str, MergedState]) -> MergedTa
 def tags_of_invitation(invite: bytes, settings: Mapping[str, MergedState]) -> frozenset[str]:
     """The tags of the members that join with the invitation whose hash is `invite`."""
     state = settings.get(invitation_setting_name(invite))
-    setting = state.setting if state is not None else None
-    return (read_tags(setting.value, None) if setting is not None else None) or NONE
+    if state is None or state.setting is None:
+        return NONE
+    return read_tags(state.setting.value, admission_id=None) or NONE
 
 
 def tag_documents(admin_documents: Iterable[AdminDocument]) -> frozenset[bytes]:

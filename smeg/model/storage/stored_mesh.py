@@ -60,8 +60,7 @@ class StoredMesh:
     """The expiry and the WireGuard key of each expired device that another peer has added, and that could fail over to
     this node. They are stored so that no clock change revives such a device."""
     known_at: tuple[Endpoint, ...] = ()
-    """The gossip endpoints at which the others know this node: those that it had when it last heard a member. They are
-    stored only once it no longer publishes all of them, and until then this is empty."""
+    """This node's gossip endpoints when it last heard a member. Empty while it still publishes all of them."""
     witnessed_deaths: tuple[bytes, ...] = ()
     """The key prefixes in `dead_since` whose failure this node observed itself, so that the time is accurate."""
     manifest: Manifest = field(default=Manifest(), repr=False, compare=False)

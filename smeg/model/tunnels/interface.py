@@ -96,8 +96,8 @@ class PeerStats(Struct, frozen=True):
     """Both counters are in bytes."""
 
     def has_answered(self, received: int) -> bool:
-        """Whether the peer has sent more than handshake initiations since the counter was at `received`. A peer that
-        sends only initiations is not receiving this host's responses."""
+        """Whether the peer has sent more than handshake initiations since its counter had the value `received`. A
+        peer that sends only initiations is not receiving this host's responses."""
         return self.received - received not in _INITIATION_TOTALS
 
 

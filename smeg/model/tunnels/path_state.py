@@ -72,16 +72,19 @@ class Cause(Enum):
     NO_ENDPOINT = auto()
     """No endpoint is known in an address family of this host."""
     LOST_NEAR_RELAY = auto()
+    """This node's relayed packets do not arrive. They may be lost on either side of the relay."""
     ANSWERS_LOST = auto()
     UNKNOWN_KEY = auto()
+    """The member has no tunnel for this node's WireGuard key."""
     CLOCK_BEHIND = auto()
+    """The member refuses the handshake, and this host's clock is behind the member's."""
     REFUSED = auto()
     """WireGuard does not accept the handshake, although the clocks agree."""
     ANSWERED = auto()
-    """The test handshake has succeeded."""
     UNWATCHED = auto()
     """One end cannot see arriving packets, because it lacks the capability NET_RAW."""
     NO_REPORT = auto()
+    """The member has not reported its side of the test by gossip."""
 
 
 class Diagnosis(Struct, frozen=True):
@@ -108,7 +111,7 @@ class PathState(Struct, frozen=True):
 
     @property
     def chosen_tcp(self) -> Endpoint | None:
-        """The proxy endpoint to use, once the two ends have agreed on TCP and the Gossip actor has opened a port."""
+        """The proxy endpoint to send to, once the ends have agreed on it. `tcp` is any open one, agreed or not."""
         return self.initiated_tcp if self.agreement.initiates_tcp else None
 
     @property

@@ -5,6 +5,8 @@
 - If UDP does not get through, a tunnel goes over TCP (`tcp_fallback.py`).
 - A client that does not answer is asked to test the tunnel with its relay (`silent_clients.py`).
 - The two ends of a tunnel in use agree on a preshared key for it (`preshared_keys.py`).
+- A client is asked to leave an *unfit* relay, through which a peer cannot reach it (`older/unfit_relays.py`).
+- Members confirm that they have removed their tunnels to an evicted node (`evictions.py`).
 
 The WireGuard device actor reports the state of the tunnels, and applies the result, `PathsChanged`. A peer also
 forwards the negotiation messages between other members, if it could relay their packets.
@@ -69,7 +71,7 @@ class Paths(Scheduled):
         self._tcp = TcpFallback(self._context, self._router, random)
         self._outdated = OutdatedEvidence()
         self._preshared = KeyNegotiator(self._context, self._router, entropy, preshared, ml_kem)
-        self._rate_limits = TokenBuckets(MESSAGE_RATE, MESSAGE_BURST, None, MAX_RATE_LIMITED_MEMBERS)
+        self._rate_limits = TokenBuckets(MESSAGE_RATE, MESSAGE_BURST, total=None, most=MAX_RATE_LIMITED_MEMBERS)
         self._awaiting_endpoint: list[tuple[PathMessage, bytes]] = []
         """Messages that wait until it is known where their authors' packets come from."""
         self._direct_requests: dict[tuple[NodeKey, NodeKey], int] = {}
@@ -81,7 +83,7 @@ class Paths(Scheduled):
 
     def handle(self, message: Message, now: float) -> list[Message]:
         if maybe_moved := self._outdated.apply(message):
-            # Earlier failures and silence say nothing about a path with a new address.
+            # An end may have a new address, so forget earlier failures, and count silence only from now on.
             self._tcp.forget_failures(maybe_moved)
             self._direct.forget_failures(maybe_moved)
             self._context.grant_grace(self._context.silent.keys() & maybe_moved, now)
@@ -91,7 +93,7 @@ class Paths(Scheduled):
                 self._context.update(message)
                 self._router.numbers.keep_only(members)
                 requests = self._direct_requests.items()
-                self._direct_requests = {(by, to): n for (by, to), n in requests if by in members and to in members}
+                self._direct_requests = {ends: number for ends, number in requests if set(ends) <= members.keys()}
                 return self._resume(now)
             case m.LivenessChanged():
                 suspicions = self._direct.suspect(message.pruned - self._context.pruned)
@@ -146,7 +148,7 @@ class Paths(Scheduled):
     def act(self, schedule: Schedule) -> list[Message]:
         self._router.expire(schedule.now)
         out = self._detours.act(schedule)
-        self._context.detours = self._detours.hops()
+        self._context.detours = self._detours.relays()
         out += self._direct.act(schedule)
         agreements = self._detours.agreements() | self._direct.agreements()
         self._context.with_agreed_path = {key for key, each in agreements.items() if each.hop_to(key)}
@@ -198,8 +200,8 @@ class Paths(Scheduled):
 
     def _send_by_all_routes(self, message: PathMessage) -> list[Message]:
         """Two peers with a relay between them may or may not have a gossip connection, so both routes are tried."""
-        direct = [message.to] if self._context.is_live_peer(message.to) and message.to in self._context.detours else []
-        return [self._router.via(hop, message) for hop in (*self._router.next_hops(message), *direct)]
+        far_end = [message.to] if self._context.is_live_peer(message.to) and message.to in self._context.detours else []
+        return [self._router.via(hop, message) for hop in (*self._router.next_hops(message), *far_end)]
 
     def _deliver(self, message: PathMessage, sender: NodeKey, now: float) -> list[Message]:
         """Hand a message for this node to the part that it concerns. Raises `RemoteError`."""

@@ -27,7 +27,7 @@ from smeg.schedule import Schedule
 HIGHER_KEY_DELAY = 1.0
 """Seconds that the end with the higher key waits before it asks, because one request is enough."""
 DETOUR_TIMEOUT = 1.5
-"""Seconds that the other end has to agree."""
+"""Seconds that the other end has to agree. Slow links and overloaded peers add a `margin`."""
 PAUSE = 5.0
 """Seconds before all relays are tried again if none was suitable. This time doubles with each round."""
 LONGEST_PAUSE = 60.0
@@ -53,7 +53,7 @@ class Detour(Struct):
     failed_relays: set[NodeKey] = field(default_factory=set)
     """The relays through which a request has timed out in this round."""
     paused_until: float = 0.0
-    pauses: Backoff = field(default_factory=lambda: Backoff(None, PAUSE, LONGEST_PAUSE, inf))
+    pauses: Backoff = field(default_factory=lambda: Backoff(first=PAUSE, longest=LONGEST_PAUSE, reset_after=inf))
     changed_at: float = -inf
     endpoints: tuple[Endpoint, ...] = ()
     """The endpoints where the other end may be, according to itself and to the relay."""
@@ -92,7 +92,7 @@ class Detours:
         self._detours: dict[NodeKey, Detour] = {}
         self._tcp_relays: frozenset[NodeKey] = frozenset()
 
-    def hops(self) -> dict[NodeKey, NodeKey]:
+    def relays(self) -> dict[NodeKey, NodeKey]:
         return {key: detour.relay for key, detour in sorted(self._detours.items()) if detour.relay is not None}
 
     def agreements(self) -> dict[NodeKey, Agreement]:
@@ -152,7 +152,7 @@ class Detours:
             detour.note_timeout(schedule.now)
 
     def _poll_request_due(self, key: NodeKey, detour: Detour, schedule: Schedule) -> bool:
-        """Whether the next request to this peer is due. If it is due later, request a wake-up."""
+        """Whether a request is due; if later, set a wake-up. `poll_may_ask` waits for a daemon that is restarting."""
         context = self._context
         if context.is_unreachable(key) and (detour.relay is not None or not context.poll_may_ask(key, schedule)):
             return False

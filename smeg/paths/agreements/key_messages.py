@@ -1,6 +1,6 @@
 """Encodes the messages by which two members negotiate the preshared key of their tunnel.
 
-One of the two coordinates: it offers new keys, and says when to switch. Messages carry only the fingerprints of keys.
+The coordinator offers new keys, and says when to switch. A preshared key is never sent, only its fingerprint.
 """
 
 from __future__ import annotations
@@ -43,7 +43,7 @@ REFUSALS = (None, NoKeyReason.OFF, NoKeyReason.UNSUPPORTED)
 class KeyMessage(Struct, frozen=True):
     step: Step
     key: bytes = NO_KEY
-    """The fingerprint of a key."""
+    """The fingerprint of a preshared key. The public key of an offer is in `data`."""
     reply_to: int = 0
     """The sequence number of the message that this one answers. 0 for none."""
     refusal: NoKeyReason | None = None

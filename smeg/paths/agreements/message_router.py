@@ -1,6 +1,6 @@
-"""Builds and signs the messages of path negotiation, and chooses through which members (hops) they travel, and when.
+"""Builds and signs the messages of path negotiation, and chooses the members that they travel through.
 
-An *undiallable* peer is behind NAT. `detours` has the third peer that relays to each peer whose tunnel does not answer.
+An *undiallable* peer is behind NAT. `detours` has the relays between peers. `message.hops` counts the forwardings.
 """
 
 from __future__ import annotations
@@ -47,23 +47,23 @@ class MessageRouter:
         - A peer sends a message for a client to all peers to which the client may be connected. If the client has just
           sent a message through its relay, that relay is enough for replies.
         """
-        context, key = self._context, message.to
+        context, addressee = self._context, message.to
         if context.own not in context.members:
             return []
         own_relays = context.client_relays(context.own)
         is_client = own_relays is not None or context.has_no_relay
         if is_client:
             hops = [own_relays.relay] if own_relays is not None and not context.is_isolated else []
-            return [*hops, key] if context.is_on_same_lan(key) else hops
-        if key not in context.members or key in context.pruned:
+            return [*hops, addressee] if context.is_on_same_lan(addressee) else hops
+        if addressee not in context.members or addressee in context.pruned:
             return []
-        if (their_relays := context.client_relays(key)) is None:
-            return [context.detours.get(key, key)]
+        if (their_relays := context.client_relays(addressee)) is None:
+            return [context.detours.get(addressee, addressee)]
         return self._hops_to_client(message, their_relays.relay)
 
     def _hops_to_client(self, message: PathMessage, relay: NodeKey) -> list[NodeKey]:
-        context, key = self._context, message.to
-        its_peers = {relay, *context.members.rings.upstream(key, context.pruned)}
+        context, addressee = self._context, message.to
+        its_peers = {relay, *context.members.rings.upstream(addressee, context.pruned)}
         is_own_message = message.author == context.own
         if is_own_message and context.members[context.own].is_undiallable_peer and len(its_peers) > 1:
             # Only another peer can tell the client where this node's packets come from.
@@ -71,15 +71,15 @@ class MessageRouter:
         is_straight_from_client = message.hops == 0 and not context.members.rings.is_peer(message.author)
         if context.own in its_peers and not is_own_message and not is_straight_from_client:
             # The client's other peers have already got their own copies.
-            return [key]
-        if message.kind in FOLLOW_UPS and relay in its_peers and key in self._connected_to_relay:
+            return [addressee]
+        if message.kind in FOLLOW_UPS and relay in its_peers and addressee in self._connected_to_relay:
             its_peers = {relay}
-        return [key if peer == context.own else context.detours.get(peer, peer) for peer in sorted(its_peers)]
+        return [addressee if peer == context.own else context.detours.get(peer, peer) for peer in sorted(its_peers)]
 
     def awaits_endpoint(self, message: PathMessage) -> bool:
         """Whether to delay forwarding this message until the next poll of WireGuard shows its author's endpoint."""
         context, author = self._context, self._context.members[message.author]
-        if message.kind in NOT_ABOUT_PATHS or message.hops:
+        if message.kind in NOT_ABOUT_PATHS or message.hops > 0:
             return False
         if author.is_undiallable_peer:
             # The last poll may still show the private endpoint that this node had planned.

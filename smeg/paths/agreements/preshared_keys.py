@@ -3,13 +3,13 @@
 WireGuard mixes the key into its handshakes, every two minutes. Between two handshakes, both ends can change the key
 without any effect on the session. But a handshake fails if their keys differ. So one end is the *coordinator*:
 
-1. It offers a new key (`key_agreement.py`).
-2. When both know the key, it waits for a handshake, and then tells the other end to switch to the key.
-3. As soon as the other end has confirmed, it switches, too. Without a confirmation, it asks again.
+1. It offers a new key (`key_agreement.py`). Once both know it, it is their `next_key`.
+2. It waits for a handshake, and then tells the other end to switch to that key, which it stores as `proposed`.
+3. When the other end has confirmed, that key becomes the `key` in use here, too. Without a confirmation, it asks again.
 
-If a handshake fails, or a member is back, the two ends compare key fingerprints, and drop a key that one has lost in a
-restart: the coordinator sends `SWITCH`, and the other end asks for that with `RESYNC`. The messages are signed, so an
-attacker who can only drop packets cannot force this downgrade.
+If a handshake fails, or a member is back, the two ends *sync*: they compare fingerprints, and drop a key that one has
+lost in a restart. The coordinator sends `SWITCH`, which the other end can ask for with `RESYNC`. The messages are
+signed, so an attacker who can only drop packets cannot force this downgrade.
 """
 
 from __future__ import annotations
@@ -192,12 +192,12 @@ class KeyNegotiator:
             state.note_timeout(now)
         if state.pending is not None or now < state.paused_until:
             return []
-        must_compare = self._needs_comparison(node, state, now)
+        is_sync_due = self._is_sync_due(node, state, now)
         is_coordinator = self._is_coordinator(node)
         if self._context.members[node].record.protocol < Since.PRESHARED_KEYS:
             state.no_key_reason = m.NoKeyReason.OLDER
             state.needs_sync = False
-            if must_compare:
+            if is_sync_due:
                 # The member had a newer version when the two agreed. It has lost the key with its tunnel.
                 state.use_key(None, now)
             return []
@@ -205,7 +205,7 @@ class KeyNegotiator:
             state.no_key_reason = None
         if self._no_key_reason is not None and state.key is not None:
             state.propose(None)
-        elif must_compare or (is_coordinator and state.next_key is not None and self._has_fresh_session(state, now)):
+        elif is_sync_due or (is_coordinator and state.next_key is not None and self._has_fresh_session(state, now)):
             state.propose(state.next_key or state.key)
         return self._send_next_request(node, state, is_coordinator, now)
 
@@ -240,7 +240,7 @@ class KeyNegotiator:
         handshake_at = self._last_handshake(state)
         return handshake_at is not None and now < handshake_at + SWITCH_WINDOW
 
-    def _needs_comparison(self, node: NodeKey, state: KeyState, now: float) -> bool:
+    def _is_sync_due(self, node: NodeKey, state: KeyState, now: float) -> bool:
         """Whether a handshake is overdue, and the two have not compared their keys since."""
         if node in self._failing_since:
             return state.compared_at < self._failing_since[node]
@@ -265,7 +265,7 @@ class KeyNegotiator:
         return Parties(self._context.mesh, one, two)
 
     def receive(self, message: PathMessage, sender: NodeKey, now: float) -> list[Message]:
-        """Handle a message from the other end. Its `key` field is a fingerprint. Raises `RemoteError`."""
+        """Handle a message from the other end. `body.key` is only a fingerprint. Raises `RemoteError`."""
         body = read(message.body)
         if not self._try_initialise(now):
             # After a reboot the others ask at once whether this node still has their keys.

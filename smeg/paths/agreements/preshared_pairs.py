@@ -54,8 +54,9 @@ class KeyState(Struct):
     needs_handshake: bool = False
     """Whether to start a handshake once the interface has the key."""
     last_number: int = 0
+    """The highest sequence number from the other end."""
     received_at: float = -inf
-    """The highest sequence number and the latest time of a message from the other end."""
+    """When the last message from the other end arrived."""
     compared_at: float = -inf
     """When both ends were last known to have the same key."""
     paused_until: float = -inf

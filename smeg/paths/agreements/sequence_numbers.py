@@ -28,8 +28,8 @@ class SequenceNumbers:
         self._highest: dict[NodeKey, int] = {}
         """The highest number in any message of each member."""
         self._accepted: dict[NodeKey, int] = {}
-        """The highest number among each member's accepted requests about paths."""
-        self._corrections = TokenBuckets(1.0, 1, None, MAX_CORRECTED)
+        """The highest number that `take_if_new` has accepted from each member."""
+        self._corrections = TokenBuckets(rate=1.0, burst=1, total=None, most=MAX_CORRECTED)
 
     def keep_only(self, members: Container[NodeKey]) -> None:
         for numbers in (self._last_to, self._highest, self._accepted):
@@ -53,7 +53,7 @@ class SequenceNumbers:
         return highest if number < highest - REORDER_WINDOW and self._corrections.take(author, now) else None
 
     def take_if_new(self, author: NodeKey, number: int) -> bool:
-        """Accept a request about a path if its number is higher than that of all accepted ones."""
+        """Accept a request to change or test a tunnel's route only if it is the newest: a replay would undo changes."""
         if number <= self._accepted.get(author, 0):
             return False
         self._accepted[author] = number

@@ -39,7 +39,7 @@ class SilentMembers:
         """The unresponsive members that may not notice it: this relay's clients, peers behind NAT, relayed members."""
         context = self._context
         relays_of = {key: context.client_relays(key) for key in context.silent}
-        # A direct path that fails says nothing about the client's relays.
+        # Other clients are silent only on a hole-punched path, which says nothing about their relays.
         own_clients = {key for key, relays in relays_of.items() if relays is not None and context.own in relays.all()}
         behind_nat = set(filter(context.waits_for, context.silent.keys() - context.daemon_down))
         silent = own_clients | behind_nat | context.silent_through_relay
