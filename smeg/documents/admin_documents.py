@@ -1,10 +1,11 @@
 """Signs the admin documents other than plain evictions. `removes.py` defines their types, and parses them.
 
 To *seal* is to serialise and sign. `by` is the signing admin's certificate, and `seed` its secret key. `at` is the Unix
-time of signing. `serial` orders the versions of a document, and in a function without `at` it is also that time.
+time of signing. `serial` orders a document's versions. A function that takes only one of the two uses it for both.
 
-So that release 0.1 forwards them, all these documents have the wire format of an eviction (`Kind.REMOVE`). In place of
-the evicted node, they name a key that is derived from their contents, the *subject* (`remove_keys.py`).
+So that release 0.1 forwards them, all these documents have the wire format of an eviction (`Kind.REMOVE`), mostly of a
+derived key that no node has (`remove_keys.py`). `admin_fields` stores a document directly under a key, whereas
+`per_admin_fields` names a key as the *subject*, and stores one document about it for each admin.
 """
 
 from __future__ import annotations
@@ -54,7 +55,7 @@ def seal_admin_change(
     part: int = 0,
     parts: int = 1,
 ) -> Document:
-    """Appoint the admin with the certificate `about`, or else revoke that and all earlier certificates of its key.
+    """Remove an admin, by revoking its certificate `about` and all earlier ones. With `appoints`, appoint it instead.
 
     `still_valid` has the hash prefixes of the admin's documents that stay valid. A long list is split into `parts`.
     """
@@ -127,7 +128,7 @@ def seal_invite_revocation(
 def seal_expired_tokens(
     mesh: str, by: Document, seed: Secret, serial: int, before: int, in_use: Iterable[bytes], at: int
 ) -> Document:
-    """List which of the tokens that expired `before` are still `in_use`, at most `MAX_LIST_ENTRIES`."""
+    """Of the invitations that expired before the time `before`, list those in use (at most `MAX_LIST_ENTRIES`)."""
     subject = remove_keys.expired_tokens_key(by.hash, period_ending_at(before))
     fields = per_admin_fields(subject, by, seed, serial=serial, at=at, listed=in_use)
     return seal(Kind.REMOVE, mesh, {"expired": before, **fields}, seed)

@@ -21,7 +21,7 @@ MAX_LABEL_BYTES = 160
 MAX_ANNEXES = 1024
 """Labels of one node, withdrawn ones included."""
 MAX_COUNTER_LEAD = 2**31
-"""How far an annex's counter may exceed the record's, so that the next record's counter step is still allowed."""
+"""How far an annex's counter may exceed the record's. The next record must pass it within `MAX_COUNTER_STEP`."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -24,11 +24,9 @@ from smeg.text_decoding import is_visible, one_line_problem, without_shaping
 MAX_DESCRIPTION_BYTES = 256
 MAX_SERVICES = 16
 MAX_TEXTS = 16
-"""Attributes of one service."""
 MAX_TEXT = 255
-"""In bytes: the longest string of a TXT record (RFC 1035, 3.3.14)."""
+"""The longest string of a TXT record (RFC 1035, 3.3.14)."""
 MAX_PROFILE = 1536
-"""Bytes of the whole profile as JSON."""
 PROTOCOLS = ("tcp", "udp")
 FIELDS = ("alias", "description", "services", "text")
 """The fields of a record that make up the profile. If some releases would refuse the description, `text` has all of it,
@@ -52,7 +50,7 @@ class Service:
     port: int
     protocol: str = "tcp"
     text: tuple[str, ...] = ()
-    """Attributes of the form `key=value` or `key`."""
+    """The attributes in its TXT record, each of the form `key=value` or `key`."""
 
     def __post_init__(self) -> None:
         if not _SERVICE.fullmatch(self.name):
@@ -63,10 +61,10 @@ class Service:
             raise ValueError(f"port {self.port} of {self.name} is not between 1 and 65535")
         if len(self.text) > MAX_TEXTS:
             raise ValueError(f"{self.name} has {len(self.text)} attributes; the limit is {MAX_TEXTS}")
-        for text in self.text:
-            if len(text.encode()) > MAX_TEXT or not text.isprintable() or not _ATTRIBUTE.fullmatch(text):
+        for entry in self.text:
+            if len(entry.encode()) > MAX_TEXT or not entry.isprintable() or not _ATTRIBUTE.fullmatch(entry):
                 expected = f"printable `key=value` of at most {MAX_TEXT} bytes, the key in ASCII"
-                raise ValueError(f"text {text[:40]!r} of {self.name} is not {expected}")
+                raise ValueError(f"text {entry[:40]!r} of {self.name} is not {expected}")
 
     @property
     def name_and_protocol(self) -> tuple[str, str]:

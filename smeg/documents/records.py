@@ -36,11 +36,8 @@ MAX_COUNTER_STEP = 2**32
 """The largest step of a counter in one update. No honest node makes a larger one."""
 MAX_RECORD_BYTES = 4096
 MAX_VIA = 40
-"""Peers in `Record.via`."""
 MAX_EARLIER_HOLDERS = 8
-"""Members in `Record.earlier_holders`."""
 MAX_CLIENT_REASON = 16
-"""Bytes of `Record.client`."""
 MAX_LIST_ENTRIES = 4000
 """The most nodes or hashes that one document signed by an admin can list."""
 PREFIX_BYTES = 8
@@ -138,6 +135,7 @@ class CertifiedNode:
     original_countersigner: NodeKey | None = None
     """If an admin has renewed the certificate: the peer that admitted the node."""
     former: FormerKey | None = None
+    """After a key rotation: the previous WireGuard key, which stays valid for a while."""
     admitted_at: int = 0
     """The time of the countersignature, or else the serial number. In seconds since 1970."""
     sponsor: NodeKey = NO_SPONSOR
@@ -270,8 +268,9 @@ def seal_record(mesh: str, own: OwnRecord, counter: int, credential: bytes, seed
         "keepalive": own.keepalive,
         "protocol": own.protocol,
     }
-    via, namesakes = [encode(key) for key in own.via], [encode(key) for key in own.earlier_holders]
-    omitted_if_empty = {"via": via, "floor": own.floor, "client": own.client, "namesakes": namesakes}
+    # The wire format keeps the released field names "namesakes", "ends" and "attendance".
+    via, earlier_holders = [encode(key) for key in own.via], [encode(key) for key in own.earlier_holders]
+    omitted_if_empty = {"via": via, "floor": own.floor, "client": own.client, "namesakes": earlier_holders}
     fields |= {name: value for name, value in omitted_if_empty.items() if value}
     if not own.relays:
         fields["relays"] = 0

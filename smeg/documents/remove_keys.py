@@ -3,8 +3,8 @@
 Release 0.1 replicates only that map, which is keyed by node. So each derived key is the Ed25519 key of a node that does
 not exist. Anybody can compute its secret key, but a node that uses one counts as evicted.
 
-Some functions return a storage key. The others return a *subject*: the key that a document names in place of an evicted
-node. Such a document is stored under `per_admin_key(subject, …)`. Unless noted, `by` is the signing admin's public key.
+A *subject* is the derived key that a document names in place of an evicted node. Such a document has the storage key
+`per_admin_key(subject, …)`. In all storage keys, `by` is the signing admin's public key.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ def forgotten_records_key(records: Iterable[bytes]) -> NodeKey:
 
 
 def expired_tokens_key(by: bytes, period: int) -> NodeKey:
-    """The subject for tokens that expired in the `period`th 90 days since 1970. `by` is a certificate's hash."""
+    """The subject for the tokens of the admin certificate with the hash `by` that expired in one 90-day `period`."""
     return _derive_key("smeg-expired", by + period.to_bytes(8))
 
 

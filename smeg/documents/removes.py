@@ -39,7 +39,6 @@ from smeg.documents.version_vectors import CausalContext, read_causal_context
 from smeg.errors import RemoteError
 
 MAX_SETTING = 120
-"""Characters of a setting's name."""
 MAX_EVICTION_REASON = 4096
 """In bytes. A longer reason is not shown, but the eviction is still valid."""
 
@@ -54,7 +53,7 @@ class Remove(Struct, frozen=True, kw_only=True):
 
     document: Document
     node: NodeKey
-    """The key under which replicas store it: that of the node that leaves or is evicted, or else a derived one."""
+    """The storage key. Only in a leave or a plain eviction is it a real node's key, after which it is named."""
     serial: int
     """In leaves and evictions, the highest certificate serial number that is revoked. Otherwise a version."""
     at: int = 0
@@ -94,13 +93,13 @@ class AdminDocument(Remove, frozen=True, kw_only=True):
     @property
     def order(self) -> tuple[int, int, bytes]:
         """Of two documents under one key, the one with the greater order wins."""
-        # Evicting a derived key, as if it were a node, must not replace the document that the key was derived for.
+        # Admin changes and documents under a `per_admin_key` rank higher, so that evicting their key cannot erase them.
         outranks_evictions = isinstance(self, AdminChange) or self.subject != self.node
         return int(outranks_evictions), self.serial, lower_hash_wins(self.hash)
 
     def expected_key(self, signer: bytes) -> NodeKey:
-        """The key under which it has to be stored. `signer` is the key of the admin that signed it."""
-        return self.node if self.subject == self.node else remove_keys.per_admin_key(self.subject, b"", by=signer)
+        """The storage key that it must have. `signer` is the public key of the admin that signed it."""
+        return self.node if self.subject == self.node else remove_keys.per_admin_key(self.subject, b"", signer)
 
 
 class Revocation(AdminDocument, frozen=True, kw_only=True):
@@ -265,7 +264,7 @@ def per_admin_fields(
 ) -> dict[str, object]:
     """Like `admin_fields`, for a document that is stored under the `per_admin_key` of its subject."""
     key = remove_keys.per_admin_key(subject, invite, node_key(seed))
-    return {"evicted": encode(subject), "at": at, **admin_fields(key, serial, by, listed)}
+    return {"evicted": encode(subject), "at": at, **admin_fields(key, serial, admin=by, listed=listed)}
 
 
 def invite_fields(invite: bytes | None, closed: bool) -> dict[str, object]:

@@ -43,7 +43,7 @@ class Contact:
     endpoints: tuple[Endpoint, ...]
     """The endpoints that the member publishes."""
     found: Endpoint | None = None
-    """The endpoint that a user typed in a short invitation code, if the member responded there."""
+    """The endpoint at which the member was found: the one in a short invitation code, if it responded there."""
 
     @property
     def dial_endpoints(self) -> tuple[Endpoint, ...]:
@@ -99,7 +99,7 @@ def _checksum(content: bytes) -> bytes:
 def read_token(text: str, given_at: str = "") -> Token:
     """Read the token in `text`, whatever a mail, a terminal or an editor put around it. Raises `LocalError`.
 
-    If the token was fetched with a short invitation code, `given_at` is the endpoint that served it: the first contact.
+    If a short invitation code fetched the token, `given_at` is the code's endpoint, where the first contact was found.
     """
     content = _decode_content(extract_token(text))
     try:
@@ -123,8 +123,8 @@ def read_token(text: str, given_at: str = "") -> Token:
     except (RemoteError, ValueError, TypeError, KeyError, AttributeError) as error:
         raise LocalError("token-damaged", f"this token cannot be read: {error}", "ask for a new one") from error
     if given_at and contacts:
-        server, *others = contacts
-        contacts = (replace(server, found=_parse_code_endpoint(given_at)), *others)
+        inviter, *others = contacts
+        contacts = (replace(inviter, found=_parse_code_endpoint(given_at)), *others)
     return Token(name, admin, invite, seed, contacts, via)
 
 

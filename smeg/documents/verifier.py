@@ -29,7 +29,6 @@ class Verifier:
         self._parsed: OrderedDict[bytes, Statement] = OrderedDict()
         self._signatures: OrderedDict[tuple[bytes, bytes], bool] = OrderedDict()
         self.verified = 0
-        """The number of signatures that were checked, and not found in the cache."""
 
     def read(self, raw: bytes) -> Statement:
         """Parse a document without checking its signature. Raises `RemoteError`."""
@@ -45,7 +44,6 @@ class Verifier:
         return statement
 
     def signed(self, statement: Statement, key: bytes) -> bool:
-        """Whether `key` signed this statement."""
         document = statement.document
         is_valid = self._signatures.get((document.hash, key))
         if is_valid is None:

@@ -19,7 +19,6 @@ from smeg.documents.signing import Fields, Kind, encode
 from smeg.errors import RemoteError
 
 MAX_LISTED = 64
-"""Entries in each list of a context."""
 ChangeId = tuple[bytes, int]
 """The hash of an admin's certificate, and the number of a version that was signed under it."""
 VersionVector = Mapping[bytes, int]
@@ -28,6 +27,7 @@ VersionVector = Mapping[bytes, int]
 
 class SettingChange(Struct, frozen=True):
     by: bytes
+    """The hash of the certificate of the admin that signed it."""
     number: int
     at: int
     """When it was signed, in seconds since 1970; 0 if that is not known."""
@@ -38,7 +38,7 @@ class SettingChange(Struct, frozen=True):
     is_legacy: bool = False
     """Whether release 1.2 has signed it. Then `seen` is an estimate."""
     admin: bytes = b""
-    """The key of its admin. Only copies name it."""
+    """The public key of that admin. Only copies name it."""
 
     @property
     def id(self) -> ChangeId:
@@ -57,8 +57,8 @@ class CausalContext(Struct, frozen=True):
 
 
 def has_seen(seen: VersionVector, change: ChangeId) -> bool:
-    admin, number = change
-    return seen.get(admin, 0) >= number
+    by, number = change
+    return seen.get(by, 0) >= number
 
 
 def causal_context_as_json(causal_context: CausalContext) -> dict[str, Any]:
@@ -93,11 +93,11 @@ def read_causal_context(content: object, version: int) -> CausalContext | None:
     try:
         fields = _fields(content)
         return CausalContext(
-            _read_vector(fields, version),
-            fields.flag("copy"),
-            _read_original(_fields(fields.unchecked("original")), version) if "original" in fields else None,
-            fields.integer("disputed", 0, version - 1, default=0),
-            {_read_id(each, MAX_SERIAL): each.flag("future") for each in _object_list(fields, "checked")},
+            seen=_read_vector(fields, version),
+            is_copy=fields.flag("copy"),
+            original=_read_original(_fields(fields.unchecked("original")), version) if "original" in fields else None,
+            last_conflicting_number=fields.integer("disputed", 0, version - 1, default=0),
+            in_future={_read_id(each, MAX_SERIAL): each.flag("future") for each in _object_list(fields, "checked")},
         )
     except RemoteError:
         return None

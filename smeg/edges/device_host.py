@@ -21,6 +21,7 @@ _RESOLVED_STUBS = (IPv4Address("127.0.0.53"), IPv4Address("127.0.0.54"))
 
 def read_peer_host(config: Config, mesh: StoredMesh, forwards_ipv6: bool) -> PeerHost:
     """Describe this host, the device's peer. `outside` domains are those not in the mesh zone. Raises `LocalError`."""
+    is_own_server = bool(config.dns_address) and config.dns_port == PORT
     try:
         has_dns_server = any(each.address not in _RESOLVED_STUBS for each in dns_sockets())
         return {
@@ -28,7 +29,7 @@ def read_peer_host(config: Config, mesh: StoredMesh, forwards_ipv6: bool) -> Pee
             "routed": list(map(str, routed_ipv4())),
             "resolvers": list(map(str, effective_nameservers())),
             "search_domains": search_domains(),
-            "runs_dns_server": has_dns_server and not (config.dns_address and config.dns_port == PORT),
+            "runs_dns_server": has_dns_server and not is_own_server,
             "has_device_dns": bool(config.device_dns),
             "has_outside_domains": bool(config.domains_in_force({mesh.id: mesh.name})),
             "forwards_ipv6": forwards_ipv6,

@@ -61,9 +61,9 @@ def collect_facts(
         synchronised=_is_clock_synchronised(),
         wall=time.time(),
         installed=Path(package_file).stat().st_mtime,
-        link=_default_link(),
+        link=_default_interface_and_mtu(),
         addresses=addresses,
-        links=_interfaces_with(addresses),
+        links=_interfaces_with_any_of(addresses),
         networkd_removes_rules=_networkd_removes_rules(),
         lookup_errors=_lookup_errors([*own_hosts, *names]),
         resolver_error=resolver_error,
@@ -72,7 +72,7 @@ def collect_facts(
     )
 
 
-def _interfaces_with(addresses: Iterable[str]) -> tuple[str, ...]:
+def _interfaces_with_any_of(addresses: Iterable[str]) -> tuple[str, ...]:
     published = set(addresses)
     ipv4 = {each.interface for each in ipv4_addresses() if str(each.address) in published}
     ipv6 = {each.interface for each in ipv6_addresses() if str(each.address) in published}
@@ -80,7 +80,7 @@ def _interfaces_with(addresses: Iterable[str]) -> tuple[str, ...]:
 
 
 def _module_state(name: str) -> Literal["loaded", "there"] | None:
-    """The state of a kernel module: "loaded", "there" if it is available but not loaded, or None if it is missing."""
+    """The state of a kernel module: "loaded", "there" (installed but not loaded), or None (missing)."""
     if Path("/sys/module", name).exists():
         return "loaded"
     folder = Path("/lib/modules", os.uname().release)
@@ -133,7 +133,7 @@ def _is_clock_synchronised() -> bool | None:
     return None if state < 0 else state != _TIME_ERROR
 
 
-def _default_link() -> tuple[str, int] | None:
+def _default_interface_and_mtu() -> tuple[str, int] | None:
     """The interface of the default route and its MTU. WireGuard's packets usually take this route."""
     for route in (*default_routes(4), *default_routes(6)):
         mtu = read_kernel_file(f"/sys/class/net/{route.interface}/mtu")
@@ -164,7 +164,7 @@ def _lookup_errors(hosts: Iterable[str]) -> dict[str, str]:
     errors = dict.fromkeys(names[:MAX_NAMES], "")
     for name in errors:
         try:
-            resolve(name, 1, RESOLVE_SECONDS)
+            resolve(name, port=1, timeout=RESOLVE_SECONDS)
         except LocalError as error:
             errors[name] = error.problem.message.rpartition(": ")[2]
     return errors
@@ -175,7 +175,7 @@ def _own_zone_error(daemon: DaemonFacts) -> str:
     error message, or an empty string. The lookup reveals nothing to other servers."""
     name = f"_ns.{daemon.zone}"
     try:
-        found = {endpoint.host for endpoint in resolve(name, 1, RESOLVE_SECONDS)}
+        found = {endpoint.host for endpoint in resolve(name, port=1, timeout=RESOLVE_SECONDS)}
     except LocalError as error:
         return error.problem.message
     server_hosts = {endpoint.rpartition(":")[0].strip("[]") for endpoint in daemon.dns_addresses}

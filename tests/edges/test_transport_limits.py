@@ -102,7 +102,7 @@ def members_of(server: Node, outside: Outside, count: int) -> list[zmq.Socket[by
 
 
 def test_connections_are_measured_in_turn_and_first_after_a_message(outside: Outside, monkeypatch) -> None:
-    monkeypatch.setattr(connections, "MAX_MEASURED", 2)
+    monkeypatch.setattr(connections, "MAX_RTTS_PER_CALL", 2)
     server = outside.node(Limits())
     members = members_of(server, outside, 6)
     turns = [server.transport.rtts() for _ in range(3)]
@@ -114,7 +114,7 @@ def test_connections_are_measured_in_turn_and_first_after_a_message(outside: Out
 
 
 def test_each_member_of_a_crowd_has_its_turn_to_be_cut_for_a_message_without_end(outside: Outside, monkeypatch) -> None:
-    monkeypatch.setattr(connections, "MAX_SWEPT", 2)
+    monkeypatch.setattr(connections, "MAX_MEMBERS_PER_SWEEP", 2)
     server = outside.node(Limits(receive_queue=8, max_undelivered=0))
     last = members_of(server, outside, 6)[-1]
     for _ in range(3):

@@ -1,6 +1,7 @@
 """Updates the hosts file and systemd-resolved in the root helper, after validating the daemon's request.
 
-Only names in the configured mesh zone, or in external domains that root has accepted, are allowed.
+Only names in the configured mesh zone, or in external domains that root has accepted, are allowed. Any of the
+`configs` since the helper's start may allow a request, because after a reload the daemon must remove its old names.
 """
 
 from __future__ import annotations
@@ -33,7 +34,7 @@ DomainReader = Callable[[], Container[str]]
 
 
 def write_hosts(request: WriteHosts, configs: Sequence[Config], accepted: DomainReader) -> tuple[bool, frozenset[str]]:
-    """Returns whether the file was written (it may be busy), and the single-label names that it has now."""
+    """Returns whether it was written, and its single-label names. Only the `last` attempt overwrites a busy file."""
     path, zone = request.file
     _check_file_and_zones(request, configs)
     names = [(label, mesh, tuple(map(_mesh_address, addresses))) for label, mesh, addresses in request.names]

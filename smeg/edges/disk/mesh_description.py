@@ -43,12 +43,13 @@ PUBLIC_KEY_OF: Mapping[str, Callable[[Secret], bytes]] = {
 ROTATION_KEYS = ("planned", "former")
 """The keys of a key rotation. Earlier versions reject them in `keys`, so each has its own field."""
 
-_FAILURE_TIME = struct.Struct(">8sq")
-"""An entry of `dead_since`: the key prefix of a failed member, and the Unix time of its failure."""
+_DEATH_TIME = struct.Struct(">8sq")
+"""An entry of `dead_since`: the key prefix of a dead member, and the Unix time of its death."""
 _KEY_PREFIX = struct.Struct("8s")
-"""An entry of `witnessed_deaths`: the key prefix of a member whose failure this node has observed itself."""
+"""An entry of `witnessed_deaths`: the key prefix of a member whose death this node has witnessed itself."""
 _EXPIRY = struct.Struct(">q32s")
 """An entry of `expired_devices`: the expiry time and the WireGuard key of a device."""
+_InterfacePortExpiry = tuple[str, int, int]
 _NO_FORMER_KEY = ("", 0, 0)
 _INTERFACE = re.compile(rf"(?!\.{{1,2}}\Z)[A-Za-z0-9_=+.-]{{1,{MAX_INTERFACE_NAME}}}")
 
@@ -71,15 +72,14 @@ class Description(Struct, frozen=True):
     """The devices: plain WireGuard clients."""
     planned_overlap: int
     """Seconds for which the present key stays valid after a rotation; 0 if there is no planned key."""
-    former: tuple[str, int, int]
-    """The interface, port and expiry time of the former key, or `_NO_FORMER_KEY`."""
+    former: _InterfacePortExpiry
     restored: int
     """The Unix time of the last restore from a backup, or 0. While `stale`, members may have newer documents."""
     stale: bool
     dead_since: tuple[tuple[bytes, int], ...] = ()
     expired_devices: tuple[tuple[int, bytes], ...] = ()
     known_at: tuple[Endpoint, ...] = ()
-    """The gossip endpoints that this node had when it last heard a member. Empty if it still has all of them."""
+    """The gossip endpoints at which the members last knew this node. Set only after it has lost one of them."""
     witnessed_deaths: tuple[bytes, ...] = ()
 
 
@@ -121,7 +121,7 @@ def encode(mesh: StoredMesh) -> bytes:
     if mesh.restored:
         body["restored"] = {"at": mesh.restored, "stale": mesh.stale}
     if mesh.dead_since:
-        body["deadSince"] = base64(b"".join(_FAILURE_TIME.pack(*entry) for entry in mesh.dead_since))
+        body["deadSince"] = base64(b"".join(_DEATH_TIME.pack(*entry) for entry in mesh.dead_since))
     if mesh.witnessed_deaths:
         body["witnessedDeaths"] = base64(b"".join(mesh.witnessed_deaths))
     if mesh.expired_devices:
@@ -145,8 +145,8 @@ def parse(data: bytes, mesh: str) -> Description:
     _check_required_fields(fields, mesh)
     overlap, former = _parse_overlap(fields.get("planned")), _parse_former(fields.get("former"))
     rotation_keys = {stem: fields[stem]["key"] for stem in ROTATION_KEYS if fields.get(stem) is not None}
-    restored, stale = _parse_restored(fields.get("restored"))
-    observed_failures = _unpack_list(fields.get("witnessedDeaths"), _KEY_PREFIX, "witnessed deaths")
+    restored_at, stale = _parse_restored(fields.get("restored"))
+    witnessed_deaths = _unpack_list(fields.get("witnessedDeaths"), _KEY_PREFIX, "witnessed deaths")
     return Description(
         name=fields["name"],
         root=_decode_bytes(fields["root"], KEY_BYTES),
@@ -159,12 +159,12 @@ def parse(data: bytes, mesh: str) -> Description:
         statics=read_devices(fields.get("statics", [])),
         planned_overlap=overlap,
         former=former,
-        restored=restored,
+        restored=restored_at,
         stale=stale,
-        dead_since=_unpack_list(fields.get("deadSince"), _FAILURE_TIME, "dead members"),
+        dead_since=_unpack_list(fields.get("deadSince"), _DEATH_TIME, "dead members"),
         expired_devices=_unpack_list(fields.get("expiredDevices"), _EXPIRY, "expired devices"),
         known_at=_parse_endpoints(fields.get("knownAt", [])),
-        witnessed_deaths=tuple(prefix for (prefix,) in observed_failures),
+        witnessed_deaths=tuple(prefix for (prefix,) in witnessed_deaths),
     )
 
 
@@ -221,7 +221,7 @@ def _parse_overlap(planned: object) -> int:
     raise ValueError("mesh.json has an invalid planned key")
 
 
-def _parse_former(former: object) -> tuple[str, int, int]:
+def _parse_former(former: object) -> _InterfacePortExpiry:
     match former:
         case None:
             return _NO_FORMER_KEY

@@ -19,7 +19,7 @@ _MAX_BYTES = 64
 
 def write_restored_name(folder: Path, name: str) -> None:
     """Raises `LocalError` (`store-failed`)."""
-    if name and name != defaults(socket.gethostname(), True, os.environ).name:
+    if name and name != defaults(socket.gethostname(), root=True, environ=os.environ).name:
         write_file(folder / FILE, f"{name}\n".encode(), PRIVATE_FILE)
 
 

@@ -63,6 +63,7 @@ def dnsmasq_upstreams(cache: Server) -> Iterator[Server]:
 
 
 def _default_gateways() -> Iterator[Server]:
+    """Found by a route lookup for a placeholder address of each IP version, which only a default route covers."""
     for address in ANY_DNS_SERVER:
         with suppress(OSError):
             if (egress := egress_for(address, DIRECT_MARK)) is not None and egress.gateway is not None:

@@ -41,7 +41,6 @@ QUERY_TIMEOUT = 4.5
 DEMOTION_TIME = 30.0
 """Seconds for which an unresponsive server is tried last, unless it responds in the meantime."""
 MAX_RESOLVERS = 8
-"""Servers tried per query."""
 MAX_ATTEMPTS = 3
 """Concurrent sockets per query. Beyond this, the oldest is closed."""
 _MAX_MESSAGE = 65535
@@ -92,8 +91,7 @@ class DnsForwarder:
     def __init__(self, resolvers: Callable[[], Sequence[Server]]) -> None:
         self._resolvers = resolvers
         self._lookups: set[_Lookup] = set()
-        self._attempts: dict[int, _Attempt] = {}
-        """By descriptor."""
+        self._by_descriptor: dict[int, _Attempt] = {}
         self._demoted_until: dict[Server, float] = {}
         self._epoll = select.epoll()
         self.split_dns_health = SplitDnsHealth()
@@ -119,7 +117,7 @@ class DnsForwarder:
     def ask_by_links(
         self, links: Mapping[Server, str | None], query: Message, raw: bytes, tcp: bool, done: OnAnswer, now: float
     ) -> None:
-        """Forward a query to the servers in `links`, each through its interface if it has one."""
+        """Forward a query to several servers. `links` maps each to the interface by which to ask it, or to None."""
         destinations = [_Destination(server, interface, prefers_routing=True) for server, interface in links.items()]
         self._begin(_Request(query, raw, tcp, done), destinations[:MAX_RESOLVERS], now)
 
@@ -165,7 +163,7 @@ class DnsForwarder:
     def receive(self, now: float) -> None:
         """Send and read as much as is possible now."""
         # Resolve all descriptors first: finishing one attempt may start another that reuses a descriptor.
-        for attempt in [self._attempts[descriptor] for descriptor, _ in self._epoll.poll(0)]:
+        for attempt in [self._by_descriptor[descriptor] for descriptor, _ in self._epoll.poll(0)]:
             if attempt not in attempt.lookup.attempts:
                 continue
             try:
@@ -190,7 +188,7 @@ class DnsForwarder:
             self._probe_split_dns_server(suspect, schedule.now)
 
     def close(self) -> None:
-        for attempt in list(self._attempts.values()):
+        for attempt in list(self._by_descriptor.values()):
             self._close(attempt)
         self._lookups.clear()
         self._epoll.close()
@@ -228,7 +226,7 @@ class DnsForwarder:
                 sock.close()
                 raise
         unsent = len(message).to_bytes(2) + message if tcp else b""
-        attempt = self._attempts[sock.fileno()] = _Attempt(lookup, destination.server, sock, query_id, unsent)
+        attempt = self._by_descriptor[sock.fileno()] = _Attempt(lookup, destination.server, sock, query_id, unsent)
         lookup.attempts.append(attempt)
         self._epoll.register(sock, select.EPOLLOUT if tcp else select.EPOLLIN)
 
@@ -281,7 +279,7 @@ class DnsForwarder:
 
     def _close(self, attempt: _Attempt) -> None:
         attempt.lookup.attempts.remove(attempt)
-        del self._attempts[attempt.socket.fileno()]
+        del self._by_descriptor[attempt.socket.fileno()]
         # Closing alone does not unregister while a forked child still holds a copy of the descriptor.
         self._epoll.unregister(attempt.socket)
         attempt.socket.close()
@@ -296,10 +294,10 @@ def _set_egress(sock: socket.socket, destination: _Destination) -> None:
 
 
 def _needs_binding(destination: _Destination) -> bool:
-    """Only an unbound socket can take the route to an exit node. Raises `OSError`."""
+    """With `prefers_routing`, the socket stays unbound if possible, so that exit routes apply. Raises `OSError`."""
     if not destination.prefers_routing:
         return True
-    routed = look_up(Packet(ip_address(destination.server[0].partition("%")[0]), 0, DIRECT_MARK))
+    routed = look_up(Packet(ip_address(destination.server[0].partition("%")[0]), port=0, mark=DIRECT_MARK))
     return routed.kind != "local" and routed.interface != destination.interface
 
 

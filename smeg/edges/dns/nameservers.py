@@ -21,13 +21,13 @@ Server = tuple[str, int]
 
 
 def nameservers() -> list[IPv4Address | IPv6Address]:
-    """All configured DNS servers, with loopback addresses last."""
+    """The addresses of all configured DNS servers, with loopback addresses last."""
     found = [address for file in _RESOLV_CONFS for address in _addresses_in(file)]
     return sorted(dict.fromkeys(found), key=lambda address: address.is_loopback)
 
 
 def effective_nameservers(files: tuple[Path, Path] = _RESOLV_CONFS) -> list[IPv4Address | IPv6Address]:
-    """The servers that are actually queried: the C library's first three, and systemd-resolved's."""
+    """The addresses that are actually queried: the C library's first three, and systemd-resolved's."""
     libc_file, resolved_file = files
     return list(dict.fromkeys((*islice(_addresses_in(libc_file), _MAXNS), *_addresses_in(resolved_file))))
 

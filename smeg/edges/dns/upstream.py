@@ -33,6 +33,7 @@ POLL_EVERY = 0.01
 
 class Upstream(Struct, frozen=True):
     scopes: tuple[Scope, ...] = ()
+    """As in systemd-resolved, a scope is a set of DNS servers with the domains that are routed to them."""
     for_endpoints: tuple[Scope, ...] = ()
     """More lenient scopes for resolving members' host names, without which this node could lose its meshes for good."""
     error: str | None = None
@@ -55,7 +56,6 @@ def read_upstream(own: Collection[Server]) -> Upstream:
     """`own` are this daemon's DNS endpoints, which are excluded. May block for seconds."""
     if not resolved.is_running():
         listed = _default_scope(_listed_servers() or ())
-        # `announced_servers` are those in any resolv.conf file, even if the resolver is not known to use them.
         lenient = listed if listed.servers else _default_scope(_remote_only(announced_servers()))
         return Upstream(scopes=(listed,), for_endpoints=(lenient,))
     try:
@@ -67,8 +67,8 @@ def read_upstream(own: Collection[Server]) -> Upstream:
 
 def _listed_servers() -> list[Server] | None:
     """The upstream servers in resolv.conf files. None if a local resolver with unknown upstreams comes first."""
-    resolvers = libc_resolvers()
-    servers = network_manager_upstreams() if is_on_this_host(resolvers[0]) else resolvers
+    configured = libc_resolvers()
+    servers = network_manager_upstreams() if is_on_this_host(configured[0]) else configured
     return None if servers is None else _remote_only(servers)
 
 

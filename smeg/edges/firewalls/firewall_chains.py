@@ -108,18 +108,20 @@ class FilterChain(Struct, frozen=True):
 
     def accepts(self, protocol: str, port: int) -> bool:
         """Whether a rule accepts packets to this port. The rule may have further conditions."""
-        nft_ports = rf'(?:"==","left"|"key"):\{{"payload":\{{"protocol":"{protocol}","field":"dport"\}}\}}(.*?)\}}\}}'
-        iptables_ports = rf"-p {protocol} .*(?<!! )--dports? (\S+)"
-        return any(
-            int(first or last) <= port <= int(last)
-            for text in self.reachable_rules
-            if '"accept"' in text or " -j ACCEPT" in text
-            for in_nft, in_iptables in re.findall(f"{nft_ports}|{iptables_ports}", text)
-            for first, last in _PORT_RANGE.findall(in_nft or in_iptables)
-        )
+        accepting = (text for text in self.reachable_rules if '"accept"' in text or " -j ACCEPT" in text)
+        return any(port in ports for text in accepting for ports in _destination_ports(text, protocol))
 
     def _mentions(self, word: str) -> bool:
         return any(word in text for text in self.reachable_rules)
+
+
+def _destination_ports(text: str, protocol: str) -> Iterator[range]:
+    """The ports that a rule matches, as in `tcp dport { 22, 80-90 }` (in JSON) or `-p tcp --dports 22,80:90`."""
+    nft_ports = rf'(?:"==","left"|"key"):\{{"payload":\{{"protocol":"{protocol}","field":"dport"\}}\}}(.*?)\}}\}}'
+    iptables_ports = rf"-p {protocol} .*(?<!! )--dports? (\S+)"
+    for in_nft, in_iptables in re.findall(f"{nft_ports}|{iptables_ports}", text):
+        for first, last in _PORT_RANGE.findall(in_nft or in_iptables):
+            yield range(int(first or last), int(last) + 1)
 
 
 def read_filters(hooks: Collection[str], families: Collection[int] = (4, 6)) -> tuple[list[FilterChain], list[str]]:
@@ -207,14 +209,14 @@ def _read_nftables(hooks: Collection[str], skipped: Collection[str]) -> tuple[li
     crashes when it comes to a table with flags, as one of smegmesh's has.
     """
     entries, error = _list_nftables("chains")
-    tables: dict[str, list[Mapping[str, Any]]] = defaultdict(list)
+    chains_by_table: dict[str, list[Mapping[str, Any]]] = defaultdict(list)
     for chain in (entry["chain"] for entry in entries if "chain" in entry):
         table = f"{chain['family']} {chain['table']}"
         if not (chain["table"].startswith(MESH_PREFIX) or chain["family"] in skipped or table in skipped):
-            tables[table].append(chain)
+            chains_by_table[table].append(chain)
     found: list[FilterChain] = []
     errors = [error] if error else []
-    for table, chains in tables.items():
+    for table, chains in chains_by_table.items():
         filters = [chain for chain in chains if chain.get("type") == "filter" and chain["hook"] in hooks]
         rules, error = _rules_of_table(table, chains) if filters else ({}, "")
         if error:
@@ -255,8 +257,8 @@ def _list_nftables(subject: str) -> tuple[list[Mapping[str, Any]], str]:
         return [], f"`nft --json list {subject}` printed no valid JSON"
 
 
-def _chain_name(table: Mapping[str, Any], chain: str) -> str:
-    return f"{table['family']} {table['table']} {chain}"
+def _chain_name(entry: Mapping[str, Any], chain: str) -> str:
+    return f"{entry['family']} {entry['table']} {chain}"
 
 
 def _read_iptables(program: str, saved: str) -> Iterator[FilterChain]:

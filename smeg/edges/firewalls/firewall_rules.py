@@ -82,7 +82,7 @@ class RuleChange(Struct, frozen=True):
 
 
 def needed_rules(chain: FilterChain, opening: Opening) -> list[AcceptRule]:
-    """The rules that a chain needs. Empty if it accepts by default, or if its owner has rules for this traffic."""
+    """Empty if the chain accepts by default, or its owner (a user or firewall manager) has rules for this traffic."""
     if opening.family not in chain.families or not chain.drops_by_default:
         return []
     if chain.hook == "input":
@@ -103,8 +103,8 @@ def interface_of(rule: FilterRule) -> str:
 
 
 def insertions(chain: FilterChain, rules: Collection[AcceptRule]) -> list[RuleChange]:
-    """The changes that insert these rules. iptables cannot read a conntrack rule that nft has added. So if any rule
-    is one, they go to `writable_view`: the same chain, changed with iptables if it belongs to iptables."""
+    """The changes that insert these rules. If any rule uses conntrack and the chain belongs to iptables, all are
+    inserted with iptables (`writable_view`), because iptables cannot read such a rule that nft has added."""
     is_stateful = any(rule.established or rule.redirected_to for rule in rules)
     return [_insertion(chain.writable_view if is_stateful else chain, rule) for rule in rules]
 
@@ -155,6 +155,7 @@ def _forward_rules(chain: FilterChain, opening: Opening) -> Iterator[AcceptRule]
 
 
 def _input_rules(opening: Opening) -> Iterator[AcceptRule]:
+    """Accept redirected DNS queries. The rules for containers name no interface, as their bridges come and go."""
     interface = "" if opening == FOR_CONTAINERS else opening.interface
     if port := opening.dns_port:
         for protocol in ("udp", "tcp"):

@@ -40,7 +40,7 @@ class Policy:
     """Manages the runtime rich rules of smegmesh's policy. Permanent rules in it are the user's, and stay."""
 
     def __init__(self) -> None:
-        self._added: set[str] = set()
+        self._owned: set[str] = set()
         """The rules that this process is responsible for. Obsolete ones stay until they are no longer listed."""
         self._missing: dict[Opening, list[str]] = {}
         self._without_zone: set[str] = set()
@@ -85,14 +85,15 @@ class Policy:
             if error := (_create_policy() if "INVALID_POLICY" in listed.error else listed.error):
                 return set(), error
         present = _parse_rules(listed.output)
-        obsolete = (present & self._added) - wanted
-        if remove_unknown and (unknown := present - self._added - wanted):
+        obsolete = (present & self._owned) - wanted
+        if remove_unknown and (unknown := present - self._owned - wanted):
             permanent = run(["firewall-cmd", "--permanent", *listing], timeout=_COMMAND_TIMEOUT)
             if permanent.worked:
                 obsolete |= unknown - _parse_rules(permanent.output)
-        self._added = obsolete | (self._added & wanted) | (wanted - present)
+        to_add, to_keep = wanted - present, self._owned & wanted
+        self._owned = to_add | to_keep | obsolete
         # One command cannot both add and remove rules. Adding comes first, so that no packet is dropped in between.
-        if error := _change_rules("--add-rich-rule", wanted - present):
+        if error := _change_rules("--add-rich-rule", to_add):
             return present, error
         return present | wanted, _change_rules("--remove-rich-rule", obsolete)
 
@@ -115,8 +116,8 @@ class PolicyInHelper:
 
 
 def _for_helper(opening: Opening) -> PolicyOpening:
-    shared, in_mesh = tuple(map(str, opening.behind)), tuple(map(str, opening.routed))
-    return PolicyOpening(opening.interface, opening.family, opening.between_members, opening.beyond, shared, in_mesh)
+    behind, routed = tuple(map(str, opening.behind)), tuple(map(str, opening.routed))
+    return PolicyOpening(opening.interface, opening.family, opening.between_members, opening.beyond, behind, routed)
 
 
 def rules_for(opening: Opening, openings: Iterable[Opening]) -> list[str]:

@@ -3,10 +3,10 @@
 - Endless messages: libzmq limits frame size and queue length, but not the frames per message, so one message could
   exhaust memory unseen. A connection is cut if TCP_INFO counts far more bytes than libzmq has delivered.
 - Non-members: a connection that does not authenticate as a member is cut after a timeout.
-- Floods: at the connection limit, the oldest *silent* connection (one without a message yet) of the address with the
-  most is cut. So a flooder loses its own connections, and a new node elsewhere has time to send.
+- Floods: at the connection limit, the oldest *silent* connection (one without a message yet) of the *source* (IPv4
+  address or IPv6 /64) with the most is cut. So a flooder loses its own connections, and a new node has time to send.
 
-A periodic sweep also replies to key queries (`key_queries.py`). `curve` is a public CURVE key (ZeroMQ's transport key).
+`curve` is a public CURVE key (ZeroMQ's transport key). A periodic sweep also answers key queries, which ask for ours.
 """
 
 from __future__ import annotations
@@ -26,17 +26,13 @@ from smeg.model.tunnels.round_trip import RoundTrip
 from smeg.schedule import Schedule
 
 SWEEP_NON_MEMBERS_EVERY = 0.25
-"""Seconds between sweeps of non-member connections."""
 SWEEP_ALL_EVERY = 2.0
-"""Seconds between sweeps that include members' connections."""
-MAX_SWEPT = 512
-"""Member connections per sweep, taken round-robin."""
-MAX_MEASURED = 128
-"""Connections whose RTT one call of `rtts` reads."""
+MAX_MEMBERS_PER_SWEEP = 512
+MAX_RTTS_PER_CALL = 128
 TIMER_SLACK = 0.6
 """Seconds by which periodic work may be deferred, so that it shares the Gossip actor's wake-up for a heartbeat."""
 FLOOD_THRESHOLD = 8
-"""More silent connections than this from one address count as a flood. Hosts behind a NAT may open a few at once."""
+"""More silent connections than this from one source count as a flood. Hosts behind a NAT may open a few at once."""
 _PING_BYTES_RATE = 64.0
 """Bytes per second tolerated for the ZMTP pings and pongs of older versions, which libzmq never delivers."""
 
@@ -51,7 +47,7 @@ class _Connection(Struct):
     routing_id: bytes = b""
 
     def awaits_key_answer(self, info: descriptors.TcpInfo) -> bool:
-        # libzmq reports a connection before its I/O thread has sent the ZMTP greeting, which the reply must follow.
+        # libzmq reports a connection before its I/O thread has sent the ZMTP greeting, which the answer must follow.
         return info.received == len(QUERY) and not self.delivered and info.sent >= GREETING_BYTES
 
 
@@ -63,13 +59,13 @@ class ClosedConnection(Struct, frozen=True):
 
 
 class SilentConnections:
-    """The descriptors of the connections on which nothing has arrived yet, by source address."""
+    """The descriptors of the connections on which nothing has arrived yet, by source."""
 
     def __init__(self, max_per_source: int) -> None:
         self._max_per_source = max_per_source
         self._sources: dict[int, str] = {}
         self._by_source: dict[str, dict[int, None]] = {}
-        """The connections of each address, the oldest first."""
+        """The connections of each source, the oldest first."""
 
     def __len__(self) -> int:
         return len(self._sources)
@@ -89,12 +85,12 @@ class SilentConnections:
         return len(self._by_source.get(source, ()))
 
     def oldest_over_limit(self, source: str) -> int | None:
-        """The oldest connection of `source`, if that address is over its limit."""
+        """The oldest connection of `source`, if that source is over its limit."""
         connections = self._by_source.get(source, {})
         return next(iter(connections)) if len(connections) > self._max_per_source else None
 
     def oldest_of_busiest(self) -> tuple[int, str]:
-        """The oldest connection of the address with the most, and that address. There must be a connection."""
+        """The oldest connection of the source with the most, and that source. There must be a connection."""
         source = max(self._by_source, key=lambda each: len(self._by_source[each]))
         return next(iter(self._by_source[source])), source
 
@@ -123,10 +119,10 @@ class Connections:
         self._limits = limits
         self._non_members_swept_at = self._members_swept_at = -math.inf
         self.key_answer: Callable[[], bytes] = lambda: b""
-        """Builds the reply to a key query. The owner sets it once it knows its meshes."""
+        """Builds the answer to a key query. The owner sets it once it knows its meshes."""
         self.cuts = 0
         self.flooded_by = ""
-        """The address that last lost a connection for flooding, at `flooded_at`."""
+        """The source that last lost a connection for flooding, at `flooded_at`."""
         self.flooded_at = -math.inf
         self.full_at = -math.inf
         """When a connection was last cut at the connection limit, without a flood."""
@@ -161,27 +157,27 @@ class Connections:
         return [self._open[descriptor].routing_id for descriptor in self._by_key.get(curve, ())]
 
     def record_opened(self, descriptor: int, now: float) -> None:
-        """Track an accepted connection. If it exceeds a limit, evict a silent one."""
+        """Track an accepted connection. If it exceeds a limit, cut a silent one."""
         self.record_closed(descriptor)
         self._open[descriptor] = _Connection(now, descriptors.remote_address(descriptor))
-        sender_prefix = descriptors.source(descriptor)
-        self._silent.add(descriptor, sender_prefix)
+        source = descriptors.source(descriptor)
+        self._silent.add(descriptor, source)
         self._non_members.add(descriptor)
-        if (evicted := self._silent.oldest_over_limit(sender_prefix)) is not None:
-            self.flooded_by, self.flooded_at = sender_prefix, now
-            self.cut(evicted)
+        if (oldest := self._silent.oldest_over_limit(source)) is not None:
+            self.flooded_by, self.flooded_at = source, now
+            self.cut(oldest)
         elif len(self._open) > self._limits.max_inbound:
-            evicted, busiest = self._silent.oldest_of_busiest()
+            oldest, busiest = self._silent.oldest_of_busiest()
             if self._silent.count(busiest) > FLOOD_THRESHOLD:
                 self.flooded_by, self.flooded_at = busiest, now
             else:
                 self.full_at = now
-            self.cut(evicted)
+            self.cut(oldest)
 
     def rtts(self) -> Iterator[tuple[bytes, RoundTrip]]:
-        """Yield (key, RTT) for the next `MAX_MEASURED` authenticated connections, and move them to the back of the
-        queue. A message moves its connection to the front."""
-        for descriptor in list(islice(self._to_measure, MAX_MEASURED)):
+        """Yield (key, RTT) for the next `MAX_RTTS_PER_CALL` authenticated connections, and move them to the back
+        of the queue. A message moves its connection to the front."""
+        for descriptor in list(islice(self._to_measure, MAX_RTTS_PER_CALL)):
             self._to_measure.move_to_end(descriptor)
             yield self._open[descriptor].curve, descriptors.round_trip(descriptor)
 
@@ -240,7 +236,7 @@ class Connections:
                 connection.started_at = max(connection.started_at, self._non_members_swept_at)
 
     def sweep(self, schedule: Schedule) -> None:
-        """When due, reply to key queries, and cut connections that buffer too much or exceed the non-member timeout."""
+        """When due, answer key queries, and cut connections that buffer too much or exceed the non-member timeout."""
         now = schedule.now
         if self._open and schedule.is_due(self._members_swept_at + SWEEP_ALL_EVERY, TIMER_SLACK):
             self._members_swept_at = now
@@ -274,8 +270,8 @@ class Connections:
 
     def _take_next_to_sweep(self) -> list[int]:
         waiting = self._to_sweep or list(self._open)
-        self._to_sweep = waiting[MAX_SWEPT:]
-        return [descriptor for descriptor in waiting[:MAX_SWEPT] if descriptor in self._open]
+        self._to_sweep = waiting[MAX_MEMBERS_PER_SWEEP:]
+        return [descriptor for descriptor in waiting[:MAX_MEMBERS_PER_SWEEP] if descriptor in self._open]
 
     def _non_member_timeout(self, connection: _Connection, rtt: RoundTrip) -> float:
         """The maximum age in seconds. Before the first message, it is only the time for a handshake."""

@@ -111,7 +111,7 @@ class Dialler:
         target = self._add_or_update_target(curve, endpoints, now)
         if target is not None and (attempt := target.established) and attempt.endpoint not in target.endpoints:
             target.position = 0
-            self._reconnect(target, attempt, now)
+            self._close_and_retry(target, attempt, now)
 
     def addresses_lost(self, addresses: Collection[str], now: float) -> None:
         """Redial the connections from local addresses that this host has lost."""
@@ -135,7 +135,7 @@ class Dialler:
         for target in filter(None, map(self._targets.get, curves)):
             attempt = target.established
             if attempt and attempt.descriptor is not None and is_backing_off(attempt.descriptor):
-                self._reconnect(target, attempt, now)
+                self._close_and_retry(target, attempt, now)
 
     def connected_from(self, curve: bytes, address: str, now: float) -> None:
         """Handle an inbound connection of `curve` from `address`. If the outbound connection leads to a different,
@@ -147,7 +147,7 @@ class Dialler:
         # Leave new connections alone, or two multihomed hosts would make each other reconnect forever.
         is_new = now < attempt.answered_at + self._limits.min_handshake
         if not is_new and is_private(attempt.endpoint.host) and attempt.endpoint.host != str(source):
-            self._reconnect(target, attempt, now)
+            self._close_and_retry(target, attempt, now)
 
     def set_keepalive(self, limits: Limits, now: float) -> None:
         """Apply new TCP keepalive times. libzmq sets them only on new connections, so open ones are replaced."""
@@ -155,7 +155,7 @@ class Dialler:
         self._user_timeout = limits.user_timeout
         for target in self._targets.values():
             if attempt := target.established:
-                self._reconnect(target, attempt, now)
+                self._close_and_retry(target, attempt, now)
 
     def _add_or_update_target(self, curve: bytes, endpoints: tuple[Endpoint, ...], now: float) -> Target | None:
         """Returns None if the target is new and has no usable endpoint, or if `max_outbound` is reached."""
@@ -325,7 +325,7 @@ class Dialler:
 
     def _handle_lost_connection(self, target: Target, attempt: Attempt, now: float) -> None:
         if target.established:
-            self._reconnect(target, attempt, now)
+            self._close_and_retry(target, attempt, now)
         else:
             self._fail(target, attempt, Reason.CLOSED, now)
 
@@ -338,7 +338,7 @@ class Dialler:
         """End the attempt and schedule the next. The wait grows after each full round of the endpoints."""
         self._events.append(event)
         self._disconnect(target)
-        if attempt.is_redial:
+        if attempt.is_redial:  # An extra attempt, outside the rotation of the endpoints, does not grow the wait.
             target.retry_at = max(target.retry_at, now + self._jittered(self._limits.min_backoff))
             return
         target.failures += 1
@@ -350,8 +350,8 @@ class Dialler:
             target.was_accepted = False
         target.retry_at = now + self._jittered(wait)
 
-    def _reconnect(self, target: Target, attempt: Attempt, now: float) -> None:
-        """Retry the same endpoint, or the first of new ones. The backoff is reset if the connection was stable."""
+    def _close_and_retry(self, target: Target, attempt: Attempt, now: float) -> None:
+        """End the connection and schedule a retry. The backoff is reset if the connection was stable."""
         lifetime = now - (attempt.answered_at or now)
         if lifetime >= self._limits.stable_after:
             target.failures = 0

@@ -1,7 +1,7 @@
 """Packs and validates the framing of gossip messages: three ZeroMQ frames with mesh id, channel and payload.
 
-The hello that opens a connection and its reply are internal to the transport, and have an empty mesh id. A hello has no
-payload. The reply contains the source address of the hello.
+The hello that opens a connection and its answer are internal to the transport, and have an empty mesh id. A hello has
+no payload. The answer contains the source address of the hello.
 """
 
 from __future__ import annotations
@@ -25,14 +25,14 @@ MESSAGE_OVERHEAD = 3 * 48
 
 HELLO = b"?"
 HELLO_ANSWER = b"!"
-JOIN = b"J"
-DIAL_BACK = b"D"
+JOIN = Channel.JOIN.value
+DIAL_BACK = Channel.DIAL_BACK.value
 """Requests for a reachability test. The transport attaches their source address."""
 NON_MEMBER_CHANNELS = frozenset({JOIN})
 """The channels on which a key that is not a member may send."""
-UNKNOWN_SERVER_CHANNELS = frozenset({b"W", b"M", b"C"})
+UNKNOWN_SERVER_CHANNELS = frozenset({Channel.WELCOME.value, Channel.MEMBERSHIP.value, Channel.TWINS.value})
 """The channels on which a dialled server may send before it is known as a member: the replies to a join request, and
-the duplicate-identity checks for a paused daemon. See `Channel` for the letters."""
+the checks for a duplicate identity (`TWINS`)."""
 
 HELLO_FRAMES = [b"", HELLO, b""]
 
@@ -49,7 +49,7 @@ class Frames(Struct, frozen=True):
 
 
 def hello_answer(peer: str) -> list[bytes]:
-    """The reply to a hello from the address `peer`. The payload is empty if `peer` is not an IP address."""
+    """The answer to a hello from the address `peer`. The payload is empty if `peer` is not an IP address."""
     address = parse_address(peer)
     return [b"", HELLO_ANSWER, address.packed if address is not None else b""]
 
@@ -78,9 +78,8 @@ def parse(parts: Sequence[bytes]) -> Frames:
         raise RemoteError("too-large", f"the payload has {len(payload)} bytes, and the limit is {MAX_PAYLOAD_BYTES}")
     if channel in (HELLO, HELLO_ANSWER):
         if mesh or len(payload) not in ((0, 4, 16) if channel == HELLO_ANSWER else (0,)):
-            raise RemoteError(
-                "bad-hello", "a hello has no mesh id and no payload, and its answer has at most an address"
-            )
+            message = "a hello has no mesh id and no payload, and its answer has at most an address"
+            raise RemoteError("bad-hello", message)
     elif not _MESH_ID.fullmatch(mesh):
         raise RemoteError("bad-mesh-id", "a mesh id has 1 to 64 characters of a-z and 2-7")
     return Frames(mesh.decode("ascii"), channel, payload)

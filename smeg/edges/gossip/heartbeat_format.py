@@ -23,7 +23,6 @@ from smeg.wire import PayloadKind
 KEY_ID_BYTES = 4
 MAC_KEY_BYTES = 16
 MAX_HEARTBEATS = 32
-"""Heartbeats in one datagram."""
 _HEADER = struct.Struct(f">{KEY_ID_BYTES}sI")
 _TAG_BYTES = 8
 _MESH_HASH_BYTES = 4

@@ -2,9 +2,9 @@
 
 CURVE does not respond to a client without the server's key, and libzmq owns the port. So a query poses as a truncated
 ZMTP greeting (`QUERY`). libzmq sends the start of its own greeting and waits. The sweep in `connections.py` finds the
-connection by its count of received bytes, writes the reply directly to the socket, and closes it.
+connection by its count of received bytes, writes the answer directly to the socket, and closes it.
 
-The reply has one NaCl secretbox per mesh, keyed by the mesh id, so only callers who know an id can read it. It is not
+The answer has one NaCl secretbox per mesh, keyed by the mesh id, so only callers who know an id can read it. It is not
 authenticated: `smeg/local/bootstrap_search.py` then requests the key's certificates. See `docs/internals/formats.md`.
 """
 
@@ -34,7 +34,6 @@ GREETING_BYTES = 10
 NONCE_BYTES = 24
 BOX_BYTES = 48
 MAX_MESHES = 64
-"""Boxes in one reply."""
 MAX_ADDRESSES = 16
 """Addresses of one host name that are queried concurrently."""
 TIMEOUT_SECONDS = 5.0
@@ -49,7 +48,7 @@ def seal_answer(curve: bytes, meshes: Sequence[str]) -> bytes:
 
 
 def open_answer(answer: bytes, mesh: str) -> bytes | None:
-    """The CURVE key in a reply. None if it has no box for this mesh."""
+    """The CURVE key in an answer. None if it has no box for this mesh."""
     for offset in range(NONCE_BYTES, len(answer) - BOX_BYTES + 1, BOX_BYTES):
         with suppress(CryptoError):
             return crypto_secretbox_open(answer[offset : offset + BOX_BYTES], answer[:NONCE_BYTES], _box_key(mesh))
@@ -116,13 +115,14 @@ class KeyQueries:
         self._running: dict[m.QueryKeys, dict[Endpoint, _Query]] = {}
 
     def begin(self, request: m.QueryKeys, now: float) -> None:
+        """Start resolving the endpoint to query, `request.place`."""
         self._resolver.resolve_again((request.place,), now)
         self._unresolved[request] = now + TIMEOUT_SECONDS
 
     def poll(
         self, resolve: Callable[[tuple[Endpoint, ...], float], tuple[Endpoint, ...]], schedule: Schedule
     ) -> list[m.KeyQueried]:
-        """Advance all queries, and return the finished ones. `resolve` returns the addresses resolved so far."""
+        """Advance all queries, and return the finished ones. `resolve` wraps the resolver to omit our own socket."""
         now = schedule.now
         results: list[m.KeyQueried] = []
         for request, deadline in list(self._unresolved.items()):

@@ -38,7 +38,7 @@ MSS = 1220
 """The TCP maximum segment size that fits IPv6's minimum MTU. It avoids path MTU black holes, where a connection would
 stall until each side considers the other dead."""
 PROBLEM_HOLD_SECONDS = 60.0
-"""Seconds for which `IDLE_CONNECTIONS` and `CONNECTIONS_FULL` are reported after the last eviction."""
+"""Seconds for which `IDLE_CONNECTIONS` and `CONNECTIONS_FULL` are reported after a connection was cut to make room."""
 _MONITORED_EVENTS = (
     zmq.EVENT_LISTENING
     | zmq.EVENT_ACCEPTED
@@ -98,9 +98,10 @@ class Listener:
         """
         if (address, port) == (self._address, self.port):
             return
-        old_endpoint, only_port_changes = self._endpoint, address == self._address and port != 0
-        if only_port_changes and self._previous_endpoint is not None and _port_of(self._previous_endpoint) == port:
-            self._endpoint, self._previous_endpoint = self._previous_endpoint, None
+        old_endpoint, still_bound = self._endpoint, self._previous_endpoint
+        only_port_changes = address == self._address and port != 0
+        if only_port_changes and still_bound is not None and _port_of(still_bound) == port:
+            self._endpoint, self._previous_endpoint = still_bound, None
         else:
             self._endpoint = self._bind(address, port)
             self._unbind_previous()
@@ -176,7 +177,7 @@ class Listener:
 
 
 def _hold(held: Problem | None, cut_at: float, describe: Callable[[], Problem], schedule: Schedule) -> Problem | None:
-    """The problem to report: the first one described, until `PROBLEM_HOLD_SECONDS` after the last eviction."""
+    """The problem to report: the first one described, until `PROBLEM_HOLD_SECONDS` after the last cut."""
     ends_at = cut_at + PROBLEM_HOLD_SECONDS
     if held is None and schedule.now < ends_at:
         held = describe()

@@ -1,8 +1,8 @@
 """Provides the gossip transport: one listening and one dialling ZeroMQ socket, shared by all meshes of a daemon.
 
-Every delivered message is well-formed, comes from an authenticated CURVE key (ZeroMQ's transport key), and is on a
-channel that this key may use, as a member or a non-member. The transport does not know which mesh a member belongs to.
-It never reads a payload, never blocks, and is not thread-safe.
+Every delivered message is well-formed, comes from a CURVE key (ZeroMQ's transport key) that passed ZAP (ZeroMQ's
+authentication protocol), and is on a channel that this key may use, as a member or a non-member. The transport does not
+know which mesh a member belongs to. It never reads a payload, never blocks, and is not thread-safe.
 """
 
 from __future__ import annotations
@@ -85,8 +85,8 @@ class Transport:
     """
 
     def __init__(self, curve: Secret, address: str, port: int, limits: Limits, rng: random.Random) -> None:
-        """Bind to `address` (an IP address or `*`) with this node's secret key, or raise `LocalError`. Port 0 picks a
-        free one, which is stored in `self.port`."""
+        """Bind to `address` (an IP address or `*`), or raise `LocalError`. Only here, `curve` is this node's secret
+        key. Port 0 picks a free one, which is stored in `self.port`."""
         self._limits = limits
         self._public_key = x25519_public(curve)
         self._counts: Counter[str] = Counter()
@@ -140,7 +140,7 @@ class Transport:
         if len(curve) != KEY_BYTES:
             raise LocalError("bad-key", f"a CURVE key has {KEY_BYTES} bytes, this has {len(curve)}")
         self._dialler.dial(curve, endpoints, now)
-        self._recheck_routers()
+        self._recheck_sockets()
 
     def redial(
         self, curve: bytes, endpoints: tuple[Endpoint, ...], first: Endpoint | None, now: float
@@ -148,7 +148,7 @@ class Transport:
         """Like `dial`, but ignore the backoff, and try `first` first if given. A running attempt continues. Returns the
         usable endpoints, in the canonical form that events use."""
         usable = self._dialler.redial(curve, endpoints, first, now)
-        self._recheck_routers()
+        self._recheck_sockets()
         return usable
 
     def dialled(self) -> tuple[bytes, ...]:
@@ -158,19 +158,19 @@ class Transport:
     def moved(self, curve: bytes, endpoints: tuple[Endpoint, ...], now: float) -> None:
         """Update the endpoints of `curve`, and reconnect if its connection leads to none of them."""
         self._dialler.moved(curve, endpoints, now)
-        self._recheck_routers()
+        self._recheck_sockets()
 
     def addresses_lost(self, addresses: Collection[str], now: float) -> None:
         """Redial outbound and close inbound connections on lost local addresses. TCP would take long to notice."""
         self._dialler.addresses_lost(addresses, now)
         self._listener.connections.addresses_lost(addresses)
         self._read_listener_monitor(now)
-        self._recheck_routers(self._listener.monitor, self._dialler.monitor)
+        self._recheck_sockets(self._listener.monitor, self._dialler.monitor)
 
     def reset_backoff(self, now: float) -> None:
         """Promptly redial every key that has no connection."""
         self._dialler.reset_backoff(now)
-        self._recheck_routers(self._dialler.monitor)
+        self._recheck_sockets(self._dialler.monitor)
 
     def close_stalled(self, curves: Collection[bytes], now: float) -> None:
         """Close the connections with these keys that are in TCP retransmission backoff, and redial the outbound ones.
@@ -180,20 +180,21 @@ class Transport:
         self._dialler.redial_stalled(curves, now)
         self._listener.connections.close_stalled(curves)
         self._read_listener_monitor(now)
-        self._recheck_routers(self._listener.monitor, self._dialler.monitor)
+        self._recheck_sockets(self._listener.monitor, self._dialler.monitor)
 
     def listen(self, address: str, port: int) -> None:
         """Rebind to another address and port. On failure, raises `LocalError` and changes nothing."""
         self._listener.move(address, port)
         self.port = self._listener.port
-        self._recheck_routers()
+        self._recheck_sockets()
 
     def set_keepalive(self, limits: Limits, now: float) -> None:
         """Apply these TCP keepalive times to outbound connections."""
         self._dialler.set_keepalive(limits, now)
-        self._recheck_routers(self._dialler.monitor)
+        self._recheck_sockets(self._dialler.monitor)
 
     def reaches(self, curve: bytes) -> bool:
+        """Whether there is a connection in either direction over which to send to `curve`."""
         return self._sender.reaches(curve)
 
     def is_connected_to(self, endpoint: Endpoint) -> bool:
@@ -212,14 +213,14 @@ class Transport:
     def spread(self, curves: Iterable[bytes], mesh: str, channel: bytes, payload: bytes) -> int:
         """Send one message to several keys. Returns for how many it was queued."""
         sent = self._sender.spread(curves, mesh, channel, payload, self._now)
-        self._recheck_routers()
+        self._recheck_sockets()
         return sent
 
     def send_on_all_connections(self, curve: bytes, mesh: str, channel: bytes, payload: bytes) -> None:
         """Like `send`, but over every connection with this key. Cloned daemons may share a key."""
         inbound = self._listener.connections.routing_ids(curve)
         self._sender.send_over_each(curve, inbound, mesh=mesh, channel=channel, payload=payload, now=self._now)
-        self._recheck_routers()
+        self._recheck_sockets()
 
     def receive(self, now: float) -> Batch:
         """Read a limited number of messages from each socket, and answer handshakes. Never waits."""
@@ -236,7 +237,7 @@ class Transport:
             messages += self._read_messages(listener.socket, self._handle_from_listener)
         if dialler.monitor in ready:
             dialler.read_monitor(now)
-            self._recheck_routers()
+            self._recheck_sockets()
         if dialler.socket in ready:
             messages += self._read_messages(dialler.socket, self._handle_from_dialler)
         has_more = self.pending()
@@ -260,7 +261,7 @@ class Transport:
         self._listener.act(schedule)
         self._dialler.act(schedule)
         if schedule.acted:
-            self._recheck_routers(self._dialler.monitor)
+            self._recheck_sockets(self._dialler.monitor)
         return self._take_events()
 
     def rtts(self) -> dict[bytes, RoundTrip]:
@@ -285,7 +286,7 @@ class Transport:
         self._poller.close()
         self._context.destroy(linger=0)
 
-    def _recheck_routers(self, *monitors: zmq.Socket[bytes]) -> None:
+    def _recheck_sockets(self, *monitors: zmq.Socket[bytes]) -> None:
         """Any call on a ZeroMQ socket may consume its edge-triggered wake-up, so the poller must look again."""
         self._poller.recheck(self._listener.socket, self._dialler.socket, *monitors)
 
@@ -330,7 +331,7 @@ class Transport:
         if frames.channel == HELLO:
             self._sender.answer(head.bytes, hello_answer(peer_address(head)))
             return None
-        return self._accept(curve, frames, head, descriptor)
+        return self._to_inbound(curve, frames, head, descriptor)
 
     def _handle_new_sender(self, curve: bytes, descriptor: int, address: str, now: float) -> None:
         self._events.append(InboundOpened(curve, round_trip(descriptor)))
@@ -359,13 +360,13 @@ class Transport:
                 self._events.append(AddressReported(curve, frames.payload))
             return None
         self._dialler.mark_used(routing_id, now)
-        return self._accept(curve, frames, head, int(head.get(zmq.SRCFD)))
+        return self._to_inbound(curve, frames, head, int(head.get(zmq.SRCFD)))
 
-    def _accept(self, curve: bytes, frames: Frames, head: zmq.Frame, descriptor: int) -> Inbound:
+    def _to_inbound(self, curve: bytes, frames: Frames, head: zmq.Frame, descriptor: int) -> Inbound:
         count_traffic(self._counts, "in", frames.channel, len(frames.payload))
         message = Inbound(curve, frames.mesh, frames.channel, frames.payload)
         if self._backlog_since is not None and self._now > self._backlog_since + BACKLOG_SECONDS:
-            idle_time = receive_idle_time(descriptor)
+            idle_time = receive_idle_time(descriptor)  # Counts back from the real present, not from `self._now`.
             arrived_at = self._backlog_since if idle_time is None else time.monotonic() - idle_time
             message = replace(message, arrived_at=min(self._now, arrived_at))
         if frames.channel == DIAL_BACK:

@@ -70,7 +70,6 @@ class Limits(Struct, frozen=True):
     """Bytes of one member's messages that carry WireGuard packets."""
 
     non_member_lifetime: float = 60.0
-    """The maximum lifetime of a non-member connection."""
     min_first_message_wait: float = 5.0
     """The minimum timeout for an inbound connection's first message (`first_message_timeout`)."""
     max_silent_per_address: int = 256

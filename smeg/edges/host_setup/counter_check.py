@@ -22,7 +22,6 @@ from smeg.problems.exits import EXIT_NO_INTERNET
 from smeg.schedule import Schedule
 
 BUSY_SECONDS, IDLE_SECONDS = 2.5, 10.0
-"""The time between two readings: while there is traffic, and otherwise."""
 _NO_INTERNET_PROBLEM = EXIT_NO_INTERNET.problem("the users of this exit node get no answer from the internet")
 # From linux/netlink.h and linux/netfilter/nf_tables.h.
 _NETLINK_NETFILTER = 12
@@ -42,11 +41,11 @@ class CounterCheck:
         self._is_monitoring = True
         """False while the host has no mesh, or its nftables setup has a known problem."""
         self._next_poll_at = self._fast_polls_until = 0.0
-        self._suspect_chains: dict[tuple[object, ...], Sequence[str]] = {}
+        self._listing_commands_cache: dict[tuple[object, ...], Sequence[str]] = {}
 
     def host_checked(self, outcome: Outcome) -> None:
         """Start or stop monitoring, after the host was reconciled."""
-        self._suspect_chains.clear()
+        self._listing_commands_cache.clear()
         if not outcome.layout.is_exit:
             self.internet = UplinkMonitor()
             self.problems = [each for each in self.problems if each != _NO_INTERNET_PROBLEM]
@@ -74,7 +73,7 @@ class CounterCheck:
         else:
             self._drops.record(increments, now)
             self.internet.record(increments, now)
-            self.problems = list(self._drops.problems(self._dropping_chains, now))
+            self.problems = list(self._drops.problems(self._listing_commands, now))
             self.problems += [_NO_INTERNET_PROBLEM] if self.internet.is_down else []
             if increments:
                 self._fast_polls_until = now + IDLE_SECONDS
@@ -91,11 +90,11 @@ class CounterCheck:
         was_reset = not self._counts >= previous_counts
         return self._counts - (Counter() if was_reset else previous_counts)
 
-    def _dropping_chains(self, hook: str, families: Collection[int]) -> Sequence[str]:
-        """The commands that list the suspect chains. Slow, so cached until the next `host_checked`."""
-        if (hook, *families) not in self._suspect_chains:
-            self._suspect_chains[hook, *families] = listings_of_dropping_chains(hook, families)
-        return self._suspect_chains[hook, *families]
+    def _listing_commands(self, hook: str, families: Collection[int]) -> Sequence[str]:
+        """The commands that list the chains that may drop. Slow, so cached until the next `host_checked`."""
+        if (hook, *families) not in self._listing_commands_cache:
+            self._listing_commands_cache[hook, *families] = listings_of_dropping_chains(hook, families)
+        return self._listing_commands_cache[hook, *families]
 
 
 def _list_counters() -> list[bytes]:

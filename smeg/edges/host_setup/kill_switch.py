@@ -60,13 +60,14 @@ def restore_routing(config: Config) -> None:
     The rules are computed for the host's present networks, which may differ from those before a reboot."""
     folder = config.state_dir
     exit_setting = replace(config, exit=read_exit_override(folder)).exit_in_force
-    if not is_kill_switch_saved(folder) or exit_setting.or_direct:
+    falls_back_to_direct = exit_setting.or_direct
+    if not is_kill_switch_saved(folder) or falls_back_to_direct:
         return
-    sysctls = SysctlManager(folder, lambda *_: None)
+    sysctls = SysctlManager(folder, changed=lambda *_: None)
     with closing(RouteSocket()) as ip:
         facts = read_facts(ip)
         facts = replace(facts, sysctls=sysctls.update_baseline(link.name for link in facts.links))
-        _, plan = plan_host(HostSettings(exit=exit_setting), (), facts, has_kill_switch=True)
+        _, plan = plan_host(HostSettings(exit=exit_setting), meshes=(), facts=facts, has_kill_switch=True)
         # Without `src_valid_mark`, a strict `rp_filter` would drop the traffic that the routing rules exempt.
         mark_sysctls = {name: value for name, value in plan.sysctls.items() if "valid_mark" in name}
         sysctl_problem = sysctls.ensure(mark_sysctls, permanent=())
@@ -86,7 +87,7 @@ def restore_after_boot(config: Config) -> None:
             restore_routing(config)
 
     if not mesh_interfaces():
-        as_owner(config.state_dir, restore, object)
+        as_owner(config.state_dir, work=restore, result=object)
 
 
 def _load_table(table: bytes) -> None:

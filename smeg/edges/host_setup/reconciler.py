@@ -121,7 +121,7 @@ def remove_kill_switch(folder: Path) -> None:
     else:
         # No mesh interface is left to protect, so remove the whole main table. Access rules have their own tables.
         with closing(tables.Tables()) as own_tables:
-            error = own_tables.ensure_main_table(None, ())
+            error = own_tables.ensure_main_table(wanted=None, interfaces=())
     if error and tables.has_kill_switch():
         raise KILL_SWITCH_NOT_REMOVED.error(f"the kill switch could not be removed: {error}", "root")
     remove_file(folder / BOOT_FILE)
@@ -129,7 +129,7 @@ def remove_kill_switch(folder: Path) -> None:
         HostRouting(ip).remove_exit_routing()
     if mesh_interfaces():
         return
-    if problem := SysctlManager(folder, lambda *_: None).restore(()):
+    if problem := SysctlManager(folder, changed=lambda *_: None).restore(()):
         raise LocalError(problem.code, problem.message, problem.hint)
 
 

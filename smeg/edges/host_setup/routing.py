@@ -35,7 +35,7 @@ _SINK_LINK_KINDS = ("bridge", "dummy", "wireguard")
 them discards all packets."""
 _SINK_MTU = 1500
 _EXIT_RULES_OF_RELEASE_1_2 = ((21244, UNMARKED_TABLE), (32770, UNMARKED_TABLE))
-"""Their priorities and tables. Such a rule that is `unmarked` (`not fwmark`) is for shared subnets instead."""
+"""The (priority, table) of each exit rule that release 1.2 added."""
 
 
 class HostRouting:
@@ -78,6 +78,7 @@ class HostRouting:
     def remove_exit_routing(self) -> None:
         """Remove only the routes and rules for using an exit node. Raises `LocalError`."""
         for rule in sorted(self._own_rules(), key=order_of_adding, reverse=True):
+            # A rule with `not fwmark` (`unmarked`) at the same place belongs to shared subnets, and must stay.
             is_old = (rule.priority, rule.table) in _EXIT_RULES_OF_RELEASE_1_2 and not rule.unmarked
             if rule.priority in EXIT_RULES or is_old:
                 self._ip.remove_rule(rule)

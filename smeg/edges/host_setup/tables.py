@@ -21,6 +21,8 @@ from smeg.model.settings.enforced_rules import FallbackPolicy
 _LEGACY_EXIT_TABLE = "smeg-exit"
 _LEGACY_EXIT_NODE_TABLE = "smeg-offer"
 """The tables of release 1.2 for using an exit node, and for being one."""
+_LEGACY_KILL_SWITCH_CHAIN = "last"
+_ABSENT = ""
 _REWRITE_TEST = "table inet smeg-test-of-rewriting { chain test { ip daddr set ip daddr & 0.0.0.255 | 192.0.2.0; }; }"
 
 
@@ -66,8 +68,8 @@ class Tables:
             return self._ensure_interim_rules(interface, former_interface)
         name, former = table_name(interface), table_name(former_interface)
         error = self._load_rules(wanted, interface, former_interface)
-        self._replaced_by.pop(name, None)
-        if error or not former or self._replaced_by.get(former) == name:
+        self._replaced_by.pop(name, None)  # It is in use again, so the next rotation has to remove it again.
+        if error or not former_interface or self._replaced_by.get(former) == name:
             return error
         error = self.remove_rules(former_interface)
         if not error:
@@ -79,7 +81,7 @@ class Tables:
         name, former = table_name(interface), table_name(former_interface)
         if name not in self._loaded and self._table(name).exists():
             return ""
-        has_former_table = bool(former) and self._table(former).exists()
+        has_former_table = bool(former_interface) and self._table(former).exists()
         deny_all = closed_filter([interface] if has_former_table else [interface, former_interface])
         return self._load_rules(self._loaded.get(name, deny_all), interface, former_interface)
 
@@ -94,7 +96,7 @@ class Tables:
         error = table.ensure(table_body(pausing_filter([interface, former_interface]))) or self._load(name, wanted)
         if error:
             self._maybe_in_use.add(interface)
-            table.ensure("")
+            table.ensure(_ABSENT)
         return error
 
     def _is_in_kernel(self, name: str) -> bool:
@@ -118,7 +120,7 @@ class Tables:
         return ""
 
     def _remove(self, name: str, preamble: str) -> str:
-        error = self._table(name).ensure("", preamble=preamble)
+        error = self._table(name).ensure(_ABSENT, preamble=preamble)
         self._loaded.pop(name, None)
         self.owned.ensure(name, None)
         return error
@@ -144,7 +146,7 @@ def fallback_filtering(interface: str) -> FallbackPolicy:
 def has_kill_switch() -> bool:
     """Whether a table in the kernel has a kill switch, as far as this user may see."""
     try:
-        return has_chain(TABLE, KILL_SWITCH_CHAIN) or has_chain(_LEGACY_EXIT_TABLE, "last")
+        return has_chain(TABLE, KILL_SWITCH_CHAIN) or has_chain(_LEGACY_EXIT_TABLE, _LEGACY_KILL_SWITCH_CHAIN)
     except OSError:
         return False
 
@@ -154,7 +156,7 @@ def remove_exit_chains() -> str:
     success. Raises `LocalError` if the chains cannot be queried."""
     with translate_errors("read the nftables tables", "the kernel"):
         chains = [f"chain inet {TABLE} {name}" for name in EXIT_CHAINS if has_chain(TABLE, name)]
-        has_legacy_table = has_chain(_LEGACY_EXIT_TABLE, "last")
+        has_legacy_table = has_chain(_LEGACY_EXIT_TABLE, _LEGACY_KILL_SWITCH_CHAIN)
     commands = [f"{verb} {each}\n" for verb in ("flush", "delete") for each in chains]
     if has_legacy_table:
         commands.append(removal_script("inet", _LEGACY_EXIT_TABLE))

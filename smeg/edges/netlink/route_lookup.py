@@ -59,7 +59,7 @@ class Egress(Struct, frozen=True):
 
 def egress_for(address: IPv4Address | IPv6Address, mark: int) -> Egress | None:
     """The outgoing interface and gateway; None if the packet would be dropped. Raises `OSError` on a netlink error."""
-    lookup = look_up(Packet(address, 0, mark))
+    lookup = look_up(Packet(address, port=0, mark=mark))
     return Egress(lookup.interface, lookup.gateway) if lookup.interface else None
 
 
@@ -69,7 +69,7 @@ def look_up(packet: Packet) -> RouteLookup:
         response = _get_route(kernel, packet, _RTM_F_LOOKUP_TABLE)
     if isinstance(response, str):
         return RouteLookup(response)
-    *_, kind, _ = RTMSG.unpack_from(response, HEADER_BYTES)
+    _family, _destination_bits, _source_bits, _protocol, kind, _flags = RTMSG.unpack_from(response, HEADER_BYTES)
     fields = route_attributes(response)
     return RouteLookup(
         "local" if ROUTE_KINDS.get(kind) == "local" else "unicast",
@@ -89,9 +89,9 @@ def matching_routes(packets: Iterable[Packet]) -> Iterator[memoryview]:
 
 def _get_route(kernel: Netlink, packet: Packet, flags: int) -> memoryview | Refusal:
     destination, source = packet.destination, packet.source
-    body = RTMSG.pack(
-        FAMILIES[destination.version], destination.max_prefixlen, source.max_prefixlen if source else 0, 0, 0, flags
-    )
+    source_bits = source.max_prefixlen if source else 0
+    protocol = kind = 0  # The kernel fills these in.
+    body = RTMSG.pack(FAMILIES[destination.version], destination.max_prefixlen, source_bits, protocol, kind, flags)
     body += attribute(RTA_DST, destination.packed) + attribute(RTA_MARK, U32.pack(packet.mark))
     if source is not None:
         body += attribute(RTA_SRC, source.packed)

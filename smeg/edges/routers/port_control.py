@@ -40,6 +40,7 @@ class PortControl:
         self._epoch = Epoch()
 
     def open(self, port: InternalPort, external: int, seconds: int) -> Lease | None:
+        """Create or renew a mapping. Returns None without a valid PCP response. Raises `RemoteError` on a refusal."""
         protocol, internal = port
         mapping = _MAPPING.pack(self._nonce, _PROTOCOLS[protocol], internal, external, _ANY_IPV4_ADDRESS)
         response = exchange(self._router, lambda own: _REQUEST.pack(_VERSION, _MAP_OPCODE, seconds, own) + mapping)
@@ -68,4 +69,5 @@ class PortControl:
             return True
 
     def take_lost_flag(self) -> bool:
+        """Whether the router has restarted, and so lost its mappings, since the last call."""
         return self._epoch.take_restart_flag()

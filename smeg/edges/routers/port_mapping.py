@@ -18,7 +18,7 @@ from smeg.problems.host import NO_PORT_MAPPING
 from smeg.public_addresses import is_public
 
 LEASE = 7200
-"""The lifetime in seconds that RFC 6886 recommends."""
+"""The lifetime that RFC 6886 recommends."""
 CHECK_INTERVAL = 30.0
 """Seconds between two checks that the router still has the mappings. A short lifetime shortens the interval."""
 MIN_CHECK_INTERVAL = 4.0
@@ -142,7 +142,8 @@ class PortMappings:
             if not is_public(lease.endpoint.host):
                 client.close(port, lease.endpoint.port)
                 message = f"the router's external address {lease.endpoint.host} is not public"
-                raise NO_PORT_MAPPING.error(message, "useless")
+                hint_name = "useless"  # It advises turning port mapping off.
+                raise NO_PORT_MAPPING.error(message, hint_name)
             leases[port] = lease
         external = {number: lease.endpoint.port for (_, number), lease in leases.items()}
         for port in set(optional) - leases.keys():

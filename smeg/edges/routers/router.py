@@ -21,7 +21,6 @@ from smeg.edges.netlink.host_routes import default_routes
 InternalPort = tuple[str, int]
 """`TCP` or `UDP`, and the number of a port of this host."""
 REQUEST_PORT = 5351
-"""The UDP port on which routers receive requests."""
 ANNOUNCEMENTS = "224.0.0.1", 5350
 """The multicast group and port to which a router announces a restart or a new external address."""
 TIMEOUTS = (0.25, 0.5, 1.0, 2.0)

@@ -39,16 +39,13 @@ from smeg.schedule import Schedule
 from smeg.untrusted_json import parse_json
 
 LENGTH = struct.Struct(">H")
-"""The length before the encrypted token."""
 # The first byte of a response.
 STATUS_OK = b"\0"
 STATUS_UNKNOWN_CODE = b"\1"
 STATUS_WRONG_WORDS = b"\2"
 MAX_LOCAL_REQUEST_BYTES = 64 * 1024
-_EXCHANGE_TIMEOUT = 15.0
-"""Seconds that one exchange may take."""
+_EXCHANGE_TIMEOUT_SECONDS = 15.0
 MAX_SILENT_CONNECTIONS = 256
-"""Connections on which nothing has arrived yet."""
 _LEASE_SECONDS = 600
 """The port mapping's lifetime in seconds. It is short, in case this process is killed."""
 
@@ -127,7 +124,7 @@ class CodeServer:
         self._silent_connections = SilentConnections()
         self._changed = asyncio.Event()
         self._router: RouterPort | None = None
-        self._startup_deadline: float | None = time.monotonic() + _EXCHANGE_TIMEOUT
+        self._startup_deadline: float | None = time.monotonic() + _EXCHANGE_TIMEOUT_SECONDS
         """When to exit if no token has been registered yet. None afterwards."""
 
     async def run(self, public: socket.socket, local: socket.socket) -> None:
@@ -145,6 +142,7 @@ class CodeServer:
 
     def _expire(self) -> float | None:
         """Remove expired codes. Returns the seconds until the next expiry, or None if the process should exit."""
+        # `remove_expired` and `is_due` record the earliest future time that they see in `schedule.deadline`.
         schedule = Schedule(time.monotonic())
         self._codes.remove_expired(schedule)
         if schedule.is_due(self._startup_deadline):
@@ -165,8 +163,8 @@ class CodeServer:
         - `{"router": true}` requests a port mapping. The response is `{"opened"}` with the endpoint, or null.
         """
         if is_authorised(writer.get_extra_info("socket").fileno(), self._group, self._owner):
-            with suppress(OSError, ValueError, TimeoutError):
-                async with asyncio.timeout(_EXCHANGE_TIMEOUT):
+            with suppress(OSError, ValueError, TimeoutError):  # msgspec's `ValidationError` is a `ValueError`.
+                async with asyncio.timeout(_EXCHANGE_TIMEOUT_SECONDS):
                     request = parse_json(await reader.readline())
                 if request == {"router": True}:
                     response = await self._open_at_router(port)
@@ -192,7 +190,7 @@ class CodeServer:
     async def _serve_remote(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         """Handle an unauthenticated TCP client that wants to redeem a code."""
         with suppress(OSError, EOFError, TimeoutError, RemoteError):
-            async with asyncio.timeout(_EXCHANGE_TIMEOUT):
+            async with asyncio.timeout(_EXCHANGE_TIMEOUT_SECONDS):
                 await self._exchange(reader, writer)
         self._changed.set()
         await _close(writer)
@@ -221,13 +219,12 @@ class CodeServer:
 
 async def _close(writer: asyncio.StreamWriter) -> None:
     with suppress(OSError, TimeoutError):
-        async with asyncio.timeout(_EXCHANGE_TIMEOUT):
+        async with asyncio.timeout(_EXCHANGE_TIMEOUT_SECONDS):
             writer.close()
             await writer.wait_closed()
 
 
-def listen(port: int) -> socket.socket:
-    """Listen on all IPv4 and IPv6 addresses."""
+def listen_on_all_addresses(port: int) -> socket.socket:
     if socket.has_dualstack_ipv6():
         return socket.create_server(("", port), family=socket.AF_INET6, dualstack_ipv6=True)
     return socket.create_server(("", port))
@@ -239,7 +236,7 @@ def main() -> None:
     group = int(sys.argv[2]) if len(sys.argv) > 2 else None
     local = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
     try:
-        public = listen(port)
+        public = listen_on_all_addresses(port)
         local.bind(local_address(port))
         local.listen()
         local.setblocking(False)

@@ -29,6 +29,7 @@ class ControlGroups(NamedTuple):
 
 @contextmanager
 def _bind_via_helper(path: Path, group: str, viewers: str = VIEWERS) -> Iterator[tuple[socket.socket, ControlGroups]]:
+    """The parameters only mirror `_bind_locally`. The helper takes these values from its own configuration."""
     with closing(root_helper.Call(BindControlSocket())) as call:
         groups = call.answer(ControlGroups)
         with socket.socket(fileno=call.descriptors[0]) as bound:

@@ -25,6 +25,7 @@ MAX_PENDING, MAX_PENDING_PER_CLIENT = 512, 192
 _ALL_ADDRESSES = IPv6Address("::")
 _PACKET_INFO_SIZE = socket.CMSG_SPACE(20)
 """Bytes of a `struct in6_pktinfo` as ancillary data."""
+_AncillaryData = list[tuple[int, int, bytes]]
 
 
 class RedirectedQuery(ReceivedQuery, frozen=True):
@@ -79,12 +80,11 @@ class ExitDnsListener(TcpServer):
                 raw, ancillary, _, source = self._udp.recvmsg(MAX_QUERY_BYTES, _PACKET_INFO_SIZE)
                 reply = partial(self._reply_udp, ancillary, source)
                 original_server = partial(self._udp_destination, ancillary, source)
-                queries.append(RedirectedQuery(raw, source_address(source[0]), False, reply, original_server))
+                client = source_address(source[0])
+                queries.append(RedirectedQuery(raw, client, tcp=False, reply=reply, original_server=original_server))
         return queries
 
-    def _reply_udp(
-        self, ancillary: list[tuple[int, int, bytes]], source: tuple[str, int], response: bytes | None
-    ) -> None:
+    def _reply_udp(self, ancillary: _AncillaryData, source: tuple[str, int], response: bytes | None) -> None:
         """`ancillary` has the query's destination address, which must be the response's source."""
         if response is not None:
             # If sending fails, the client retries.
@@ -94,9 +94,9 @@ class ExitDnsListener(TcpServer):
     def _take_tcp_queries(self, connection: Connection, now: float) -> list[RedirectedQuery]:
         original_server = partial(self._tcp_destination, connection)
         queries = tcp_queries(self, connection, now)
-        return [RedirectedQuery(each.raw, each.client, True, each.reply, original_server) for each in queries]
+        return [RedirectedQuery(each.raw, each.client, each.tcp, each.reply, original_server) for each in queries]
 
-    def _udp_destination(self, ancillary: list[tuple[int, int, bytes]], source: tuple[str, int]) -> Address:
+    def _udp_destination(self, ancillary: _AncillaryData, source: tuple[str, int]) -> Address:
         ((_, _, packet_info),) = ancillary
         local = IPv6Address(packet_info[:16])
         return original_destination(socket.IPPROTO_UDP, (local, self.port), (source_address(source[0]), source[1]))

@@ -17,7 +17,6 @@ MAX_UNSENT = 64 * 1024
 READ_SIZE = 1024
 """Kept small, because the responses to one read may overshoot `MAX_UNSENT`."""
 ACCEPT_BATCH = 64
-"""New connections that are accepted in a row."""
 ACCEPT_PAUSE = 1.0
 """Seconds without new connections after the file descriptors ran out."""
 _BACKLOG = 64

@@ -21,12 +21,14 @@ trap 'terminated=yes; kill $!' TERM
 pause() { sleep "$1" & wait $!; }
 exit_if_adopted() { read -r holder_pid < "$lock" && [ -d "/proc/$holder_pid/fd" ] && exit; }
 runs_in_this_netns() { [ "$1/ns/net" -ef /proc/$$/ns/net ]; }
+# Field 22 of /proc/PID/stat is the 20th after the process's name, which may contain spaces.
 start_time() { read -r stat < "$1/stat" && set -- ${stat##*) } && echo "${20}"; }
+is_newer() { [ "$1" != /proc/$$ ] && [ "$(start_time "$1")" -ge "$(start_time /proc/$$)" ]; }
 pause "$grace"; exit_if_adopted
 # Give the extra time to each daemon that is newer than this script. PIDs wrap around, so they do not tell.
 for file in $(grep -lsz '/smeg-node$' /proc/[0-9]*/cmdline); do
   process=${file%/*}
-  [ "$process" != /proc/$$ ] && [ "$(start_time "$process")" -ge "$(start_time /proc/$$)" ] || continue
+  is_newer "$process" || continue
   while [ -z "$terminated" ] && [ "$extra" -gt 0 ] && runs_in_this_netns "$process"; do
     extra=$((extra - 1)); pause 1; exit_if_adopted
   done
