@@ -17,7 +17,7 @@ from collections.abc import Callable
 from contextlib import suppress
 
 from actors.control.actor import ControlActor
-from actors.gossip.actor import CLIENT_LIMITS, LIMITS, GossipActor
+from actors.gossip.actor import LIMITS, UNDIALLABLE_LIMITS, GossipActor
 from actors.node.actor import Node
 from actors.node.environment import ActorEnvironment
 from actors.node.optional_actors import optional_actors
@@ -55,7 +55,7 @@ LEFTOVERS_BY_SIGNAL = {
 """SIGTERM may mean a stop or a restart, so the tunnels stay for a while."""
 WIREGUARD_POLL_SECONDS = 5.0
 STATE_LOCK_TIMEOUT_SECONDS = 2.0
-SHUTDOWN_TIMEOUT = LEAVE_TIMEOUT_SECONDS + sum(timeout for _, timeout in STAGES) + 2.0
+SHUTDOWN_TIMEOUT_SECONDS = LEAVE_TIMEOUT_SECONDS + sum(timeout for _, timeout in STAGES) + 2.0
 
 
 def production_environment(
@@ -106,12 +106,12 @@ def _open_store(config: Config, runtime: Runtime) -> Store:
     except LocalError as error:
         if error.problem.code != "already-running":
             raise
-    wait_until_unlocked(config.state_dir, 0.0, SHUTDOWN_TIMEOUT)
+    wait_until_unlocked(config.state_dir, 0.0, SHUTDOWN_TIMEOUT_SECONDS)
     return Store(config.state_dir, runtime.entropy)
 
 
 def _gossip_actor(config: Config, runtime: Runtime, keys: Keys) -> GossipActor:
-    limits = (CLIENT_LIMITS if config.role == "client" else LIMITS).within(raise_open_file_limit())
+    limits = (UNDIALLABLE_LIMITS if config.role == "client" else LIMITS).within(raise_open_file_limit())
     return GossipActor(runtime, keys, *config.gossip_endpoint, limits)
 
 
@@ -167,7 +167,7 @@ def _install_signal_handlers(events: _MainQueue) -> None:
         # A second signal ends the process at once. So does the alarm, if the shutdown takes too long.
         for each in LEFTOVERS_BY_SIGNAL:
             signal.signal(each, signal.SIG_DFL)
-        signal.alarm(math.ceil(SHUTDOWN_TIMEOUT))
+        signal.alarm(math.ceil(SHUTDOWN_TIMEOUT_SECONDS))
         notify(STOPPING)
         leftovers = LEFTOVERS_BY_SIGNAL[signal.Signals(number)]
         if leftovers is Leftovers.TUNNELS and not os.path.exists(sys.argv[0]):
@@ -221,7 +221,7 @@ def run(
         return None
     try:
         if not clean_up:
-            wait_until_unlocked(config.state_dir, STATE_LOCK_TIMEOUT_SECONDS, SHUTDOWN_TIMEOUT)
+            wait_until_unlocked(config.state_dir, STATE_LOCK_TIMEOUT_SECONDS, SHUTDOWN_TIMEOUT_SECONDS)
         return serve(config, read, clean_up_only=clean_up, separation=separation)
     except LocalError as error:
         return error.problem

@@ -266,7 +266,7 @@ class HostActor(Actor):
             yield self._outcome.denied_to_exit_users
             yield self._outcome.ipv4_routed
             yield m.ContainerBridges(self._outcome.layout.facts.container_bridges)
-        yield m.ExitDegraded(self.kind.value, _NO_INTERNET_REASON if self._counters.internet.is_down else "")
+        yield m.ExitDegraded(self.kind.value, _NO_INTERNET_REASON if self._counters.uplink.is_down else "")
 
     def _update_problems(self, schedule: Schedule) -> None:
         """Keep the first problem of each code. Blocked traffic is not reported while an exit node may still appear."""

@@ -9,7 +9,7 @@ from smeg.problems.daemon import CLOCK_DIFFERS
 
 EARLIEST_PLAUSIBLE_TIME = 1_704_067_200
 """The beginning of 2024 as Unix time. smegmesh did not exist yet."""
-TOLERATED_SKEW = 60
+TOLERATED_SKEW_SECONDS = 60
 NTP_ADVICE = "a service such as chrony or systemd-timesyncd keeps it synchronised"
 
 

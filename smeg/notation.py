@@ -66,7 +66,7 @@ def single_spaced(text: str) -> str:
     return " ".join(text.split())
 
 
-def duration(text: str) -> float:
+def read_duration(text: str) -> float:
     """Read a duration in seconds: `10s`, `250ms`, `1.5h`, `1h30m`, `2 days`. It needs a unit, except for 0."""
     normalized = single_spaced(text)
     if normalized == "0":
@@ -76,9 +76,9 @@ def duration(text: str) -> float:
     return sum(float(amount) * SECONDS_PER_UNIT[_UNIT_OF[name]] for amount, name in _PARTS.findall(normalized))
 
 
-def seconds(text: str) -> float:
-    """Read a duration as `duration` does. A number without a unit is in seconds."""
-    return float(single_spaced(text).replace("_", "")) if _is_number(text) else duration(text)
+def read_seconds(text: str) -> float:
+    """Read a duration as `read_duration` does. A number without a unit is in seconds."""
+    return float(single_spaced(text).replace("_", "")) if _is_number(text) else read_duration(text)
 
 
 def _duration_error(normalized: str) -> str:
@@ -108,7 +108,7 @@ def _duration_error(normalized: str) -> str:
 
 
 def duration_text(value: float) -> str:
-    """Write seconds as `duration` reads them: `1h30m`, `250ms`, `0s`."""
+    """Write seconds as `read_duration` reads them: `1h30m`, `250ms`, `0s`."""
     sign = "-" if value < 0 else ""
     microseconds = round(abs(value) * 1_000_000)
     parts = []
@@ -122,7 +122,7 @@ def duration_text(value: float) -> str:
     return sign + "".join(parts)
 
 
-def size(text: str, unit: int = 1) -> int:
+def read_size(text: str, unit: int = 1) -> int:
     """Read a size in bytes: `1420`, `100 MiB`, `1.5 GB`. A number without a unit counts units of `unit` bytes."""
     normalized = single_spaced(text)
     found = _SIZE.fullmatch(normalized) if re.fullmatch(SIZE_PATTERN, normalized) else None
@@ -132,7 +132,7 @@ def size(text: str, unit: int = 1) -> int:
     return round(float(amount) * (BYTES_PER_UNIT[unit_name.lower()] if unit_name else unit))
 
 
-def whole_number(text: str) -> int:
+def read_whole_number(text: str) -> int:
     """Read a whole number. Leading zeros are ignored."""
     normalized = single_spaced(text)
     if len(normalized) <= _MAX_NUMBER_LENGTH and _DECIMAL.fullmatch(normalized):
@@ -142,7 +142,7 @@ def whole_number(text: str) -> int:
     raise ValueError(f"{short_repr(text)} is not a whole number{_ungrouped_suggestion(normalized)}")
 
 
-def number(text: str) -> float:
+def read_number(text: str) -> float:
     if not _is_number(text):
         raise ValueError(f"{short_repr(text)} is not a number{_ungrouped_suggestion(text)}")
     return float(single_spaced(text).replace("_", ""))

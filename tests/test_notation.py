@@ -19,7 +19,15 @@ from smeg.config.configuration import parse
 from smeg.config.values import address, endpoint, listening_endpoint, prefix, read_prefix_rule
 from smeg.dns_labels import label
 from smeg.edges.system import argument_types
-from smeg.notation import duration, duration_text, number, read_boolean, seconds, size, whole_number
+from smeg.notation import (
+    duration_text,
+    read_boolean,
+    read_duration,
+    read_number,
+    read_seconds,
+    read_size,
+    read_whole_number,
+)
 from tests.helpers.builders import QUICK
 
 DURATIONS = {
@@ -106,11 +114,11 @@ NAMES = {
 SHARES = {"5 %": 0.05, "5%": 0.05, "12.5 %": 0.125, "100 %": 1}
 OFFSETS = {"5s": 5, "-5s": -5, "- 1h30m": -5400}
 TABLES: tuple[tuple[Callable[[str], object], dict[str, object]], ...] = (
-    (duration, dict(DURATIONS)),
-    (seconds, dict(SECONDS)),
-    (size, dict(SIZES)),
-    (whole_number, dict(WHOLE)),
-    (number, dict(NUMBERS)),
+    (read_duration, dict(DURATIONS)),
+    (read_seconds, dict(SECONDS)),
+    (read_size, dict(SIZES)),
+    (read_whole_number, dict(WHOLE)),
+    (read_number, dict(NUMBERS)),
     (read_boolean, dict(TRUTH)),
     (lambda text: str(endpoint(text)), dict(ENDPOINTS)),
     (lambda text: str(listening_endpoint(text)), dict(LISTENING)),
@@ -121,29 +129,29 @@ TABLES: tuple[tuple[Callable[[str], object], dict[str, object]], ...] = (
     (offset, dict(OFFSETS)),
 )
 REFUSED: tuple[tuple[Callable[[str], object], str, str], ...] = (
-    (duration, "10", "no unit (10s, 10m, 10h or 10d)"),
-    (duration, "1:30", "write 1m30s or 1h30m"),
-    (seconds, "1:30", "write 1m30s or 1h30m"),
-    (duration, "1h30", "did you mean 1h30m?"),
-    (duration, "1,5h", "did you mean 1.5h?"),
-    (duration, "10S", "did you mean 10s?"),
-    (duration, "10M", "minutes or months"),
-    (duration, "10 mnt", "has the unit 'mnt'"),
-    (duration, "30m1h", "from the largest to the smallest"),
-    (duration, "5s5s", "from the largest to the smallest"),
-    (duration, "-5s", "is not a duration"),
-    (duration, "", "is not a duration"),
-    (duration, "soon", "is not a duration"),
-    (duration, "n/a", "is not a duration"),
-    (size, "1,420", "did you mean 1420?"),
-    (size, "10 apples", "is not a size"),
-    (whole_number, "51,800", "did you mean 51800?"),
-    (whole_number, "51.800", "did you mean 51800?"),
-    (whole_number, "1.5", "is not a whole number"),
-    (whole_number, "1:30", "is not a whole number"),
-    (whole_number, "9" * 5000, "is not a whole number"),
-    (whole_number, "", "is not a whole number"),
-    (number, "1,5", "is not a number"),
+    (read_duration, "10", "no unit (10s, 10m, 10h or 10d)"),
+    (read_duration, "1:30", "write 1m30s or 1h30m"),
+    (read_seconds, "1:30", "write 1m30s or 1h30m"),
+    (read_duration, "1h30", "did you mean 1h30m?"),
+    (read_duration, "1,5h", "did you mean 1.5h?"),
+    (read_duration, "10S", "did you mean 10s?"),
+    (read_duration, "10M", "minutes or months"),
+    (read_duration, "10 mnt", "has the unit 'mnt'"),
+    (read_duration, "30m1h", "from the largest to the smallest"),
+    (read_duration, "5s5s", "from the largest to the smallest"),
+    (read_duration, "-5s", "is not a duration"),
+    (read_duration, "", "is not a duration"),
+    (read_duration, "soon", "is not a duration"),
+    (read_duration, "n/a", "is not a duration"),
+    (read_size, "1,420", "did you mean 1420?"),
+    (read_size, "10 apples", "is not a size"),
+    (read_whole_number, "51,800", "did you mean 51800?"),
+    (read_whole_number, "51.800", "did you mean 51800?"),
+    (read_whole_number, "1.5", "is not a whole number"),
+    (read_whole_number, "1:30", "is not a whole number"),
+    (read_whole_number, "9" * 5000, "is not a whole number"),
+    (read_whole_number, "", "is not a whole number"),
+    (read_number, "1,5", "is not a number"),
     (read_boolean, "1", "did you mean true?"),
     (read_boolean, "disabled", "did you mean false?"),
     (read_boolean, "perhaps", "neither true nor false"),
@@ -177,7 +185,7 @@ def test_brackets_are_suggested_only_around_an_ipv6_address(written: str) -> Non
 @QUICK
 @given(st.integers(0, 10**12))
 def test_a_duration_that_is_written_reads_as_the_same(microseconds: int) -> None:
-    assert duration(duration_text(microseconds / 10**6)) == pytest.approx(microseconds / 10**6, abs=1e-6)
+    assert read_duration(duration_text(microseconds / 10**6)) == pytest.approx(microseconds / 10**6, abs=1e-6)
 
 
 @QUICK

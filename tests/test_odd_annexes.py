@@ -13,7 +13,7 @@ import pytest
 from smeg.documents.annex_readers import READERS
 from smeg.model.settings.tag_merging import write_tags
 from smeg.model.settings.tags import member_setting_name
-from smeg.names.zone_meshes import SHORT_LABEL, TEST_LABEL_PREFIX
+from smeg.names.zone_meshes import CHECK_LABEL_PREFIX, SHORT_LABEL
 from smeg.rules.signed_rules import unpack
 from smeg.untrusted_json import MAX_DEPTH, parse_json
 from tests.helpers.odd_annexes import RULES, MeshWithLiar, odd_bodies
@@ -41,7 +41,7 @@ def example(mesh: MeshWithLiar, declared: str) -> tuple[str, bytes]:
 
 def test_every_label_has_a_declared_reader() -> None:
     labels = {label for text in CORES.values() for label in re.findall(r'^\w*LABEL(?:_PREFIX)? = "(.+)"', text, re.M)}
-    dns_labels = {SHORT_LABEL, TEST_LABEL_PREFIX}
+    dns_labels = {SHORT_LABEL, CHECK_LABEL_PREFIX}
     assert labels - dns_labels - READERS.keys() == {"paper:"}, "only the body of this annex is a document"
 
 

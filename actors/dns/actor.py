@@ -17,7 +17,7 @@ from collections.abc import Iterable
 from ipaddress import IPv4Address, IPv6Address
 from pathlib import Path
 
-from actors.dns.forwarded_queries import ExternalQueries
+from actors.dns.forwarded_queries import ForwardedQueries
 from actors.dns.name_check import NameCheck, Probe
 from actors.dns.short_names import ShortNameManager
 from actors.runtimes.address import ActorKind
@@ -102,7 +102,7 @@ class DnsActor(Actor):
         self._registered_zone_version = 0
         self._zone = Zone(addresses, tuple(zone.split(".")))
         self._responder = Responder(self._zone)
-        self._forwarded = ExternalQueries(upstream, self._bound_endpoints)
+        self._forwarded = ForwardedQueries(upstream, self._bound_endpoints)
         self._non_zone_query_count = 0
         manager = ShortNameManager(self, self._zone, short_names_path, overrules_resolver=False, is_metered=is_metered)
         self._short_names = _ShortNames(manager, self._zone)
@@ -194,7 +194,7 @@ class DnsActor(Actor):
     def _serve(self, now: float) -> None:
         self._forwarded.forwarder.receive(now)
         for server in self._servers.values():
-            for query in server.receive(self._zone.allows_client, now):
+            for query in server.receive(self._zone.allows_queries_from, now):
                 is_own = query.client.is_loopback or query.client == server.address
                 self._answer(query, ThisHost(self._zone) if is_own else OtherMember(self._zone), now)
 
@@ -262,7 +262,7 @@ class DnsActor(Actor):
         zone = self._zone
         return {
             domain: Probe(zone.started[mesh].networks)
-            for label, mesh in zone.mesh_ids().items()
+            for label, mesh in zone.mesh_ids_by_label().items()
             for domain in (".".join((label, *zone.apex)), *zone.external.domains(mesh))
         }
 

@@ -19,8 +19,8 @@ from actors.runtimes.base import Actor
 from actors.runtimes.runtime import Runtime
 from smeg import messages as m
 from smeg.core import Message
-from smeg.edges.dns.dns_forwarder import DnsForwarder, OnAnswer, is_refused, is_resolved
-from smeg.edges.dns.nameservers import Server, libc_resolvers
+from smeg.edges.dns.dns_forwarder import DnsForwarder, OnAnswer, is_conclusive, is_refused
+from smeg.edges.dns.nameservers import Server, libc_servers
 from smeg.edges.serving.dns_server import ReceivedQuery
 from smeg.edges.serving.exit_dns import ExitDnsListener, PendingQueries
 from smeg.errors import Problem
@@ -50,7 +50,7 @@ class ContainerDnsActor(Actor):
         zone: str,
         upstream: Sequence[Server] = (),
         port: int = DNS_PORT,
-        resolvers: Callable[[], Sequence[Server]] = libc_resolvers,
+        resolvers: Callable[[], Sequence[Server]] = libc_servers,
     ) -> None:
         super().__init__(runtime)
         self._upstream = upstream
@@ -155,7 +155,7 @@ class ContainerDnsActor(Actor):
         def finish(answer: bytes | None) -> None:
             if isinstance(to, ToResolvers):
                 answered_at = self.runtime.now()
-                self._resolver_health.record(to.query, is_resolved(answer), now, answered_at, is_refused(answer))
+                self._resolver_health.record(to.query, is_conclusive(answer), now, answered_at, is_refused(answer))
             for receiver in self._in_flight.pop(key):
                 receiver(answer)
 
@@ -166,6 +166,6 @@ class ContainerDnsActor(Actor):
         if isinstance(to, ToUpstream):
             # None means that a query is not bound to an interface.
             interface_by_server: dict[Server, str | None] = dict.fromkeys(self._upstream)
-            self._forwarder.ask_by_links(interface_by_server, to.query, raw, tcp, finish, now)
+            self._forwarder.ask_via_interfaces(interface_by_server, to.query, raw, tcp, finish, now)
         else:
             self._forwarder.ask(to.query, raw, tcp, finish, now)

@@ -26,8 +26,8 @@ from smeg.core import Message
 from smeg.documents.addresses import node_id, overlay_address
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import node_key
-from smeg.edges.dns.dns_forwarder import DnsForwarder, OnAnswer, is_refused, is_resolved
-from smeg.edges.dns.nameservers import PORT, Server, libc_resolvers
+from smeg.edges.dns.dns_forwarder import DnsForwarder, OnAnswer, is_conclusive, is_refused
+from smeg.edges.dns.nameservers import PORT, Server, libc_servers
 from smeg.edges.netlink.route_lookup import look_up
 from smeg.edges.serving.exit_dns import ExitDnsListener, PendingQueries, RedirectedQuery
 from smeg.edges.serving.tcp_server import Address
@@ -72,7 +72,7 @@ class ExitDnsActor(Actor):
         node: str,
         zone: str,
         port: int = DNS_PORT,
-        resolvers: Callable[[], Sequence[Server]] = libc_resolvers,
+        resolvers: Callable[[], Sequence[Server]] = libc_servers,
         is_exit: bool = True,
         device_server: Server | None = None,
     ) -> None:
@@ -262,7 +262,7 @@ class ExitDnsActor(Actor):
         return self._hidden[visible]
 
     def _record_health(self, health: UpstreamHealth, query: Query, asked_at: float, answer: bytes | None) -> None:
-        health.record(query, is_resolved(answer), asked_at, self.runtime.now(), is_refused(answer))
+        health.record(query, is_conclusive(answer), asked_at, self.runtime.now(), is_refused(answer))
 
     def _public_server(self, received: RedirectedQuery) -> Server | None:
         """The query's original destination, if the users of this exit node may reach it and it is not this host."""

@@ -13,7 +13,7 @@ from functools import partial
 import dns.message
 import dns.rcode
 
-from smeg.edges.dns.dns_forwarder import DnsForwarder, OnAnswer, is_resolved
+from smeg.edges.dns.dns_forwarder import DnsForwarder, OnAnswer, is_conclusive
 from smeg.edges.dns.nameservers import Server
 from smeg.edges.dns.upstream import Upstream, UpstreamReader, is_on_this_host, is_upstream_known
 from smeg.edges.serving.dns_server import ReceivedQuery
@@ -48,10 +48,10 @@ class _FanOut:
         is_noerror = answer is not None and rcode_of(answer) is dns.rcode.NOERROR
         if not self._is_done and (is_noerror or len(self._answers) == self._count):
             self._is_done = True
-            self._done(answer if is_noerror else next(filter(is_resolved, self._answers), answer))
+            self._done(answer if is_noerror else next(filter(is_conclusive, self._answers), answer))
 
 
-class ExternalQueries:
+class ForwardedQueries:
     def __init__(self, configured: Collection[Server], own: Callable[[], Collection[Server]]) -> None:
         """`configured` is the key `dnsUpstream`. `own` returns this daemon's DNS addresses, which are never asked."""
         self.forwarder = DnsForwarder(resolvers=lambda: ())
@@ -112,7 +112,7 @@ class ExternalQueries:
         asked = [scope for scope in scopes if not scope.demands_tls]
 
         def finish(answer: bytes | None) -> None:
-            if not is_resolved(answer):
+            if not is_conclusive(answer):
                 failure = self._no_answer_problem(asked) if asked else _no_server_problem(upstream, scopes)
                 if failure is not None:
                     self._failure, self._shown_until = failure, now + FAILURE_SHOWN_SECONDS
@@ -123,7 +123,7 @@ class ExternalQueries:
             finish(None)
         fan_out = _FanOut(len(asked), finish)
         for scope in asked:
-            self.forwarder.ask_by_links(scope.servers, to.query, received.raw, received.tcp, fan_out.collect, now)
+            self.forwarder.ask_via_interfaces(scope.servers, to.query, received.raw, received.tcp, fan_out.collect, now)
 
     def _no_answer_problem(self, asked: list[Scope]) -> Problem | None:
         """None if only the network's own servers were asked, because those fail whenever the host is offline."""

@@ -23,7 +23,7 @@ from smeg.edges.dns.short_names import Network
 from smeg.edges.netlink.host_routes import RoutedIpv4
 from smeg.errors import LocalError, Problem
 from smeg.model.settings.dns_records import DnsRecord
-from smeg.names.hosts_file import usable, without_addresses_in
+from smeg.names.hosts_file import without_addresses_in, writable_addresses
 from smeg.names.short_names import Assignment
 from smeg.names.zone import Zone
 from smeg.schedule import Schedule
@@ -42,7 +42,7 @@ def _overlapping_networks(networks: Iterable[Network], routed: list[IPv4Network]
 
 
 class HostsActor(Actor):
-    kind = ActorKind.HOSTS
+    kind = ActorKind.ETC_HOSTS
 
     def __init__(
         self, runtime: Runtime, short_names_path: Path, path: str, zone: str = "smeg", is_metered: bool = False
@@ -124,8 +124,8 @@ class HostsActor(Actor):
     def _write_if_changed(self, assignment: Assignment, now: float) -> bool:
         """Returns False if another program has the file open. Raises `LocalError`."""
         overlapping = _overlapping_networks(self._zone.zones_by_network(), self._routed.networks())
-        # Unlike `version`, `revision` also counts the updates that change no DNS answer.
-        inputs = (self._zone.revision, assignment, overlapping, self._file.fingerprint())
+        # Unlike `version`, `state_stamp` also counts the updates that change no DNS answer.
+        inputs = (self._zone.state_stamp, assignment, overlapping, self._file.fingerprint())
         if inputs == self._written_inputs:
             return True
         is_written = self._write_names(assignment, overlapping, now)
@@ -138,7 +138,9 @@ class HostsActor(Actor):
     def _after_write(self, assignment: Assignment, overlapping: list[Network], now: float) -> None:
         fqdns = {name for name, _ in self._zone.fqdn_entries()}
         records = self._zone.all_dns_records()
-        addressable = [(mesh, each) for mesh, each in records if usable(mesh.addresses_of(each.target), overlapping)]
+        addressable = [
+            (mesh, each) for mesh, each in records if writable_addresses(mesh.addresses_of(each.target), overlapping)
+        ]
         # A record outside the mesh zone is in the file only if it has an FQDN entry.
         in_file = [(mesh.id, each) for mesh, each in addressable if not each.is_external or each.base in fqdns]
         self._written_records = frozenset(in_file)
@@ -149,7 +151,7 @@ class HostsActor(Actor):
     def _probes(self, overlapping: list[Network]) -> dict[str, Probe]:
         """One test name for each mesh. This node's own name is preferred, because a failed lookup may leak upstream."""
         zone, probes = self._zone, {}
-        ids, apex = zone.mesh_ids(), ".".join(zone.apex)
+        ids, apex = zone.mesh_ids_by_label(), ".".join(zone.apex)
         for label, mesh_label, addresses in without_addresses_in(overlapping, zone.host_entries()):
             mesh, domain = zone.started[ids[mesh_label]], f"{mesh_label}.{apex}"
             if domain not in probes or str(addresses[0]) == mesh.own_address:
@@ -164,8 +166,8 @@ class HostsActor(Actor):
         return [*self._short_names.report(clashes), m.DomainsApplied(self.kind.value, self._zone.external.accepted)]
 
     def _write_names(self, assignment: Assignment, overlapping: list[Network], now: float) -> bool:
-        zones, ids = self._zone.zones_by_network(), self._zone.mesh_ids()
-        fqdns = [(name, usable(addresses, overlapping)) for name, addresses in self._zone.fqdn_entries()]
+        zones, ids = self._zone.zones_by_network(), self._zone.mesh_ids_by_label()
+        fqdns = [(name, writable_addresses(addresses, overlapping)) for name, addresses in self._zone.fqdn_entries()]
         entries = without_addresses_in(overlapping, self._zone.host_entries())
         owners = {(name.label, name.mesh) for name in assignment.assigned.values()}
         # The first entry with a host label gets it as its short name, so the owners come first.

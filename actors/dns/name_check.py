@@ -19,7 +19,7 @@ from smeg.edges.dns.host_resolver import addresses_of, name_sources, settings_fi
 from smeg.edges.dns.local_servers import dns_sockets
 from smeg.names.dns_messages import query_name
 from smeg.names.resolver_checks import RANDOM_BYTES, ResolverChecks, dns_failure, hosts_file_failure
-from smeg.names.zone_meshes import TEST_LABEL_PREFIX, dotted
+from smeg.names.zone_meshes import CHECK_LABEL_PREFIX, dotted
 from smeg.schedule import Schedule
 
 POLL_INTERVAL = 4.0
@@ -76,7 +76,7 @@ class NameCheck:
         name = dotted(query_name(raw))
         if self._running is not None and self._running.name == f"{name}.":
             self._running.has_arrived = True
-        elif not name.startswith(TEST_LABEL_PREFIX):
+        elif not name.startswith(CHECK_LABEL_PREFIX):
             self._checks.note_query(name)
 
     def act(self, schedule: Schedule) -> None:
@@ -104,7 +104,7 @@ class NameCheck:
 
     def _start(self, domain: str, probe: Probe) -> None:
         # The final dot keeps the resolver from trying its search domains.
-        name = probe.name_in_file or f"{TEST_LABEL_PREFIX}{secrets.token_hex(RANDOM_BYTES)}.{domain}."
+        name = probe.name_in_file or f"{CHECK_LABEL_PREFIX}{secrets.token_hex(RANDOM_BYTES)}.{domain}."
         lookup = self._running = _Lookup(domain, probe, name)
 
         def look_up() -> None:

@@ -12,7 +12,7 @@ from pathlib import Path
 from actors.runtimes.base import Actor
 from smeg import messages as m
 from smeg.edges.disk.short_names_file import read_bindings, write_bindings
-from smeg.edges.dns.short_names import ShortNames
+from smeg.edges.dns.short_names import LabelLookups
 from smeg.errors import LocalError, Problem
 from smeg.names.short_names import Assignment, MemberName, ShortNameOwners
 from smeg.names.zone import Zone
@@ -35,7 +35,7 @@ class ShortNameManager:
         self._zone = zone
         self._path = path
         self._serves_dns = serves_dns
-        self._lookups = ShortNames(lambda: actor.address.tell(m.HostnameResolved()), is_metered=is_metered)
+        self._lookups = LabelLookups(lambda: actor.address.tell(m.HostnameResolved()), is_metered=is_metered)
         self._saved_bindings: dict[str, str] = {}
         try:
             self._saved_bindings = read_bindings(path)
@@ -51,9 +51,9 @@ class ShortNameManager:
     def decide(self, now: float) -> Assignment:
         """The assignment for the zone's current members. It is cached, and its bindings are saved when they change."""
         is_current = self._owners.is_settled and self._save_problem is None and self._lookups.is_current(now)
-        if self._assigned_revision != self._zone.revision or not is_current:
+        if self._assigned_revision != self._zone.state_stamp or not is_current:
             self._assignment = self._recompute(now)
-            self._assigned_revision = self._zone.revision
+            self._assigned_revision = self._zone.state_stamp
         return self._assignment
 
     def report(self, clashes: Iterable[m.ShortNameClash]) -> list[m.ShortNamesDecided]:
@@ -72,7 +72,7 @@ class ShortNameManager:
 
     def _recompute(self, now: float) -> Assignment:
         zone = self._zone
-        apex, ids = ".".join(zone.apex), zone.mesh_ids()
+        apex, ids = ".".join(zone.apex), zone.mesh_ids_by_label()
         entries, mesh_networks = list(zone.host_entries()), zone.zones_by_network()
         names = [MemberName(label, ids[mesh], f"{label}.{mesh}.{apex}") for label, mesh, _ in entries]
         labels = {name.label for name in names}

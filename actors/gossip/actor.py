@@ -46,7 +46,7 @@ REPORT_INTERVAL = 2.0
 QUIET_REPORT_INTERVAL = 10.0
 """Seconds between two reports of the counters: in general, and while only UDP heartbeats arrive."""
 LIMITS = Limits()
-CLIENT_LIMITS = replace(LIMITS, keepalive=30.0, user_timeout=1.5)
+UNDIALLABLE_LIMITS = replace(LIMITS, keepalive=30.0, user_timeout=1.5)
 """For a node that cannot be dialled. If its NAT mapping times out, its peers' heartbeats stop, and it pings the peers.
 The kernel aborts the unacknowledged connections 1.5 s later, and the node dials again."""
 
@@ -61,7 +61,7 @@ class GossipActor(Actor):
         self._own = node_key(keys.identity)
         self._own_curve = x25519_public(keys.curve)
         self._limits = limits
-        self._fast_keepalive = limits.keepalive == CLIENT_LIMITS.keepalive
+        self._fast_keepalive = limits.keepalive == UNDIALLABLE_LIMITS.keepalive
         self._random = runtime.random(self.name)
         self._address_book = AddressBook()
         self._links = LinkStatus(self._address_book, self._random)
@@ -105,7 +105,7 @@ class GossipActor(Actor):
 
     def _update_watched_descriptors(self) -> None:
         always = self.transport.descriptor(), self._tunnels.descriptor, *self._addresses.descriptors
-        self.address.watch(always if self._heartbeats.is_polled else (*always, self._heartbeats.descriptor))
+        self.address.watch(always if self._heartbeats.reads_after_sending else (*always, self._heartbeats.descriptor))
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:
         interruption = self._interruptions.note_wake_up(now, self.next_deadline(), suspended_seconds())
@@ -130,7 +130,7 @@ class GossipActor(Actor):
             case m.SendToKeyHolders():
                 self.outbox.send_on_all_connections(message, now)
             case m.CatchUp():
-                self._barriers.ask(message)
+                self._barriers.add_barrier(message)
             case m.MonitoredMembers():
                 self.transport.close_stalled(self._links.monitored.set_monitored(message), now)
             case m.IsolationChanged():
@@ -173,7 +173,7 @@ class GossipActor(Actor):
         self._send_batch(now)
         is_deadline_far = now + TIMER_SLACK < (self.next_deadline() or now)
         if not self._needs_act and is_deadline_far and not self._has_backlog():
-            return self._heartbeats.read(self.transport, now) if self._heartbeats.is_polled else []
+            return self._heartbeats.read(self.transport, now) if self._heartbeats.reads_after_sending else []
         # Read before `act`, so that an attempt whose answer has arrived does not time out.
         out = self._read_and_send(now)
         self._needs_act = False
@@ -214,7 +214,7 @@ class GossipActor(Actor):
         for curve, former in before.items():
             current = self._address_book.endpoints_of(curve)
             if former and current and current != former and (resolved := self.outbox.resolve(current, now)):
-                self.transport.moved(curve, resolved, now)
+                self.transport.update_endpoints(curve, resolved, now)
 
     def _adapt_to_role(self, now: float) -> None:
         """A client polls for heartbeats instead of waking up for each. A node behind NAT uses TCP keepalives, to notice
@@ -223,13 +223,13 @@ class GossipActor(Actor):
             return
         is_metered = self._address_book.is_metered(self._own)
         should_poll = is_client and not is_metered
-        if self._heartbeats.is_polled != should_poll:
-            self._heartbeats.is_polled = should_poll
+        if self._heartbeats.reads_after_sending != should_poll:
+            self._heartbeats.reads_after_sending = should_poll
             self._update_watched_descriptors()
         fast = self._address_book.is_undiallable(self._own) and not is_metered
         if fast != self._fast_keepalive:
             self._fast_keepalive = fast
-            self.transport.set_keepalive(CLIENT_LIMITS if fast else LIMITS, now)
+            self.transport.set_keepalive(UNDIALLABLE_LIMITS if fast else LIMITS, now)
 
     def _listen(self, message: m.ListenAt) -> Iterable[Message]:
         self._listen_problem = None
@@ -268,7 +268,7 @@ class GossipActor(Actor):
     def _send_batch(self, now: float) -> None:
         for message in self._queue.take(self._limits.batch) if self._queue else ():
             if isinstance(message, m.Spread):
-                all_sent_by_udp = self.outbox.spread(message, now)
+                all_sent_by_udp = self.outbox.send_to_many(message, now)
                 self._needs_act |= not all_sent_by_udp
             else:
                 self._needs_act = True
@@ -304,7 +304,7 @@ class GossipActor(Actor):
         if inbound.arrived_at is not None:
             received = replace(received, arrived_at=inbound.arrived_at)
         if received.sender is not None:
-            self._barriers.heard(received.mesh, received.sender, inbound.arrived_at or now)
+            self._barriers.note_heard(received.mesh, received.sender, inbound.arrived_at or now)
         match received.channel:
             case m.Channel.TUNNEL:
                 if received.sender is not None:

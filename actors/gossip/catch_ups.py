@@ -36,10 +36,10 @@ class FlushBarriers:
     def has_pending(self) -> bool:
         return bool(self._barriers)
 
-    def ask(self, message: m.CatchUp) -> None:
+    def add_barrier(self, message: m.CatchUp) -> None:
         self._barriers[message.mesh] = _Barrier(message.asked_at, self._queue.last_number)
 
-    def heard(self, mesh: str, member: NodeKey, arrived_at: float) -> None:
+    def note_heard(self, mesh: str, member: NodeKey, arrived_at: float) -> None:
         self._last_heard.setdefault(mesh, {})[member] = arrived_at
 
     def after_send(self, connections: int, now: float) -> None:

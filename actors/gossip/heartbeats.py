@@ -34,7 +34,7 @@ class UdpHeartbeats:
         self._read_limit = TokenBucket(MAX_READS_PER_SECOND, MAX_READS_PER_SECOND)
         self.paused_until: float | None = None
         """Set while reads are batched: the monotonic time at which the actor has to call `read`."""
-        self.is_polled = False
+        self.reads_after_sending = False
         """Whether the actor ignores `descriptor`, and calls `read` whenever it has sent a heartbeat."""
         self._read_at = 0.0
 
@@ -68,7 +68,7 @@ class UdpHeartbeats:
         for each in datagrams:
             transport.mark_used(each.curve, now)
             # The wall clock may have jumped, but the datagram cannot be older than the last reading.
-            arrived_at = min(now, max(self._read_at, now - each.age)) if self.is_polled else None
+            arrived_at = min(now, max(self._read_at, now - each.age)) if self.reads_after_sending else None
             shared_mesh = None
             for hashed, beat in each.beats:
                 if hashed in meshes and (sender := self._address_book.holder(meshes[hashed], each.curve)) is not None:

@@ -67,7 +67,7 @@ class Outbox:
         else:
             self._transmit(target.curve, message)
 
-    def spread(self, message: m.Spread, now: float) -> bool:
+    def send_to_many(self, message: m.Spread, now: float) -> bool:
         """Send to several members. Returns whether all of them got the message by UDP."""
         connected: list[bytes] = []
         datagrams = 0
@@ -84,7 +84,7 @@ class Outbox:
             else:
                 connected.append(target.curve)
         if connected:
-            self.transport.spread(connected, message.mesh, message.channel.value, message.payload)
+            self.transport.send_to_many(connected, message.mesh, message.channel.value, message.payload)
         return datagrams == len(message.to)
 
     def send_on_all_connections(self, message: m.SendToKeyHolders, now: float) -> None:

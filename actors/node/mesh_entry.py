@@ -100,7 +100,7 @@ class MeshEntry(Struct):
     ended: EndedMesh | None = None
     """The record of `problem` that the Store saves for `status`. None if the mesh was never established."""
     retry_at: float = 0.0
-    """The earliest time to read the mesh again, while `is_waiting`."""
+    """The earliest time to read the mesh again, while `is_waiting_to_load`."""
 
     def advance(self, event: MeshEvent) -> bool:
         """Take the transition for `event`. Returns whether the current phase has one."""
@@ -125,11 +125,11 @@ class MeshEntry(Struct):
         return self.phase in _PAUSED
 
     @property
-    def is_waiting(self) -> bool:
+    def is_waiting_to_load(self) -> bool:
         return self.phase in _WAITING_TO_LOAD
 
     @property
-    def is_restarting(self) -> bool:
+    def is_waiting_or_loading(self) -> bool:
         return self.phase in _WAITING_TO_LOAD + _LOADING
 
     @property
@@ -155,7 +155,7 @@ class MeshEntry(Struct):
         state = "joining" if self.progress is MeshProgress.JOINING else "starting"
         if self.is_paused:
             state = "paused"
-        elif self.is_restarting:
+        elif self.is_waiting_or_loading:
             state = "restarting"
         return m.MeshAnnounced(self.stored.id, self.stored.name, state)
 

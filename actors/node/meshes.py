@@ -38,7 +38,7 @@ from smeg.schedule import Schedule
 _NO_INTERFACE, _NO_PORT = "", 0
 MAX_MESHES = 64
 PORTS_TRIED = 16
-LOAD_RETRY = 5.0
+LOAD_RETRY_SECONDS = 5.0
 END_SHOWN_FOR = 7 * DAY
 """Seconds for which `status` shows why a membership has ended. A node in no mesh shows it until it joins one."""
 
@@ -63,7 +63,7 @@ class Meshes(dict[str, MeshEntry]):
         self._check_not_paused()
         if entry.progress is not MeshProgress.STARTED or entry.is_ending:
             raise LocalError("mesh-not-ready", f"{entry.stored.name} is starting or stopping", "try again soon")
-        if entry.is_restarting:
+        if entry.is_waiting_or_loading:
             raise LocalError("mesh-not-ready", f"{entry.stored.name} is being restarted", "try again soon")
         return entry
 
@@ -179,7 +179,7 @@ class Meshes(dict[str, MeshEntry]):
     def load_failed(self, mesh: str, now: float) -> None:
         entry = self.get(mesh)
         if entry is not None and entry.advance(MeshEvent.LOAD_FAILED):
-            entry.retry_at = now + LOAD_RETRY
+            entry.retry_at = now + LOAD_RETRY_SECONDS
 
     def loaded(self, stored: StoredMesh) -> None:
         entry = self.get(stored.id)
@@ -288,7 +288,7 @@ class Meshes(dict[str, MeshEntry]):
                 self._remove_interface(entry, entry.deadline)
             if not self._supervisor.have_ended(entry.slots):
                 continue
-            if entry.is_waiting and not schedule.is_due(entry.retry_at):
+            if entry.is_waiting_to_load and not schedule.is_due(entry.retry_at):
                 continue
             has_new_phase = entry.advance(MeshEvent.ACTORS_ENDED)
             if is_taken_down:

@@ -59,7 +59,7 @@ def _enabled_actors(config: Config, runtime: Runtime) -> dict[ActorKind, Optiona
         metrics = (ip_address(endpoint.host), endpoint.port or 0)
         actors[ActorKind.METRICS] = OptionalActor(lambda _: MetricsActor(runtime, *metrics), depends_on=metrics)
     if config.hosts_file or (config.dns_address and config.dns_resolved and config.has_interfaces):
-        actors[ActorKind.HOSTS] = _hosts_actor(runtime, config)
+        actors[ActorKind.ETC_HOSTS] = _hosts_actor(runtime, config)
     if config.has_interfaces:
         actors[ActorKind.HOST] = OptionalActor(lambda _: HostActor(runtime, host_settings(config), config.state_dir))
         actors[ActorKind.EXIT_DNS] = _exit_dns_actor(runtime, config)

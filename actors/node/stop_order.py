@@ -29,7 +29,7 @@ STAGES: tuple[tuple[tuple[ActorKind, ...], float], ...] = (
             ActorKind.PORT_MAPPING,
             ActorKind.DNS,
             ActorKind.METRICS,
-            ActorKind.HOSTS,
+            ActorKind.ETC_HOSTS,
         ),
         # Removing the rules from firewalld takes several commands, and each takes seconds on a slow machine.
         20.0,

@@ -20,7 +20,7 @@ class ActorKind(StrEnum):
     PORT_MAPPING = "port-mapping"
     DNS = "dns"
     METRICS = "metrics"
-    HOSTS = "hosts"
+    ETC_HOSTS = "hosts"
     HOST = "exit"
     """`status` and the metrics keep the name that this actor had in release 1.2."""
     EXIT_DNS = "exit-dns"

@@ -19,9 +19,9 @@ Slot = tuple[ActorKind, str]
 MESH_ACTORS = (ActorKind.WIREGUARD_DEVICE, ActorKind.PATHS, ActorKind.MEMBERSHIP, ActorKind.HEARTBEAT, ActorKind.MESH)
 """The actors that every mesh has, in the order in which they are started."""
 
-_ZONE_LISTENERS = (ActorKind.DNS, ActorKind.HOSTS, ActorKind.EXIT_DNS, ActorKind.CONTAINER_DNS)
+_ZONE_LISTENERS = (ActorKind.DNS, ActorKind.ETC_HOSTS, ActorKind.EXIT_DNS, ActorKind.CONTAINER_DNS)
 """The actors that keep a copy of the meshes' DNS zone."""
-NAME_SERVICES = (ActorKind.DNS, ActorKind.HOSTS)
+NAME_SERVICES = (ActorKind.DNS, ActorKind.ETC_HOSTS)
 """The actors that provide name resolution to this host."""
 
 LISTENERS: Mapping[type[Message], tuple[ActorKind, ...]] = {

@@ -66,7 +66,7 @@ class ValueType:
 
 def seconds(text: str) -> Seconds:
     """For example `5s`, `250 ms`, `1h30m` or `7d`. A bare 0 needs no unit."""
-    value = notation.duration(text)
+    value = notation.read_duration(text)
     if value > MAX_DURATION:
         raise ValueError(f"{short_repr(text)} is longer than 30 days")
     return Seconds(value)
@@ -90,7 +90,7 @@ def share(text: str) -> Share:
 
 
 def count(text: str) -> Count:
-    value = notation.whole_number(text)
+    value = notation.read_whole_number(text)
     if not 0 <= value <= MAX_COUNT:
         raise ValueError(f"{short_repr(text)} is not from 0 to {MAX_COUNT}")
     return Count(value)
@@ -98,14 +98,14 @@ def count(text: str) -> Count:
 
 def mebibytes(text: str) -> Mebibytes:
     """For example `100 MiB` or `2 GB`. A number alone means MiB."""
-    value = ceil(notation.size(text, MIB) / MIB)
+    value = ceil(notation.read_size(text, MIB) / MIB)
     if value > MAX_COUNT:
         raise ValueError(f"{short_repr(text)} is more than {MAX_COUNT} MiB")
     return Mebibytes(value)
 
 
 def factor(text: str) -> Factor:
-    value = notation.number(text)
+    value = notation.read_number(text)
     if not 0.1 <= value <= 1000:
         raise ValueError(f"{short_repr(text)} is not a number from 0.1 to 1000")
     return Factor(value)

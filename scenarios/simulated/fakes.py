@@ -240,7 +240,7 @@ class LiteralUnderlay:
     def send_from_other_port(self, packet: bytes, endpoints: tuple[Endpoint, ...]) -> None:
         pass
 
-    def take_other_port_answers(self) -> list[tuple[Endpoint, bytes]]:
+    def take_other_port_replies(self) -> list[tuple[Endpoint, bytes]]:
         return []
 
     def send_echo(self, interface: str, to: IPv6Address, number: int, size: int) -> None:

@@ -9,7 +9,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping
 
 from smeg.documents.admin_documents import confirmation_part, seal_confirmation
-from smeg.documents.certificates import ALL_PREFIXES, Grant, new_countersignature, new_invite, new_node
+from smeg.documents.certificates import ALL_PREFIXES, Grant, certify_node, new_countersignature, new_invite
 from smeg.documents.certificates import Role as NodeRole
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey, Secret, new_secret, node_key
@@ -68,7 +68,7 @@ class MeshDocuments:
         """Sign a node's certificate for these public keys, and the founder's countersignature (the node's credential).
         `expires` is a Unix time, by default `LIFETIME` from now."""
         grant = Grant(role, self._prefixes, self._trusted, self._expires if expires is None else expires)
-        certificate = new_node(self.invite, self._seed, key, wireguard, curve, self._since, grant)
+        certificate = certify_node(self.invite, self._seed, key, wireguard, curve, self._since, grant)
         return certificate, new_countersignature(certificate, self.credential, self._since, self._founder)
 
     def confirm(self, members: Iterable[NodeKey]) -> Iterator[bytes]:

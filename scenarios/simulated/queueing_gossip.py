@@ -109,7 +109,7 @@ class QueueingGossip(SimulatedGossip):
             case m.Spread() | m.SendMember() | m.SendNonMember():
                 self._queue.put(message)
             case m.CatchUp():
-                self._catch_ups.ask(message)
+                self._catch_ups.add_barrier(message)
             case m.MembersChanged():
                 self._catch_ups.members_changed(message.mesh, message.with_hidden)
                 out = super().handle(message, now)
@@ -146,7 +146,7 @@ class QueueingGossip(SimulatedGossip):
             arrived_at = self._last_arrivals[received.curve]
             out.append(replace(received, arrived_at=arrived_at) if now > arrived_at + BACKLOG_SECONDS else received)
             if received.sender is not None:
-                self._catch_ups.heard(received.mesh, received.sender, arrived_at)
+                self._catch_ups.note_heard(received.mesh, received.sender, arrived_at)
         return out
 
     def _read_datagrams(self) -> list[Message]:

@@ -80,7 +80,7 @@ class InternetUnderlay(LiteralUnderlay):
     def open_port(self, port: int) -> WireGuardPort:
         return SimulatedPort(self._site.name, port, self._wireguard)
 
-    def take_other_port_answers(self) -> list[tuple[Endpoint, bytes]]:
+    def take_other_port_replies(self) -> list[tuple[Endpoint, bytes]]:
         found, self._answers = self._answers, []
         return found
 

@@ -16,7 +16,7 @@ from smeg import messages as m
 from smeg.answers.access.rules import RulesReport
 from smeg.answers.events.journal import MAX_EVENTS, Event, Journal
 from smeg.answers.members.rows import device_rows, member_rows, mesh_row, own_advertisements
-from smeg.answers.metrics.families import EventCounters, ProcessUsage, QueueStats, Readings, metrics_page
+from smeg.answers.metrics.families import EventCounters, ProcessUsage, QueueStats, Scrape, metrics_page
 from smeg.answers.names.dns_names import DnsNames, refresh_dns_names
 from smeg.answers.names.dns_records import NameServices, NamesReport
 from smeg.answers.names.short_names import clashes_of_others, fqdn_only_names, short_name_notes, unserved_short_names
@@ -26,7 +26,7 @@ from smeg.answers.paths.plan_reports import describe_interface, pending_operatio
 from smeg.answers.routes.exits import exit_status
 from smeg.answers.routes.forecast import forecast_routes
 from smeg.answers.routes.route_reports import RouteReports
-from smeg.answers.routes.withheld_offers import with_withdrawal_reasons, withheld_notes
+from smeg.answers.routes.withheld_offers import with_withheld_reasons, withheld_notes
 from smeg.answers.shared.lookup import Lookup, find_memberships, find_mesh
 from smeg.answers.shared.mesh_view import MeshView
 from smeg.answers.status.notes import general_notes, tcp_fallback_notes, unreachable_member_notes
@@ -304,7 +304,7 @@ class StatusCache:
         of_meshes = ((view, each) for view in views for each in problems_of([view.id]) if each not in daemon_wide)
         # The hint of a mesh's problem names the admins of that mesh.
         hinted = {problem: view.with_admin_hint(problem) for view, problem in of_meshes}
-        found = [with_withdrawal_reasons(hinted.get(each, each), views, self.node, self.policy) for each in reported]
+        found = [with_withheld_reasons(hinted.get(each, each), views, self.node, self.policy) for each in reported]
         for view in views:
             found += map(view.with_admin_hint, name_conflicts(view, self.node))
             found += self.names(view).notes()
@@ -322,7 +322,7 @@ class StatusCache:
 
     def metrics(self, now: float, queues: Mapping[str, QueueStats], process: ProcessUsage) -> str:
         status, views = self.status(None, now), self.meshes.values()
-        return metrics_page(Readings(self.node, status, views, self._counters, self._gossip_counters, queues, process))
+        return metrics_page(Scrape(self.node, status, views, self._counters, self._gossip_counters, queues, process))
 
 
 def _gossip_status(port: int, counters: Mapping[str, int]) -> GossipStatus:

@@ -21,7 +21,7 @@ from smeg.commands.values import Constraints, InMesh
 from smeg.errors import LocalError
 from smeg.interface.wg_quick import wg_quick
 from smeg.steps.device_warnings import default_endpoint_warning
-from smeg.steps.devices import NewClient, NewFiles, new_device, new_static_client
+from smeg.steps.devices import NewDeviceFields, NewFiles, new_device, new_static_device
 
 router = APIRouter()
 
@@ -31,7 +31,7 @@ class NewDevice(ExpiringDeviceArguments, QrOption):  # A request. Its name is re
     """DNS servers for the device."""
 
 
-class CreatedDevice(NewClient, Configuration, QrField):
+class CreatedDevice(NewDeviceFields, Configuration, QrField):
     """The new device, with its configuration file."""
 
 
@@ -39,7 +39,7 @@ class CreatedDevice(NewClient, Configuration, QrField):
 def add_static_device(daemon: Daemon, arguments: NewDevice) -> CreatedDevice:
     """Add a device as `export --static` does, without names. The answer has the only copy of its private key."""
     mesh, name, expires = arguments["mesh"], arguments["name"], arguments.get("expires")
-    with new_static_client(daemon.ask, mesh, name, expires, arguments.get("dns", ())) as (client, text):
+    with new_static_device(daemon.ask, mesh, name, expires, arguments.get("dns", ())) as (client, text):
         return {**client, "configuration": text, **qr_field(arguments, text)}
 
 

@@ -23,14 +23,14 @@ from smeg.commands.values import Constraints, ValueFormat
 from smeg.config.values import granted_prefix, label, normalised_text, tag
 from smeg.dns_labels import LABEL_RULE
 from smeg.documents.pasted_tokens import extract_token
-from smeg.documents.profile import MAX_DESCRIPTION_BYTES, MAX_TEXT, MAX_TEXTS
+from smeg.documents.profile import MAX_ATTRIBUTE_BYTES, MAX_ATTRIBUTES, MAX_DESCRIPTION_BYTES
 from smeg.errors import LocalError
 from smeg.local.codes.short_codes import is_code
 from smeg.model.addressing.ipv4 import parse_mesh_network
 from smeg.model.routes.local_shares import read_network
 from smeg.model.settings.tags import MAX_TAGS
 from smeg.replacing import replace
-from smeg.rules.parser import MAX_TEXT as MAX_RULES_TEXT
+from smeg.rules.parser import MAX_ATTRIBUTE_BYTES as MAX_RULES_TEXT
 from smeg.steps.ipv4 import NO_IPV4
 from smeg.steps.joining import MAX_TOKEN
 
@@ -114,9 +114,9 @@ def _token_or_code(text: str) -> str:
     return text if is_code(text) else extract_token(text)
 
 
-INTEGER = FromText(notation.whole_number, "[0-9]{1,9}")
-SECONDS = FromText(notation.seconds, f"[0-9]{{1,9}}(\\.[0-9]{{1,6}})?|{notation.DURATION_PATTERN}")
-DURATION = FromText(lambda text: round(notation.seconds(text)), f"[0-9]{{1,9}}|{notation.DURATION_PATTERN}")
+INTEGER = FromText(notation.read_whole_number, "[0-9]{1,9}")
+SECONDS = FromText(notation.read_seconds, f"[0-9]{{1,9}}(\\.[0-9]{{1,6}})?|{notation.DURATION_PATTERN}")
+DURATION = FromText(lambda text: round(notation.read_seconds(text)), f"[0-9]{{1,9}}|{notation.DURATION_PATTERN}")
 Label = Annotated[str, FromText(_dns_label)]
 """A name, possibly in Unicode, converted to a DNS label."""
 Alias = Annotated[str, FromText(lambda text: _dns_label(text) if text.strip() else "")]
@@ -135,7 +135,9 @@ _TYPE_BY_FORMAT: Mapping[ValueFormat, Any] = {
     "alias": Alias,
     "description": Annotated[str, Field(max_length=MAX_DESCRIPTION_BYTES)],
     "service name": Annotated[str, _SERVICE_LIMITS, AfterValidator(_service)],
-    "txt attributes": Annotated[list[Annotated[str, Field(max_length=MAX_TEXT)]], Field(max_length=MAX_TEXTS)],
+    "txt attributes": Annotated[
+        list[Annotated[str, Field(max_length=MAX_ATTRIBUTE_BYTES)]], Field(max_length=MAX_ATTRIBUTES)
+    ],
     "tags": Annotated[list[Annotated[str, FromText(partial(_dns_label, parse=tag))]], Field(max_length=MAX_TAGS)],
     "prefixes": Annotated[list[Annotated[str, AfterValidator(_prefix)]], Field(max_length=MAX_PREFIXES)],
     "subnet": Annotated[str, AfterValidator(_subnet)],

@@ -66,7 +66,7 @@ class Duration(click.types.IntParamType):
         self._may_be_zero = may_be_zero
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> int:
-        exact = parse_argument(notation.duration, value)
+        exact = parse_argument(notation.read_duration, value)
         if round(exact) < 1 and not (self._may_be_zero and exact == 0):
             self.fail(f"{value!r} is less than a second", param, ctx)
         if round(exact) > self._longest_seconds:

@@ -53,7 +53,9 @@ class Key(Struct, frozen=True):
         return self.max_values > 0 and self.type is not ROUTE_FILTER
 
 
-def number_in(low: int, high: int, parse: Callable[[str], float] = notation.whole_number, unit: str = "") -> ValueType:
+def number_in(
+    low: int, high: int, parse: Callable[[str], float] = notation.read_whole_number, unit: str = ""
+) -> ValueType:
     return ValueType(f"a whole number from {low} to {high}", integer(low, high, parse), unit)
 
 

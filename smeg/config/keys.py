@@ -51,7 +51,7 @@ from smeg.model.routes.exit_choice import CONTAINER_DNS
 from smeg.model.routes.load_balancing import MAX_WEIGHT
 from smeg.model.routes.route_policy import PrefixRule
 from smeg.model.routes.shares import MAX_SHARES
-from smeg.notation import size
+from smeg.notation import read_size
 from smeg.ports import DEFAULT_GOSSIP_PORT as DEFAULT_GOSSIP_PORT
 from smeg.ports import DEFAULT_WIREGUARD_PORT as DEFAULT_WIREGUARD_PORT
 from smeg.replacing import replace
@@ -146,7 +146,7 @@ class FileConfig:
         "changes. While another process has that port, the mesh uses a different one, which `status` shows.",
         restart=True)] = DEFAULT_WIREGUARD_PORT
     mtu: Annotated[int, Key(
-        number_in(MIN_MTU, MAX_MTU, size, "bytes"),
+        number_in(MIN_MTU, MAX_MTU, read_size, "bytes"),
         "The MTU of the WireGuard interfaces.",
     )] = 1420
     ipv4_address: Annotated[IPv4Address | None, Key(
@@ -168,7 +168,7 @@ class FileConfig:
         "Whether each tunnel in use gets a post-quantum preshared key.",
         restart=True)] = True
     keep_alive_wg: Annotated[int, Key(
-        ValueType("whole seconds from 0 to 65535", integer(0, 65535, notation.seconds), "seconds"),
+        ValueType("whole seconds from 0 to 65535", integer(0, 65535, notation.read_seconds), "seconds"),
         "The WireGuard keepalive of a client, which keeps its NAT mapping open. 0 means never.",
     )] = 25
 

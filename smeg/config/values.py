@@ -305,7 +305,7 @@ def probe_target(value: str | None) -> HostPort:
 def listening_endpoint(value: str | None) -> HostPort:
     """An endpoint to listen on: a port of 127.0.0.1, or a literal address and a port. `*` means every address."""
     if value and value.strip().isdecimal():
-        return HostPort("127.0.0.1", _check_range(notation.whole_number(value), 0, 65535))
+        return HostPort("127.0.0.1", _check_range(notation.read_whole_number(value), 0, 65535))
     text = normalised_text(value)
     with_host = re.sub(r"^\*?:(?=[0-9]+$)", "[::]:", text)  # `*:PORT` and `:PORT` become `[::]:PORT`.
     return _require_address_and_port(host_and_port(with_host, lowest_port=0), value)
@@ -345,7 +345,9 @@ def boolean(value: str | None) -> bool:
     return notation.read_boolean(normalised_text(value))
 
 
-def integer(low: int, high: int, read: Callable[[str], float] = notation.whole_number) -> Callable[[str | None], int]:
+def integer(
+    low: int, high: int, read: Callable[[str], float] = notation.read_whole_number
+) -> Callable[[str | None], int]:
     """A validator for an integer from `low` to `high`. `read` parses the text, and may accept units."""
 
     def check(value: str | None) -> int:
@@ -359,7 +361,7 @@ def integer(low: int, high: int, read: Callable[[str], float] = notation.whole_n
 
 def seconds(low: float, high: float) -> Check:
     """A validator for a duration. A bare number is in seconds."""
-    return lambda value: float(_check_range(notation.seconds(normalised_text(value)), low, high))
+    return lambda value: float(_check_range(notation.read_seconds(normalised_text(value)), low, high))
 
 
 def _check_range(number: _Number, low: float, high: float) -> _Number:

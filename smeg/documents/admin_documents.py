@@ -120,7 +120,7 @@ def seal_invite_revocation(
     token: TokenSummary | None = None,
 ) -> Document:
     """Revoke the invitation with this hash. Of the nodes that have joined with it, only `staying` stay."""
-    subject = remove_keys.cancellation_key(invite)
+    subject = remove_keys.invite_revocation_subject(invite)
     fields = per_admin_fields(subject, by, seed, serial=at, at=at, listed=key_prefixes(staying), invite=invite)
     return seal(Kind.REMOVE, mesh, fields | invite_fields(invite, closed=True) | token_fields(token), seed)
 
@@ -129,7 +129,7 @@ def seal_expired_tokens(
     mesh: str, by: Document, seed: Secret, serial: int, before: int, in_use: Iterable[bytes], at: int
 ) -> Document:
     """Of the invitations that expired before the time `before`, list those in use (at most `MAX_LIST_ENTRIES`)."""
-    subject = remove_keys.expired_tokens_key(by.hash, period_ending_at(before))
+    subject = remove_keys.expired_tokens_subject(by.hash, period_ending_at(before))
     fields = per_admin_fields(subject, by, seed, serial=serial, at=at, listed=in_use)
     return seal(Kind.REMOVE, mesh, {"expired": before, **fields}, seed)
 
@@ -137,7 +137,7 @@ def seal_expired_tokens(
 def seal_forgotten_records(mesh: str, by: Document, seed: Secret, records: Iterable[Record], at: int) -> Document:
     """Remove the dead nodes with these records (`ForgottenRecords`), at most `MAX_LIST_ENTRIES`."""
     listed = {record.hash[:PREFIX_BYTES] for record in records}
-    fields = per_admin_fields(remove_keys.forgotten_records_key(listed), by, seed, serial=at, at=at, listed=listed)
+    fields = per_admin_fields(remove_keys.forgotten_records_subject(listed), by, seed, serial=at, at=at, listed=listed)
     return seal(Kind.REMOVE, mesh, {"forgets": True, **fields}, seed)
 
 

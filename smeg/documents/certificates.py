@@ -15,7 +15,7 @@ from msgspec import Struct
 
 from smeg.argument_limits import MAX_USES
 from smeg.documents.addresses import mesh_id
-from smeg.documents.exchange_proofs import PROOF_BYTES, proves_keys
+from smeg.documents.exchange_proofs import PROOF_BYTES, is_valid_proof
 from smeg.documents.keys import KEY_BYTES, NodeKey, Secret, from_base64, node_key
 from smeg.documents.signing import Document, Fields, Kind, encode, seal
 from smeg.errors import RemoteError
@@ -154,7 +154,7 @@ class NodeCertificate(Struct, frozen=True):
     @property
     def proven(self) -> bool:
         """Whether `proof` shows that the node holds its WireGuard and CURVE keys."""
-        return proves_keys(self.proof, self.document.mesh, self.key, self.wireguard, self.curve)
+        return is_valid_proof(self.proof, self.document.mesh, self.key, self.wireguard, self.curve)
 
 
 class Countersignature(Struct, frozen=True):
@@ -193,7 +193,7 @@ def new_invite(
     return seal(Kind.INVITE, admin.mesh, {**fields, **_grant_fields(grant)}, admin_seed)
 
 
-def new_node(
+def certify_node(
     issuer: Document,
     seed: Secret,
     key: NodeKey,

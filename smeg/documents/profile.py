@@ -1,7 +1,7 @@
 """Validates and serialises the profile of a node: the alias, description and DNS-SD services that its user publishes.
 
 A profile is validated both when it is created and when it is read. It is part of the node's signed record and of its
-`mesh.json`, and empty fields are omitted in both. Alias conflicts between nodes are not detected here.
+`mesh.api_row`, and empty fields are omitted in both. Alias conflicts between nodes are not detected here.
 A description may contain zero-width "shaping" characters: joiners, bidirectional marks and emoji tag letters.
 """
 
@@ -23,10 +23,10 @@ from smeg.text_decoding import is_visible, one_line_problem, without_shaping
 
 MAX_DESCRIPTION_BYTES = 256
 MAX_SERVICES = 16
-MAX_TEXTS = 16
-MAX_TEXT = 255
+MAX_ATTRIBUTES = 16
+MAX_ATTRIBUTE_BYTES = 255
 """The longest string of a TXT record (RFC 1035, 3.3.14)."""
-MAX_PROFILE = 1536
+MAX_PROFILE_JSON_BYTES = 1536
 PROTOCOLS = ("tcp", "udp")
 FIELDS = ("alias", "description", "services", "text")
 """The fields of a record that make up the profile. If some releases would refuse the description, `text` has all of it,
@@ -59,11 +59,11 @@ class Service:
             raise ValueError(f"protocol {self.protocol[:40]!r} of {self.name} is neither tcp nor udp")
         if not 1 <= self.port <= 65535:
             raise ValueError(f"port {self.port} of {self.name} is not between 1 and 65535")
-        if len(self.text) > MAX_TEXTS:
-            raise ValueError(f"{self.name} has {len(self.text)} attributes; the limit is {MAX_TEXTS}")
+        if len(self.text) > MAX_ATTRIBUTES:
+            raise ValueError(f"{self.name} has {len(self.text)} attributes; the limit is {MAX_ATTRIBUTES}")
         for entry in self.text:
-            if len(entry.encode()) > MAX_TEXT or not entry.isprintable() or not _ATTRIBUTE.fullmatch(entry):
-                expected = f"printable `key=value` of at most {MAX_TEXT} bytes, the key in ASCII"
+            if len(entry.encode()) > MAX_ATTRIBUTE_BYTES or not entry.isprintable() or not _ATTRIBUTE.fullmatch(entry):
+                expected = f"printable `key=value` of at most {MAX_ATTRIBUTE_BYTES} bytes, the key in ASCII"
                 raise ValueError(f"text {entry[:40]!r} of {self.name} is not {expected}")
 
     @property
@@ -80,7 +80,7 @@ class Service:
             fields["text"] = list(self.text)
         return fields
 
-    def json(self) -> members.ServiceRow:
+    def api_row(self) -> members.ServiceRow:
         return {"name": self.name, "port": self.port, "protocol": self.protocol, "text": list(self.text)}
 
 
@@ -106,8 +106,8 @@ class NodeProfile(Struct, frozen=True):
             raise ValueError(f"{len(keys)} services; the limit is {MAX_SERVICES}")
         if keys != sorted(set(keys)):
             raise ValueError("the services are not sorted, or one is listed twice")
-        if len(orjson.dumps(self.fields())) > MAX_PROFILE:
-            raise ValueError(f"alias, description and services have more than {MAX_PROFILE} bytes in all")
+        if len(orjson.dumps(self.fields())) > MAX_PROFILE_JSON_BYTES:
+            raise ValueError(f"alias, description and services have more than {MAX_PROFILE_JSON_BYTES} bytes in all")
 
     def with_service(self, service: Service) -> NodeProfile:
         """Return a copy with this service. It replaces the one with the same name and protocol."""
@@ -124,8 +124,8 @@ class NodeProfile(Struct, frozen=True):
             fields["services"] = [service.fields() for service in self.services]
         return fields
 
-    def json(self) -> members.MemberProfile:
-        services = [service.json() for service in self.services]
+    def api_row(self) -> members.MemberProfile:
+        services = [service.api_row() for service in self.services]
         return {"alias": self.alias, "description": self.description, "services": services}
 
 

@@ -35,9 +35,9 @@ MAX_COUNTER = 2**53 - 1
 MAX_COUNTER_STEP = 2**32
 """The largest step of a counter in one update. No honest node makes a larger one."""
 MAX_RECORD_BYTES = 4096
-MAX_VIA = 40
+MAX_VIA_PEERS = 40
 MAX_EARLIER_HOLDERS = 8
-MAX_CLIENT_REASON = 16
+MAX_CLIENT_REASON_BYTES = 16
 MAX_LIST_ENTRIES = 4000
 """The most nodes or hashes that one document signed by an admin can list."""
 PREFIX_BYTES = 8
@@ -173,7 +173,7 @@ class CertifiedNode:
         return self.invite or self.original_invite
 
     @property
-    def signed_by_admin(self) -> bytes:
+    def admin_signed_hash(self) -> bytes:
         """Hash of the document in this chain that the admin signed: the invite, or else the node certificate."""
         return self.invite or self.certificate
 
@@ -212,7 +212,7 @@ class Member(Struct, frozen=True):
         """Whether it is a peer that has to initiate its tunnels itself, and send keepalives, as a client does."""
         return not self.record.diallable and self.role is Role.PEER
 
-    def waits_for(self, other: Member) -> bool:
+    def awaits_dial_from(self, other: Member) -> bool:
         """Whether both are peers, and only the other member can initiate their tunnel. Resetting the tunnel at this end
         would only lose the other member's endpoint."""
         return other.is_undiallable_peer and self.role is Role.PEER and self.record.diallable
@@ -305,11 +305,11 @@ def read_record(document: Document, fields: Fields | None = None) -> Record:
         gossip=_read_endpoints(fields, "gossip"),
         wireguard=_read_endpoints(fields, "wireguard"),
         keepalive=fields.integer("keepalive", 0, 65535, default=0),
-        via=fields.node_keys("via", MAX_VIA),
+        via=fields.node_keys("via", MAX_VIA_PEERS),
         floor=fields.integer("floor", 0, MAX_COUNTER, default=0),
         profile=_read_profile(fields),
         protocol=protocol,
-        client=fields.text("client", MAX_CLIENT_REASON, default=""),
+        client=fields.text("client", MAX_CLIENT_REASON_BYTES, default=""),
         earlier_holders=fields.node_keys("namesakes", MAX_EARLIER_HOLDERS),
         presence_report=presence_report_in(fields.unchecked("attendance")),
         relays=fields.integer("relays", 0, 1, default=1) == 1,

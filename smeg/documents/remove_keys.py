@@ -24,22 +24,22 @@ def per_admin_key(subject: NodeKey, invite: bytes, by: bytes) -> NodeKey:
     return _derive_key("smeg-evict", subject + by + invite)
 
 
-def cancellation_key(invite: bytes) -> NodeKey:
+def invite_revocation_subject(invite: bytes) -> NodeKey:
     """The subject for the revocation of the invitation with this hash."""
     return _derive_key("smeg-cancel", invite)
 
 
-def forgotten_records_key(records: Iterable[bytes]) -> NodeKey:
+def forgotten_records_subject(records: Iterable[bytes]) -> NodeKey:
     """The subject for a list of dead nodes to remove. It depends on the list, so that no other list replaces it."""
     return _derive_key("smeg-forget", b"".join(sorted(records)))
 
 
-def expired_tokens_key(by: bytes, period: int) -> NodeKey:
+def expired_tokens_subject(by: bytes, period: int) -> NodeKey:
     """The subject for the tokens of the admin certificate with the hash `by` that expired in one 90-day `period`."""
     return _derive_key("smeg-expired", by + period.to_bytes(8))
 
 
-def setting_key(setting: str, version: int, part: int) -> NodeKey:
+def setting_subject(setting: str, version: int, part: int) -> NodeKey:
     """The subject for a part of a setting. Versions alternate between two subjects, to preserve the previous one."""
     return _derive_key("smeg-setting", bytes([version % 2, part]) + setting.encode())
 

@@ -38,7 +38,7 @@ from smeg.documents.token_summary import PERIOD_SECONDS, TokenSummary, read_toke
 from smeg.documents.version_vectors import CausalContext, read_causal_context
 from smeg.errors import RemoteError
 
-MAX_SETTING = 120
+MAX_SETTING_NAME_LENGTH = 120
 MAX_EVICTION_REASON = 4096
 """In bytes. A longer reason is not shown, but the eviction is still valid."""
 
@@ -351,19 +351,19 @@ def _typed_by_subject(eviction: PermanentEviction, fields: Fields, part: int, pa
     with_token["token"] = read_token_summary(fields.unchecked("token"))
     if invite:
         revocation = InviteRevocation(**with_token, invite=invite, staying=listed, closed=eviction.closed)
-        return revocation if subject == remove_keys.cancellation_key(invite) else eviction
-    if "forgets" in fields and subject == remove_keys.forgotten_records_key(listed):
+        return revocation if subject == remove_keys.invite_revocation_subject(invite) else eviction
+    if "forgets" in fields and subject == remove_keys.forgotten_records_subject(listed):
         return ForgottenRecords(**with_token, records=listed)
     try:
-        setting = fields.text("setting", MAX_SETTING, default="")
+        setting = fields.text("setting", MAX_SETTING_NAME_LENGTH, default="")
         value = fields.blob("value", MAX_DOCUMENT)
         before = fields.integer("expired", 0, MAX_TIME, default=0)
     except RemoteError:
         # Older releases do not know these fields and accept the document. Members must agree.
         return eviction
-    if before and subject == remove_keys.expired_tokens_key(eviction.by, period_ending_at(before)):
+    if before and subject == remove_keys.expired_tokens_subject(eviction.by, period_ending_at(before)):
         return ExpiredTokens(**_admin_attributes(eviction), before=before, in_use=listed)
-    if setting and subject == remove_keys.setting_key(setting, eviction.serial, part):
+    if setting and subject == remove_keys.setting_subject(setting, eviction.serial, part):
         context = read_causal_context(fields.unchecked("lineage"), eviction.serial)
         return SettingPart(**with_token, setting=setting, value=value, part=part, parts=parts, causal_context=context)
     return eviction

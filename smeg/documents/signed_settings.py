@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 
 from smeg.documents.keys import Secret
 from smeg.documents.records import MAX_PARTS
-from smeg.documents.remove_keys import setting_key
+from smeg.documents.remove_keys import setting_subject
 from smeg.documents.removes import AdminDocument, SettingPart, per_admin_fields
 from smeg.documents.signing import Document, Kind, encode, seal
 from smeg.documents.token_summary import TokenSummary, token_fields
@@ -63,7 +63,7 @@ def seal_setting(
     documents = []
     for part, chunk in enumerate(chunks):
         fields = {"setting": name, "value": encode(chunk), "part": part, "parts": len(chunks), "at": at}
-        fields |= per_admin_fields(setting_key(name, version, part), by, seed, serial=version, at=at, listed=())
+        fields |= per_admin_fields(setting_subject(name, version, part), by, seed, serial=version, at=at, listed=())
         fields |= {"lineage": causal_context_as_json(causal_context)} if causal_context is not None else {}
         documents.append(seal(Kind.REMOVE, mesh, fields | token_fields(token), seed))
     return documents

@@ -28,7 +28,7 @@ class Verifier:
         self._cached_bytes = 0
         self._parsed: OrderedDict[bytes, Statement] = OrderedDict()
         self._signatures: OrderedDict[tuple[bytes, bytes], bool] = OrderedDict()
-        self.verified = 0
+        self.uncached_signature_checks = 0
 
     def read(self, raw: bytes) -> Statement:
         """Parse a document without checking its signature. Raises `RemoteError`."""
@@ -43,11 +43,11 @@ class Verifier:
                 self._cached_bytes -= _size_of(oldest)
         return statement
 
-    def signed(self, statement: Statement, key: bytes) -> bool:
+    def is_signed_by(self, statement: Statement, key: bytes) -> bool:
         document = statement.document
         is_valid = self._signatures.get((document.hash, key))
         if is_valid is None:
-            self.verified += 1
+            self.uncached_signature_checks += 1
             is_valid = self._signatures[document.hash, key] = document.signed_by(key)
             if len(self._signatures) > self._max_entries:
                 self._signatures.popitem(last=False)

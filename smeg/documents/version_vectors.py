@@ -18,7 +18,7 @@ from smeg.documents.records import PREFIX_BYTES
 from smeg.documents.signing import Fields, Kind, encode
 from smeg.errors import RemoteError
 
-MAX_LISTED = 64
+MAX_ENTRIES_PER_LIST = 64
 ChangeId = tuple[bytes, int]
 """The hash of an admin's certificate, and the number of a version that was signed under it."""
 VersionVector = Mapping[bytes, int]
@@ -68,7 +68,7 @@ def causal_context_as_json(causal_context: CausalContext) -> dict[str, Any]:
         "seen": _vector_as_json(causal_context.seen),
         "copy": causal_context.is_copy,
         "disputed": causal_context.last_conflicting_number,
-        "checked": sorted(checked, key=itemgetter("version"), reverse=True)[:MAX_LISTED],
+        "checked": sorted(checked, key=itemgetter("version"), reverse=True)[:MAX_ENTRIES_PER_LIST],
     }
     if (original := causal_context.original) is not None:
         content["original"] = {
@@ -83,7 +83,7 @@ def causal_context_as_json(causal_context: CausalContext) -> dict[str, Any]:
 
 
 def _vector_as_json(seen: VersionVector) -> list[dict[str, Any]]:
-    newest = sorted(((number, by) for by, number in seen.items()), reverse=True)[:MAX_LISTED]
+    newest = sorted(((number, by) for by, number in seen.items()), reverse=True)[:MAX_ENTRIES_PER_LIST]
     return [{"by": encode(by), "version": number} for number, by in newest]
 
 
@@ -120,7 +120,7 @@ def _read_id(fields: Fields, number_limit: int) -> ChangeId:
 
 def _object_list(fields: Fields, name: str) -> list[Fields]:
     items = fields.unchecked(name) if name in fields else []
-    if not isinstance(items, list) or len(items) > MAX_LISTED:
+    if not isinstance(items, list) or len(items) > MAX_ENTRIES_PER_LIST:
         raise RemoteError("malformed", f"{name!r} in a lineage is no short list")
     return [_fields(item) for item in items]
 

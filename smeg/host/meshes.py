@@ -28,7 +28,7 @@ from smeg.model.host_setup.host_plan import HostSettings, MeshOnHost
 from smeg.model.host_setup.kernel_routing import Packet
 from smeg.model.membership.annex_table import Annexes
 from smeg.model.membership.members import Members
-from smeg.model.routes.exit_choice import ANY_DNS_SERVER
+from smeg.model.routes.exit_choice import EXIT_DNS_IPS
 from smeg.model.routes.load_balancing import DEFAULT, OVERLAY_BITS, is_part_of_default
 from smeg.model.routes.withheld_offers import withheld_offers
 from smeg.model.tunnels.interface import DIRECT_MARK
@@ -198,7 +198,7 @@ def _packets_to(endpoints: Collection[Endpoint]) -> list[Packet]:
 
 def _with_routes(mesh: MeshOnHost, routing: m.RoutesChanged) -> MeshOnHost:
     subnets = {route.prefix for route in routing.routes if not route.overlay and not is_part_of_default(route.prefix)}
-    fallback_dns = host_prefix(ANY_DNS_SERVER[1])
+    fallback_dns = host_prefix(EXIT_DNS_IPS[1])
     parts_of_meshes = (route.prefix for route in routing.routes if route.overlay)  # Reached through bridges.
     bridged = {part.supernet(new_prefix=min(OVERLAY_BITS, part.prefixlen)) for part in parts_of_meshes} - {mesh.overlay}
     return replace(

@@ -21,7 +21,7 @@ from smeg.host.rule_conflicts import rule_problems
 from smeg.model.addressing.ipv4 import mapped
 from smeg.model.host_setup.firewall_openings import Opening
 from smeg.model.host_setup.host_plan import HostPlan, MeshOnHost, Sysctls
-from smeg.model.routes.exit_choice import ANY_DNS_SERVER
+from smeg.model.routes.exit_choice import EXIT_DNS_IPS
 from smeg.model.routes.load_balancing import DEFAULT
 from smeg.problems import host as kinds
 from smeg.problems.exits import RESOLVER_LINK_LOCAL
@@ -157,9 +157,9 @@ class Outcome(Struct, frozen=True, dict=True):
 
     @cached_property
     def denied_to_exit_users(self) -> m.DnsDeniedNetworks:
-        """Where users may not query DNS. The `ANY_DNS_SERVER` addresses are no hosts, but aliases of this exit node."""
+        """Where users may not query DNS. The `EXIT_DNS_IPS` addresses are no hosts, but aliases of this exit node."""
         layout = self.layout
-        dns_aliases = (ip_network(str(each)) for each in ANY_DNS_SERVER)
+        dns_aliases = (ip_network(str(each)) for each in EXIT_DNS_IPS)
         local = (*layout.denied_to_exit_users, *layout.exit_exempt)  # The private and the directly reached networks.
         return m.DnsDeniedNetworks((*local, *layout.remote_subnets, *layout.own_meshes, *dns_aliases))
 

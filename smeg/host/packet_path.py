@@ -46,7 +46,7 @@ from smeg.host.mapped_subnets import mapped_subnet_chains
 from smeg.host.nft_text import FAMILIES, MESHES, MIDSTREAM, NO_HOOK, Chains, DualStackTable, collapsed, only
 from smeg.model.host_setup.host_plan import MeshOnHost
 from smeg.model.host_setup.kernel_routing import SINK_INTERFACE
-from smeg.model.routes.exit_choice import ANY_DNS_SERVER, CONTAINER_DNS, DNS_PORT, GOSSIP_DSCP
+from smeg.model.routes.exit_choice import CONTAINER_DNS, DNS_PORT, EXIT_DNS_IPS, GOSSIP_DSCP
 from smeg.model.routes.load_balancing import DEFAULT
 from smeg.model.tunnels.interface import DIRECT_MARK, EXIT_MARK, SHARED_MARK
 
@@ -158,14 +158,14 @@ def _redirect_queries(layout: Layout) -> Chains:
         rules += [
             f"{only(each.version)} daddr != @closed_to_users {FAMILIES[each.version]} daddr != {each} "
             f"{_FROM_MESH} {_AUTHORITATIVE_ONLY} accept"
-            for each in ANY_DNS_SERVER
+            for each in EXIT_DNS_IPS
         ]
         rules.append(f"daddr != @meshes daddr != @offered {to_daemon}")
     yield "queries", "nat hook prerouting priority dstnat - 10", rules
 
 
 def _redirect_to_exit_dns(layout: Layout) -> Chains:
-    """Send DNS queries to `ANY_DNS_SERVER`, reserved addresses at which an exit node answers. With `has_dns_fallback`,
+    """Send DNS queries to `EXIT_DNS_IPS`, reserved addresses at which an exit node answers. With `has_dns_fallback`,
     they are routed to a second exit node, because the daemon of the one in use is down."""
     # If the address of a local DNS server is also in a shared subnet, WireGuard would take its queries there.
     servers = ["daddr @shared daddr @local"] if layout.sends_dns_to_exit else []
@@ -178,7 +178,7 @@ def _redirect_to_exit_dns(layout: Layout) -> Chains:
     ):
         yield name, hook, [
             f"{only(each.version)} {query} {interfaces} dnat {FAMILIES[each.version]} to {each}"
-            for query in queries for each in ANY_DNS_SERVER
+            for query in queries for each in EXIT_DNS_IPS
         ]  # fmt: skip
 
 

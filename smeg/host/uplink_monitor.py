@@ -15,7 +15,7 @@ from smeg.host.nft_text import FAMILIES, MESHES, NO_HOOK, RECENT_SECONDS, Chains
 
 SILENT_SECONDS = 10.0
 """The uplink counts as down after requests have continued this long without an answer to any user."""
-MIN_DESTINATIONS = 3
+MIN_KNOWN_BUCKETS = 3
 EXPIRY_SECONDS, MAX_EXPIRY_SECONDS = 60.0, 900.0
 """The failure expires this long after the last request, because an exit node without users cannot see a recovery. The
 time doubles whenever the users return and still get no answer."""
@@ -99,4 +99,4 @@ class UplinkMonitor:
 
     def _has_enough_buckets(self) -> bool:
         known = self._unanswered_buckets.intersection(_KNOWN_BUCKETS)
-        return len(known) >= MIN_DESTINATIONS or self._unanswered_buckets.issuperset(_BUCKETS)
+        return len(known) >= MIN_KNOWN_BUCKETS or self._unanswered_buckets.issuperset(_BUCKETS)

@@ -19,7 +19,7 @@ from math import inf
 from smeg import messages as m
 from smeg.core import Message
 from smeg.errors import LocalError, Problem
-from smeg.interface.former_interface import FormerInterface, second_interface
+from smeg.interface.former_interface import FormerInterface, state_for_other_key
 from smeg.interface.host_forwarding import HostForwarding
 from smeg.interface.interface import RETRY_AFTER, Interface
 from smeg.interface.interface_planner import InterfacePlanner
@@ -117,8 +117,8 @@ class InterfaceController:
         self._former.act(schedule)
         if not self._interface.is_open:
             return out
-        needs_plan = self._planner.is_outdated or self._interface.needs_plan
-        if needs_plan and not self._awaits_firewall and schedule.is_due(self._schedule_plan(now)):
+        needs_apply = self._planner.is_outdated or self._interface.needs_apply
+        if needs_apply and not self._awaits_firewall and schedule.is_due(self._schedule_plan(now)):
             return out + self._apply_plan(now)
         for message in self._monitor.act(schedule):
             self._planner.handle(message)
@@ -175,7 +175,7 @@ class InterfaceController:
 
     def _schedule_plan(self, now: float) -> float:
         """Update the waits for the next plan, and return the time at which the last one ends."""
-        if self._interface.needs_plan:
+        if self._interface.needs_apply:
             self._paused_until = -inf
         if self._is_adopting and self._planner.view.members:
             self._is_adopting, self._keep_adopted_until = False, now + KEEP_ADOPTED
@@ -185,7 +185,7 @@ class InterfaceController:
     def _apply_plan(self, now: float) -> list[Message]:
         interface, planner = self._interface, self._planner
         self._paused_until = now + min(LONGEST_PAUSE, PAUSE_PER_MEMBER * len(planner.view.members))
-        interface.needs_plan = False
+        interface.needs_apply = False
         relays_before = planner.relayed
         state = planner.update_plan(now)
         if state is None:
@@ -193,7 +193,7 @@ class InterfaceController:
         key_is_published = state.public_key == interface.public_key
         if not key_is_published:
             # Get the interface ready with its new key, because members will send packets as soon as they know it.
-            state = second_interface(state, self._mesh, interface.public_key, state.listen_port, is_preferred=False)
+            state = state_for_other_key(state, self._mesh, interface.public_key, state.listen_port, is_preferred=False)
         self._monitor.handshakes.change_relays(relays_before, state.peers, now)
         try:
             operations, added = interface.apply(state)

@@ -114,7 +114,7 @@ def stuck_on_closed_tcp(view: View, closed: Mapping[NodeKey, int], stats: Stats,
     corrections = {}
     for key, port in closed.items():
         member = view.members.get(key)
-        if member is None or view.waits_for(member):
+        if member is None or view.awaits_dial_from(member):
             continue
         tunnel, peer = stats.get(member.certified.wireguard), planned.get(member.certified.wireguard)
         if tunnel and tunnel.endpoint == Endpoint(LOCALHOST, port) and peer and peer.endpoint:

@@ -120,7 +120,9 @@ class FormerInterface:
             backend = interface.backend or interface.open()[0]
             # Only the present interface has routes to single members, which carry their path MTUs.
             backend.limit_packet_sizes({})
-            wanted = second_interface(present, self._mesh, interface.public_key, interface.ports[0], self._is_preferred)
+            wanted = state_for_other_key(
+                present, self._mesh, interface.public_key, interface.ports[0], self._is_preferred
+            )
             _, added = interface.apply(replace(wanted, peers=self._peers(interface, present, now)))
             self._to_handshake += added
         except LocalError:
@@ -135,7 +137,7 @@ class FormerInterface:
         return {key: replace(peer, preshared=None) for key, peer in interface.peers.items() if key in keys}
 
 
-def second_interface(main: InterfaceState, mesh: str, key: bytes, port: int, is_preferred: bool) -> InterfaceState:
+def state_for_other_key(main: InterfaceState, mesh: str, key: bytes, port: int, is_preferred: bool) -> InterfaceState:
     """The interface for a second public key of this node, such as its former one, beside the interface `main`.
     `is_preferred`: whether packets from this host to members leave through it."""
     overlay = overlay_prefix(mesh)

@@ -36,7 +36,7 @@ OpenBackend = Callable[[InterfaceSpec], Backend]
 Stats = Mapping[bytes, PeerStats]
 RETRY_AFTER = 5.0
 """Seconds that callers wait after a failure."""
-BRIEF_KEEPALIVE = 25
+TEMPORARY_KEEPALIVE = 25
 """Seconds. WireGuard sends a packet as soon as a keepalive is switched on. Then the old value is set again."""
 
 
@@ -61,7 +61,7 @@ class Interface:
         """The peers in the last plan. If a peer has roamed since, WireGuard has a newer endpoint."""
         self._is_as_planned = False
         """Whether the cached peers are the `planned` ones. Then only the peers that a plan changes are compared."""
-        self.needs_plan = False
+        self.needs_apply = False
         """Whether peers have to be reset, or `send_keepalives` has failed. Callers retry a failed `apply`."""
         self._to_reset: set[bytes] = set()
         self._keepalive_counts = Counter[bytes]()
@@ -116,7 +116,7 @@ class Interface:
     def apply(self, wanted: InterfaceState) -> tuple[tuple[Operation, ...], list[bytes]]:
         """Reach this state. Returns the operations (without resets) and the added peers. Raises `LocalError`."""
         assert self.backend is not None, "the interface is open"
-        self.needs_plan = False
+        self.needs_apply = False
         try:
             model = self._cached if self._cached is not None else InterfaceModel(self.backend.read())
             keys = self._peers_to_compare(model, wanted)
@@ -149,7 +149,7 @@ class Interface:
     def reset_peers(self, keys: Iterable[bytes]) -> None:
         """The next `apply` removes these peers and adds them again. Only then do they start a handshake at once."""
         self._to_reset.update(keys)
-        self.needs_plan |= bool(self._to_reset)
+        self.needs_apply |= bool(self._to_reset)
 
     def can_dial(self, key: bytes) -> bool:
         """Whether this peer has an endpoint. Otherwise the other end has to start each handshake."""
@@ -173,7 +173,7 @@ class Interface:
         """Descriptors that can be read when another process has changed something."""
         return self._host_backend.descriptors if self._host_backend is not None else ()
 
-    def has_host_changed(self) -> bool:
+    def poll_host_changed(self) -> bool:
         """Whether another process has changed something since the last call."""
         return self._host_backend is not None and self._host_backend.has_changed()
 
@@ -224,11 +224,11 @@ class Interface:
             backend.apply(tuple(RemovePeer(peer.public_key) for peer in peers if restart))
             # Switch the keepalive off, on (which sends a packet), and back to its planned value.
             backend.apply(tuple(SetPeer(replace(peer, keepalive=0)) for peer in peers if peer.keepalive))
-            backend.apply(tuple(SetPeer(replace(peer, keepalive=BRIEF_KEEPALIVE)) for peer in peers))
+            backend.apply(tuple(SetPeer(replace(peer, keepalive=TEMPORARY_KEEPALIVE)) for peer in peers))
             backend.apply(tuple(SetPeer(replace(peer, endpoint=None)) for peer in peers))
         except LocalError:
             self._cached = None
-            self.needs_plan = True
+            self.needs_apply = True
 
     def take_keepalive_counts(self) -> Mapping[bytes, int]:
         """The number of keepalives that `send_keepalives` has sent to each peer since the last call."""

@@ -22,7 +22,7 @@ class LinkChanges:
 
     def read_notifications(self, now: float) -> bool:
         """Return whether another process has changed something, and schedule a check if so."""
-        changed = self._interface.has_host_changed()
+        changed = self._interface.poll_host_changed()
         if changed and self._check_at is None:
             self._check_at = now + CHECK_DELAY
         return changed

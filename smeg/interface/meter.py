@@ -49,7 +49,7 @@ OUTAGE_ECHOES = 5
 """So many lost requests in a row are an outage. Once the path works again, they do not count as loss."""
 USED_FOR = 30.0
 """Seconds after the last packet for which a path's results are reported. Measuring pauses after `ECHO_INTERVAL`."""
-REMEMBER_SIZE_FOR = 600.0
+REMEMBER_MTU_FOR = 600.0
 """Seconds after that for which the MTU of a path is remembered."""
 MAX_MEASURED = 32
 """The most paths that are measured or remembered."""
@@ -245,7 +245,7 @@ class MeasuredPaths:
             path.expire(schedule.now)
             path.is_idle = path.is_idle or schedule.is_due(path.used_at + USED_FOR, slack=USED_FOR / 2)
             if path.is_idle:
-                if schedule.is_due(path.used_at + USED_FOR + REMEMBER_SIZE_FOR):
+                if schedule.is_due(path.used_at + USED_FOR + REMEMBER_MTU_FOR):
                     del self._paths[key]
                 continue
             for size in path.take_due_sizes(schedule):
@@ -267,7 +267,7 @@ class MeasuredPaths:
                 path.unanswered = {later: sent for later, sent in path.unanswered.items() if later > number}
             path.round_trips.append(seconds)
             path.search.round_trip = seconds
-        path.search.answered(size, sent_at)
+        path.search.note_answer(size, sent_at)
 
     def mtus(self) -> dict[NodeKey, int]:
         """The MTU for each member for which it is less than that of the interface."""

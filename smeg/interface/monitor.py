@@ -142,7 +142,7 @@ class TunnelMonitor:
                 self._margin.set_peer_lag(message.seconds)
             case m.RestartTunnel() if self._interface.can_dial(message.wireguard):
                 view = self._planner.view
-                if not view.waits_for(view.members.with_wireguard(message.wireguard)):
+                if not view.awaits_dial_from(view.members.with_wireguard(message.wireguard)):
                     self.handshakes.restart([message.wireguard])
             case m.LinkRestored() if self._planner.view.needs_keepalives:
                 # A NAT that has lost one mapping has probably lost the others. Peers learn the new ones from a packet.
@@ -205,7 +205,7 @@ class TunnelMonitor:
 
     def _on_older_version(self, keys: Iterable[NodeKey]) -> set[NodeKey]:
         """The members among these for which an older version is in use, so that a relay has to decrypt."""
-        return set(filter(Relays(self._planner.view.members, self._planner.view.pruned).is_decrypted, keys))
+        return set(filter(Relays(self._planner.view.members, self._planner.view.pruned).relays_decrypt, keys))
 
     def plan_applied(self, added: list[bytes], now: float) -> None:
         """Call this after each update of the interface. `added`: the WireGuard peers that are new."""
@@ -354,7 +354,7 @@ class TunnelMonitor:
 
     def _retry_and_test_udp(self, stats: Stats, now: float) -> None:
         answering_before = self._udp_state.answering_by_udp
-        answers = self._udp_tester.take_answers()
+        answers = self._udp_tester.take_own_responses()
         for _, packet in answers:
             self._diagnoser.initiator.receive_packet(packet)
         self._udp_tester.evaluate(stats, answers, now)

@@ -63,7 +63,7 @@ class PlannedPeers:
         if affected is None:
             self._clear()
             affected = set(view.members.table)
-        if view.members.decrypting_relays and any(map(view.paths.relays.is_decrypted, affected)):
+        if view.members.decrypting_relays and any(map(view.paths.relays.relays_decrypt, affected)):
             return self._plan_from_scratch(view, choose)
         self._view = view
         old_wireguard_keys = self._update_hops(view, affected)

@@ -50,7 +50,7 @@ class UdpTester:
         member = self._planner.view.members[key]
         # For a tunnel over TCP, nothing else would notice that the member's host name has a new address.
         self._underlay.resolve_again(member.record.wireguard, now)
-        endpoints = self._planner.endpoints.published(member, now)
+        endpoints = self._planner.endpoints.resolved_published(member, now)
         if used is not None and used not in endpoints and not is_by_tcp(used):
             endpoints = (*endpoints, used)
         if key in self._planner.view.by_tcp or not self._port.is_usable:
@@ -66,9 +66,9 @@ class UdpTester:
         families = {_is_ipv6(own) for own in self._underlay.own_endpoints(self._planner.view.listen_port)}
         return {at for at in endpoints if families and not is_by_tcp(at) and _is_ipv6(at) not in families}
 
-    def take_answers(self) -> list[tuple[Endpoint, bytes]]:
+    def take_own_responses(self) -> list[tuple[Endpoint, bytes]]:
         """The answers to any test packets since the last call, with their sources."""
-        return [*self._underlay.take_other_port_answers(), *self._port.take_answers()]
+        return [*self._underlay.take_other_port_replies(), *self._port.take_own_responses()]
 
     def evaluate(self, stats: Mapping[bytes, PeerStats], answers: list[tuple[Endpoint, bytes]], now: float) -> None:
         """Use the endpoints that have answered. If UDP is blocked, count all tunnels as not answering (silent)."""

@@ -34,7 +34,7 @@ class Underlay(Resolver, Protocol):
     def send_from_other_port(self, packet: bytes, endpoints: tuple[Endpoint, ...]) -> None:
         """Send this packet to these endpoints by UDP, from another port than WireGuard's."""
 
-    def take_other_port_answers(self) -> list[tuple[Endpoint, bytes]]:
+    def take_other_port_replies(self) -> list[tuple[Endpoint, bytes]]:
         """The answers to such packets since the last call, with their senders."""
 
     def open_port(self, port: int) -> WireGuardPort:

@@ -178,7 +178,7 @@ class Heartbeat(Scheduled):
             case PayloadKind.PING:
                 return self._answer_ping(sender, now)
             case PayloadKind.PONG:
-                self._local_health.pong_received(self._lag_monitor.working_time(now))
+                self._local_health.link_confirmed(self._lag_monitor.working_time(now))
                 self._detector.receive_pong(sender, arrived_at, now)
                 self._isolation.add_contact(sender)
                 return []
@@ -200,7 +200,7 @@ class Heartbeat(Scheduled):
         lag, out = self._lag_monitor.lag(now), list[Message]()
         if lag and self._recipients.own_clients:
             # A heartbeat also proves that this node's link works. Unlike a pong, it never queues behind others.
-            self._local_health.pong_received(self._lag_monitor.working_time(now))
+            self._local_health.link_confirmed(self._lag_monitor.working_time(now))
         own_lag = self._beats.lag_for_clients(lag)
         for sender in senders:
             out += self._epochs.heartbeat_received(sender, beat.epoch, now)
@@ -323,7 +323,7 @@ class Heartbeat(Scheduled):
         members, is_peer, monitored = self._recipients.members, self._recipients.is_peer, self._probes.monitored
         expected_senders = members.ranks.keys if is_peer else members.rings.peers
         if len(members) < 2 or not expected_senders:
-            return Reachability.NONE
+            return Reachability.ALONE
         if is_peer:
             are_silent = self._isolation.is_active
         else:

@@ -133,13 +133,13 @@ class Epochs:
         until_next_epoch = self._leadership.epoch_interval(now + 2 * interval)
         if self._has_heartbeats:
             self._announce_at = now + until_next_epoch + interval
-        self._fetch_at, self._has_requested_answers = now + FETCH_AFTER * self._roll_call.grace, False
+        self._fetch_at, self._has_requested_answers = now + FETCH_AFTER * self._roll_call.window, False
         if self._forwards(source):
             self._forward_soon(epoch, now)
             out += self._send(recipients.flood_targets(), {epoch}) + self._send_to_clients()
         next_epoch_is_too_late = until_next_epoch > interval or bool(self._missing_twice())
         if next_epoch_is_too_late:
-            self._send_to_clients_at(now + TO_CLIENTS_AFTER * self._roll_call.grace)
+            self._send_to_clients_at(now + TO_CLIENTS_AFTER * self._roll_call.window)
         return out
 
     def _vouched_for(self, now: float) -> list[NodeKey]:
@@ -161,7 +161,7 @@ class Epochs:
         return self._roll_call.missing_twice() & ~self._offline_bits()
 
     def _send_to_clients_at(self, time: float) -> None:
-        if self._recipients.clients_for_answers():
+        if self._recipients.roll_call_clients():
             self._to_clients_at = min(time, self._to_clients_at or time)
 
     def _revive(self, epoch: int, bits: int) -> None:
@@ -214,7 +214,7 @@ class Epochs:
     def _forward_batch(self, now: float) -> list[Message]:
         epochs, self._unforwarded_epochs = self._unforwarded_epochs, set()
         self._forward_at = None
-        to = self._recipients.for_answers()
+        to = self._recipients.roll_call_partners()
         if not self._forward_to_all:
             return self._send(self._sample(to), epochs)
         self._forward_to_all = False
@@ -227,12 +227,12 @@ class Epochs:
         if not (self._missing_twice() or self._leadership.awaits_leader()):
             self._fetch_at = None
             return []
-        again = now + FETCH_EVERY * roll_call.grace
+        again = now + FETCH_EVERY * roll_call.window
         self._fetch_at = again if again < roll_call.answers_due_at() else None
         # Some of an isolated client's candidates may be gone, and a bad random pick must not get the leader pruned.
         asks_all = self._has_requested_answers and not self._recipients.is_peer and self._leadership.awaits_leader()
         self._has_requested_answers = True
-        candidates = self._recipients.for_answers()
+        candidates = self._recipients.roll_call_partners()
         return self._recipients.send_all(candidates if asks_all else self._sample(candidates), roll_call.request())
 
     def _announce(self, now: float) -> list[Message]:
@@ -271,7 +271,7 @@ class Epochs:
         the next such message replaces this one in the send queue."""
         recipients, epoch = self._recipients, self._roll_call.epoch
         payload = self._roll_call.message(range(epoch - SILENT_EPOCHS + 1, epoch + 1))
-        return recipients.send_all(recipients.clients_for_answers(), payload, is_replaceable=True)
+        return recipients.send_all(recipients.roll_call_clients(), payload, is_replaceable=True)
 
     def _send(self, to: Sequence[NodeKey], epochs: Iterable[int]) -> list[Message]:
         return self._recipients.send_all(to, self._roll_call.message(epochs)) if to else []

@@ -131,7 +131,7 @@ class FailureDetector:
         member = self._probes.monitored.get(sender)
         if member is not None and member.is_fresh(arrived_at, now):
             self._drop_suspicions(sender)
-            self._probes.beat_received(sender, lag, arrived_at)
+            self._probes.heartbeat_received(sender, lag, arrived_at)
 
     def receive_pong(self, sender: NodeKey, arrived_at: float, now: float) -> None:
         member = self._probes.monitored.get(sender)
@@ -233,7 +233,7 @@ class FailureDetector:
         """Announce that this daemon goes down while its host stays up, which others cannot test if it is behind NAT.
         A peer also tells the clients that it keeps up to date, because they monitor it like its observers do."""
         payload = pack(PayloadKind.SUSPECT, [self._own, bytes([MemberState.DAEMON_DOWN])])
-        observers, clients = self._recipients.for_heartbeats(is_quiet=False), self._recipients.clients_for_answers()
+        observers, clients = self._recipients.for_heartbeats(is_quiet=False), self._recipients.roll_call_clients()
         return self._recipients.send_all([*observers, *clients], payload)
 
     def _suspect_once(self, suspicion: Suspicion, now: float) -> list[Message]:
@@ -256,7 +256,7 @@ class FailureDetector:
         key, milliseconds = expect(items, KEY_BYTES, 4)
         member = NodeKey(key)
         if self._is_monitored_peer(member) and self._is_observer(sender, member, now):
-            self._probes.missed_by_other(member, int.from_bytes(milliseconds, "big") / 1000, now)
+            self._probes.note_missed_by_other(member, int.from_bytes(milliseconds, "big") / 1000, now)
 
     def receive_suspicion(self, sender: NodeKey, items: list[bytes], now: float) -> list[Message]:
         """Count another observer's suspicion, or a member's own `announce_restart`. Raises `RemoteError`."""
@@ -271,7 +271,7 @@ class FailureDetector:
             return []
         self._suspicions.received.setdefault(Suspicion(member, MemberState(state)), {})[sender] = now
         if self._is_monitored_peer(member) and state == MemberState.DEAD:
-            self._probes.missed_by_other(member, silence=inf, now=now)
+            self._probes.note_missed_by_other(member, silence=inf, now=now)
         return self._decide(member, now)
 
     def _is_monitored_peer(self, key: NodeKey) -> bool:

@@ -120,7 +120,7 @@ class Leadership:
     def _timeout_at(self) -> float:
         """When this node stops waiting for the next epoch, or for the answer to the challenge."""
         if self._challenge_epoch is not None:
-            return self._waiting_since + self._roll_call.grace
+            return self._waiting_since + self._roll_call.window
         if self._isolation.since is not None:
             # The mesh may have been idle until the isolation began, and the last epoch long ago.
             since = max(self._waiting_since, self._isolation.since - self._interval)

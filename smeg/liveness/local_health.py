@@ -23,7 +23,7 @@ class LocalHealth:
     def __init__(self) -> None:
         self._first_pong_at = self._last_pong_at = -inf
 
-    def pong_received(self, now: float) -> None:
+    def link_confirmed(self, now: float) -> None:
         if now > self._last_pong_at + MAX_GAP:
             self._first_pong_at = now
         self._last_pong_at = now

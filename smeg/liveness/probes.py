@@ -114,7 +114,7 @@ class Probes:
             return METERED_TIMEOUT
         return member_timeout(self._min_timeout, lag, self.margin.of(key))
 
-    def beat_received(self, key: NodeKey, lag: float, now: float) -> None:
+    def heartbeat_received(self, key: NodeKey, lag: float, now: float) -> None:
         member = self.monitored[key]
         member.lag = lag
         member.timeout = self._timeout(key, max(lag, self.grace.assumed_lag(key, now)))
@@ -142,7 +142,7 @@ class Probes:
         lagging = ((key, each) for key, each in self.monitored.items() if each.lag and each.is_primary)
         return [key for key, member in lagging if since <= member.last_seen <= now and not member.timed_out]
 
-    def missed_by_other(self, key: NodeKey, silence: float, now: float) -> None:
+    def note_missed_by_other(self, key: NodeKey, silence: float, now: float) -> None:
         """Another observer has heard nothing from this monitored member for `silence` seconds."""
         self.monitored[key].expect_answer(silence, now)
         alerted = [each for each in self.monitored.values() if not each.is_primary and each.waiting_since is not None]

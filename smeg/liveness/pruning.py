@@ -53,9 +53,9 @@ class Pruner:
                 if pending.deferred_at is None:
                     pending.deferred_at = now
                 # The lag may grow or end meanwhile.
-                ends_at = pending.deferred_at + prune_delay(self._roll_call.grace, lag)
+                ends_at = pending.deferred_at + prune_delay(self._roll_call.window, lag)
                 if read_until < ends_at:
-                    pending.due_at = min(ends_at, now + self._roll_call.grace + lag)
+                    pending.due_at = min(ends_at, now + self._roll_call.window + lag)
                     continue
             del self._pending[key]
             if is_silent and key not in self._states.offline:

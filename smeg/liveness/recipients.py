@@ -105,11 +105,11 @@ class Recipients:
         is_client = sender in self.members and not self.members.rings.is_peer(sender)
         return is_client and sender not in self._probes.monitored
 
-    def for_answers(self) -> list[NodeKey]:
+    def roll_call_partners(self) -> list[NodeKey]:
         """The members with which this node exchanges roll-call answers."""
         return list(_distinct(self._connected_peers, self._isolation.contacts))
 
-    def clients_for_answers(self) -> list[NodeKey]:
+    def roll_call_clients(self) -> list[NodeKey]:
         """The clients that get roll-call answers from this peer: its own, and those among its contacts."""
         is_peer = self.members.rings.is_peer
         contacts = [key for key in self._isolation.contacts if not is_peer(key)] if self.is_peer else ()

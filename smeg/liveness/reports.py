@@ -27,7 +27,7 @@ SILENCE_SECONDS = 10.0
 class Reachability(Enum):
     """The state of the members from which this node could hear: on a client the peers, and on a peer all members."""
 
-    NONE = auto()
+    ALONE = auto()
     ALIVE = auto()
     SILENT = auto()
     """All are pruned, or the monitored members do not answer pings."""
@@ -69,7 +69,7 @@ class LivenessReports:
 
     def report_isolation(self, others: Reachability, schedule: Schedule) -> list[Message]:
         """Report when this node stops hearing any member, and when it hears a member again."""
-        self._heard_at = inf if others is Reachability.NONE else min(self._heard_at, schedule.now)
+        self._heard_at = inf if others is Reachability.ALONE else min(self._heard_at, schedule.now)
         isolated_at = self._heard_at + SILENCE_SECONDS
         if schedule.now < isolated_at:
             self._is_isolated = False

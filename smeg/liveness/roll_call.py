@@ -62,7 +62,7 @@ class RollCall:
     def __init__(self, own: NodeKey, interval: float) -> None:
         self._own = own
         self.interval = interval
-        self.grace = min(ANSWER_WINDOW, 2 * interval)
+        self.window = min(ANSWER_WINDOW, 2 * interval)
         self.batch_time = min(BATCH_TIME, interval / 8)
         self.epoch = 0
         self._checked_epoch = 0
@@ -227,17 +227,17 @@ class RollCall:
 
     def answers_due_at(self) -> float:
         """When the answer window of the newest epoch ends."""
-        return self._epochs[self.epoch].seen_at + self.grace
+        return self._epochs[self.epoch].seen_at + self.window
 
     def next_check_at(self) -> float | None:
         """When the answer window of the oldest unchecked epoch ends."""
         if self._checked_epoch == self.epoch:
             return None
-        return min(each.seen_at for epoch, each in self._epochs.items() if epoch > self._checked_epoch) + self.grace
+        return min(each.seen_at for epoch, each in self._epochs.items() if epoch > self._checked_epoch) + self.window
 
     def take_epoch_to_check(self, now: float) -> int:
         """At `next_check_at` or later: the newest epoch whose answer window has ended."""
-        self._checked_epoch = max(epoch for epoch, each in self._epochs.items() if now >= each.seen_at + self.grace)
+        self._checked_epoch = max(epoch for epoch, each in self._epochs.items() if now >= each.seen_at + self.window)
         return self._checked_epoch
 
     def silent(self, epoch: int) -> list[NodeKey]:

@@ -39,9 +39,9 @@ MAX_LIVE_ANNEXES = MAX_ANNEXES - MAX_TOMBSTONES
 def non_route_bodies(advertised: m.AdvertisementsChanged) -> dict[str, bytes]:
     """By label, the non-empty bodies with the routing state other than routes."""
     bodies = {
-        ipv4.LABEL: ipv4.body(advertised.number) if advertised.number else b"",
+        ipv4.LABEL: ipv4.encode_number(advertised.number) if advertised.number else b"",
         # Even an empty list of subnets asks all members to have IPv4 addresses.
-        shares.LABEL: shares.body(advertised.shares) if advertised.shares or advertised.ipv4_for_all else b"",
+        shares.LABEL: shares.annex_body(advertised.shares) if advertised.shares or advertised.ipv4_for_all else b"",
         # How long this node has held disputed addresses, its upstream exit nodes, and prefixes it cannot forward to.
         seniority.LABEL: seniority.body(advertised.held_for),
         exit_chains.LABEL: exit_chains.body(advertised.chain),
@@ -113,17 +113,17 @@ class OwnAnnexes:
     @property
     def has_unsigned_bodies(self) -> bool:
         """Whether the next `sign_changes` has to sign a body that was `set`."""
-        if self._writer is None or self.next_revision_at() is None:
+        if self._writer is None or self.next_signing_at() is None:
             return False
         return any(body != self._writer.body(label) for label, body in self._bodies.items())
 
-    def next_revision_at(self) -> float | None:
+    def next_signing_at(self) -> float | None:
         """When to call `sign_changes`. None if nothing has changed, or before `begin` and `set_advertisements`."""
         is_ready = self._writer is not None and self._routing_state is not None
         return self._sign_at if is_ready and self.has_changes else None
 
     def sign_changes(self, now: float) -> tuple[bytes, ...]:
-        """Sign the annexes that differ from the newest ones. Call this only when `next_revision_at` has come."""
+        """Sign the annexes that differ from the newest ones. Call this only when `next_signing_at` has come."""
         advertised = self._routing_state
         assert self._writer is not None and advertised is not None
         self.has_changes = False

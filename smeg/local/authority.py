@@ -26,9 +26,9 @@ from smeg.documents.certificates import (
     AdminCertificate,
     Grant,
     Role,
+    certify_node,
     new_admin,
     new_invite,
-    new_node,
 )
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.exchange_proofs import prove_keys
@@ -70,7 +70,7 @@ def create_mesh(
     mesh, node = mesh_id(node_key(root)), node_key(identity)
     proof = prove_keys(mesh, node, wireguard, curve)
     public_keys = x25519_public(wireguard), x25519_public(curve)
-    own = new_node(admin_certificate, admin, node, *public_keys, serial=wall, grant=grant, proof=proof)
+    own = certify_node(admin_certificate, admin, node, *public_keys, serial=wall, grant=grant, proof=proof)
     return StoredMesh(
         id=mesh,
         name=name,
@@ -193,7 +193,7 @@ class Authority:
 
 def _parse_prefixes(texts: Collection[str]) -> tuple[IPv6Network, ...]:
     try:
-        return tuple(map(ipv4.read, texts))
+        return tuple(map(ipv4.parse_mapped, texts))
     except ValueError as error:
         raise LocalError("bad-argument", f"cannot create the invitation: {error}", _SEE_HELP) from error
 

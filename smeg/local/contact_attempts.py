@@ -55,7 +55,7 @@ class ContactAttempts:
     def is_asking(self, curve: bytes) -> bool:
         return not self.exhausted and bool(self._contacts) and curve == self.contact.curve
 
-    def add_found(self, contact: Contact, now: float) -> None:
+    def add_discovered(self, contact: Contact, now: float) -> None:
         """Add a peer from a bootstrap address. It is asked at once, or next if another such peer is being asked."""
         has_to_wait = any(map(self.is_asking, self._discovered))
         self._discovered.add(contact.curve)

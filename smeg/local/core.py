@@ -280,7 +280,7 @@ class Mesh(Scheduled):
         self._behaviours.role.update_record()
         writer, stored = self._publisher.writer, self._committer.stored
         # After a restore from a backup, signing is paused until this node has learned its newest record from others.
-        may_sign = writer.record is None or not self._publisher.paused
+        may_sign = writer.record is None or not self._publisher.is_recovering
         is_record_new = may_sign and writer.sign_if_changed() is not None
         documents = (*stored.admission, *rules, self._publisher.record.raw)
 
@@ -331,4 +331,4 @@ class Mesh(Scheduled):
 def _start_lease(writer: OwnRecordWriter, time: int) -> None:
     """If this node is ephemeral, start the lease that keeps it from being garbage-collected. `time` is Unix time."""
     if writer.certified.grant.ephemeral:
-        writer.set_expiry_and_tally(time + EPHEMERAL_LEASE_SECONDS)
+        writer.set_lease_and_tally(time + EPHEMERAL_LEASE_SECONDS)

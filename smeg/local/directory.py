@@ -163,7 +163,7 @@ class MemberDirectory:
         records = (record for key, record in self._records.items() if key not in self.members)
         return {name for each in records for name in (each.name, each.profile.alias)} | self.former_members.names()
 
-    def outdated_names(self) -> list[str]:
+    def names_of_outdated_members(self) -> list[str]:
         """The names of members that run release 0.1 or 1.1, which drop a member when its certificate expires."""
         return [member.record.name for member in self.members.values() if not member.record.presence_report]
 

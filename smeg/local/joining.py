@@ -24,7 +24,7 @@ from smeg.commands.meshes import JoinedMesh
 from smeg.core import Message
 from smeg.documents.addresses import node_id
 from smeg.documents.annexes import Annex
-from smeg.documents.certificates import Certificate, Countersignature, Grant, new_node
+from smeg.documents.certificates import Certificate, Countersignature, Grant, certify_node
 from smeg.documents.exchange_proofs import prove_keys
 from smeg.documents.keys import NodeKey, Secret, possession_proof, x25519_public
 from smeg.documents.records import CertifiedNode, Record
@@ -118,7 +118,7 @@ class JoinHandshake:
         proof = prove_keys(token.mesh, keys.node, keys.wireguard, keys.curve)
         wireguard, curve = x25519_public(keys.wireguard), x25519_public(keys.curve)
         serial, grant = self._serials.current, self._grant
-        return new_node(token.invite.document, token.seed, keys.node, wireguard, curve, serial, grant, proof)
+        return certify_node(token.invite.document, token.seed, keys.node, wireguard, curve, serial, grant, proof)
 
     def poll(self, schedule: Schedule) -> list[Message]:
         if self.result is not None or self.problem is not None:
@@ -131,7 +131,7 @@ class JoinHandshake:
 
     def key_queried(self, message: m.KeyQueried, now: float) -> None:
         if (found := self._search.key_queried(message)) is not None:
-            self._attempts.add_found(found, now)
+            self._attempts.add_discovered(found, now)
 
     def _send_request(self, contact: Contact, now: float) -> list[Message]:
         token, certificate = self._token, self.certificate.raw
@@ -163,7 +163,7 @@ class JoinHandshake:
     def receive(self, message: m.Received, now: float) -> None:
         """Handle the response of a contact. Raises `RemoteError` if it is malformed."""
         if self._search.is_candidate(message.curve) and (found := self._search.receive(message)) is not None:
-            self._attempts.add_found(found, now)
+            self._attempts.add_discovered(found, now)
         if not self._is_waiting_for(message.curve):
             return
         kind, items = unpack(message.payload)
@@ -199,7 +199,11 @@ class JoinHandshake:
             self._serials.note_removal(parsed)
         # A node's record, its leave and its annexes (further documents beside the record) share one counter.
         own = self._keys.node
-        if isinstance(parsed, Record | Leave | Annex) and parsed.node == own and self._verifier.signed(parsed, own):
+        if (
+            isinstance(parsed, Record | Leave | Annex)
+            and parsed.node == own
+            and self._verifier.is_signed_by(parsed, own)
+        ):
             self._earlier_counter = max(self._earlier_counter, parsed.counter)
 
     def _finish_if_countersigned(self) -> None:

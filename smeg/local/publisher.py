@@ -54,7 +54,7 @@ class Publisher:
         self._conflicts = ConflictBackoff(directory.mesh_name)
         self._next_record_at = 0.0
         self.annexes = OwnAnnexes(self._mesh, directory.own, identity)
-        self.paused = False
+        self.is_recovering = False
         """Nothing is signed while a node that was restored from a backup catches up (`identity/backup_recovery.py`)."""
 
     @property
@@ -82,7 +82,7 @@ class Publisher:
         if writer.record is not None:
             self._name_check.resume(writer.record.name, now)
         # After a restore from a backup, other members know newer records than the disk has.
-        writer.merge_members(self._directory.members)
+        writer.adopt_replicated_record(self._directory.members)
         self.annexes.begin(writer, annexes_on_disk, now)
 
     def first_record_saved(self, now: float) -> None:
@@ -97,7 +97,7 @@ class Publisher:
     def update(self, message: Message, now: float) -> None:
         match message:
             case m.MembersChanged() if self._writer is not None:
-                if self._writer.merge_members(message.members):
+                if self._writer.adopt_replicated_record(message.members):
                     self._conflicts.note_conflict(now)
             case m.DuplicatePaused() if self._writer is not None:
                 # The other daemon has stepped down. Skip past its counter, because its last record may never arrive.
@@ -106,7 +106,7 @@ class Publisher:
                 self._conflicts.clear()
             case m.RecordUpkeep() if self._writer is not None:
                 # A renewed lease for an ephemeral member, or a new tally: the signed counts of token uses.
-                self._writer.set_expiry_and_tally(message.lease_end, message.tally)
+                self._writer.set_lease_and_tally(message.lease_end, message.tally)
             case m.AdvertisementsChanged():
                 self.annexes.set_advertisements(message)
             case m.FactsChanged():
@@ -148,7 +148,7 @@ class Publisher:
 
     def _annexes_at(self) -> float | None:
         """When to sign the next annexes. None if nothing has changed, or if they have to wait."""
-        due = self.annexes.next_revision_at()
+        due = self.annexes.next_signing_at()
         return None if due is None or self._has_to_wait() else max(due, self._conflicts.paused_until)
 
     def _record_at(self, now: float) -> float | None:
@@ -158,7 +158,7 @@ class Publisher:
         return now if self.writer.has_changed_relay() else max(self._next_record_at, self._conflicts.paused_until)
 
     def _has_to_wait(self) -> bool:
-        return self.paused or self._committer.has_unpublished_documents
+        return self.is_recovering or self._committer.has_unpublished_documents
 
 
 class ConflictBackoff:

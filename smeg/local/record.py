@@ -122,7 +122,7 @@ class OwnRecordWriter:
         self.record = read_record(document)
         return document
 
-    def merge_members(self, members: Members) -> bool:
+    def adopt_replicated_record(self, members: Members) -> bool:
         """Adapt to this node's replicated record. Returns whether it is a newer one that this daemon has neither
         written nor seen."""
         own = members.get(self.certified.node)
@@ -133,7 +133,7 @@ class OwnRecordWriter:
         if is_newer:
             self.supersede(own.record)
             self._last_foreign_hash = own.record.hash
-            self.set_expiry_and_tally(own.record.lease_end, own.record.tally or None)
+            self.set_lease_and_tally(own.record.lease_end, own.record.tally or None)
         self.raise_floor(own.record.floor)
         has_lost_address = members.at(own.address) != self.certified.node
         if has_lost_address:
@@ -174,7 +174,7 @@ class OwnRecordWriter:
         """Set the members that had this node's name first, and so win the name conflict."""
         self.wanted = replace(self.wanted, earlier_holders=earlier_holders)
 
-    def set_expiry_and_tally(self, lease_end: int, tally: bytes | None = None) -> None:
+    def set_lease_and_tally(self, lease_end: int, tally: bytes | None = None) -> None:
         """Set what the garbage collection of ephemeral members needs: `lease_end`, which never decreases, and the
         `tally` (counts of token uses), if one is given."""
         self.wanted = replace(self.wanted, lease_end=max(self.wanted.lease_end, lease_end))

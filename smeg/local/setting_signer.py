@@ -13,7 +13,7 @@ from enum import IntEnum
 from msgspec import Struct
 
 from smeg.documents.keys import node_key
-from smeg.documents.remove_keys import per_admin_key, setting_key
+from smeg.documents.remove_keys import per_admin_key, setting_subject
 from smeg.documents.signed_settings import PART_BYTES, seal_setting
 from smeg.documents.token_summary import TokenSummary
 from smeg.documents.version_vectors import CausalContext, SettingChange, VersionVector
@@ -54,7 +54,7 @@ class SettingSigner:
         """Sign only higher versions of a setting, also if the database has lost the version with this number."""
         self._last[name] = number
 
-    def time(self) -> int:
+    def mesh_time(self) -> int:
         """The time in Unix seconds, corrected by this host's offset from the clocks of most members."""
         return max(0, self._wall() - self._directory.facts.settings.clock.ahead)
 
@@ -66,7 +66,7 @@ class SettingSigner:
         trial_begins: int | None = None,
     ) -> SignedVersion:
         """Sign a user's change. `value` maps the version number to the value. The change supersedes all known versions,
-        or, if it `confirms` a trial, only what the trial superseded. `trial_begins` is a result of `time`."""
+        or, if it `confirms` a trial, only what the trial superseded. `trial_begins` is a result of `mesh_time`."""
         number = self._next_number(state, is_permanent=trial_begins is None)
         if confirms is not None:
             seen = join_vector([*confirms.seen.items(), confirms.id])
@@ -79,7 +79,7 @@ class SettingSigner:
     def sign_for_token(self, name: str, value: bytes, token: TokenSummary) -> tuple[bytes, ...]:
         """Sign the only version of a setting for a new invitation token. Both are garbage-collected together."""
         admin, secret = self._authority.admin()
-        mesh, by, at = self._mesh, admin.document, self.time()
+        mesh, by, at = self._mesh, admin.document, self.mesh_time()
         signed = seal_setting(mesh, name, 1, value, by, secret, at=at, causal_context=CausalContext(), token=token)
         return tuple(document.raw for document in signed)
 
@@ -102,7 +102,7 @@ class SettingSigner:
         self, name: str, number: int, value: bytes, causal_context: CausalContext, at: int | None = None
     ) -> SignedVersion:
         admin, secret = self._authority.admin()
-        at = self.time() if at is None else at
+        at = self.mesh_time() if at is None else at
         signed = seal_setting(self._mesh, name, number, value, admin.document, secret, at, causal_context)
         self._last[name] = number
         return SignedVersion(number, (admin.document.raw, *(document.raw for document in signed)))
@@ -116,7 +116,7 @@ class SettingSigner:
         first = max(state.highest_number, self._last.get(state.name, 0)) + 1
 
         def cost(number: int) -> tuple[_Harm, int]:
-            key = per_admin_key(setting_key(state.name, number, part=0), invite=b"", by=signer)
+            key = per_admin_key(setting_subject(state.name, number, part=0), invite=b"", by=signer)
             replaced = next((each for each in state.versions if each.setting.key == key), None)
             if replaced is None:
                 return _Harm.NONE, 0

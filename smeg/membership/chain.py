@@ -231,7 +231,7 @@ class Chain(CertificateStore):
                 self._displaced += self._drop_with_descendants(excess.credential)
 
     def _check_signature(self, certificate: Certificate, key: bytes) -> None:
-        if not self._verifier.signed(certificate, key):
+        if not self._verifier.is_signed_by(certificate, key):
             raise RemoteError("bad-signature", f"the signature of the {certificate.document.kind.value} does not match")
 
 

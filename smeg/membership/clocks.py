@@ -12,7 +12,7 @@ from statistics import median_high, median_low
 
 from msgspec import Struct
 
-from smeg.clock_check import TOLERATED_SKEW, skew_text
+from smeg.clock_check import TOLERATED_SKEW_SECONDS, skew_text
 from smeg.documents.certificates import MAX_TIME
 from smeg.documents.keys import NodeKey
 from smeg.errors import Problem, RemoteError
@@ -99,17 +99,17 @@ class Clocks:
             return ClockOffset()
         offsets = [0, *(each.ahead if abs(each.ahead) > IGNORED_ERROR else 0 for each in self._samples.values())]
         low, high = median_low(offsets), median_high(offsets)
-        is_checked = high - low <= TOLERATED_SKEW or len(self._samples) >= min(other_members, MAX_SAMPLES)
+        is_checked = high - low <= TOLERATED_SKEW_SECONDS or len(self._samples) >= min(other_members, MAX_SAMPLES)
         return ClockOffset(_median_nearest_zero(offsets), high, is_checked)
 
     def _was_clock_set(self, wall: int, now: float) -> bool:
         """Whether this host's clock has jumped, which voids all samples."""
-        return abs(wall - now - self._wall_at_zero) > TOLERATED_SKEW
+        return abs(wall - now - self._wall_at_zero) > TOLERATED_SKEW_SECONDS
 
     def _update_problem(self) -> None:
         ahead = _median_nearest_zero([sample.ahead for sample in self._samples.values()])
         has_several_samples = len(self._samples) > 1
-        if abs(ahead) <= TOLERATED_SKEW:
+        if abs(ahead) <= TOLERATED_SKEW_SECONDS:
             self.problem = None
         elif self.problem is None or has_several_samples != self._had_several_samples:
             self.problem = _skew_problem(ahead, has_several_samples)

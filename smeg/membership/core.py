@@ -128,7 +128,7 @@ class Membership(Scheduled):
                 return self._send(member, self._repairs.open(member, self._is_peer(member), self._wall(), now))
             case m.MayAdmit(_, credential):
                 self._admission.credential = credential  # The hash of the certificate that admitted this node.
-                self._recovery.request_save()
+                self._recovery.request_manifest_save()
             case m.LivenessChanged():
                 self._offline, self._snapshots.hidden = message.offline, message.hidden
                 self._rounds.changed_at = now
@@ -137,7 +137,7 @@ class Membership(Scheduled):
             case m.SleptOrMoved(has_slept=True):
                 self._clocks.host_woke(now)
             case m.DocumentsLost():
-                self._recovery.request_save()
+                self._recovery.request_manifest_save()
                 return [m.DocumentsLearned(self._mesh, tuple(self.store.documents()))]
             case m.HistoryAsked():
                 return [m.HistoryKnown(self._mesh, history.listed_ids(history.entries(self.store)))]
@@ -193,7 +193,7 @@ class Membership(Scheduled):
         if request_id := message.number:
             self._snapshots.replies.append(m.Published(self._mesh, request_id))
         changes = self.store.accept_documents(message.documents, self._wall())
-        if self._snapshots.have_admins_signed():
+        if self._snapshots.have_admin_documents_changed():
             documents = self.store.replica.admin_documents.values()
             revoked = {document.invite for document in documents if isinstance(document, Revocation)}
             changes.obsolete += self.store.chain.drop_expired_invites(self._wall(), revoked)
@@ -209,7 +209,7 @@ class Membership(Scheduled):
                 return self._receive_introduction(message, items, now)
             raise RemoteError("malformed", f"strangers may not send {kind.name}")
         if kind is PayloadKind.TAKEN_HOST_NUMBERS:
-            self._transfer.add_numbers(read_taken_numbers(items), now)
+            self._transfer.set_taken_host_numbers(read_taken_numbers(items), now)
             return []
         if kind is PayloadKind.STATE_PART:
             return self._receive_state(message, read_part(items), items[1:], now)
@@ -233,7 +233,7 @@ class Membership(Scheduled):
         changes = self.store.accept_documents(items, self._wall(), now)
         out = self._apply_side_effects(changes, sender, now) + self._gossip(changes, sender, now)
         if (overused := changes.flooded) and sender is not None:
-            out += self._send(sender, self._repairs.answer_flood(sender, self._is_peer(sender), overused, now))
+            out += self._send(sender, self._repairs.answer_overuse(sender, self._is_peer(sender), overused, now))
         return out + self._announce_first_members(now)
 
     def _receive_state(
@@ -247,7 +247,7 @@ class Membership(Scheduled):
             # Announce the members received so far: later ones are held back until their removals have arrived.
             out += self._snapshots.announce(Schedule(now))
         # Parts may arrive out of order. Retry the documents that came before their certificates, which may be here.
-        buffered = transfer.pop_early(curve_key, part) if part is not None else []
+        buffered = transfer.pop_out_of_order(curve_key, part) if part is not None else []
         changes = self.store.accept_documents([*items, *buffered], self._wall(), now)
         out += self._apply_side_effects(changes, message.sender, now)
         if part is not None:

@@ -272,7 +272,7 @@ class DocumentStore:
         charged_at = batch.received_at if previous is not None else None
         if charged_at is not None and not self._record_rates.has(record.node, charged_at):
             raise RemoteError("author-rate", "this author writes too many records")
-        if not self.verifier.signed(record, record.node):
+        if not self.verifier.is_signed_by(record, record.node):
             raise RemoteError("bad-signature", "the record is not signed by its node")
         certified = self.chain.verify_credential(record.credential, batch.certificates)
         if certified.node != record.node:
@@ -312,7 +312,7 @@ class DocumentStore:
         charges = ((self._annex_rates, 1), (self._annex_byte_rates, len(annex.raw)))
         if now is not None and not all(rate.has(annex.node, now, amount) for rate, amount in charges):
             raise RemoteError("author-rate", "this author writes too many annexes")
-        if not self.verifier.signed(annex, annex.node):
+        if not self.verifier.is_signed_by(annex, annex.node):
             raise RemoteError("bad-signature", "the annex is not signed by its node")
         if self.roster.is_removed(annex.node):
             raise RemoteError("removed", "the annex is from a node that is no longer a member")
@@ -339,7 +339,7 @@ class DocumentStore:
         if isinstance(remove, Leave) and remove.node not in self.replica.records:
             raise RemoteError("unknown-node", "an unknown node leaves")
         signer = remove.node if isinstance(remove, Leave) else self._verify_authority(remove, batch).key
-        if not self.verifier.signed(remove, signer):
+        if not self.verifier.is_signed_by(remove, signer):
             raise RemoteError("bad-signature", "the removal is not signed by its author")
         if isinstance(remove, AdminDocument):
             # Only its signer's key tells a list of audit log entries from an eviction.

@@ -56,7 +56,7 @@ class IntroductionResponder:
         records = current_records(store, documents)
         payloads = proof_of_removal(store, records, curve, self._wall())
         if changes.has_collected_record:  # The sender has been garbage-collected.
-            payloads += limits.answer(curve, lambda: [time_payload(self._wall()), *proof_of_collection(store)], now)
+            payloads += limits.answer(curve, lambda: [time_payload(self._wall()), *proof_of_gc(store)], now)
         member = introduced_member(store, records, curve)
         if member is not None and digest == EMPTY:
             payloads += self._full_state_for(member, now)
@@ -105,7 +105,7 @@ def notice_of_eviction(store: DocumentStore, eviction: NodeEviction) -> list[m.S
     return [m.SendNonMember(store.mesh, m.Channel.MEMBERSHIP, certified.curve, payload)]
 
 
-def proof_of_collection(store: DocumentStore) -> list[bytes]:
+def proof_of_gc(store: DocumentStore) -> list[bytes]:
     """The payloads that prove to an ephemeral member why it was garbage-collected: the record of one peer that has
     signed the *horizon*, the time before which absent ephemeral members are dropped."""
     one_signer = store.gc.signers(store.gc.horizon)[:1]

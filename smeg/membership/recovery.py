@@ -54,7 +54,7 @@ class Recovery:
         self._computed_for: Mapping[NodeKey, AdminDocument] | None = None
         """The documents from which `_manifest`, `_missing` and `_loss` were last computed."""
         self._saved: Manifest | None = None
-        """The manifest that needs no saving. None after `request_save`."""
+        """The manifest that needs no saving. None after `request_manifest_save`."""
         self._may_save = False
         self._loss: Loss | None = None
 
@@ -83,7 +83,7 @@ class Recovery:
         self._saved = self._manifest
         return [m.SaveManifest(self._store.mesh, self._manifest)] if has_changed and self._may_save else []
 
-    def request_save(self) -> None:
+    def request_manifest_save(self) -> None:
         """Make the next `update` save the manifest. Until the first request, the mesh may have no folder to save in."""
         self._may_save, self._saved = True, None
 

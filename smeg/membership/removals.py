@@ -178,7 +178,7 @@ class Removals:
         )
 
     def _is_issuer_valid(self, certified: CertifiedNode) -> bool:
-        return self._admins.is_in_force(certified.admin, certified.signed_by_admin)
+        return self._admins.is_in_force(certified.admin, certified.admin_signed_hash)
 
     def _revocations_of_invite(self, certified: CertifiedNode) -> Iterable[Revocation]:
         return self._revocations.get(certified.invite, Map()).values() if certified.invite is not None else ()

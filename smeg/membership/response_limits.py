@@ -31,7 +31,7 @@ TOTAL_REPAIR_RATE = 100.0
 TOTAL_REPAIR_BURST = 200.0
 MAX_REQUESTERS = 16_384
 """Requesters that are tracked, each only until its bucket is full again."""
-FLOOD_RESPONSE_INTERVAL = 5.0
+OVERUSE_RESPONSE_INTERVAL = 5.0
 """Seconds between two responses to one member about an invitation that was used far too often."""
 
 
@@ -76,7 +76,7 @@ class RepairResponder:
         self._recovery = recovery
         self._queue = queue
         self._limits = {is_peer: ResponseLimits(store.count_refused_response) for is_peer in (True, False)}
-        self._overuse_responses = TokenBuckets(1 / FLOOD_RESPONSE_INTERVAL, 1.0, None, MAX_REQUESTERS)
+        self._overuse_responses = TokenBuckets(1 / OVERUSE_RESPONSE_INTERVAL, 1.0, None, MAX_REQUESTERS)
 
     def open(self, member: NodeKey, is_peer: bool, wall: int, now: float) -> list[bytes]:
         """Open a repair, because heartbeats have shown that the replica of a member differs. `wall` is Unix time."""
@@ -102,7 +102,7 @@ class RepairResponder:
                 return []
         return self._limits[is_peer].answer(member, lambda: self._store.repair.answer(kind, items), now)
 
-    def answer_flood(self, member: NodeKey, is_peer: bool, invites: set[bytes], now: float) -> list[bytes]:
+    def answer_overuse(self, member: NodeKey, is_peer: bool, invites: set[bytes], now: float) -> list[bytes]:
         """A member has sent a certificate beyond an invitation's quota. Send ours, so that both keep the same ones:
         repairs skip the certificates that no node refers to. To bound its size, a response covers one invitation."""
         if not self._overuse_responses.take(member, now):

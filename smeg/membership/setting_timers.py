@@ -11,13 +11,13 @@ from collections.abc import Callable, Mapping
 
 from msgspec import Struct
 
-from smeg.clock_check import TOLERATED_SKEW
+from smeg.clock_check import TOLERATED_SKEW_SECONDS
 from smeg.documents.keys import NodeKey
 from smeg.documents.removes import AdminDocument
 from smeg.membership.clocks import Clocks
 from smeg.model.settings.merged_state import NamedChange, SettingsClock, merged_state_of
 from smeg.model.settings.rules_value import summary
-from smeg.model.settings.setting_kinds import LAST_WRITER_WINS
+from smeg.model.settings.setting_kinds import LATEST_WINS_SETTINGS
 from smeg.schedule import Schedule
 
 
@@ -51,7 +51,7 @@ class SettingTimers:
                 by_clock = schedule.now + each.deadline - (wall - offset.upper_bound)
                 by_duration = each.arrived + each.deadline - each.signed_at
                 each.has_timed_out = schedule.is_due(min(by_clock, by_duration))
-        changes, latest_plausible_time = self._changes.items(), wall - offset.estimate + TOLERATED_SKEW
+        changes, latest_plausible_time = self._changes.items(), wall - offset.estimate + TOLERATED_SKEW_SECONDS
         plausible_on_arrival = {key: latest_plausible_time - (schedule.now - each.arrived) for key, each in changes}
         # Admins publish the set `in_future` to order concurrent changes, once enough members have reported their time.
         return SettingsClock(
@@ -64,7 +64,7 @@ class SettingTimers:
     def _track_changes(self, documents: Mapping[NodeKey, AdminDocument], wall: int, now: float) -> None:
         is_from_disk, known = self._documents is None, self._changes
         self._documents, self._changes = documents, {}
-        for name in LAST_WRITER_WINS:
+        for name in LATEST_WINS_SETTINGS:
             for id_, version in merged_state_of(name, documents.values()).changes.items():
                 at, deadline = version.change.at, summary(version.setting).until or None
                 # A stored trial dated in the future counts as over. It would otherwise begin anew at each restart.

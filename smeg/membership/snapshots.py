@@ -103,12 +103,12 @@ class SnapshotPublisher:
         """The snapshot of the admins, the certificates and the use counts of tokens."""
         chain, tallies, last = self._store.chain, self._store.gc.tallies, self._last.authority
         is_same = chain.credentials is last.credentials and tallies == last.tallies
-        if is_same and settings is self._last.facts.settings and not self.have_admins_signed():
+        if is_same and settings is self._last.facts.settings and not self.have_admin_documents_changed():
             return last
         admins, records = self._store.roster.admins.current(), self._store.replica.records
         return m.AuthorityChanged(self._mesh, chain.issuers, admins, chain.credentials, tallies, records)
 
-    def have_admins_signed(self) -> bool:
+    def have_admin_documents_changed(self) -> bool:
         """Whether the certificates or other documents of admins have changed since the last announcement."""
         issuers, documents = self._last.authority.issuers, self._last.facts.settings.documents
         return self._store.chain.issuers is not issuers or self._store.replica.admin_documents is not documents

@@ -136,7 +136,7 @@ class StateTransfer:
         holders = map(self._store.roster.members.holder, self._transfers)
         return [holder for holder in holders if holder is not None]
 
-    def add_numbers(self, numbers: frozenset[int], now: float) -> None:
+    def set_taken_host_numbers(self, numbers: frozenset[int], now: float) -> None:
         if self.initial_sync is not InitialSync.COMPLETE:
             self.numbers = numbers
             self._overdue_at = None
@@ -146,7 +146,7 @@ class StateTransfer:
         """Whether a part may have records of nodes that are not members. `part` is None for releases 0.1 to 1.2."""
         return self.initial_sync.is_awaited and (part is None or part.index >= part.of_members)
 
-    def pop_early(self, sender: bytes, part: PartHeader) -> list[bytes]:
+    def pop_out_of_order(self, sender: bytes, part: PartHeader) -> list[bytes]:
         """Take the documents that came out of order, in later parts. They may depend on this part."""
         transfer = self._transfers.get(sender)
         if transfer is None or part.index > max(transfer.received_indexes, default=0):

@@ -72,12 +72,12 @@ class MeshFacts(Struct, frozen=True, eq=False, dict=True):
         return numbers
 
     @property
-    def visible_host_numbers(self) -> Mapping[NodeKey, int]:
+    def shown_host_numbers(self) -> Mapping[NodeKey, int]:
         """The host numbers of the members whose IPv4 addresses are shown to users and in DNS."""
         return self.numbers.kept if self.has_ipv4_for_all else {}
 
     def shown_ipv4(self, member: NodeKey) -> IPv4Address | None:
-        return self.network[number] if (number := self.visible_host_numbers.get(member)) else None
+        return self.network[number] if (number := self.shown_host_numbers.get(member)) else None
 
     @cached_property
     def shares(self) -> Mapping[NodeKey, tuple[Share, ...]]:

@@ -50,7 +50,7 @@ class _DeviceZone(Zone):
             return found
         if name[0] in self._own.dns_records.labels:
             return found  # An admin has defined this name in the device's own mesh, even if it has no address now.
-        candidates = [(name[0], label, *self.apex) for label in self.mesh_ids()]
+        candidates = [(name[0], label, *self.apex) for label in self.mesh_ids_by_label()]
         existing = [each for each in candidates if (result := Zone.find(self, each)) and result.records]
         return LookupResult(found.apex, cname=existing[0]) if len(existing) == 1 else found
 

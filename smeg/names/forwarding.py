@@ -122,7 +122,7 @@ class ToSplitDns(Struct, frozen=True):
             return A(record.rdclass, record.rdtype, str(address))
         if isinstance(record, AAAA):
             is_same_lan = self.mesh.is_reached_directly(self.domain.target)
-            return record if is_same_lan or self.mesh.routes_to(IPv6Address(record.address)) else None
+            return record if is_same_lan or self.mesh.has_route_to(IPv6Address(record.address)) else None
         if isinstance(record, SVCBBase):
             return _without_address_hints(record)
         return None if record.rdtype in _DNSSEC_TYPES else record

@@ -104,14 +104,18 @@ def may_be_written(address: Address) -> bool:
     return address.packed[0] == 0xFD if address.version == 6 else any(address in network for network in PRIVATE)
 
 
-def usable(addresses: Iterable[Address], clashing: Collection[IPv4Network | IPv6Network]) -> tuple[Address, ...]:
+def writable_addresses(
+    addresses: Iterable[Address], clashing: Collection[IPv4Network | IPv6Network]
+) -> tuple[Address, ...]:
     return tuple(each for each in addresses if may_be_written(each) and not any(each in net for net in clashing))
 
 
 def without_addresses_in(
     networks: Collection[IPv4Network | IPv6Network], names: Iterable[HostEntry]
 ) -> list[HostEntry]:
-    return [(label, mesh, kept) for label, mesh, addresses in names if (kept := usable(addresses, networks))]
+    return [
+        (label, mesh, kept) for label, mesh, addresses in names if (kept := writable_addresses(addresses, networks))
+    ]
 
 
 def _new_lines(names: Iterable[HostEntry], taken: set[str], resolvable: Container[str], zone: str) -> Iterator[bytes]:

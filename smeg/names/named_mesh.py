@@ -40,8 +40,8 @@ class NamedMesh:
         self.index.dns_records = self.dns_records.labels
         changed = self.index.set_members(facts.members)
         changed |= self.index.devices.replace_all(facts.devices)
-        old_addressing = (before.network, before.visible_host_numbers, before.sites)
-        return changed or old_addressing != (facts.network, facts.visible_host_numbers, facts.sites)
+        old_addressing = (before.network, before.shown_host_numbers, before.sites)
+        return changed or old_addressing != (facts.network, facts.shown_host_numbers, facts.sites)
 
     @property
     def dns_records(self) -> DnsRecords:
@@ -90,7 +90,7 @@ class NamedMesh:
     def _member_at(self, address: IPv4Address) -> NodeKey | None:
         """Several members may claim a host number, the offset in the mesh's IPv4 network. DNS shows one at most."""
         claimants = self.facts.numbers.publishers.get(int(address) - int(self.facts.network.network_address), ())
-        return next((key for key in claimants if key in self.facts.visible_host_numbers), None)
+        return next((key for key in claimants if key in self.facts.shown_host_numbers), None)
 
     def addresses_of(self, target: NodeKey | SubnetHost) -> tuple[IPv4Address | IPv6Address, ...]:
         """The addresses for an answer. Empty if the member is gone, or the subnet is not shared."""
@@ -120,9 +120,9 @@ class NamedMesh:
             return () if self.index.is_dead(server) else self.addresses_of(server)
         if self.is_local(server):
             return (server.address,)
-        return tuple(filter(self.routes_to, self.addresses_of(server)))
+        return tuple(filter(self.has_route_to, self.addresses_of(server)))
 
-    def routes_to(self, address: IPv4Address | IPv6Address) -> bool:
+    def has_route_to(self, address: IPv4Address | IPv6Address) -> bool:
         """Whether the mesh has a route to an address, other than the default route of an exit node."""
         if isinstance(address, IPv4Address):
             shared = (each.prefix for each in self.routing.ipv4 if each.prefix != ALL_IPV4)

@@ -52,7 +52,7 @@ from smeg.names.forwarding import (
     ToUpstream,
 )
 from smeg.names.zone import Zone
-from smeg.names.zone_meshes import dotted, is_test_name
+from smeg.names.zone_meshes import dotted, is_check_name
 
 _ADDRESS_TYPES = (RdataType.A, RdataType.AAAA, RdataType.CNAME, RdataType.HTTPS, RdataType.SVCB, RdataType.ANY)
 """Public records of these types would let a client bypass the mesh's own record for a name."""
@@ -113,12 +113,12 @@ def route_query(raw: bytes, requester: Requester) -> Choice:
         case Container():
             return _for_container(raw, requester)
     zone = requester.zone
-    is_accepted = zone.external.accepted and zone.accepting_mesh(query_name(raw)) is not None
+    is_accepted = zone.external.accepted and zone.mesh_of_external_name(query_name(raw)) is not None
     if not is_accepted or (query := parse_standard_query(raw)) is None:
         return FromZone()
     if isinstance(requester, OtherMember):
         return _error(query, dns.rcode.REFUSED)
-    choice = None if is_test_name(query_name(raw)) else _in_accepted_domain(query, zone)
+    choice = None if is_check_name(query_name(raw)) else _in_accepted_domain(query, zone)
     return choice or FromZone()
 
 
@@ -137,7 +137,7 @@ def _for_container(raw: bytes, container: Container) -> Choice:
         return Reply(query)
     name = labels_of(query.question[0].name)
     # The daemon's test lookups arrive here if the host's resolver runs in a container.
-    choice = None if is_test_name(name) else _in_accepted_domain(query, container.zone)
+    choice = None if is_check_name(name) else _in_accepted_domain(query, container.zone)
     if choice is None:
         return FromZone() if container.zone.has(name) else ToResolvers(query)
     if isinstance(choice, ToUpstream) and not container.has_upstream:
@@ -171,7 +171,7 @@ def _in_accepted_domain(query: dns.message.Message, zone: Zone) -> Reply | ToSpl
     """Fail or forward a query in an accepted domain. None if the requester's usual lookup in its zone applies."""
     question = query.question[0]
     labels = labels_of(question.name)
-    name, mesh_id = dotted(labels), zone.accepting_mesh(labels)
+    name, mesh_id = dotted(labels), zone.mesh_of_external_name(labels)
     if mesh_id is None:
         return None
     if question.rdclass != RdataClass.IN or question.rdtype in (RdataType.AXFR, RdataType.IXFR):

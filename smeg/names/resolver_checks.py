@@ -12,7 +12,7 @@ from msgspec import Struct
 
 from smeg.domains import MAX_LENGTH, closest
 from smeg.messages import CheckResult
-from smeg.names.zone_meshes import TEST_LABEL_PREFIX
+from smeg.names.zone_meshes import CHECK_LABEL_PREFIX
 
 FIRST_RETRY = 4.0
 """Seconds from the first failure until the next lookup. Each further wait is four times as long."""
@@ -21,7 +21,7 @@ FAILURE_THRESHOLD = 2
 TIMEOUT_THRESHOLD = 3
 RANDOM_BYTES = 3
 """The length of the random suffix of a test label, which is written in hexadecimal."""
-_MAX_DOMAIN_LENGTH = MAX_LENGTH - len(f"{TEST_LABEL_PREFIX}.") - 2 * RANDOM_BYTES
+_MAX_DOMAIN_LENGTH = MAX_LENGTH - len(f"{CHECK_LABEL_PREFIX}.") - 2 * RANDOM_BYTES
 _MAX_EXPONENT = 20
 """Caps the exponent. The wait has reached `LONGEST_RETRY` by then."""
 

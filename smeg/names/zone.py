@@ -34,7 +34,7 @@ from msgspec import Struct, field
 from smeg.documents.addresses import overlay_prefix
 from smeg.documents.keys import NodeKey
 from smeg.names.named_mesh import NamedMesh
-from smeg.names.zone_meshes import APEX, SHORT_LABEL, Name, ZoneMeshes, dotted, is_test_name, reverse_name
+from smeg.names.zone_meshes import APEX, SHORT_LABEL, Name, ZoneMeshes, dotted, is_check_name, reverse_name
 from smeg.replacing import replace
 
 _REVERSE_IPV6: Name = ("ip6", "arpa")
@@ -92,7 +92,7 @@ class Zone(ZoneMeshes):
 
     def find(self, name: Name) -> LookupResult | None:
         """The records of a name; None if the name is in no zone of this server."""
-        if (mesh_id := self.accepting_mesh(name)) is not None:
+        if (mesh_id := self.mesh_of_external_name(name)) is not None:
             return self._find_external(mesh_id, name)
         if name[-len(self.apex) :] == self.apex:
             return self._find_by_name(name[: -len(self.apex)])
@@ -108,7 +108,7 @@ class Zone(ZoneMeshes):
 
     def _find_external(self, mesh_id: str, name: Name) -> LookupResult | None:
         mesh, record = self.started.get(mesh_id), self.external.find(dotted(name))
-        if mesh is not None and is_test_name(name):
+        if mesh is not None and is_check_name(name):
             return replace(self._with_addresses(mesh.own_addresses), apex=name[1:])
         if mesh is None or record is None or record.is_forwarded:
             return None
@@ -155,7 +155,7 @@ class Zone(ZoneMeshes):
                 return LookupResult(self.apex, records={"NS": (Target(("_ns", self._mesh_label(mesh), *self.apex)),)})
             case ("_ns",):
                 return LookupResult(self.apex, records=self._server_records)
-            case (_,) if is_test_name(name):
+            case (_,) if is_check_name(name):
                 return self._with_addresses(mesh.own_addresses)
             case (label,) if label in ("_tcp", "_udp"):
                 return LookupResult(self.apex, exists=label.removeprefix("_") in index.protocols())

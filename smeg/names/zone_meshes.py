@@ -17,7 +17,7 @@ APEX: Name = ("smeg",)
 """The default of `dnsZone`."""
 SHORT_LABEL = "_short"
 """The search domain that completes single-label names is `_short.smeg`."""
-TEST_LABEL_PREFIX = "_smeg-check-"
+CHECK_LABEL_PREFIX = "_smeg-check-"
 """The prefix of the names that the daemon looks up to test the host's resolver."""
 
 
@@ -72,7 +72,7 @@ class ZoneMeshes:
             self.version += 1
 
     @property
-    def revision(self) -> tuple[int, int]:
+    def state_stamp(self) -> tuple[int, int]:
         """Like `version`, but also changes with every state update, even one that affects no answer."""
         return self.version, self._update_count
 
@@ -81,11 +81,11 @@ class ZoneMeshes:
             self._meshes[mesh_id] = NamedMesh(mesh_id, self._for_devices)
         return self._meshes[mesh_id]
 
-    def allows_client(self, address: IPv4Address | IPv6Address) -> bool:
+    def allows_queries_from(self, address: IPv4Address | IPv6Address) -> bool:
         networks = (network for mesh in self.started.values() for network in mesh.networks)
         return address.is_loopback or any(address in network for network in networks)
 
-    def accepting_mesh(self, name: Name) -> str | None:
+    def mesh_of_external_name(self, name: Name) -> str | None:
         """The id of the mesh that may define this *external* name, which is outside the meshes' own zones. None unless
         the owner of this host has *accepted* the name's domain for a mesh."""
         mesh_id = self.external.mesh_of(dotted(name)) if self.external.accepted else None
@@ -117,7 +117,7 @@ class ZoneMeshes:
             self._short_names = labels
             self.version += 1
 
-    def mesh_ids(self) -> dict[str, str]:
+    def mesh_ids_by_label(self) -> dict[str, str]:
         return {self._mesh_label(mesh): mesh.id for mesh in self.started.values()}
 
     def mesh_zones(self, mesh: str) -> tuple[str, ...]:
@@ -154,7 +154,7 @@ class ZoneMeshes:
     def _is_in_force(self, mesh: NamedMesh, record: DnsRecord) -> bool:
         if not record.is_external:
             return True
-        is_accepted = self.accepting_mesh(tuple(record.base.split("."))) == mesh.id
+        is_accepted = self.mesh_of_external_name(tuple(record.base.split("."))) == mesh.id
         return is_accepted and self.external.find(record.base) is not None
 
     def all_dns_records(self) -> Iterator[tuple[NamedMesh, DnsRecord]]:
@@ -177,8 +177,8 @@ def dotted(name: Name) -> str:
     return ".".join(label.replace(".", "_") for label in name)
 
 
-def is_test_name(name: Name) -> bool:
-    return bool(name) and name[0].startswith(TEST_LABEL_PREFIX)
+def is_check_name(name: Name) -> bool:
+    return bool(name) and name[0].startswith(CHECK_LABEL_PREFIX)
 
 
 def reverse_name(address: IPv6Address) -> Name:

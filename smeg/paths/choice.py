@@ -94,7 +94,7 @@ def choose_path(
 
 def _next_hop(member: NodeKey, view: View, hops: Hops, observed: ObservedEndpoint) -> NodeKey | None:
     """The planned next hop (the member or its relay), unless WireGuard has roamed to another one."""
-    planned, observed_at = hops.first(member), observed(member)
+    planned, observed_at = hops.first_hop(member), observed(member)
     has_own_tunnel = hops.via(member) == member  # Otherwise a relay decrypts the packets.
     if observed_at is None or planned is None or not has_own_tunnel:
         return planned

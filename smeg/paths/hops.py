@@ -24,7 +24,7 @@ class Hops(Struct, frozen=True):
         """The far end of the tunnel that encrypts the packets to a member, and to the prefixes routed through it."""
         return self.to.get(member, self.default)
 
-    def first(self, member: NodeKey) -> NodeKey | None:
+    def first_hop(self, member: NodeKey) -> NodeKey | None:
         """The neighbour to which the encrypted packets are sent: the far end of their tunnel, or its relay."""
         hop = self.via(member)
         return self.relayed.get(hop, hop) if hop is not None else None

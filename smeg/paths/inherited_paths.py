@@ -29,7 +29,7 @@ def inherited_paths(view: View, peers: Collection[WgPeer]) -> dict[NodeKey, Node
     default = DerivedPaths(with_relay_only, view.members, view.pruned, agreed={}, hole_punched=()).hops()
     agreed = {}
     for key, hop in _actual_hops(view, peers, default):
-        is_direct, is_default_hop = hop == key, hop == default.first(key)
+        is_direct, is_default_hop = hop == key, hop == default.first_hop(key)
         is_agreed_direct = is_direct and (not is_default_hop or key in direct_peers)
         # A client may change its relay without an agreement. Two peers use a relay only by agreement.
         if is_agreed_direct or (not is_default_hop and is_peer(key) and is_peer(view.own)):

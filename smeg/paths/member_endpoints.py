@@ -194,7 +194,7 @@ class MemberEndpoints:
                 self._replace_choice(key, choice)
         return has_new_endpoint
 
-    def published(self, member: Member, now: float) -> tuple[Endpoint, ...]:
+    def resolved_published(self, member: Member, now: float) -> tuple[Endpoint, ...]:
         return self._resolver.candidates(outside_overlay(member.record.wireguard, self._overlay), now)
 
     def all_resolved(self, member: Member, view: View, now: float) -> tuple[Endpoint, ...]:
@@ -207,7 +207,7 @@ class MemberEndpoints:
         return outside_overlay((*known, *learned), self._overlay)
 
     def may_use(self, member: Member, endpoint: Endpoint, now: float) -> bool:
-        return not self._resolver.may_be_overlay(endpoint, now) or endpoint in self.published(member, now)
+        return not self._resolver.may_be_overlay(endpoint, now) or endpoint in self.resolved_published(member, now)
 
     def with_keepalives(self, state: InterfaceState, view: View) -> InterfaceState:
         """Add a keepalive for the members that are reached at unpublished endpoints, and so may be behind NAT."""
@@ -236,7 +236,7 @@ class MemberEndpoints:
     def _try_next_endpoint(self, member: Member, search: Search, view: View, now: float) -> bool:
         """Choose the next endpoint for a member without a relay. Returns False once all have been tried."""
         # This node waits for a peer behind NAT to initiate. A restart here would only lose that peer's endpoint.
-        endpoints = () if view.waits_for(member) else self._possible_endpoints(member, view, now)
+        endpoints = () if view.awaits_dial_from(member) else self._possible_endpoints(member, view, now)
         by_tcp = view.by_tcp.get(member.key)
         latest = self._ensure_choice(member, view, now)
         self._moved.add(member.key)

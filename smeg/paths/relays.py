@@ -20,7 +20,7 @@ from msgspec import Struct
 
 from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey
-from smeg.documents.records import MAX_VIA, Member
+from smeg.documents.records import MAX_VIA_PEERS, Member
 from smeg.gossip_versions import Since
 from smeg.model.membership.members import Members
 from smeg.model.timeouts import relay_move_delay
@@ -100,7 +100,7 @@ class Relays:
             return found
         return replace(found, restarting=(usual.all() - found.all()) & self._down)
 
-    def is_decrypted(self, key: NodeKey) -> bool:
+    def relays_decrypt(self, key: NodeKey) -> bool:
         """Whether relays decrypt the packets of this member: it runs an older version, or is a client whose relay
         cannot forward encrypted packets."""
         decrypting, member = self._members.decrypting_relays, self._members.get(key)
@@ -112,7 +112,7 @@ class Relays:
         return its_relays is not None and its_relays.relay in decrypting
 
     def decrypted_members(self) -> frozenset[NodeKey]:
-        return frozenset(filter(self.is_decrypted, self._members)) if self._members.decrypting_relays else frozenset()
+        return frozenset(filter(self.relays_decrypt, self._members)) if self._members.decrypting_relays else frozenset()
 
 
 def direct_peers(agreed: Mapping[NodeKey, NodeKey], members: Members) -> frozenset[NodeKey]:
@@ -217,4 +217,4 @@ class RelayChoice:
         """The peers that the record should list: the relay, then the next hops of the routes in use."""
         if self.relay is None:
             return ()
-        return (self.relay, *sorted({*route_hops} - {self.relay, self._own}))[:MAX_VIA]
+        return (self.relay, *sorted({*route_hops} - {self.relay, self._own}))[:MAX_VIA_PEERS]

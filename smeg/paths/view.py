@@ -56,9 +56,9 @@ class View(Struct, frozen=True, dict=True):
     def state_of(self, member: NodeKey) -> PathState:
         return self.states.get(member, DEFAULT_STATE)
 
-    def waits_for(self, member: Member | None) -> bool:
+    def awaits_dial_from(self, member: Member | None) -> bool:
         """Whether that member is behind NAT, so that only it can start or repair its tunnel with this node."""
-        return member is not None and self.own in self.members and self.members[self.own].waits_for(member)
+        return member is not None and self.own in self.members and self.members[self.own].awaits_dial_from(member)
 
     @cached_property
     def agreed_hops(self) -> Mapping[NodeKey, NodeKey]:

@@ -206,7 +206,7 @@ class SharedPort:
         self._table.end(one, other, now + MOVE_GRACE)
         self._session_ends_at.append(now + MOVE_GRACE)
 
-    def take_answers(self) -> list[tuple[Endpoint, bytes]]:
+    def take_own_responses(self) -> list[tuple[Endpoint, bytes]]:
         """The responses to this node's own handshakes since the last call, each with its source."""
         return [self._own_responses.popleft() for _ in range(len(self._own_responses))]
 

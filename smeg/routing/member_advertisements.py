@@ -41,7 +41,7 @@ ANNEX_COST = 16
 """The fixed cost of each annex, in bytes, even if it has not changed."""
 CERTIFICATE_COST_DIVISOR = 4
 """Only a quarter of the size of certificates counts, because most of them were verified before."""
-OwnGrant = Callable[[str, NodeKey], Grant | None]
+GrantInOwnMesh = Callable[[str, NodeKey], Grant | None]
 """Returns the permissions of any member of a mesh to which this node belongs."""
 
 _advertisements: WeakValueDictionary[tuple[str, NodeKey, str, bytes], Advertisement] = WeakValueDictionary()
@@ -87,7 +87,7 @@ class MemberAdvertisements:
         member: Member,
         annexes: Mapping[str, Annex],
         overlays: frozenset[IPv6Network],
-        own_grant: OwnGrant,
+        own_grant: GrantInOwnMesh,
         wall: int,
         now: float,
     ) -> None:
@@ -153,7 +153,7 @@ class MemberAdvertisements:
             _advertisements[cache_key] = found
         return found
 
-    def _validate(self, labels: Iterable[str], member: Member, inputs: _Inputs, own_grant: OwnGrant) -> None:
+    def _validate(self, labels: Iterable[str], member: Member, inputs: _Inputs, own_grant: GrantInOwnMesh) -> None:
         """Check the advertisements with these labels. Nothing has changed for the others."""
 
         def grant_of(mesh: str, node: NodeKey) -> Grant | None:

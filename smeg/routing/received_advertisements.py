@@ -30,7 +30,7 @@ from smeg.model.routes.load_balancing import DEFAULT
 from smeg.model.routes.route_policy import MeshPolicy, matches_exit
 from smeg.replacing import replace
 from smeg.routing.advertisement_labels import advertised, is_for_routes
-from smeg.routing.member_advertisements import MemberAdvertisements, OwnGrant
+from smeg.routing.member_advertisements import GrantInOwnMesh, MemberAdvertisements
 
 RESTART_DELAY = 3.0
 """Seconds after its start before a node updates the advertisements that it made earlier."""
@@ -100,7 +100,7 @@ class ReceivedAdvertisements:
         self.looping = frozenset(node for node in accepted if not self.chains[node].may_be_used_by(own_id, uses_any))
 
     def update(
-        self, policy: MeshPolicy, overlays: frozenset[IPv6Network], own_grant: OwnGrant, wall: int, now: float
+        self, policy: MeshPolicy, overlays: frozenset[IPv6Network], own_grant: GrantInOwnMesh, wall: int, now: float
     ) -> dict[NodeKey, Advertisements]:
         """Check all advertisers again. Returns the advertisements of the members for which they have changed.
         `overlays` are the prefixes of all own meshes, and `own_grant` looks up the permissions of their members."""

@@ -19,7 +19,7 @@ from smeg.model.addressing.ipv4 import mapped_host, unmapped
 from smeg.model.mesh_facts import MeshFacts
 from smeg.model.routes.advertised_routes import Advertisement, may_advertise
 from smeg.model.routes.exit_chains import ExitChain
-from smeg.model.routes.exit_choice import ANY_DNS_SERVER
+from smeg.model.routes.exit_choice import EXIT_DNS_IPS
 from smeg.model.routes.load_balancing import DEFAULT
 from smeg.model.routes.route_policy import MeshPolicy, RoutePolicy
 from smeg.model.routes.shares import Share
@@ -257,7 +257,7 @@ class RoutedMesh:
         routes = _flatten({**self._routes, **self._device_routes})
         ipv4 = self.ipv4.routes(exits=[route.via for route in self._routes.get(DEFAULT, ()) if route.prefix == DEFAULT])
         if self._dns_fallback is not None:
-            ipv4_server, ipv6_server = ANY_DNS_SERVER
+            ipv4_server, ipv6_server = EXIT_DNS_IPS
             ipv4 += (Route(mapped_host(int(ipv4_server)), self._dns_fallback),)
             routes += (Route(host_prefix(ipv6_server), self._dns_fallback),)
         return m.RoutesChanged(

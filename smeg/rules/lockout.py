@@ -37,8 +37,8 @@ def would_block(
 
 def _refuses(signed: SignedRules, connection: Incoming, own: NodeKey, entities: Sequence[Entity]) -> bool:
     evaluator = Evaluator(signed.access(entities), asked=())
-    source = next(iter(evaluator.at(connection.client, is_source=True)), None)
-    destination = next(iter(evaluator.at(connection.server, is_source=False)), None)
+    source = next(iter(evaluator.sides_at(connection.client, is_source=True)), None)
+    destination = next(iter(evaluator.sides_at(connection.server, is_source=False)), None)
     if source is None or destination is None or not _is_filtered_here(source.entity, destination.entity, own):
         return False
     return not evaluator.verdict(source, destination, (Service("tcp", connection.port, connection.port),)).allowed

@@ -83,7 +83,7 @@ class _SideResolver:
         found: list[Side] = []
         for leaf in self._access.leaves([name]):  # The name, or the names in a group.
             if (network := as_network(leaf)) is not None:
-                found += self.at(network, is_source)
+                found += self.sides_at(network, is_source)
             elif not leaf.startswith("mesh:"):
                 access = self._real_access if leaf == ALL else self._access
                 found += map(self.side, indexes(access.bitmap(leaf)))
@@ -98,7 +98,7 @@ class _SideResolver:
     def is_placeholder(self, side: Side) -> bool:
         return side.index is not None and side.index >= len(self._real_access.entities)
 
-    def at(self, network: Network, is_source: bool) -> list[Side]:
+    def sides_at(self, network: Network, is_source: bool) -> list[Side]:
         """The sides with addresses in a network. If one of them contains all of it, that is the first."""
         found = self._sides_in(network)
         if found and found[0].address == network:

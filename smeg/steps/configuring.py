@@ -17,7 +17,7 @@ from smeg.config.writing import value_text
 from smeg.dns_labels import readable
 from smeg.edges.disk.volumes import state_folder
 from smeg.edges.system.daemon_user import trusted_config_files
-from smeg.edges.system.user_files import read_text
+from smeg.edges.system.user_files import read_config_text
 from smeg.errors import LocalError
 from smeg.replacing import replace
 
@@ -64,7 +64,7 @@ def default_config_file() -> Path:
 def load_config(file: Path | None) -> Config:
     """Load a file, by default the standard one if it exists, and apply the environment. Raises `LocalError`."""
     path = file or default_config_file()
-    text = "" if file is None and not os.path.exists(path) else read_text(str(path))
+    text = "" if file is None and not os.path.exists(path) else read_config_text(str(path))
     config = with_variables(parse(text, str(path), default_config()), os.environ)
     return replace(config, state_dir=state_folder(config.state_dir))
 

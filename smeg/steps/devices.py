@@ -51,16 +51,16 @@ from smeg.steps.device_plan import FilePlan, plan_files
 from smeg.steps.device_warnings import endpoint_warnings, notes, other_warnings
 
 
-class NewClient(Changed):
+class NewDeviceFields(Changed):
     name: str
     address: str
     expires: int
 
 
 @contextmanager
-def new_static_client(
+def new_static_device(
     ask: Ask, mesh: str, name: str, expires: int | None, dns: Sequence[str]
-) -> Iterator[tuple[NewClient, str]]:
+) -> Iterator[tuple[NewDeviceFields, str]]:
     """Add a device for the older command `export --static`. Yields its name, address and expiry, and its config file.
     That holds the only copy of the private key, so the device is removed again if the `with` block raises."""
     key = new_secret(os.urandom)
@@ -75,7 +75,7 @@ def new_static_client(
         endpoint_in_file = next(iter(added.get("endpoints") or ()), "")
         shared = _shared_networks(ask, plan, endpoint_in_file) if plan.get("ipv4") else []
         plan["routes"] = [*plan.get("routes", ()), *shared]
-        device = NewClient(name=added["name"], address=added["address"], expires=added["expires"], changed=True)
+        device = NewDeviceFields(name=added["name"], address=added["address"], expires=added["expires"], changed=True)
         yield device, single_peer_config(added, plan, wireguard_text(key.reveal()), dns, zone)
     except BaseException:
         _undo_add(ask, mesh, added["name"], public)
@@ -97,7 +97,7 @@ def _shared_networks(ask: Ask, plan: InterfacePlan, endpoint: str) -> list[str]:
     return list(map(str, disjoint_from(ipv4, parse_networks((plan["ipv4"], endpoint_host)))))
 
 
-class NewFiles(NewClient):
+class NewFiles(NewDeviceFields):
     ipv4: str
     via: str
     """The name of this node."""

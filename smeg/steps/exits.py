@@ -48,7 +48,7 @@ def use_exit(
     """Use the exit node `node`, or any if it is None, and wait up to `seconds` for it to work. `or_direct` turns off
     the kill switch, and `local_names` keeps using the LAN's DNS server. Raises `LocalError`."""
     exit_list = ask(EXITS({}))
-    check_not_withdrawn(exit_list, node)
+    check_not_withheld(exit_list, node)
     chosen = _matching_exits(exit_list, node)
     ipv6_only = " and ".join(str(row["name"]) for row in chosen if not row.get("ipv4"))
     if ipv6_only and not or_direct:
@@ -148,7 +148,7 @@ def advertise_exit(ask: Ask) -> bool:
     return ask(EXIT_OFFER({"offer": True})).get("changed", True) or any(grant_results)
 
 
-def check_not_withdrawn(exit_list: ExitList, node: str | None) -> None:
+def check_not_withheld(exit_list: ExitList, node: str | None) -> None:
     """Raises `LocalError` if every exit node that matches `node` (None matches all) withholds its route."""
     named_ids = _exit_ids_named(exit_list, node or "")
     withheld = [row for row in exit_list.get("withheld", ()) if not node or row["node"] in named_ids]

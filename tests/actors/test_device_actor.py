@@ -19,7 +19,7 @@ from smeg.documents.records import Route
 from smeg.edges.wireguard.dry_run import DryRunBackend
 from smeg.errors import LocalError
 from smeg.interface.controller import CHECK_INTERVAL, KEEP_ADOPTED, LONGEST_PAUSE, PAUSE_PER_MEMBER
-from smeg.interface.interface import BRIEF_KEEPALIVE, RETRY_AFTER
+from smeg.interface.interface import RETRY_AFTER, TEMPORARY_KEEPALIVE
 from smeg.interface.operations import difference
 from smeg.model.membership.members import Members
 from smeg.model.tunnels.interface import (
@@ -164,7 +164,7 @@ def test_a_client_whose_link_is_restored_sends_a_keepalive_over_every_open_tunne
     assert {peer.public_key for peer in bench.device.set} == through_nat
     for key in through_nat:
         # WireGuard sends a packet at once when the keepalive is turned on, but not if it was on already.
-        assert [peer.keepalive for peer in bench.device.set if peer.public_key == key] == [0, BRIEF_KEEPALIVE, 25]
+        assert [peer.keepalive for peer in bench.device.set if peer.public_key == key] == [0, TEMPORARY_KEEPALIVE, 25]
         # The endpoint is set again, so that wireguard-go forgets its old source address, which may be gone.
         assert next(peer for peer in bench.device.set if peer.public_key == key).endpoint == THERE
     assert bench.device.read().peers == roamed

@@ -7,7 +7,7 @@ import dns.message
 import dns.rcode
 import pytest
 
-from actors.dns.forwarded_queries import MAX_REPEATS, ExternalQueries
+from actors.dns.forwarded_queries import MAX_REPEATS, ForwardedQueries
 from smeg.edges.dns import upstream
 from smeg.edges.dns.dns_forwarder import QUERY_TIMEOUT
 from smeg.edges.dns.upstream import VALID_FOR, Upstream
@@ -23,7 +23,7 @@ OWN = ("::1", 51753)
 
 class Bench:
     def __init__(self, *configured):
-        self.queries = ExternalQueries(configured, lambda: [OWN])
+        self.queries = ForwardedQueries(configured, lambda: [OWN])
         self.now, self.answers = 0.0, []
 
     def send(self, name="www.example.org", is_endpoint=False):

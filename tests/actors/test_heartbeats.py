@@ -51,7 +51,7 @@ def test_frequent_datagrams_wait_for_a_moment_and_none_is_lost() -> None:
         assert read(1.0) == 1
 
         # A client reads later, and takes the time of arrival from the kernel.
-        beats.is_polled = True
+        beats.reads_after_sending = True
         before = time.time()
         send(103)
         assert select([beats.descriptor], [], [], GENEROUS)[0]

@@ -114,8 +114,8 @@ def test_answers_to_strangers_take_no_room_from_members_and_none_from_an_evictio
 def test_a_node_that_is_always_late_catches_up_when_it_has_sent_and_then_read_each_connection(queue) -> None:
     catch_ups, connections, reached, read_since = FlushBarriers(queue), 100, set(), 0
     queue.put(m.Spread(MESH, HEARTBEAT, CLIENTS, beat(0)))
-    catch_ups.heard(MESH, PEER, 1.0)
-    catch_ups.ask(m.CatchUp(MESH, 2.0))
+    catch_ups.note_heard(MESH, PEER, 1.0)
+    catch_ups.add_barrier(m.CatchUp(MESH, 2.0))
     for number in range(1, 100):
         queue.put(m.Spread(MESH, HEARTBEAT, CLIENTS, beat(number)))
         reached.update(receiver for receiver, _ in copies(queue.take(SLICE)))
@@ -132,9 +132,9 @@ def test_empty_sockets_end_the_wait_only_after_the_sending(queue) -> None:
     catch_ups = FlushBarriers(queue)
     queue.put(m.SendMember(MESH, HEARTBEAT, PEER, b"?"))
     for member in (PEER, b"gone"):
-        catch_ups.heard(MESH, member, 1.0)
+        catch_ups.note_heard(MESH, member, 1.0)
     catch_ups.members_changed(MESH, {PEER})
-    catch_ups.ask(m.CatchUp(MESH, 2.0))
+    catch_ups.add_barrier(m.CatchUp(MESH, 2.0))
     catch_ups.after_send(100, 2.5)
     assert catch_ups.poll_replies(0, is_more_waiting=False) == []
     queue.take(SLICE)

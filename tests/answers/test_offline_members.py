@@ -27,7 +27,7 @@ NODES = {
 }
 LAPTOPS = ("alice", "bob")
 OFFERS = {
-    "shared subnets": (shares.LABEL, shares.body([shares.Share(IPv4Network("192.168.1.0/24"), "home")])),
+    "shared subnets": (shares.LABEL, shares.annex_body([shares.Share(IPv4Network("192.168.1.0/24"), "home")])),
     "an exit node": ("offer:::/0", b"routes"),
     "devices": (
         device_list.LABEL,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from smeg.steps.exits import check_not_withdrawn
+from smeg.steps.exits import check_not_withheld
 from tests.cli.commands import run
 from tests.helpers.canned_daemon import CannedDaemon
 
@@ -25,4 +25,4 @@ def test_the_reason_is_shown_and_nothing_changes(
 
 @pytest.mark.parametrize("named", [None, "oslo"])
 def test_a_withheld_exit_does_not_stand_in_the_way_of_another(named: str | None) -> None:
-    check_not_withdrawn({"exits": [OSLO], "withheld": [PARIS]}, named)
+    check_not_withheld({"exits": [OSLO], "withheld": [PARIS]}, named)

@@ -78,10 +78,10 @@ def test_a_new_group_for_the_control_socket_is_not_reported_as_applied() -> None
         ("forwarding: none", set()),
         ("acceptDefaults: true", set()),
         ("advertise: 2001:db8:2::/48", {ActorKind.PROBER}),
-        ("dnsZone: internal", {ActorKind.DNS, ActorKind.HOSTS, ActorKind.EXIT_DNS}),
-        ("hostsFile: /srv/other", {ActorKind.HOSTS}),
+        ("dnsZone: internal", {ActorKind.DNS, ActorKind.ETC_HOSTS, ActorKind.EXIT_DNS}),
+        ("hostsFile: /srv/other", {ActorKind.ETC_HOSTS}),
         # The DNS server takes over the file with the meanings of short names.
-        ("hostsFile: none", {ActorKind.HOSTS, ActorKind.DNS}),
+        ("hostsFile: none", {ActorKind.ETC_HOSTS, ActorKind.DNS}),
         ("weight: 2", set()),
     ],
 )

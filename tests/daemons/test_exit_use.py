@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from scenarios.real.hosts import Host, World
-from smeg.model.routes.exit_choice import ANY_DNS_SERVER, DNS_PORT
+from smeg.model.routes.exit_choice import DNS_PORT, EXIT_DNS_IPS
 from tests.daemons.host_resolvers import DNSMASQ, own_resolvers, set_resolvers, sh
 from tests.helpers.left_out import need
 from tests.helpers.nodes import Node, start_mesh, wait_for
@@ -25,8 +25,8 @@ table inet watch {{
   counter seen {{ }}
   chain c {{
     type filter hook prerouting priority raw
-    ip daddr {ANY_DNS_SERVER[0]} counter name seen
-    ip6 daddr {ANY_DNS_SERVER[1]} counter name seen
+    ip daddr {EXIT_DNS_IPS[0]} counter name seen
+    ip6 daddr {EXIT_DNS_IPS[1]} counter name seen
   }}
 }}
 """
@@ -123,7 +123,7 @@ def test_rules_that_keep_the_user_out_are_named(hosts: Hosts, allowed: str, word
 def test_a_vpn_that_takes_the_internet_traffic_is_named(hosts: Hosts) -> None:
     host = hosts.user.host
     sh(host, "ip link add vpn0 type veth peer name vpn1; ip link set vpn0 up; ip link set vpn1 up")
-    sh(host, f"ip route add {ANY_DNS_SERVER[0]} dev vpn0 table 77; ip rule add priority 0 lookup 77")
+    sh(host, f"ip route add {EXIT_DNS_IPS[0]} dev vpn0 table 77; ip rule add priority 0 lookup 77")
     assert "IPv4 to vpn0" in hosts.fails_with("exit-diverted")
     sh(host, "ip route flush table 77; ip route add 203.0.113.53 dev vpn0 table 77")
     wait_for("its DNS server is named", lambda: "203.0.113.53 to vpn0" in hosts.fails_with("exit-diverted"), 20)

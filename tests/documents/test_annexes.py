@@ -24,8 +24,8 @@ def test_a_sealed_annex_is_read_back(label: str, counter: int, body: bytes) -> N
     assert isinstance(found, Annex)
     assert (found.mesh, found.hash, found.raw) == (MESH.id, document.hash, document.raw)
     assert (found.node, found.label, found.counter, found.body) == (AUTHOR.key, label, counter, body)
-    assert VERIFIER.signed(found, AUTHOR.key)
-    assert not VERIFIER.signed(found, FOUNDER.key)
+    assert VERIFIER.is_signed_by(found, AUTHOR.key)
+    assert not VERIFIER.is_signed_by(found, FOUNDER.key)
 
 
 @pytest.mark.parametrize(

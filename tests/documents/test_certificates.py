@@ -14,10 +14,10 @@ from smeg.documents.certificates import (
     Certificate,
     Grant,
     Role,
+    certify_node,
     new_admin,
     new_countersignature,
     new_invite,
-    new_node,
 )
 from smeg.documents.keys import NodeKey, node_key, x25519_public
 from smeg.documents.records import CertifiedNode
@@ -188,7 +188,7 @@ def test_signatures_by_the_wrong_key_are_refused_at_every_link() -> None:
     invite = new_invite(MESH.admin, wrong, keys, 1, 1, WALL + DAY, NARROW)
     node = MESH.joined("node", Invite(invite, wrong), FOUNDER, given=NARROW)
     assert refusal(*node.credentials) == "bad-signature"
-    certificate = new_node(INVITE.document, wrong, node.key, node.key, node.key, 1, NARROW)
+    certificate = certify_node(INVITE.document, wrong, node.key, node.key, node.key, 1, NARROW)
     countersignature = new_countersignature(certificate, FOUNDER.credential, WALL, FOUNDER.identity)
     assert refusal(INVITE.document, certificate, countersignature) == "bad-signature"
     good = MESH.certificate("node", INVITE)
@@ -233,7 +233,7 @@ def test_documents_of_the_wrong_kind_are_malformed() -> None:
     assert refusal(*PEER.credentials, seal_countersignature(certificate.hash, INVITE.document.hash)) == "malformed"
     assert refusal(*PEER.credentials, seal_countersignature(admin_issued.hash, PEER.credential)) == "malformed"
     assert refusal(*PEER.credentials, seal_countersignature(PEER.credential, PEER.credential)) == "malformed"
-    under_node = new_node(admin_issued, FOUNDER.identity, PEER.key, PEER.key, PEER.key, 1, NARROW)
+    under_node = certify_node(admin_issued, FOUNDER.identity, PEER.key, PEER.key, PEER.key, 1, NARROW)
     assert refusal(under_node) == "malformed"
     under_invite = new_invite(INVITE.document, INVITE.seed, PEER.key, 1, 1, WALL, NARROW)
     assert refusal(INVITE.document, under_invite) == "malformed"
@@ -244,8 +244,8 @@ def test_a_certificate_for_a_key_of_small_order_is_refused_when_read() -> None:
     for document, code in (
         (new_admin(MESH.root, small, 1, NARROW), "bad-key"),
         (new_invite(MESH.admin, MESH.admin_seed, small, 1, 1, WALL, NARROW), "bad-key"),
-        (new_node(INVITE.document, INVITE.seed, small, PEER.key, PEER.key, 1, NARROW), "bad-key"),
-        (new_node(INVITE.document, INVITE.seed, PEER.key, wrong, wrong, 1, NARROW), "malformed"),
+        (certify_node(INVITE.document, INVITE.seed, small, PEER.key, PEER.key, 1, NARROW), "bad-key"),
+        (certify_node(INVITE.document, INVITE.seed, PEER.key, wrong, wrong, 1, NARROW), "malformed"),
     ):
         with pytest.raises(RemoteError) as refused:
             VERIFIER.read(document.raw)

@@ -12,12 +12,12 @@ from hypothesis import strategies as st
 
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import SIGNATURE_BYTES, NodeKey, sign
-from smeg.documents.profile import MAX_PROFILE, NodeProfile, Service
+from smeg.documents.profile import MAX_PROFILE_JSON_BYTES, NodeProfile, Service
 from smeg.documents.records import (
     MAX_COUNTER,
     MAX_LIST_ENTRIES,
     MAX_RECORD_BYTES,
-    MAX_VIA,
+    MAX_VIA_PEERS,
     OwnRecord,
     read_record,
     seal_record,
@@ -187,7 +187,7 @@ def test_a_record_with_something_else_than_different_keys_of_peers_is_refused(vi
     assert refused.value.problem.code == "malformed"
 
 
-@pytest.mark.parametrize("count", [0, 1, MAX_VIA])
+@pytest.mark.parametrize("count", [0, 1, MAX_VIA_PEERS])
 def test_a_record_names_up_to_so_many_peers_and_omits_the_field_if_it_names_none(count: int) -> None:
     via = tuple(NodeKey(secret(f"peer {number}").reveal()) for number in range(count))
     document = JOINED.record(1, OwnRecord("x", via=via))
@@ -197,11 +197,11 @@ def test_a_record_names_up_to_so_many_peers_and_omits_the_field_if_it_names_none
 
 
 def test_the_largest_record_of_a_client_fits() -> None:
-    via = tuple(NodeKey(secret(f"peer {number}").reveal()) for number in range(MAX_VIA))
+    via = tuple(NodeKey(secret(f"peer {number}").reveal()) for number in range(MAX_VIA_PEERS))
     texts = (f"a={'x' * 253}",) * 4
     services = (Service("a" * 15, 65535, text=texts), Service("b" * 15, 65535, text=(f"a={'x' * 36}",)))
     profile = NodeProfile("a" * 63, "d" * 256, services)
-    assert MAX_PROFILE - 48 < len(orjson.dumps(profile.fields())) <= MAX_PROFILE
+    assert MAX_PROFILE_JSON_BYTES - 48 < len(orjson.dumps(profile.fields())) <= MAX_PROFILE_JSON_BYTES
     own = OwnRecord("n" * 63, keepalive=65535, collision=255, via=via, floor=MAX_COUNTER, profile=profile)
     assert len(JOINED.record(MAX_COUNTER, own).raw) <= MAX_RECORD_BYTES
 
@@ -240,7 +240,7 @@ def test_the_cache_of_the_verifier_is_bounded_in_number_and_bytes() -> None:
     verifier = Verifier(bound=4, bound_bytes=3000)
     records = [JOINED.record(counter).raw for counter in range(1, 12)]
     for record in records:
-        verifier.signed(verifier.read(record), JOINED.key)
+        verifier.is_signed_by(verifier.read(record), JOINED.key)
     assert [statement.document.raw for statement in verifier._parsed.values()] == records[-4:]
     short = len(MESH.evict(JOINED, [FOUNDER]).raw)
     large = seal_evict(MESH.id, JOINED.key, 1, MESH.admin, MESH.admin_seed, frozenset(), "r" * (3000 - short))
@@ -253,6 +253,6 @@ def test_the_cache_of_the_verifier_is_bounded_in_number_and_bytes() -> None:
 def test_a_signature_is_checked_once() -> None:
     verifier = Verifier()
     record = verifier.read(JOINED.record(1).raw)
-    assert all(verifier.signed(record, JOINED.key) for _ in range(5))
-    assert not verifier.signed(record, FOUNDER.key)
-    assert verifier.verified == 2
+    assert all(verifier.is_signed_by(record, JOINED.key) for _ in range(5))
+    assert not verifier.is_signed_by(record, FOUNDER.key)
+    assert verifier.uncached_signature_checks == 2

@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 
 from scenarios.simulated.fakes import MemoryDisk
 from scenarios.simulated.simulation import Host, World
-from smeg.documents.profile import EMPTY_PROFILE, MAX_SERVICES, MAX_TEXTS, NodeProfile, Service, read_profile
+from smeg.documents.profile import EMPTY_PROFILE, MAX_ATTRIBUTES, MAX_SERVICES, NodeProfile, Service, read_profile
 from smeg.documents.records import OwnRecord, read_record
 from smeg.documents.signing import Kind, encode, seal
 from smeg.errors import LocalError, RemoteError
@@ -101,7 +101,7 @@ def test_any_field_values_give_a_profile_or_a_malformed_record(fields: dict[str,
         {"services": [{"name": "http", "port": 80, "protocol": "sctp"}]},
         {"services": [{"name": "http", "port": 80, "text": ["=x"]}]},
         {"services": [{"name": "http", "port": 80, "text": ["k=" + "x" * 254]}]},
-        {"services": [{"name": "http", "port": 80, "text": ["k=v"] * (MAX_TEXTS + 1)}]},
+        {"services": [{"name": "http", "port": 80, "text": ["k=v"] * (MAX_ATTRIBUTES + 1)}]},
         {"services": [{"name": "http", "port": 80}, {"name": "http", "port": 81}]},
         {"services": [{"name": "b", "port": 80}, {"name": "a", "port": 81}]},
         {"services": [{"name": f"a{n:02}", "port": 80} for n in range(MAX_SERVICES + 1)]},

@@ -182,7 +182,7 @@ def ipv6_forwarding_for_the_whole_host_becomes_the_owners_when_the_owner_turns_i
         sh(f"echo 1 >/proc/sys/net/{switch}")
         settings = _settings(folder) if restarts_after else settings
         assert settings.update_baseline(())[switch] == "1"
-        assert settings.restore(()) is None
+        assert settings.restore_all_except(()) is None
         assert sh(f"cd /proc/sys/net; cat {switch} {accept_ra}").split() == ["1", "2"]
 
 
@@ -193,7 +193,7 @@ def ipv6_forwarding_that_release_4_turned_on_is_not_the_owners(folder: Path) -> 
     settings = _settings(folder)
     assert settings.update_baseline(())[switch] == "0"
     assert settings.ensure({switch: "1"}, ()) is None
-    assert _settings(folder).restore(()) is None
+    assert _settings(folder).restore_all_except(()) is None
     assert sh(f"cat /proc/sys/net/{switch}") == "0\n"
 
 
@@ -283,7 +283,7 @@ def the_file_of_former_settings_leads_to_no_other_file(folder: Path) -> None:
     names = [str(victim), f"../../..{victim}", f"ipv4/conf/../../../../..{victim}", "ipv4/ip_default_ttl", own]
     saved = {"boot": sh("cat /proc/sys/kernel/random/boot_id").strip(), "former": dict.fromkeys(names, "1")}
     (folder / "sysctls.json").write_text(json.dumps(saved))
-    assert _settings(folder).restore(()) is None
+    assert _settings(folder).restore_all_except(()) is None
     assert victim.read_text() == "kept"
     assert sh(f"cd /proc/sys/net; cat ipv4/ip_default_ttl {own}").split() == ["64", "1"]
 

@@ -139,7 +139,7 @@ def test_a_spread_message_goes_to_every_connected_receiver(outside: Outside) -> 
     client.dial(other)
     assert until(lambda: len(client.events_of(Connected)) == 2, server, client, other)
 
-    assert client.transport.spread((server.key, bytes(32), other.key), MESH, b"H", b"beat") == 2
+    assert client.transport.send_to_many((server.key, bytes(32), other.key), MESH, b"H", b"beat") == 2
     assert until(lambda: server.messages and other.messages, server, client, other)
     assert server.messages == other.messages == [Inbound(client.key, MESH, b"H", b"beat")]
     assert (client.count("messages-out"), client.count("dropped-no-connection")) == (2, 1)

@@ -369,9 +369,9 @@ def test_a_node_that_has_moved_is_dialled_at_its_new_endpoint(outside: Outside) 
     client = outside.node()
     client.dial(before)
     assert until(lambda: client.events_of(Connected), before, client)
-    client.transport.moved(before.key, (before.at(), after.at()), time.monotonic())
+    client.transport.update_endpoints(before.key, (before.at(), after.at()), time.monotonic())
     assert client.transport.reaches(before.key), "it is still there too"
-    client.transport.moved(before.key, (after.at(),), time.monotonic())
+    client.transport.update_endpoints(before.key, (after.at(),), time.monotonic())
     assert not client.transport.reaches(before.key)
 
     assert until(lambda: len(client.events_of(Connected)) == 2, before, after, client)

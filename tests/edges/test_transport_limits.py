@@ -16,7 +16,7 @@ import pytest
 import zmq
 
 from smeg.edges.gossip import connections
-from smeg.edges.gossip.connections import SWEEP_ALL_EVERY, Connections
+from smeg.edges.gossip.connections import SECONDS_BETWEEN_FULL_SWEEPS, Connections
 from smeg.edges.gossip.events import Connected
 from smeg.edges.gossip.frames import MAX_PAYLOAD_BYTES
 from smeg.edges.gossip.listener import PROBLEM_HOLD_SECONDS
@@ -121,7 +121,7 @@ def test_each_member_of_a_crowd_has_its_turn_to_be_cut_for_a_message_without_end
         last.send_multipart([bytes(60_000)] * 20)
     now, deadline = time.monotonic(), time.monotonic() + GENEROUS
     while not server.count("connections-cut") and time.monotonic() < deadline:
-        now += SWEEP_ALL_EVERY / 2
+        now += SECONDS_BETWEEN_FULL_SWEEPS / 2
         server.transport.act(Schedule(now))
     assert (server.count("connections-cut"), server.count("connections-in")) == (1, 5)
 

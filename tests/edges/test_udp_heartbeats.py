@@ -16,7 +16,14 @@ from hypothesis import assume, given
 from hypothesis import strategies as st
 
 from smeg.documents.endpoints import Endpoint
-from smeg.edges.gossip.heartbeat_format import KEY_ID_BYTES, MAC_KEY_BYTES, MAX_HEARTBEATS, mesh_hash, seal, unseal
+from smeg.edges.gossip.heartbeat_format import (
+    KEY_ID_BYTES,
+    MAC_KEY_BYTES,
+    MAX_HEARTBEATS_PER_DATAGRAM,
+    mesh_hash,
+    seal,
+    unseal,
+)
 from smeg.edges.gossip.heartbeat_loss import PINGS_UNTIL_FALLBACK
 from smeg.edges.gossip.udp_heartbeats import (
     FULL_REPEATS,
@@ -242,7 +249,7 @@ def test_one_datagram_serves_all_meshes(pair: Pair) -> None:
 beats = st.lists(
     st.tuples(st.binary(min_size=4, max_size=4), st.binary(min_size=BEAT_BYTES - 1, max_size=BEAT_BYTES - 1)),
     min_size=1,
-    max_size=MAX_HEARTBEATS,
+    max_size=MAX_HEARTBEATS_PER_DATAGRAM,
 ).map(lambda items: [(name, PayloadKind.BEAT.value + beat) for name, beat in items])
 keys = st.binary(min_size=MAC_KEY_BYTES, max_size=MAC_KEY_BYTES)
 

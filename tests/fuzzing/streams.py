@@ -11,7 +11,7 @@ from select import select
 import dns.message
 
 from smeg.documents.endpoints import Endpoint
-from smeg.edges.dns.dns_forwarder import DnsForwarder, is_refused, is_resolved
+from smeg.edges.dns.dns_forwarder import DnsForwarder, is_conclusive, is_refused
 from smeg.edges.gossip.heartbeat_format import KEY_ID_BYTES, MAC_KEY_BYTES, seal
 from smeg.edges.gossip.udp_heartbeats import MAX_ATTEMPTS, OFFER_MAX_WAIT, HeartbeatChannel
 from smeg.edges.gossip.wireguard_over_tcp import TunnelSockets
@@ -216,7 +216,7 @@ class DnsOverTcp(Target):
                     del stream[: len(segment)]
                     forwarder.receive(0)
         assert answers in ([expected[0]], [None]) if expected else not answers
-        return any(is_resolved(answer) or is_refused(answer) for answer in answers)
+        return any(is_conclusive(answer) or is_refused(answer) for answer in answers)
 
     def close(self):
         self._server.close()

@@ -24,16 +24,16 @@ from smeg.documents.certificates import (
     Grant,
     Renewal,
     Role,
+    certify_node,
     new_admin,
     new_countersignature,
     new_invite,
-    new_node,
 )
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.exchange_proofs import prove_keys
 from smeg.documents.keys import NodeKey, Secret, node_key, x25519_public
 from smeg.documents.records import OwnRecord, Record, seal_record
-from smeg.documents.remove_keys import cancellation_key
+from smeg.documents.remove_keys import invite_revocation_subject
 from smeg.documents.removes import AdminDocument, Leave, NodeEviction, Remove, seal_evict, seal_leave
 from smeg.documents.signing import Document
 from smeg.documents.verifier import Verifier
@@ -169,7 +169,7 @@ class MadeMesh:
         """A node that got its certificate from the admin itself, without an invitation."""
         allowed = given or grant(prefixes=("2001:db8::/32",))
         node = self._bare(label, serial)
-        certificate = new_node(
+        certificate = certify_node(
             self.admin,
             self.admin_seed,
             node.key,
@@ -194,7 +194,7 @@ class MadeMesh:
         node without holding them."""
         node = self._bare(label, serial)
         node = replace(node, wireguard=stolen.wireguard, curve=stolen.curve) if stolen is not None else node
-        return new_node(
+        return certify_node(
             invite.document,
             invite.seed,
             node.key,
@@ -239,7 +239,7 @@ class MadeMesh:
         given = replace(node.given, expires=expires)
         invited = node.invite is not None and node.by is not None
         came = (node.invite.document.hash, node.by.key) if invited else (b"", b"")
-        certificate = new_node(
+        certificate = certify_node(
             self.admin,
             self.admin_seed,
             node.key,
@@ -284,7 +284,7 @@ class MadeMesh:
     def cancel(self, invite: Invite, users: Iterable[Node]) -> Document:
         """Ends an invite. The nodes in `users`, which joined with it, stay members."""
         keep, key = frozenset(node.key[:8] for node in users), invite.document.hash
-        end = seal_evict(self.id, cancellation_key(key), 1, self.admin, self.admin_seed, frozenset(), "", key)
+        end = seal_evict(self.id, invite_revocation_subject(key), 1, self.admin, self.admin_seed, frozenset(), "", key)
         return seal_permanent_eviction(self.id, eviction_of(end), self.admin, self.admin_seed, keep, True)
 
     def _bare(self, label: str, serial: int) -> Node:

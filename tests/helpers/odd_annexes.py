@@ -183,12 +183,12 @@ class MeshWithLiar(World):
             device_evictions.LABEL: device_evictions.signed_body(self.mesh, admin, self.admin_seed, [bytes(range(32))]),
             enforced_rules.LABEL: orjson.dumps({"version": 0, "problem": "nft is not installed"}),
             exit_chains.LABEL: exit_chains.body(exit_chains.ExitChain((node_id(self.victim.key),), True)),
-            ipv4.LABEL: ipv4.body(7),
+            ipv4.LABEL: ipv4.encode_number(7),
             key_rotation.LABEL: key_rotation.KeyRequest(x25519_public(new_key), proof, 51820, 60).body(),
             certificate_renewal.LABEL: pack(PayloadKind.DOCUMENTS, [self._admin.raw]),
             restore_annex.LABEL: restore_annex.body(WALL_START),
             seniority.LABEL: seniority.body({seniority.number_claim(7): 60}),
-            shares.LABEL: shares.body([share]),
+            shares.LABEL: shares.annex_body([share]),
             withheld_offers.LABEL: withheld_offers.body({IPv6Network("2001:db8::/48"): "it has no route"}),
         }
 

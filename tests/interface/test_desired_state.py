@@ -344,8 +344,8 @@ def test_the_higher_key_moves_away_from_a_taken_address_and_the_lower_stays() ->
     for key, own in ((low.key, staying), (high.key, moving)):
         assert own.record is not None
         known[key] = replace(known[key], record=own.record)
-    staying.merge_members(Members.of(known))
-    moving.merge_members(Members.of(known))
+    staying.adopt_replicated_record(Members.of(known))
+    moving.adopt_replicated_record(Members.of(known))
     assert not staying.has_changes()
     assert moving.has_changes()
     assert moving.wanted.collision == 1
@@ -358,7 +358,7 @@ def test_a_collision_count_has_an_end() -> None:
     last = replace(known[high.key].record, collision=255)
     known[high.key] = replace(known[high.key], address=known[low.key].address, record=last)
     moving = writer(high)
-    moving.merge_members(Members.of(known))
+    moving.adopt_replicated_record(Members.of(known))
     assert moving.wanted.collision == 255
 
 
@@ -368,7 +368,7 @@ def test_a_node_that_sees_a_newer_record_of_its_own_continues_above_it() -> None
     ahead = replace(known[own.key].record, counter=77)
     known[own.key] = replace(known[own.key], record=ahead)
     made = writer(own)
-    made.merge_members(Members.of(known))
+    made.adopt_replicated_record(Members.of(known))
     assert made.sign_if_changed() is not None
     assert made.counter == 78
 

@@ -16,7 +16,7 @@ from smeg.interface.meter import (
     ECHOES_AVERAGED,
     MAX_MEASURED,
     RELAYED_DELAY,
-    REMEMBER_SIZE_FOR,
+    REMEMBER_MTU_FOR,
     USED_FOR,
     Echo,
     MeasuredPaths,
@@ -162,10 +162,10 @@ def test_a_path_that_nobody_uses_costs_nothing_and_its_size_is_remembered_for_a_
     link.run(30)
     link.run(USED_FOR + ECHO_INTERVAL, used=False)
     sent = link.sent
-    link.run(REMEMBER_SIZE_FOR / 2, used=False)
+    link.run(REMEMBER_MTU_FOR / 2, used=False)
     assert link.sent == sent
     assert (link.size, link.paths.quality()) == (1300, {})
-    link.run(REMEMBER_SIZE_FOR, used=False)
+    link.run(REMEMBER_MTU_FOR, used=False)
     assert (link.size, link.deadline) == (MTU, None)
 
 
@@ -236,6 +236,6 @@ def test_an_outage_that_ends_between_the_large_packets_and_a_small_one_does_not_
         if sizes := search.take_due(Schedule(now)):
             rounds += 1
             for size in sizes if rounds > silent_rounds else [SMALL_PROBE] if rounds == silent_rounds else []:
-                search.answered(size, now + 0.5)
+                search.note_answer(size, now + 0.5)
         assert search.size == MTU
         now += 1.0

@@ -73,7 +73,7 @@ def test_an_address_outside_belongs_to_the_member_with_the_longest_prefix(
 def test_ipv4_traffic_counts_for_the_member_with_the_address_or_the_shared_network() -> None:
     owner, sharing, exit_ = OTHERS[:3]
     vias = {"10.7.0.9/32": owner, "192.168.1.0/24": sharing, "0.0.0.0/0": exit_}
-    view = replace(view_of(OWN), ipv4=tuple(Route(ipv4.read(prefix), via) for prefix, via in vias.items()))
+    view = replace(view_of(OWN), ipv4=tuple(Route(ipv4.parse_mapped(prefix), via) for prefix, via in vias.items()))
     for address, expected in (("10.7.0.9", {owner}), ("192.168.1.20", {sharing}), ("10.7.0.1", set())):
         assert members_at([IPv6Address(f"::ffff:{address}")], view) == expected
 
@@ -88,15 +88,18 @@ def address_of(wireguard: bytes) -> IPv6Network:
 
 WITH_IPV4 = replace(
     view_of(OWN),
-    ipv4_addresses={OWNER: ipv4.read("10.7.0.9/32")},
+    ipv4_addresses={OWNER: ipv4.parse_mapped("10.7.0.9/32")},
     ipv4=(
-        Route(ipv4.read("10.7.130.0/24"), ROUTER),
-        Route(ipv4.read("192.168.1.0/24"), ROUTER),
+        Route(ipv4.parse_mapped("10.7.130.0/24"), ROUTER),
+        Route(ipv4.parse_mapped("192.168.1.0/24"), ROUTER),
         Route(ipv4.ALL_IPV4, EXIT),
     ),
     routes=(Route(address_of(FAR_PHONE), PEER, True),),
     static_clients=(Device("phone", OWN_PHONE, NEVER, DeviceDetails(OWN_PHONE)),),
-    device_ipv4={address_of(OWN_PHONE): ipv4.read("10.7.192.1/32"), address_of(FAR_PHONE): ipv4.read("10.7.192.2/32")},
+    device_ipv4={
+        address_of(OWN_PHONE): ipv4.parse_mapped("10.7.192.1/32"),
+        address_of(FAR_PHONE): ipv4.parse_mapped("10.7.192.2/32"),
+    },
 )
 IPV4_THROUGH = {
     OWNER: ["10.7.0.9/32"],

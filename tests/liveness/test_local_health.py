@@ -18,7 +18,7 @@ def line_works_at(*answered: float) -> list[float]:
     line, found = LocalHealth(), []
     for tenth in range(100):
         if tenth / 10 in answered:
-            line.pong_received(tenth / 10)
+            line.link_confirmed(tenth / 10)
         if line.works(tenth / 10):
             found.append(tenth / 10)
     return found

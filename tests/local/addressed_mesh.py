@@ -86,7 +86,7 @@ class AddressedMesh(World):
         for host in self.members:
             self.holders[ipv4.choose_number(host.key, 0, self.holders)] = host
         self.add_documents(
-            seal_annex(self.mesh, host.key, ipv4.LABEL, 2, ipv4.body(number), host.identity).raw
+            seal_annex(self.mesh, host.key, ipv4.LABEL, 2, ipv4.encode_number(number), host.identity).raw
             for number, host in self.holders.items()
         )
         for host in self.newcomers:

@@ -58,7 +58,9 @@ class Author:
         self.record.resume_without_record(random)
         self.own = AnnexWriter(MESH.id, NODE.identity, self.record)
         self.write_record()
-        self.record.merge_members(Members.of({NODE.key: replace(MEMBER, record=self.elsewhere.records[NODE.key])}))
+        self.record.adopt_replicated_record(
+            Members.of({NODE.key: replace(MEMBER, record=self.elsewhere.records[NODE.key])})
+        )
         self.write_record()
         self.own.merge(self.elsewhere.sorted_annexes(NODE.key))
         self.disk += self.elsewhere.sorted_annexes(NODE.key)
@@ -198,25 +200,25 @@ OLD = read_annex(NODE.annex("offer:2001:db8:9::/48", 7))
 def test_nothing_is_published_before_it_is_known_what_to_offer() -> None:
     made, _ = advertisements(OLD)
     made.merge_replica(replica_with(OLD, read_annex(NODE.annex("unheard of", 9))), 1.0)
-    assert made.next_revision_at() is None
+    assert made.next_signing_at() is None
 
 
 def test_offers_are_published_and_stale_annexes_withdrawn_after_a_moment() -> None:
     made, record = advertisements(OLD)
     made.set_advertisements(ADVERTISED)
-    assert made.next_revision_at() == RESTART_DELAY
+    assert made.next_signing_at() == RESTART_DELAY
     assert labels(made.sign_changes(RESTART_DELAY)) == {OLD.label: False, f"offer:{PREFIX}": True}
     assert record.counter == OLD.counter + 2
-    assert made.next_revision_at() is None
+    assert made.next_signing_at() is None
 
 
 def test_the_first_publication_is_immediate_and_later_ones_are_spaced() -> None:
     made, _ = advertisements(now=5.0)
     made.set_advertisements(ADVERTISED)
-    assert made.next_revision_at() == 5.0
+    assert made.next_signing_at() == 5.0
     assert labels(made.sign_changes(5.0)) == {f"offer:{PREFIX}": True}
     made.set_advertisements(NOTHING)
-    assert made.next_revision_at() == pytest.approx(5.0 + MIN_INTERVAL)
+    assert made.next_signing_at() == pytest.approx(5.0 + MIN_INTERVAL)
     assert labels(made.sign_changes(5.0 + MIN_INTERVAL)) == {f"offer:{PREFIX}": False}
 
 
@@ -225,7 +227,7 @@ def test_an_unchanged_offer_is_not_published_again() -> None:
     made.set_advertisements(ADVERTISED)
     documents = made.sign_changes(0.0)
     made.merge_replica(replica_with(*(read_annex(read(raw)) for raw in documents)), 0.1)
-    assert made.next_revision_at() is None
+    assert made.next_signing_at() is None
     made.set_advertisements(ADVERTISED)
     assert made.sign_changes(1.0) == ()
 
@@ -241,7 +243,7 @@ def test_a_node_that_lost_its_database_withdraws_the_annexes_that_others_still_h
     if not early:
         made.sign_changes(0.0)
     made.merge_replica(replica_with(OLD), 1.0)
-    assert made.next_revision_at() == (RESTART_DELAY if early else 1.0 + CONFLICT_DELAY)
+    assert made.next_signing_at() == (RESTART_DELAY if early else 1.0 + CONFLICT_DELAY)
     withdrawn = labels(made.sign_changes(10.0))
     assert withdrawn[OLD.label] is False
     assert record.counter > OLD.counter

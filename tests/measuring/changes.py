@@ -106,7 +106,7 @@ class _Founder:
         if self._kind.has_ipv4_and_rules:
             number = ipv4.choose_number(key, 0, self._numbers)
             self._numbers.add(number)
-            annexes = (seal_annex(self.mesh, key, ipv4.LABEL, 1, ipv4.body(number), identity).raw,)
+            annexes = (seal_annex(self.mesh, key, ipv4.LABEL, 1, ipv4.encode_number(number), identity).raw,)
         return _Admitted(
             Person(key, curve, address), role, wireguard, (certificate.raw, credential.raw), record, annexes
         )

@@ -62,7 +62,7 @@ def serve(count: int, ready: Connection) -> None:
     while True:
         select.select([server.descriptor], [], [], 1.0)
         now = time.monotonic()
-        for query in server.receive(zone.allows_client, now):
+        for query in server.receive(zone.allows_queries_from, now):
             query.reply(responder.answer(query.raw, query.tcp, now))
         server.act(Schedule(now))
 

@@ -16,7 +16,7 @@ from typing import Any
 
 from scenarios.real.hosts import Host, Process, World
 from smeg.edges.wireguard.programs import DEFAULT_NAME, choose_program, query_version
-from smeg.edges.wireguard.relay_rules import MIXED_MILLISECONDS
+from smeg.edges.wireguard.relay_rules import SUSPENSION_MILLISECONDS
 from tests.measuring.pairs import PATIENCE, ask, received
 from tests.measuring.processes import processor_seconds, speed
 from tests.measuring.release import compared, released
@@ -105,7 +105,7 @@ class RelayedMesh:
     def speed_to(self, *receivers: Host) -> float:
         """The Mbit/s of one TCP connection to each receiver at the same time, together."""
         # The relay forgets meanwhile with whom the sender was busy.
-        time.sleep(MIXED_MILLISECONDS / 1000)
+        time.sleep(SUSPENSION_MILLISECONDS / 1000)
         with ThreadPoolExecutor() as pool:
             return sum(pool.map(lambda host: speed(self.sender, host, self.address(host), TRANSFER_SECONDS), receivers))
 

@@ -9,7 +9,7 @@ from itertools import permutations
 import pytest
 
 from smeg.documents.admin_documents import root_certificate, seal_admin_change
-from smeg.documents.certificates import AdminCertificate, Grant, Role, new_node
+from smeg.documents.certificates import AdminCertificate, Grant, Role, certify_node
 from smeg.documents.keys import possession_proof, x25519_public
 from smeg.documents.records import CertifiedNode
 from smeg.documents.signing import Document, read
@@ -118,7 +118,7 @@ def key_taken(made: NodeStore) -> None:
     """Another node has the joiner's WireGuard key."""
     keys = MESH._bare("joiner", 1)
     thief = MESH.founder("thief")
-    certificate = new_node(
+    certificate = certify_node(
         MESH.admin,
         MESH.admin_seed,
         thief.key,
@@ -275,7 +275,7 @@ def test_two_sides_of_a_partition_may_overdraw_and_then_nobody_is_in() -> None:
 def test_a_proof_of_other_keys_is_refused_although_the_node_holds_its_own() -> None:
     joiner, keys = Joiner(), Joiner().keys
     public = keys.wireguard_key, x25519_public(keys.curve)
-    certificate = new_node(INVITE.document, INVITE.seed, keys.key, *public, 1, grant(), PEER.proof)
+    certificate = certify_node(INVITE.document, INVITE.seed, keys.key, *public, 1, grant(), PEER.proof)
     (admin, invite, _), _, curve = joiner.request()
     proof = possession_proof(keys.wireguard, x25519_public(FOUNDER.curve), certificate.raw)
     assert code(store().admission(FOUNDER), [admin, invite, certificate.raw], proof, curve) == "no-possession"

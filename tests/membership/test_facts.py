@@ -98,10 +98,10 @@ def test_an_evicted_device_is_no_device_but_its_listing_is_known(form: str) -> N
 
 def test_facts_continue_from_their_predecessor_without_keeping_it_alive() -> None:
     node = Node()
-    node.learn(PEER.annex(ipv4.LABEL, 3, ipv4.body(7)))
+    node.learn(PEER.annex(ipv4.LABEL, 3, ipv4.encode_number(7)))
     before = node.facts
     assert before.numbers.kept == {PEER.key: 7}
-    node.learn(OWN.annex(ipv4.LABEL, 3, ipv4.body(8)))
+    node.learn(OWN.annex(ipv4.LABEL, 3, ipv4.encode_number(8)))
     assert node.facts.settings is before.settings
     assert node.facts.numbers.kept.keys_touched_since(before.numbers.kept) == {OWN.key}
     assert not [each for each in gc.get_referrers(before) if not isinstance(each, FrameType)]

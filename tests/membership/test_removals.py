@@ -13,7 +13,7 @@ from smeg.documents.admin_documents import (
     seal_history_list,
     seal_invite_revocation,
 )
-from smeg.documents.certificates import AdminCertificate, new_node
+from smeg.documents.certificates import AdminCertificate, certify_node
 from smeg.documents.keys import Secret, node_key, x25519_public
 from smeg.documents.removes import HistoryList
 from smeg.membership.roster import Verdict
@@ -217,7 +217,7 @@ def test_an_invite_is_good_for_others_if_a_user_had_been_evicted_before_and_came
 def test_a_node_that_uses_the_key_of_a_history_list_is_evicted_as_older_releases_see_it() -> None:
     identity = Secret(blake2b(node_key(MESH.admin_seed) + b"\1", digest_size=32, person=b"smeg-history").digest())
     keys = node_key(identity), SECOND.wireguard_key, x25519_public(SECOND.curve)
-    certificate = new_node(MESH.admin, MESH.admin_seed, *keys, SECOND.serial, SECOND.given)
+    certificate = certify_node(MESH.admin, MESH.admin_seed, *keys, SECOND.serial, SECOND.given)
     node = replace(SECOND, identity=identity, credentials=(MESH.admin, certificate))
     store = store_with(FOUNDER, node)
     assert node.key in store.members

@@ -27,7 +27,7 @@ def test_numbers_and_labels_follow_the_changes(seed: int) -> None:
             present = present.change({node: random.choice((None, older, *[member] * 8))})
         else:
             held = seniority.body({seniority.number_claim(number): random.randrange(1, 9)})
-            label, body = random.choice(((ipv4.LABEL, ipv4.body(number)), (seniority.LABEL, held)))
+            label, body = random.choice(((ipv4.LABEL, ipv4.encode_number(number)), (seniority.LABEL, held)))
             withdraws = label in annexes.get(node, ()) and random.random() < 0.3
             annexes = annexes.with_annexes(
                 node, {label: None if withdraws else Annex("", b"", b"", node, label, 1, body)}

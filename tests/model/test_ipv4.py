@@ -75,7 +75,7 @@ def test_if_two_members_publish_one_number_the_lower_key_keeps_it() -> None:
     seeds = {node_key(seed): seed for seed in (Secret(bytes([number]) * 32) for number in range(4))}
     low, middle, high, stranger = sorted(seeds)
     annexes = {
-        node: {ipv4.LABEL: read_annex(seal_annex(MESH, node, ipv4.LABEL, 1, ipv4.body(number), seeds[node]))}
+        node: {ipv4.LABEL: read_annex(seal_annex(MESH, node, ipv4.LABEL, 1, ipv4.encode_number(number), seeds[node]))}
         for node, number in ((high, 7), (low, 7), (middle, 8), (stranger, 9))
     }
     assert ipv4.resolve_numbers(ipv4.published_numbers(annexes), {low, middle, high}, annexes) == {low: 7, middle: 8}
@@ -89,6 +89,6 @@ def test_the_last_free_number_is_found_and_then_there_is_none() -> None:
 
 def test_a_prefix_with_a_zone_is_refused() -> None:
     with pytest.raises(ValueError, match="zone"):
-        ipv4.read("2001:db8::%1/48")
+        ipv4.parse_mapped("2001:db8::%1/48")
     with pytest.raises(LocalError, match="no network"):
         read_network("2001:db8::%1/48")

@@ -46,7 +46,7 @@ def snapshots(*names: DnsRecord, accepted: tuple[str, ...] = ()) -> list[Message
         for setting, its_value in ((SETTING, value), (split_dns_options.SETTING, details))
         for part in seal_setting(HOME.id, setting, 1, its_value, HOME.admin, HOME.admin_seed, WALL, CausalContext())
     ]
-    annex = annex_of(GATE.annex(shares.LABEL, body=shares.body([OFFICE])))
+    annex = annex_of(GATE.annex(shares.LABEL, body=shares.annex_body([OFFICE])))
     return [
         m.DomainsAccepted(dict.fromkeys(accepted, HOME.id)),
         m.MeshStarted(HOME.id, "home", "fd00::1", "smeg-home"),

@@ -26,7 +26,7 @@ PHONE = Device("phone", b"p" * 32, NEVER, DeviceDetails(b"p" * 32, ipv4=str(ADDR
 @pytest.mark.parametrize("annexes", list(permutations(bodies([PHONE]).items())), ids=["details first", "list first"])
 def test_names_lead_to_the_ipv4_address_and_back(annexes: tuple[tuple[str, bytes], ...]) -> None:
     store = NodeStore(HOME.id)
-    store.take([*PEER.documents(), PEER.annex(ipv4.LABEL, 2, ipv4.body(7)).raw])
+    store.take([*PEER.documents(), PEER.annex(ipv4.LABEL, 2, ipv4.encode_number(7)).raw])
     zone = zone_of(store.members)
     for label, body in annexes:
         store.take([PEER.annex(label, 3, body).raw])
@@ -43,7 +43,7 @@ def test_names_lead_to_the_ipv4_address_and_back(annexes: tuple[tuple[str, bytes
 
 def test_the_reverse_zone_of_the_network_is_served_only_while_the_host_routes_the_network_into_the_mesh() -> None:
     store = NodeStore(HOME.id)
-    store.take([*PEER.documents(), PEER.annex(ipv4.LABEL, 2, ipv4.body(7)).raw])
+    store.take([*PEER.documents(), PEER.annex(ipv4.LABEL, 2, ipv4.encode_number(7)).raw])
     zone, unused = zone_of(store.members), labels(NETWORK[8].reverse_pointer)
     version, apex = zone.version, unused[2:]
     zone.update(m.Ipv4Routed({HOME.id: NETWORK}))

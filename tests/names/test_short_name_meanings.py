@@ -11,7 +11,7 @@ import pytest
 
 from smeg.answers.names.short_names import fqdn_only_names, short_name_notes
 from smeg.edges.disk.short_names_file import read_bindings, write_bindings
-from smeg.edges.dns.short_names import ShortNames
+from smeg.edges.dns.short_names import LabelLookups
 from smeg.errors import LocalError, Problem
 from smeg.messages import ShortNameClash, ShortNameOwner, ShortNamesDecided
 from smeg.names.short_names import FORGET_AFTER, Lookup, MemberName, ShortNameOwners
@@ -77,7 +77,7 @@ def test_a_resolver_that_answers_every_name_alike_takes_no_name_for_good(monkeyp
         return [(0, 0, 0, "", ("192.0.2.2" if name.startswith(b"mail.") else "192.0.2.1", 0))]
 
     monkeypatch.setattr("socket.getaddrinfo", addresses)
-    names = ShortNames(lambda: None, tmp_path / "resolv.conf")
+    names = LabelLookups(lambda: None, tmp_path / "resolv.conf")
     wait_for("both are answered", lambda: names.refresh({"web", "mail"}, (), 0) == {"web": UNCLEAR, "mail": KNOWN}, 60)
 
 
@@ -102,7 +102,7 @@ def test_how_often_a_name_is_looked_up_in_two_hours_and_that_another_network_is_
     monkeypatch.setattr("socket.getaddrinfo", addresses)
     monkeypatch.setattr("smeg.edges.dns.short_names.time", SimpleNamespace(monotonic=lambda: now))
     (tmp_path / "resolv.conf").write_text("search one.example\n")
-    names = ShortNames(answers.release, tmp_path / "resolv.conf", is_metered)
+    names = LabelLookups(answers.release, tmp_path / "resolv.conf", is_metered)
 
     def check() -> None:
         if not names.is_current(now):

@@ -220,11 +220,11 @@ def test_members_and_this_host_itself_may_ask_and_nobody_else() -> None:
     everybody = members([("a", EMPTY_PROFILE)])
     zone = zone_of(everybody)
     address = next(iter(everybody.values())).address
-    assert zone.allows_client(address)
-    assert zone.allows_client(IPv6Address("::1"))
-    assert zone.allows_client(IPv4Address("127.0.0.7"))
+    assert zone.allows_queries_from(address)
+    assert zone.allows_queries_from(IPv6Address("::1"))
+    assert zone.allows_queries_from(IPv4Address("127.0.0.7"))
     for other in (IPv6Address("2001:db8::1"), IPv6Address(int(address) ^ 1 << 64), IPv4Address("192.0.2.1")):
-        assert not zone.allows_client(other)
+        assert not zone.allows_queries_from(other)
 
 
 def test_a_mesh_counts_once_it_has_started_and_no_more_when_it_has_stopped() -> None:

@@ -22,10 +22,10 @@ def relays_of(client: NodeKey) -> tuple[NodeKey, NodeKey]:
 def test_a_standby_relay_that_has_lost_udp_reaches_the_client_as_it_reaches_the_clients_relay(client: NodeKey) -> None:
     known = everybody()
     relay, standby = relays_of(client)
-    assert DerivedPaths(known[standby], known, NOBODY, {}, ()).hops().first(client) == client
+    assert DerivedPaths(known[standby], known, NOBODY, {}, ()).hops().first_hop(client) == client
     other = next(key for key in peers() if key not in (relay, standby))
     found = DerivedPaths(known[standby], known, NOBODY, {relay: other}, ()).hops()
-    assert found.first(relay) == found.first(client) == other
+    assert found.first_hop(relay) == found.first_hop(client) == other
 
 
 @pytest.mark.parametrize("client", clients())
@@ -33,5 +33,5 @@ def test_a_client_keeps_its_direct_tunnel_with_a_relay_or_a_standby_whose_daemon
     known = everybody()
     for peer in relays_of(client):
         paths = DerivedPaths(known[client], known, NOBODY, {}, (), down={peer})
-        assert paths.hops().first(peer) == peer
+        assert paths.hops().first_hop(peer) == peer
         assert peer not in (paths.own_relays.relay, paths.own_relays.standby)

@@ -22,7 +22,7 @@ def agreements(draw: st.DrawFn) -> tuple[View, dict[NodeKey, NodeKey]]:
     own = draw(st.sampled_from(peers() + clients()))
     members = draw(ANY_AGE)
     derived = DerivedPaths(members[own], members, NOBODY, {}, ()).hops()
-    direct = [key for key in peers() + clients() if key != own and derived.first(key) != key]
+    direct = [key for key in peers() + clients() if key != own and derived.first_hop(key) != key]
     agreed = {key: key for key in (draw(st.sets(st.sampled_from(direct))) if direct else ())}
     if own in peers():
         others = [key for key in peers() if key != own]

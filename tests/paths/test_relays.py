@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 
 from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey
-from smeg.documents.records import MAX_VIA, Member, Route
+from smeg.documents.records import MAX_VIA_PEERS, Member, Route
 from smeg.interface.desired_state import desired_state
 from smeg.model.membership.members import Members
 from smeg.model.membership.rings import Rings
@@ -260,9 +260,9 @@ def test_a_record_names_the_relay_first_then_the_peers_of_the_routes_that_are_ta
     assert choice.via([]) == (choice.relay,)
     others = [key for key in peers() if key != choice.relay]
     assert choice.via([*peers(), own]) == (choice.relay, *others)
-    many = [NodeKey(secret(f"exit {number}").reveal()) for number in range(MAX_VIA + 1)]
+    many = [NodeKey(secret(f"exit {number}").reveal()) for number in range(MAX_VIA_PEERS + 1)]
     assert choice.via(many)[0] == choice.relay
-    assert len(choice.via(many)) == MAX_VIA
+    assert len(choice.via(many)) == MAX_VIA_PEERS
 
 
 def test_a_client_leaves_a_relay_that_does_not_answer_and_tries_others_until_one_does() -> None:

@@ -165,7 +165,7 @@ def test_a_withheld_share_yields_to_a_site_that_takes_its_range() -> None:
         other = world.add(label, "a", given=MAY)
         mute(world, other)
         taken = Share(IPv4Network("192.168.7.0/24"), label, gate.routes[mesh].shares[0].range)
-        world.publish(mesh, other.key, {shares.LABEL: shares.body([taken])})
+        world.publish(mesh, other.key, {shares.LABEL: shares.annex_body([taken])})
         world.settle()
         assert gate.routes[mesh].shares[0].range not in (0, taken.range, held.range)
 
@@ -247,6 +247,6 @@ def test_the_largest_annexes_fit() -> None:
     host = IPv4Network("192.168.100.100/32")
     shared = [Share(host, "s" * 63, host, translated=False, both_ways=True)] * shares.MAX_SHARES
     world = Meshes("a")
-    for body in (withheld_offers.body(withheld), shares.body(shared)):
+    for body in (withheld_offers.body(withheld), shares.annex_body(shared)):
         seal_annex(world["a"].id, world.add("gate", "a").key, "withheld", MAX_COUNTER, body, secret("person/gate"))
     assert DEFAULT in withheld_offers.read_body(withheld_offers.body(withheld))

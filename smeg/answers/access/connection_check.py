@@ -126,7 +126,7 @@ class ConnectionCheck:
     def _candidates(self, evaluator: Evaluator, name: str, is_source: bool) -> list[Side]:
         """Everything that an address, a network, a keyword, a group, a host name or `mesh:NAME` may stand for."""
         if (network := as_network(name)) is not None:
-            found = [each for each in evaluator.at(network, is_source) if not evaluator.is_placeholder(each)]
+            found = [each for each in evaluator.sides_at(network, is_source) if not evaluator.is_placeholder(each)]
             is_outside_mesh = bool(found) and found[0].index is None
             is_within_one_entity = bool(found) and found[0].address == network
             return found[:1] if is_outside_mesh or is_within_one_entity else _without_subranges(found)
@@ -138,7 +138,7 @@ class ConnectionCheck:
             return [evaluator.side(self._access.entities.index(each)) for each in hosts]
         meshes = [mesh for mesh, title in self._other_meshes.items() if name in (f"mesh:{mesh}", f"mesh:{title}")]
         if meshes and is_source:
-            return [evaluator.at(overlay_prefix(each), is_source)[0] for each in meshes]
+            return [evaluator.sides_at(overlay_prefix(each), is_source)[0] for each in meshes]
         # Any other name in the rules is bound to the node that had it when the rules were signed.
         return _without_subranges(evaluator.sides(name, is_source)) if name.startswith(PREFIXES) else []
 

@@ -104,7 +104,7 @@ def member_rows(
         return {
             "node": node_id(key),
             "name": member.record.name,
-            **member.record.profile.json(),
+            **member.record.profile.api_row(),
             **names.at(member.address),
             "address": str(member.address),
             "role": member.role.value,

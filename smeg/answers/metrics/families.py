@@ -115,7 +115,7 @@ class EventCounters:
         self.meshes[mesh].events.update(event.kind for event in events)
 
 
-class Readings(Struct, frozen=True):
+class Scrape(Struct, frozen=True):
     node: NodeKey
     status: Status
     views: Collection[MeshView]
@@ -141,18 +141,18 @@ def _members_by_role_and_state(view: MeshView) -> Samples:
     return counts
 
 
-def _by_channel(scrape: Readings, unit: str) -> Samples:
+def _by_channel(scrape: Scrape, unit: str) -> Samples:
     """`unit` is `messages` or `bytes`."""
     return {direction: _gossip_counters(scrape, f"{unit}-{direction}:", _CHANNELS) for direction in ("in", "out")}
 
 
-def _gossip_counters(scrape: Readings, prefix: str, expected: Iterable[str]) -> dict[str, int]:
+def _gossip_counters(scrape: Scrape, prefix: str, expected: Iterable[str]) -> dict[str, int]:
     """The transport's counters that have this prefix, by the rest of their names. Those in `expected` default to 0."""
     found = {name.removeprefix(prefix): count for name, count in scrape.gossip.items() if name.startswith(prefix)}
     return dict.fromkeys(expected, 0) | found
 
 
-def _drops_by_reason(scrape: Readings) -> Samples:
+def _drops_by_reason(scrape: Scrape) -> Samples:
     counts = sorted(_gossip_counters(scrape, "dropped-", DROP_REASONS).items())
     other = sum(count for _, count in counts[MAX_LABEL_VALUES:])
     return {**dict(counts[:MAX_LABEL_VALUES]), "other": other or None}
@@ -174,7 +174,7 @@ def _handshake_ages(view: MeshView) -> Samples:
 
 
 # fmt: off
-METRICS: Mapping[Family, Callable[[Readings], Samples]] = {
+METRICS: Mapping[Family, Callable[[Scrape], Samples]] = {
     Family("smegmesh_build_info", "gauge", "The running version, as a label; always 1.", labels=("version",)):
         lambda scrape: {__version__: 1},
     Family("smegmesh_uptime_seconds", "gauge", "Time since the daemon started.", "seconds"):
@@ -266,7 +266,7 @@ METRICS: Mapping[Family, Callable[[Readings], Samples]] = {
 FAMILIES = tuple(METRICS)
 
 
-def metrics_page(daemon: Readings) -> str:
+def metrics_page(daemon: Scrape) -> str:
     return "".join(format_family(family, read(daemon)) for family, read in METRICS.items())
 
 

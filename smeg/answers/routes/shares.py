@@ -45,7 +45,7 @@ def share_list(
 def _mesh_row(view: MeshView, own: NodeKey, policy: RoutePolicy, wanted: list[Network]) -> MeshOfShare:
     """This node's certificate must allow all `wanted` subnets. The export filter sees only the first, the real one."""
     grant = view.table[own].certified.grant if own in view.table else None
-    is_granted = grant is not None and all(may_advertise(grant, ipv4.read(str(network))) for network in wanted)
+    is_granted = grant is not None and all(may_advertise(grant, ipv4.parse_mapped(str(network))) for network in wanted)
     return {
         **view.reference,
         "prefix": str(overlay_prefix(view.id)),

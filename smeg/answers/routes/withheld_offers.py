@@ -66,9 +66,7 @@ def withheld_notes(views: Collection[MeshView], own: NodeKey, policy: RoutePolic
     return notes[:MAX_NOTES]
 
 
-def with_withdrawal_reasons(
-    problem: Problem, views: Collection[MeshView], own: NodeKey, policy: RoutePolicy
-) -> Problem:
+def with_withheld_reasons(problem: Problem, views: Collection[MeshView], own: NodeKey, policy: RoutePolicy) -> Problem:
     """If the problem is that no exit node is available, append the reasons of those that withhold the route."""
     if problem.code != EXIT_UNAVAILABLE.code:
         return problem

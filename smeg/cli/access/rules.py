@@ -36,7 +36,7 @@ from smeg.commands.rules import (
     LostRules,
     RulesInForce,
 )
-from smeg.edges.system.user_files import read_text
+from smeg.edges.system.user_files import read_config_text
 from smeg.errors import LocalError
 from smeg.steps.granting import not_an_admin
 from smeg.steps.inviting import may_be_admin
@@ -344,7 +344,7 @@ def _show_diagnostics(file: str, result: CheckedRules) -> None:
 def _read_rules(file: str) -> str:
     """Read a rules file. Invalid UTF-8 is replaced: it is harmless in comments, and the parser reports it elsewhere."""
     try:
-        return UNDECODED.sub("\N{REPLACEMENT CHARACTER}", read_text(file))
+        return UNDECODED.sub("\N{REPLACEMENT CHARACTER}", read_config_text(file))
     except LocalError as error:
         hint = "name a file with rules, or - for standard input"
         raise LocalError(error.problem.code, error.problem.message, hint) from None

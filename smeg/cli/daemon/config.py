@@ -18,7 +18,7 @@ from smeg.edges.as_root.obstacles import refuse_exposed_files
 from smeg.edges.serving.known_meshes import known_meshes
 from smeg.edges.system.config_source import check_trusted
 from smeg.edges.system.daemon_user import belongs_to_daemon, trusted_config_files
-from smeg.edges.system.user_files import PUBLIC, new_file, read_text
+from smeg.edges.system.user_files import PUBLIC, new_file, read_config_text
 from smeg.errors import LocalError
 from smeg.steps import configuring
 
@@ -56,7 +56,7 @@ def check(settings: CliSettings, file: str | None) -> int:
     status 3.
     """
     name = file or str(configuring.default_config_file())
-    result = configuring.check_config_text(read_text(name), name, known_meshes(settings.control_socket))
+    result = configuring.check_config_text(read_config_text(name), name, known_meshes(settings.control_socket))
     if result["predecessor"]:
         settings.show({"file": name, **result}, lambda _: _show_translation(result))
         return UNHEALTHY

@@ -16,7 +16,7 @@ from smeg.edges.disk.keyfiles import ensure_private_folder
 from smeg.edges.dns.resolved import is_system_resolver
 from smeg.edges.system.daemon_user import trusted_config_files
 from smeg.edges.system.sysctls import ipv6_state
-from smeg.edges.system.user_files import read_text
+from smeg.edges.system.user_files import read_config_text
 from smeg.edges.system.writable import can_write
 from smeg.errors import LocalError
 from smeg.model.per_mesh_config import entry_for_mesh
@@ -67,7 +67,7 @@ def update_config(values: Mapping[str, str], mesh: MeshName | None = None) -> bo
 
 def _updated_text(path: Path, values: Mapping[str, str], mesh: MeshName | None) -> tuple[str | None, Config]:
     """The file's new text (None if it need not be written), and the resulting configuration. Raises `LocalError`."""
-    before = read_text(str(path)) if os.path.exists(path) else None
+    before = read_config_text(str(path)) if os.path.exists(path) else None
     text = _HEADER + _name_resolution_setting() if before is None else before
     # An invalid file raises here, and stays unchanged.
     current = parse(text, str(path), default_config())

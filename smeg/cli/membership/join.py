@@ -22,7 +22,7 @@ from smeg.cli.membership.token_cache import caching_token_on_failure, join_reque
 from smeg.cli.parameters import FileOrText
 from smeg.cli.program import report, with_settings
 from smeg.cli.settings import CliSettings
-from smeg.clock_check import TOLERATED_SKEW, clock_correction_hint, skew_text
+from smeg.clock_check import TOLERATED_SKEW_SECONDS, clock_correction_hint, skew_text
 from smeg.commands.declaration import Ask
 from smeg.commands.meshes import JOIN_MESH, OtherTags
 from smeg.config.foreign_files import detect_foreign_file
@@ -105,7 +105,7 @@ def report_clock_skew(token: str) -> None:
         # The daemon has accepted the token, so it does not matter that smeg-cli cannot parse it.
         return
     now = int(time.time())
-    if not invite.serial - TOLERATED_SKEW <= now <= invite.deadline + TOLERATED_SKEW:
+    if not invite.serial - TOLERATED_SKEW_SECONDS <= now <= invite.deadline + TOLERATED_SKEW_SECONDS:
         ahead = now - invite.serial  # The serial number is the time of issue, and most tokens are used at once.
         report("note", f"this host's clock is about {skew_text(ahead)}")
         report("hint", clock_correction_hint(ahead))

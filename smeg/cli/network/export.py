@@ -26,7 +26,7 @@ from smeg.edges.system.user_files import PRIVATE, new_file
 from smeg.errors import LocalError, RemoteError
 from smeg.interface.wg_quick import wg_quick
 from smeg.steps.configuring import load_config
-from smeg.steps.devices import new_static_client
+from smeg.steps.devices import new_static_device
 
 
 @click.command()
@@ -86,7 +86,7 @@ def _export_device(
 ) -> None:
     if output is None and not qr and settings.machine_format is None and sys.stdout.isatty():
         raise click.UsageError("private keys are not printed on a terminal: add --output FILE or --qr, or use a pipe")
-    adding_device = new_static_client(settings.ask, mesh, name, expires, dns)  # It is added only by the `with`.
+    adding_device = new_static_device(settings.ask, mesh, name, expires, dns)  # It is added only by the `with`.
     if output is not None:
         with new_file(output, PRIVATE) as write, adding_device as (device, text):
             write(text)

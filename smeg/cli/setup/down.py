@@ -94,7 +94,7 @@ def _report_down(settings: CliSettings, config: Config, changed: bool, warnings:
     show_done(settings, result, "this machine is down, and stays a member; `smeg-cli up` connects it again")
     if blocked:
         report("note", "internet traffic is blocked by the kill switch; `smeg-cli down --direct` lifts it")
-        if not node_service().at_boot:
+        if not node_service().can_start_at_boot:
             report("warning", "a reboot lifts the kill switch; run `smeg-cli down --keep-block` at boot to restore it")
 
 

@@ -15,11 +15,11 @@ import dns.query
 from dns.rdtypes.IN.A import A
 from dns.rdtypes.IN.AAAA import AAAA
 
-from smeg.edges.dns.nameservers import PORT, Server, announced_servers, libc_resolvers, nameservers
+from smeg.edges.dns.nameservers import PORT, Server, libc_servers, nameservers, servers_in_all_files
 from smeg.edges.netlink.route_lookup import egress_for
 from smeg.edges.system.interfaces import read_local_networks
 from smeg.edges.system.sockets import family_of, underlay_socket
-from smeg.model.routes.exit_choice import ANY_DNS_SERVER
+from smeg.model.routes.exit_choice import EXIT_DNS_IPS
 from smeg.model.tunnels.interface import DIRECT_MARK
 
 _TIMEOUT = 2.0
@@ -43,9 +43,11 @@ def resolve_bypassing_cache(name: str) -> tuple[str, ...]:
 
 def _remote_servers() -> Iterator[Server]:
     """Distinct DNS servers on other hosts: those in resolv.conf files, a local dnsmasq's upstreams, and gateways."""
-    caches = [server for server in libc_resolvers() if _is_local(server)][:_MAX_SERVERS]
+    caches = [server for server in libc_servers() if _is_local(server)][:_MAX_SERVERS]
     seen = set()
-    for server in chain(announced_servers(), chain.from_iterable(map(dnsmasq_upstreams, caches)), _default_gateways()):
+    for server in chain(
+        servers_in_all_files(), chain.from_iterable(map(dnsmasq_upstreams, caches)), _default_gateways()
+    ):
         if server not in seen and not _is_local(server):
             seen.add(server)
             yield server
@@ -64,7 +66,7 @@ def dnsmasq_upstreams(cache: Server) -> Iterator[Server]:
 
 def _default_gateways() -> Iterator[Server]:
     """Found by a route lookup for a placeholder address of each IP version, which only a default route covers."""
-    for address in ANY_DNS_SERVER:
+    for address in EXIT_DNS_IPS:
         with suppress(OSError):
             if (egress := egress_for(address, DIRECT_MARK)) is not None and egress.gateway is not None:
                 has_zone = egress.gateway.version == 6 and egress.gateway.is_link_local

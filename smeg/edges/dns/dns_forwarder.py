@@ -26,7 +26,7 @@ from msgspec import Struct, field
 from smeg.edges.dns.nameservers import PORT, Server
 from smeg.edges.netlink.route_lookup import look_up
 from smeg.model.host_setup.kernel_routing import Packet
-from smeg.model.routes.exit_choice import ANY_DNS_SERVER
+from smeg.model.routes.exit_choice import EXIT_DNS_IPS
 from smeg.model.settings.dns_records import DnsServer
 from smeg.model.tunnels.interface import DIRECT_MARK, EXIT_MARK
 from smeg.names.dns_messages import rcode_of
@@ -40,11 +40,11 @@ QUERY_TIMEOUT = 4.5
 """In seconds; extended until each server has been tried. It is below the C library's timeout of 5 s."""
 DEMOTION_TIME = 30.0
 """Seconds for which an unresponsive server is tried last, unless it responds in the meantime."""
-MAX_RESOLVERS = 8
+MAX_SERVERS_PER_QUERY = 8
 MAX_ATTEMPTS = 3
 """Concurrent sockets per query. Beyond this, the oldest is closed."""
 _MAX_MESSAGE = 65535
-_EXIT_SERVERS = [(str(address), PORT) for address in ANY_DNS_SERVER]
+_EXIT_SERVERS = [(str(address), PORT) for address in EXIT_DNS_IPS]
 _FAILURE_RCODES = (dns.rcode.SERVFAIL, dns.rcode.NOTIMP, dns.rcode.REFUSED)
 
 OnAnswer = Callable[[bytes | None], None]
@@ -111,15 +111,15 @@ class DnsForwarder:
         if exit_interface:
             destinations = [_Destination(server, exit_interface, EXIT_MARK) for server in _EXIT_SERVERS]
         else:
-            destinations = [_Destination(server) for server in self._resolvers()[:MAX_RESOLVERS]]
+            destinations = [_Destination(server) for server in self._resolvers()[:MAX_SERVERS_PER_QUERY]]
         self._begin(_Request(query, raw, tcp, done), destinations, now)
 
-    def ask_by_links(
+    def ask_via_interfaces(
         self, links: Mapping[Server, str | None], query: Message, raw: bytes, tcp: bool, done: OnAnswer, now: float
     ) -> None:
         """Forward a query to several servers. `links` maps each to the interface by which to ask it, or to None."""
         destinations = [_Destination(server, interface, prefers_routing=True) for server, interface in links.items()]
-        self._begin(_Request(query, raw, tcp, done), destinations[:MAX_RESOLVERS], now)
+        self._begin(_Request(query, raw, tcp, done), destinations[:MAX_SERVERS_PER_QUERY], now)
 
     def ask_server(self, server: Server, query: Message, raw: bytes, tcp: bool, done: OnAnswer, now: float) -> None:
         self._begin(_Request(query, raw, tcp, done), [_Destination(server)], now)
@@ -312,7 +312,7 @@ def _addresses(route: ToSplitDns, server: DnsServer) -> list[Server]:
     return [(str(address), server.port) for address in route.mesh.server_addresses(server.host)]
 
 
-def is_resolved(response: bytes | None) -> bool:
+def is_conclusive(response: bytes | None) -> bool:
     """Whether a result of `DnsForwarder.ask` is conclusive. NXDOMAIN is; a timeout or server failure is not."""
     return response is not None and rcode_of(response) not in _FAILURE_RCODES
 

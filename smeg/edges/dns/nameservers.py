@@ -32,22 +32,22 @@ def effective_nameservers(files: tuple[Path, Path] = _RESOLV_CONFS) -> list[IPv4
     return list(dict.fromkeys((*islice(_addresses_in(libc_file), _MAXNS), *_addresses_in(resolved_file))))
 
 
-def libc_resolvers(file: Path = _RESOLV_CONFS[0]) -> list[Server]:
+def libc_servers(file: Path = _RESOLV_CONFS[0]) -> list[Server]:
     """The servers in resolv.conf, in order, with the zone of link-local addresses. Defaults to 127.0.0.1."""
     return [(host, PORT) for host in dict.fromkeys(_nameserver_lines(file))] or [("127.0.0.1", PORT)]
 
 
-def announced_servers() -> list[Server]:
+def servers_in_all_files() -> list[Server]:
     """The servers in all files, also those behind a cache on this host."""
     return [(host, PORT) for file in (*_RESOLV_CONFS, _NETWORK_MANAGER_CONF) for host in _nameserver_lines(file)]
 
 
-def has_resolver() -> bool:
+def has_libc_server() -> bool:
     """Whether /etc/resolv.conf names a server. While a host is offline, it often does not."""
     return any(_nameserver_lines(_RESOLV_CONFS[0]))
 
 
-def network_manager_upstreams() -> list[Server] | None:
+def network_manager_servers() -> list[Server] | None:
     """The servers that NetworkManager got from the network. None if /etc/resolv.conf is not NetworkManager's, because
     another resolver may use other servers."""
     managed = list(_nameserver_lines(_NETWORK_MANAGER_CONF.with_name("resolv.conf")))

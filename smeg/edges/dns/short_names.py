@@ -53,7 +53,7 @@ class _Cache(Struct):
         self.unclear_since = {label: when for label, when in self.unclear_since.items() if label in labels}
 
 
-class ShortNames:
+class LabelLookups:
     """Caches the checks. Times are monotonic seconds. `changed` is called from a worker thread after each lookup."""
 
     def __init__(

@@ -15,10 +15,10 @@ from msgspec import Struct
 from smeg.edges.dns import resolved
 from smeg.edges.dns.nameservers import (
     Server,
-    announced_servers,
-    has_resolver,
-    libc_resolvers,
-    network_manager_upstreams,
+    has_libc_server,
+    libc_servers,
+    network_manager_servers,
+    servers_in_all_files,
 )
 from smeg.edges.dns.resolved_scopes import UnknownScopesError, read_scopes
 from smeg.edges.system.interfaces import ipv4_addresses, ipv6_addresses
@@ -49,14 +49,14 @@ def is_on_this_host(server: Server) -> bool:
 
 def is_upstream_known() -> bool:
     """Whether the upstream servers can be found without the setting `dnsUpstream`, at least while online."""
-    return resolved.is_running() or not has_resolver() or _listed_servers() is not None
+    return resolved.is_running() or not has_libc_server() or _listed_servers() is not None
 
 
 def read_upstream(own: Collection[Server]) -> Upstream:
     """`own` are this daemon's DNS endpoints, which are excluded. May block for seconds."""
     if not resolved.is_running():
         listed = _default_scope(_listed_servers() or ())
-        lenient = listed if listed.servers else _default_scope(_remote_only(announced_servers()))
+        lenient = listed if listed.servers else _default_scope(_remote_only(servers_in_all_files()))
         return Upstream(scopes=(listed,), for_endpoints=(lenient,))
     try:
         scopes = tuple(read_scopes(own))
@@ -67,8 +67,8 @@ def read_upstream(own: Collection[Server]) -> Upstream:
 
 def _listed_servers() -> list[Server] | None:
     """The upstream servers in resolv.conf files. None if a local resolver with unknown upstreams comes first."""
-    configured = libc_resolvers()
-    servers = network_manager_upstreams() if is_on_this_host(configured[0]) else configured
+    configured = libc_servers()
+    servers = network_manager_servers() if is_on_this_host(configured[0]) else configured
     return None if servers is None else _remote_only(servers)
 
 

@@ -25,8 +25,8 @@ from smeg.edges.gossip.zmq_sockets import Limits
 from smeg.model.tunnels.round_trip import RoundTrip
 from smeg.schedule import Schedule
 
-SWEEP_NON_MEMBERS_EVERY = 0.25
-SWEEP_ALL_EVERY = 2.0
+SECONDS_BETWEEN_NON_MEMBER_SWEEPS = 0.25
+SECONDS_BETWEEN_FULL_SWEEPS = 2.0
 MAX_MEMBERS_PER_SWEEP = 512
 MAX_RTTS_PER_CALL = 128
 TIMER_SLACK = 0.6
@@ -238,10 +238,10 @@ class Connections:
     def sweep(self, schedule: Schedule) -> None:
         """When due, answer key queries, and cut connections that buffer too much or exceed the non-member timeout."""
         now = schedule.now
-        if self._open and schedule.is_due(self._members_swept_at + SWEEP_ALL_EVERY, TIMER_SLACK):
+        if self._open and schedule.is_due(self._members_swept_at + SECONDS_BETWEEN_FULL_SWEEPS, TIMER_SLACK):
             self._members_swept_at = now
             members = self._take_next_to_sweep()
-        elif self._non_members and schedule.is_due(self._non_members_swept_at + SWEEP_NON_MEMBERS_EVERY):
+        elif self._non_members and schedule.is_due(self._non_members_swept_at + SECONDS_BETWEEN_NON_MEMBER_SWEEPS):
             members = []
         else:
             return

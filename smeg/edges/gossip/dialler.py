@@ -106,7 +106,7 @@ class Dialler:
             self._connect(target, first or target.next_endpoint, now, is_redial=first is not None)
         return target.endpoints
 
-    def moved(self, curve: bytes, endpoints: tuple[Endpoint, ...], now: float) -> None:
+    def update_endpoints(self, curve: bytes, endpoints: tuple[Endpoint, ...], now: float) -> None:
         """Update the endpoints of `curve`, and reconnect if its connection leads to none of them."""
         target = self._add_or_update_target(curve, endpoints, now)
         if target is not None and (attempt := target.established) and attempt.endpoint not in target.endpoints:

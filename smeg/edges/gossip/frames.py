@@ -28,9 +28,9 @@ HELLO_ANSWER = b"!"
 JOIN = Channel.JOIN.value
 DIAL_BACK = Channel.DIAL_BACK.value
 """Requests for a reachability test. The transport attaches their source address."""
-NON_MEMBER_CHANNELS = frozenset({JOIN})
+JOIN_REQUEST_CHANNELS = frozenset({JOIN})
 """The channels on which a key that is not a member may send."""
-UNKNOWN_SERVER_CHANNELS = frozenset({Channel.WELCOME.value, Channel.MEMBERSHIP.value, Channel.TWINS.value})
+JOIN_REPLY_CHANNELS = frozenset({Channel.WELCOME.value, Channel.MEMBERSHIP.value, Channel.TWINS.value})
 """The channels on which a dialled server may send before it is known as a member: the replies to a join request, and
 the checks for a duplicate identity (`TWINS`)."""
 

@@ -33,18 +33,18 @@ QUERY = b"\xffsmeg?\n"
 GREETING_BYTES = 10
 NONCE_BYTES = 24
 BOX_BYTES = 48
-MAX_MESHES = 64
+MAX_MESHES_PER_ANSWER = 64
 MAX_ADDRESSES = 16
 """Addresses of one host name that are queried concurrently."""
 TIMEOUT_SECONDS = 5.0
 POLL_SECONDS = 0.05
-_MAX_ANSWER_BYTES = GREETING_BYTES + NONCE_BYTES + MAX_MESHES * BOX_BYTES
+_MAX_ANSWER_BYTES = GREETING_BYTES + NONCE_BYTES + MAX_MESHES_PER_ANSWER * BOX_BYTES
 
 
 def seal_answer(curve: bytes, meshes: Sequence[str]) -> bytes:
     """Encrypt the public key `curve` once for each mesh id."""
     nonce = os.urandom(NONCE_BYTES)
-    return nonce + b"".join(crypto_secretbox(curve, nonce, _box_key(mesh)) for mesh in meshes[:MAX_MESHES])
+    return nonce + b"".join(crypto_secretbox(curve, nonce, _box_key(mesh)) for mesh in meshes[:MAX_MESHES_PER_ANSWER])
 
 
 def open_answer(answer: bytes, mesh: str) -> bytes | None:

@@ -10,7 +10,7 @@ from collections.abc import Container
 import zmq
 
 from smeg.documents.keys import KEY_BYTES
-from smeg.edges.gossip.frames import HELLO, HELLO_ANSWER, NON_MEMBER_CHANNELS, UNKNOWN_SERVER_CHANNELS
+from smeg.edges.gossip.frames import HELLO, HELLO_ANSWER, JOIN_REPLY_CHANNELS, JOIN_REQUEST_CHANNELS
 from smeg.edges.gossip.rate_limiter import MemberRateLimiter
 from smeg.edges.gossip.zap import AccessPolicy
 from smeg.edges.gossip.zmq_sockets import Limits
@@ -58,26 +58,26 @@ class MessageFilter:
         self._members = MemberRateLimiter(limits)
         self._bytes_per_token = limits.non_member_message_bytes
 
-    def check_inbound(self, curve: bytes, channel: bytes, size: int, now: float) -> None:
+    def check_from_inbound(self, curve: bytes, channel: bytes, size: int, now: float) -> None:
         """Check and charge a message of `size` bytes from an inbound connection. Non-members may send only hellos and
         join requests, at a low rate, or join replies if this node is dialling them."""
         if channel == HELLO_ANSWER:
             raise RemoteError("bad-channel", "only the node that was dialled answers a hello")
         # A node replies to a join or rejoin request over its own outbound connection, if it has one.
-        if curve in self._policy.members or (channel in UNKNOWN_SERVER_CHANNELS and curve in self._dialled):
+        if curve in self._policy.members or (channel in JOIN_REPLY_CHANNELS and curve in self._dialled):
             self._charge_member(curve, channel, size, now)
             return
-        if channel not in NON_MEMBER_CHANNELS and channel != HELLO:
+        if channel not in JOIN_REQUEST_CHANNELS and channel != HELLO:
             raise RemoteError("guest-channel", "a stranger may only ask to join")
         if not self._non_members.take(curve, now, 1 + size // self._bytes_per_token):
             raise RemoteError("guest-rate", "strangers send too many requests")
 
-    def check_outbound(self, curve: bytes, channel: bytes, size: int, now: float) -> None:
+    def check_from_outbound(self, curve: bytes, channel: bytes, size: int, now: float) -> None:
         """Check and charge a message of `size` bytes from an outbound connection. Non-members may send only replies to
         hellos and join requests."""
         if channel == HELLO:
             raise RemoteError("bad-channel", "only the node that dials says hello")
-        if channel != HELLO_ANSWER and curve not in self._policy.members and channel not in UNKNOWN_SERVER_CHANNELS:
+        if channel != HELLO_ANSWER and curve not in self._policy.members and channel not in JOIN_REPLY_CHANNELS:
             raise RemoteError("server-channel", "a node that is not a member may only answer a request to join")
         self._charge_member(curve, channel, size, now)
 

@@ -59,7 +59,7 @@ class Sender:
         if curve not in self._inbound:
             self.use_inbound(curve, routing_id)
 
-    def spread(self, curves: Iterable[bytes], mesh: str, channel: bytes, payload: bytes, now: float) -> int:
+    def send_to_many(self, curves: Iterable[bytes], mesh: str, channel: bytes, payload: bytes, now: float) -> int:
         """Send one message to several keys. Returns for how many it was queued."""
         try:
             parts = pack(mesh, channel, payload)

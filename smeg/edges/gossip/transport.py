@@ -155,9 +155,9 @@ class Transport:
         """The keys that this node is connected to or dialling."""
         return tuple(self._dialler)
 
-    def moved(self, curve: bytes, endpoints: tuple[Endpoint, ...], now: float) -> None:
+    def update_endpoints(self, curve: bytes, endpoints: tuple[Endpoint, ...], now: float) -> None:
         """Update the endpoints of `curve`, and reconnect if its connection leads to none of them."""
-        self._dialler.moved(curve, endpoints, now)
+        self._dialler.update_endpoints(curve, endpoints, now)
         self._recheck_sockets()
 
     def addresses_lost(self, addresses: Collection[str], now: float) -> None:
@@ -208,11 +208,11 @@ class Transport:
 
     def send(self, curve: bytes, mesh: str, channel: bytes, payload: bytes) -> bool:
         """Queue a message for `curve`. Returns False if it was dropped. True does not guarantee delivery."""
-        return self.spread((curve,), mesh, channel, payload) == 1
+        return self.send_to_many((curve,), mesh, channel, payload) == 1
 
-    def spread(self, curves: Iterable[bytes], mesh: str, channel: bytes, payload: bytes) -> int:
+    def send_to_many(self, curves: Iterable[bytes], mesh: str, channel: bytes, payload: bytes) -> int:
         """Send one message to several keys. Returns for how many it was queued."""
-        sent = self._sender.spread(curves, mesh, channel, payload, self._now)
+        sent = self._sender.send_to_many(curves, mesh, channel, payload, self._now)
         self._recheck_sockets()
         return sent
 
@@ -325,7 +325,7 @@ class Transport:
         if is_new_sender:
             self._handle_new_sender(curve, descriptor, peer_address(head), now)
         frames = parse(parts)
-        self._filter.check_inbound(curve, frames.channel, len(frames.payload), now)
+        self._filter.check_from_inbound(curve, frames.channel, len(frames.payload), now)
         if descriptor in connections:
             self._sender.use_inbound(curve, head.bytes)
         if frames.channel == HELLO:
@@ -353,7 +353,7 @@ class Transport:
     def _handle_from_dialler(self, head: zmq.Frame, parts: list[bytes], now: float) -> Inbound | None:
         routing_id = head.bytes
         curve, frames = self._dialler.key_of(routing_id), parse(parts)
-        self._filter.check_outbound(curve, frames.channel, len(frames.payload), now)
+        self._filter.check_from_outbound(curve, frames.channel, len(frames.payload), now)
         if frames.channel == HELLO_ANSWER:
             self._dialler.mark_established(routing_id, now)
             if frames.payload:

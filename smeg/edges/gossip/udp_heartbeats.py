@@ -27,7 +27,13 @@ from msgspec import Struct, field
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.gossip import heartbeat_format
 from smeg.edges.gossip.frames import count_traffic
-from smeg.edges.gossip.heartbeat_format import KEY_ID_BYTES, MAC_KEY_BYTES, MAX_HEARTBEATS, key_id_of, mesh_hash
+from smeg.edges.gossip.heartbeat_format import (
+    KEY_ID_BYTES,
+    MAC_KEY_BYTES,
+    MAX_HEARTBEATS_PER_DATAGRAM,
+    key_id_of,
+    mesh_hash,
+)
 from smeg.edges.gossip.heartbeat_loss import LossDetector
 from smeg.edges.gossip.heartbeat_sockets import HeartbeatSockets, Origin
 from smeg.errors import RemoteError
@@ -236,7 +242,7 @@ class HeartbeatChannel:
         stale_at = now - 2 * HEARTBEAT_INTERVAL
         outbound.beats = {each: latest for each, latest in outbound.beats.items() if latest.submitted_at > stale_at}
         beats = [(each, latest.beat) for each, latest in outbound.beats.items()]
-        self._send(outbound, destination, beats[-MAX_HEARTBEATS:])
+        self._send(outbound, destination, beats[-MAX_HEARTBEATS_PER_DATAGRAM:])
         outbound.sent_at = now
         outbound.loss_detector.record_sent(outbound.lag, now)
 

@@ -21,7 +21,7 @@ from smeg.host.uplink_monitor import UplinkMonitor
 from smeg.problems.exits import EXIT_NO_INTERNET
 from smeg.schedule import Schedule
 
-BUSY_SECONDS, IDLE_SECONDS = 2.5, 10.0
+BUSY_POLL_SECONDS, IDLE_POLL_SECONDS = 2.5, 10.0
 _NO_INTERNET_PROBLEM = EXIT_NO_INTERNET.problem("the users of this exit node get no answer from the internet")
 # From linux/netlink.h and linux/netfilter/nf_tables.h.
 _NETLINK_NETFILTER = 12
@@ -34,7 +34,7 @@ _NFTA_COUNTER_PACKETS = 2
 class CounterCheck:
     def __init__(self) -> None:
         self.problems: list[Problem] = []
-        self.internet = UplinkMonitor()
+        self.uplink = UplinkMonitor()
         self._drops = DropMonitor()
         self._raw_counters: list[bytes] | None = None
         self._counts: Counter[str] = Counter()
@@ -47,18 +47,18 @@ class CounterCheck:
         """Start or stop monitoring, after the host was reconciled."""
         self._listing_commands_cache.clear()
         if not outcome.layout.is_exit:
-            self.internet = UplinkMonitor()
+            self.uplink = UplinkMonitor()
             self.problems = [each for each in self.problems if each != _NO_INTERNET_PROBLEM]
         # A firewall that is known to block traffic already has its own problem, with the commands that fix it.
         has_known_problem = outcome.applied.table_error or outcome.applied.blocked_openings
         self._is_monitoring = bool(outcome.layout.meshes) and not has_known_problem
         if not self._is_monitoring:
-            self.problems, self._drops, self.internet = [], DropMonitor(), UplinkMonitor()
+            self.problems, self._drops, self.uplink = [], DropMonitor(), UplinkMonitor()
             self._raw_counters, self._next_poll_at = None, 0.0
 
     def reset(self) -> None:
         """Discard the evidence so far, as after a suspend or a change of network."""
-        self.internet.reset()
+        self.uplink.reset()
         self.problems, self._drops, self._raw_counters = [], DropMonitor(), None
 
     def act(self, schedule: Schedule) -> None:
@@ -72,12 +72,12 @@ class CounterCheck:
             self.problems = [error.problem]
         else:
             self._drops.record(increments, now)
-            self.internet.record(increments, now)
+            self.uplink.record(increments, now)
             self.problems = list(self._drops.problems(self._listing_commands, now))
-            self.problems += [_NO_INTERNET_PROBLEM] if self.internet.is_down else []
+            self.problems += [_NO_INTERNET_PROBLEM] if self.uplink.is_down else []
             if increments:
-                self._fast_polls_until = now + IDLE_SECONDS
-        self._next_poll_at = now + (BUSY_SECONDS if now < self._fast_polls_until else IDLE_SECONDS)
+                self._fast_polls_until = now + IDLE_POLL_SECONDS
+        self._next_poll_at = now + (BUSY_POLL_SECONDS if now < self._fast_polls_until else IDLE_POLL_SECONDS)
 
     def _poll_counters(self) -> Counter[str]:
         """Read the counters, and return their growth since the last call. Loading the table resets them to 0."""

@@ -67,12 +67,12 @@ class HostReconciler:
     ) -> ApplyResult:
         """Run the four steps, for the mesh `interfaces` that this daemon has or had. If the main table cannot be
         loaded, steps 3 and 4 use the fallback plan. Foreign firewalls are changed only if `opens_firewalls`."""
-        sysctl_problem = self._sysctls.restore(plan.sysctls)  # Step 1.
+        sysctl_problem = self._sysctls.restore_all_except(plan.sysctls)  # Step 1.
         error = self.tables.ensure_main_table(wanted=plan.packet_path, interfaces=interfaces)  # Step 2.
         boot_problem = self._save_for_boot(plan.at_boot)
         if error:
             plan = build_fallback_plan()
-            sysctl_problem = self._sysctls.restore(plan.sysctls)
+            sysctl_problem = self._sysctls.restore_all_except(plan.sysctls)
         routing_problems = self._routing.apply(plan, interfaces)  # Step 3.
         sysctl_problem = self._sysctls.ensure(plan.sysctls, plan.persistent_sysctls) or sysctl_problem  # Step 4.
         has_unwanted_kill_switch = bool(error) and not plan.has_kill_switch and tables.has_kill_switch()
@@ -129,7 +129,7 @@ def remove_kill_switch(folder: Path) -> None:
         HostRouting(ip).remove_exit_routing()
     if mesh_interfaces():
         return
-    if problem := SysctlManager(folder, changed=lambda *_: None).restore(()):
+    if problem := SysctlManager(folder, changed=lambda *_: None).restore_all_except(()):
         raise LocalError(problem.code, problem.message, problem.hint)
 
 

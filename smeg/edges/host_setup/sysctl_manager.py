@@ -75,7 +75,7 @@ class SysctlManager:
         self._adopt_owners_forwarding()
         return present | {name: value for name, value in self._originals.items() if name in present}
 
-    def restore(self, wanted: Container[str]) -> Problem | None:
+    def restore_all_except(self, wanted: Container[str]) -> Problem | None:
         """Restore the former value of every changed sysctl that is not in `wanted`."""
         self._adopt_owners_forwarding()
         try:

@@ -20,7 +20,7 @@ from smeg.edges.netlink.route_listing import routes_to
 from smeg.edges.system.interfaces import MESH_PREFIX
 from smeg.model.addressing.ipv4 import ALL_IPV4, PRIVATE, mapped, unmapped
 from smeg.model.host_setup.kernel_routing import MAIN_TABLE, SINK_INTERFACE, ListedRoute
-from smeg.model.routes.exit_choice import ANY_DNS_SERVER
+from smeg.model.routes.exit_choice import EXIT_DNS_IPS
 from smeg.model.routes.shares import MIN_PREFIX_LENGTH
 
 _SIOCGIFFLAGS = 0x8913
@@ -52,7 +52,7 @@ def read_route_coverage(networks: Iterable[IPv6Network]) -> dict[IPv6Network, tu
 def default_routes(family: int) -> list[ListedRoute]:
     """The default routes for IPv4 (4) or IPv6 (6) that do not lead through a mesh, the lowest metric first."""
     # These addresses belong to no host (RFC 7600, RFC 6666), so few routes but the default ones match them.
-    unassigned = [ip_network(each) for each in ANY_DNS_SERVER if each.version == family]
+    unassigned = [ip_network(each) for each in EXIT_DNS_IPS if each.version == family]
     routes = filter(_is_underlay_route, routes_to(unassigned))
     defaults = (route for route in routes if route.prefix.prefixlen == 0 and route.interface != "lo")
     return sorted(defaults, key=lambda route: route.metric)

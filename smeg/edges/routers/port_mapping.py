@@ -17,7 +17,7 @@ from smeg.errors import LocalError, RemoteError
 from smeg.problems.host import NO_PORT_MAPPING
 from smeg.public_addresses import is_public
 
-LEASE = 7200
+LIFETIME_SECONDS = 7200
 """The lifetime that RFC 6886 recommends."""
 CHECK_INTERVAL = 30.0
 """Seconds between two checks that the router still has the mappings. A short lifetime shortens the interval."""
@@ -29,7 +29,7 @@ MAX_SILENCE = 120.0
 class PortMappings:
     """Keeps a set of ports mapped on the default router. Calls block. Not thread-safe."""
 
-    def __init__(self, nonce: bytes, lease: int = LEASE) -> None:
+    def __init__(self, nonce: bytes, lease: int = LIFETIME_SECONDS) -> None:
         """`nonce`: 12 secret bytes for PCP. After a restart, the same nonce reclaims the same ports. `lease`: the
         lifetime to request, in seconds. The router may grant less."""
         self._nonce = nonce

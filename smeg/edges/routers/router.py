@@ -20,7 +20,7 @@ from smeg.edges.netlink.host_routes import default_routes
 
 InternalPort = tuple[str, int]
 """`TCP` or `UDP`, and the number of a port of this host."""
-REQUEST_PORT = 5351
+ROUTER_UDP_PORT = 5351
 ANNOUNCEMENTS = "224.0.0.1", 5350
 """The multicast group and port to which a router announces a restart or a new external address."""
 TIMEOUTS = (0.25, 0.5, 1.0, 2.0)
@@ -82,7 +82,7 @@ def exchange(router: str, build_request: Callable[[bytes], bytes]) -> bytes:
     """Send a request with retransmissions, and return the response, or empty bytes. `build_request` is given this
     host's address as a packed IPv4-mapped address."""
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as udp, suppress(OSError):
-        udp.connect((router, REQUEST_PORT))
+        udp.connect((router, ROUTER_UDP_PORT))
         request = build_request(IPv6Address(f"::ffff:{udp.getsockname()[0]}").packed)
         for seconds in TIMEOUTS:
             udp.send(request)
@@ -119,5 +119,5 @@ def default_router() -> str | None:
 def own_address(router: str) -> str:
     """This host's address in the router's network. Raises `OSError` if no route leads there."""
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as udp:
-        udp.connect((router, REQUEST_PORT))
+        udp.connect((router, ROUTER_UDP_PORT))
         return str(udp.getsockname()[0])

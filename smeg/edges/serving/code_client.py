@@ -6,7 +6,7 @@ import socket
 from contextlib import suppress
 
 from smeg.documents.endpoints import Endpoint, is_private
-from smeg.edges.serving.code_server import LENGTH, STATUS_OK, STATUS_UNKNOWN_CODE
+from smeg.edges.serving.code_server import STATUS_OK, STATUS_UNKNOWN_CODE, TOKEN_LENGTH_PREFIX
 from smeg.edges.system.interfaces import read_local_networks
 from smeg.edges.underlay.addresses import connect
 from smeg.errors import LocalError, RemoteError
@@ -96,6 +96,6 @@ def _exchange(connection: socket.socket, joiner: Joiner, host: str) -> str:
             retry_hint = f"type it again: {attempts_left} more attempts"
             hint = retry_hint if attempts_left else f"the code no longer works; {_NEW_CODE_HINT}"
             raise LocalError("code-wrong", "these are not the words of the code", hint)
-        token = joiner.decrypt(read(*LENGTH.unpack(read(LENGTH.size))))
+        token = joiner.decrypt(read(*TOKEN_LENGTH_PREFIX.unpack(read(TOKEN_LENGTH_PREFIX.size))))
         connection.sendall(joiner.receipt())
     return token.decode("ascii", "replace")

@@ -38,7 +38,7 @@ from smeg.local.codes.short_codes import ActiveCodes
 from smeg.schedule import Schedule
 from smeg.untrusted_json import parse_json
 
-LENGTH = struct.Struct(">H")
+TOKEN_LENGTH_PREFIX = struct.Struct(">H")
 # The first byte of a response.
 STATUS_OK = b"\0"
 STATUS_UNKNOWN_CODE = b"\1"
@@ -212,7 +212,7 @@ class CodeServer:
             writer.write(STATUS_WRONG_WORDS + bytes([code.attempts_left]))
             return
         ciphertext = inviter.encrypt(code.token)
-        writer.write(STATUS_OK + LENGTH.pack(len(ciphertext)) + ciphertext)
+        writer.write(STATUS_OK + TOKEN_LENGTH_PREFIX.pack(len(ciphertext)) + ciphertext)
         if inviter.check_receipt(await reader.readexactly(PROOF_BYTES)):
             self._codes.remove(number, code)
 

@@ -16,7 +16,7 @@ MAX_UNSENT = 64 * 1024
 """Backpressure: while more bytes than this are queued for a client, its requests are not read."""
 READ_SIZE = 1024
 """Kept small, because the responses to one read may overshoot `MAX_UNSENT`."""
-ACCEPT_BATCH = 64
+MAX_ACCEPTS_IN_A_ROW = 64
 ACCEPT_PAUSE = 1.0
 """Seconds without new connections after the file descriptors ran out."""
 _BACKLOG = 64
@@ -116,7 +116,7 @@ class TcpServer:
                 self._write(connection)
 
     def _accept(self, is_allowed: Callable[[Address], bool], now: float) -> None:
-        for _ in range(ACCEPT_BATCH):
+        for _ in range(MAX_ACCEPTS_IN_A_ROW):
             try:
                 sock, (host, *_) = self._listener.accept()
             except BlockingIOError:

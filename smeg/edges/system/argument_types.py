@@ -35,7 +35,7 @@ class BoundedInt(click.types.IntParamType):
 
 def seconds(text: str) -> float:
     """Parse a timeout of 0.01 to 3600 seconds, such as `10`, `10s` or `1m30s`."""
-    found = parse_argument(notation.seconds, text)
+    found = parse_argument(notation.read_seconds, text)
     if not 0.01 <= found <= 3600:
         raise click.BadParameter(f"{text!r} is not between 10ms and 1h")
     return found

@@ -81,14 +81,14 @@ class Systemd:
         """The shell command that shows why the service did not start."""
 
     @property
-    def at_boot(self) -> bool:
+    def can_start_at_boot(self) -> bool:
         """Whether the service can be enabled. That needs a writable `/etc`, and a unit outside `/run`."""
         return can_write(_ENABLED_UNITS) and not self._unit_file().startswith(str(_RUNTIME_UNITS))
 
     def enable_at_boot(self) -> None:
         """Start the service at every boot from now on, if possible."""
         self._install()
-        if self.at_boot:
+        if self.can_start_at_boot:
             _systemctl("enable", self._unit)
 
     def start(self) -> None:
@@ -124,7 +124,7 @@ class Systemd:
         for name in self._companions:
             if Systemd(name).is_running:
                 _systemctl("stop", f"{name}.service")
-        if self.at_boot:
+        if self.can_start_at_boot:
             _systemctl("disable", self._unit)
         for name in (self._name, *self._companions):
             for folder in (UNITS, _RUNTIME_UNITS):
@@ -192,7 +192,7 @@ class Systemd:
 class Background:
     """Runs smeg-node as a detached process. `control` is the daemon's socket, and `log` the file for its output."""
 
-    at_boot = False
+    can_start_at_boot = False
 
     def __init__(self, control: Path, log: Path) -> None:
         self._control = control

@@ -54,7 +54,7 @@ def new_file(path: Path, mode: int) -> Iterator[Callable[[str | bytes], None]]:
         os.close(descriptor)
 
 
-def read_text(file: str) -> str:
+def read_config_text(file: str) -> str:
     """The text of a configuration or rules file; `-` is standard input. Raises `LocalError` (`config-unreadable`)."""
     try:
         with nullcontext(sys.stdin.buffer) if file == "-" else open(file, "rb") as opened:

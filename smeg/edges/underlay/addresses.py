@@ -20,7 +20,7 @@ from smeg.edges.system.interfaces import HostAddress, ipv4_addresses, ipv6_addre
 from smeg.edges.system.sockets import family_of, underlay_socket
 from smeg.edges.underlay import nat64
 from smeg.errors import LocalError
-from smeg.model.routes.exit_choice import ANY_DNS_SERVER
+from smeg.model.routes.exit_choice import EXIT_DNS_IPS
 from smeg.model.tunnels.interface import DIRECT_MARK, EXIT_MARK
 from smeg.public_addresses import is_public
 
@@ -109,7 +109,7 @@ def _resolve_directly(host: str, bypass_cache: bool) -> tuple[str, ...]:
 def _exit_egresses() -> list[Egress | None]:
     """The egress of internet traffic for each IP version that is routed to an exit node; None if it is blocked."""
     with suppress(OSError):
-        egresses = [(egress_for(address, EXIT_MARK), egress_for(address, DIRECT_MARK)) for address in ANY_DNS_SERVER]
+        egresses = [(egress_for(address, EXIT_MARK), egress_for(address, DIRECT_MARK)) for address in EXIT_DNS_IPS]
         return [egress for egress, direct in egresses if egress != direct]
     return []
 

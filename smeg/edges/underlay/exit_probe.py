@@ -1,7 +1,7 @@
 """Tests that this host's packets and DNS queries work through its exit node, without using any public service.
 
 1. A route lookup must show that packets for the exit node enter a mesh interface.
-2. For each IP version, a query for `localhost` and a TCP connection go to port 53 of `ANY_DNS_SERVER`. The exit node's
+2. For each IP version, a query for `localhost` and a TCP connection go to port 53 of `EXIT_DNS_IPS`. The exit node's
    daemon intercepts both, and responds with its node id. Release 1.2 instead forwards them to its own DNS server, if it
    has one for that IP version.
 3. If another VPN's policy routing sends this host's DNS queries past the exit node, its DNS servers must respond.
@@ -26,7 +26,7 @@ from smeg.edges.dns.nameservers import effective_nameservers
 from smeg.edges.netlink.route_lookup import egress_for
 from smeg.edges.system.sockets import closed_on_error, family_of, is_readable
 from smeg.errors import LocalError, Problem
-from smeg.model.routes.exit_choice import ANY_DNS_SERVER, NO_ANSWER
+from smeg.model.routes.exit_choice import EXIT_DNS_IPS, NO_ANSWER
 from smeg.model.tunnels.interface import EXIT_MARK
 from smeg.names.exit_queries import NO_RESOLVER, answering_exit, query_for_exit
 from smeg.problems.host import EXIT_DIVERTED
@@ -61,7 +61,7 @@ class ExitProbe:
     """One test of the IP `versions`. `exits` are the ids of the exit nodes that may respond."""
 
     def __init__(self, versions: Collection[int], exits: Collection[str]) -> None:
-        self._addresses = [address for address in ANY_DNS_SERVER if address.version in versions]
+        self._addresses = [address for address in EXIT_DNS_IPS if address.version in versions]
         self._exits = exits
         self._deadline = time.monotonic() + TOTAL_TIMEOUT
 

@@ -10,7 +10,7 @@ from ipaddress import IPv6Network
 from zlib import crc32
 
 from smeg.documents.keys import x25519_public
-from smeg.edges.wireguard.errors import check_mtu, check_name, device_gone
+from smeg.edges.wireguard.errors import check_mtu, check_name, interface_gone
 from smeg.interface.interface_model import InterfaceModel
 from smeg.model.tunnels.interface import InterfaceSpec, InterfaceState, Operation, PeerStats, SetInterface, Table
 
@@ -61,5 +61,5 @@ class DryRunBackend:
 
     def _require_open(self) -> InterfaceModel:
         if self._model is None:
-            raise device_gone("that was never opened, or closed since,")  # Reads "the interface ... is gone".
+            raise interface_gone("that was never opened, or closed since,")  # Reads "the interface ... is gone".
         return self._model

@@ -49,7 +49,7 @@ def error_for_errno(error_number: int, action: str, subject: str, codes: dict[in
     if error_number in (errno.EPERM, errno.EACCES):
         return no_permission(message)
     if error_number in GONE_ERRNOS:
-        return device_gone(subject)
+        return interface_gone(subject)
     if error_number == errno.EADDRINUSE:
         return PORT_IN_USE.error(message)
     return INTERFACE_FAILED.error(message)
@@ -59,7 +59,7 @@ def no_permission(message: str) -> LocalError:
     return NO_PERMISSION.error(message)
 
 
-def device_gone(name: str) -> LocalError:
+def interface_gone(name: str) -> LocalError:
     return INTERFACE_GONE.error(f"the interface {name} is gone")
 
 

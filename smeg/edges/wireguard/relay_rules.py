@@ -27,7 +27,7 @@ from smeg.edges.wireguard.rtnetlink import Link
 from smeg.relaying.local_addresses import DEFAULT_SOURCE
 from smeg.relaying.table import MIN_DATA_BYTES, Flow
 
-MIXED_MILLISECONDS = 500
+SUSPENSION_MILLISECONDS = 500
 """How long a sender's offload stays suspended after it has mixed packets for several receivers."""
 _NO_GRO_CHAIN, _GRO_CHAIN = "separate", "joined"
 _FLOW_MAP, _BULK_FLOW_MAP, _SUSPENDED_SET = "flows", "transfers", "mixed"  # Each name is followed by an IP version.
@@ -189,7 +189,7 @@ def _maps_and_entry_chains(port: int, by_sender: bool) -> Iterator[str]:
         flow_type = sender_type if by_sender else f"typeof {flow}"
         yield f"map {_FLOW_MAP}{version} {{ {flow_type} : verdict; }}"
         yield f"map {_BULK_FLOW_MAP}{version} {{ {sender_type} : verdict; }}"
-        expiry = f"flags dynamic, timeout; timeout {MIXED_MILLISECONDS}ms;"
+        expiry = f"flags dynamic, timeout; timeout {SUSPENSION_MILLISECONDS}ms;"
         yield f"set {_SUSPENDED_SET}{version} {{ {sender_type}; {expiry} }}"
         no_gro_rules.append(f"{unfragmented[version]} {flow} vmap @{_FLOW_MAP}{version}")
         gro_rules.append(f"{unfragmented[version]} {sender} vmap @{_BULK_FLOW_MAP}{version}")

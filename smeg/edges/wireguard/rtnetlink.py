@@ -21,7 +21,7 @@ from pyroute2.netlink.rtnl.rtmsg import rtmsg
 
 from smeg.edges.netlink.requests import APPEND, CHANGE, CREATE, DUMP, GET, HEADER_BYTES, Netlink
 from smeg.edges.wireguard import route_messages as codec
-from smeg.edges.wireguard.errors import GONE_ERRNOS, device_gone, ipv6_disabled, translate_errors
+from smeg.edges.wireguard.errors import GONE_ERRNOS, interface_gone, ipv6_disabled, translate_errors
 from smeg.edges.wireguard.route_messages import FAMILIES, message
 from smeg.model.host_setup.kernel_routing import PROTOCOL, Address, ForeignRule, KernelRoute, RoutingRule
 from smeg.model.tunnels.interface import DIRECT_MARK
@@ -81,7 +81,7 @@ class RouteSocket:
     def link(self, name: str) -> Link:
         """Raises `LocalError` with code `device-gone` if there is none of this name."""
         if (link := self.find_link(name)) is None:
-            raise device_gone(name)
+            raise interface_gone(name)
         return link
 
     def link_at(self, index: int) -> Link:

@@ -22,7 +22,7 @@ from smeg.documents.keys import KEY_BYTES, Secret, x25519_public
 from smeg.edges.system import root_helper
 from smeg.edges.system.listeners import connect_to, listener_of
 from smeg.edges.system.root_requests import ConnectToWireGuard, RemoveWireGuardSocket
-from smeg.edges.wireguard.errors import device_gone, error_for_errno
+from smeg.edges.wireguard.errors import error_for_errno, interface_gone
 from smeg.edges.wireguard.preshared import NO_KEY, decode_preshared_key
 from smeg.edges.wireguard.programs import STOP_SECONDS, socket_path
 from smeg.errors import LocalError
@@ -198,7 +198,7 @@ class UapiSocket:
             problem = error_for_errno(errno.ETIMEDOUT, "use the control socket", self._name).problem
             raise UapiTimeoutError(problem.code, problem.message) from error
         except (FileNotFoundError, ConnectionError) as error:
-            raise device_gone(self._name) from error
+            raise interface_gone(self._name) from error
         except OSError as error:
             raise error_for_errno(error.errno or 0, "use the control socket", self._name) from error
         return bytes(response), listener.pid
@@ -304,7 +304,7 @@ def _parse_peer(text: str) -> tuple[WgPeer, _PeerFields]:
     return WgPeer(_parse_key(public_key), allowed_ips, fields.endpoint, fields.keepalive, fields.preshared), fields
 
 
-_parse_prefix = lru_cache(maxsize=_MAX_CACHED)(ipv4.read)
+_parse_prefix = lru_cache(maxsize=_MAX_CACHED)(ipv4.parse_mapped)
 
 
 @lru_cache(maxsize=_MAX_CACHED)

@@ -46,7 +46,7 @@ class Underlay(Resolver):
         """Send from an ephemeral port, to test UDP independently of WireGuard's own port."""
         self._udp_probes.send(packet, endpoints)
 
-    def take_other_port_answers(self) -> list[tuple[Endpoint, bytes]]:
+    def take_other_port_replies(self) -> list[tuple[Endpoint, bytes]]:
         return self._udp_probes.take_replies()
 
     def close(self) -> None:

@@ -17,7 +17,7 @@ from collections.abc import Callable, Mapping
 from smeg.documents.keys import x25519_public
 from smeg.edges.system.other_process import OtherProcess
 from smeg.edges.wireguard import uapi
-from smeg.edges.wireguard.errors import device_gone, error_for_errno, interface_taken, port_in_use
+from smeg.edges.wireguard.errors import error_for_errno, interface_gone, interface_taken, port_in_use
 from smeg.edges.wireguard.host_backend import HostBackend, check_key
 from smeg.edges.wireguard.launching import launch, rerun_for_error
 from smeg.edges.wireguard.programs import STOP_SECONDS, TUN, choose_program
@@ -85,7 +85,7 @@ class UserspaceBackend(HostBackend):
             self._adopted = OtherProcess.find(pid)
         # Recheck the PID: if the process exited before `find`, the PID may have been reused.
         if socket.identify()[1] != pid:
-            raise device_gone(spec.name)
+            raise interface_gone(spec.name)
         self._socket = socket
 
     def _read_wireguard(self, state: InterfaceState) -> InterfaceState:

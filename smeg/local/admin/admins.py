@@ -156,7 +156,7 @@ def _refuse_self_removal(directory: MemberDirectory, revoked: frozenset[bytes], 
     """Raise `LocalError` if this node's certificate chain depends on a document that the removal invalidates."""
     own = directory.all_members().get(directory.own)
     for certified in own.certified.with_ancestors() if own is not None else ():
-        if certified.admin in revoked and certified.signed_by_admin[:PREFIX_BYTES] not in retained:
+        if certified.admin in revoked and certified.admin_signed_hash[:PREFIX_BYTES] not in retained:
             hint = "give a shorter time with --undo, and remove the other nodes with `smeg-cli evict`"
             raise LocalError("undo-self", "this would remove this node from the mesh, too", hint)
 

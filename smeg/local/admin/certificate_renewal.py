@@ -16,7 +16,7 @@ from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.annex_readers import reads_bytes
 from smeg.documents.annexes import Annex
-from smeg.documents.certificates import CERTIFICATE_LIFETIME, Grant, NodeCertificate, Renewal, new_node
+from smeg.documents.certificates import CERTIFICATE_LIFETIME, Grant, NodeCertificate, Renewal, certify_node
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
 from smeg.errors import LocalError
@@ -222,7 +222,7 @@ class CertificateRenewer(Behaviour):
             former = None
         renewal = replace(renewal, former=former)
         node, curve = certified.node, certified.curve
-        document = new_node(admin.document, secret, node, wireguard, curve, certified.serial, grant, proof, renewal)
+        document = certify_node(admin.document, secret, node, wireguard, curve, certified.serial, grant, proof, renewal)
         return self._parse(document.raw)
 
     def _parse(self, raw: bytes) -> NodeCertificate:

@@ -150,7 +150,7 @@ class DnsRecordCommands:
         certificate, _ = self._context.authority.admin()
         admin = certificate.document.hash
         # Whatever the clocks say, a write is later than the write that it replaces.
-        at = min(max(signer.time(), writes[key].at + 1 if key in writes else 0), MAX_TIME)
+        at = min(max(signer.mesh_time(), writes[key].at + 1 if key in writes else 0), MAX_TIME)
         signed = signer.sign_change(
             self._directory.setting(SETTING),
             value=lambda number: _pack_within_limit({**writes, key: RecordWrite(key, record, (admin, number), at)}),

@@ -23,7 +23,7 @@ from smeg.local.command_handlers import method_handles
 from smeg.local.context import MeshContext
 from smeg.local.devices.device_identity import grant_to_device
 from smeg.local.lookup import FoundDevice, as_member, find_node_or_device
-from smeg.model.addressing.ipv4 import read, unmapped
+from smeg.model.addressing.ipv4 import parse_mapped, unmapped
 from smeg.model.settings import tags
 from smeg.replacing import replace
 
@@ -85,7 +85,7 @@ def _change_tags(context: MeshContext, member: Member, arguments: GrantRequest) 
 def changed_grant(before: Grant, arguments: GrantRequest) -> Grant:
     """Add or revoke the requested `prefixes` and `exit` permission, and set the `role`. Raises `LocalError`."""
     try:
-        requested = [read(prefix) for prefix in arguments.get("prefixes", ())]
+        requested = [parse_mapped(prefix) for prefix in arguments.get("prefixes", ())]
     except ValueError as error:
         raise LocalError("bad-argument", str(error), _HELP_HINT) from error
     change = _revoke if arguments.get("revoke") is True else _add

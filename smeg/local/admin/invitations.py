@@ -57,7 +57,7 @@ def invite(context: MeshContext, arguments: commands.InviteRequest) -> Change[Ne
     documents += exempt_new_token(context, summary)
     if token_tags := tags.parse_tags(arguments.get("tags") or ()):
         setting = tags.invitation_setting_name(invitation.document.hash)
-        documents += context.setting_signer.sign_for_token(setting, tags.value(token_tags), summary)
+        documents += context.setting_signer.sign_for_token(setting, tags.invitation_value(token_tags), summary)
     response = NewToken(token=token.reveal().decode(), id=_token_id(invitation.document.hash), changed=True)
     return Change(documents=documents, response=response)
 

@@ -100,7 +100,7 @@ def members_denied_access(context: MeshContext, server: DnsServer) -> list[str]:
         return []
     access = rules.access(known_entities(facts))
     evaluator = Evaluator(access, asked=())
-    target = next(iter(evaluator.at(ip_network(address), is_source=False)), None)
+    target = next(iter(evaluator.sides_at(ip_network(address), is_source=False)), None)
     if target is None:
         return []
     ports = read_service(f"{server.port}/udp"), read_service(f"{server.port}/tcp")

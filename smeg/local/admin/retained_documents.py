@@ -62,7 +62,7 @@ class _Ranker:
             rank = _Rank.OWN_CERTIFICATE if key == self._directory.own else _Rank.CERTIFICATE
             for each in member.certified.with_ancestors():
                 if each.admin in self._certificates and each.serial <= self._until:
-                    yield rank, each.serial, each.signed_by_admin
+                    yield rank, each.serial, each.admin_signed_hash
 
     def admin_documents(self) -> Iterator[tuple[_Rank, int, bytes]]:
         """A mesh-wide setting is split into `SettingPart`s. A re-signed copy of one has the time of its original."""

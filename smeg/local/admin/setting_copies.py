@@ -22,7 +22,7 @@ from smeg.local.context import Behaviour, MeshContext
 from smeg.local.setting_signer import SignedVersion
 from smeg.model.settings.merged_state import MergedState
 from smeg.model.settings.rules_value import summary
-from smeg.model.settings.setting_kinds import KINDS, LAST_WRITER_WINS
+from smeg.model.settings.setting_kinds import KINDS, LATEST_WINS_SETTINGS
 from smeg.model.settings.settings_in_force import SettingsInForce
 from smeg.schedule import Schedule
 
@@ -75,14 +75,16 @@ class SettingCopies(Behaviour):
     def _states_to_check(self) -> dict[str, MergedState]:
         """Empty if this node is no admin. Most settings have a single change, and need no attention."""
         all_states = self._directory.facts.settings.merged_states
-        states = {name: each for name, each in all_states.items() if name in LAST_WRITER_WINS or not _is_simple(each)}
+        states = {
+            name: each for name, each in all_states.items() if name in LATEST_WINS_SETTINGS or not _is_simple(each)
+        }
         return states if states and self._context.authority.is_admin() else {}
 
     def _due_copies(self, states: Mapping[str, MergedState]) -> Iterator[Callable[[], SignedVersion]]:
-        for state in (states[name] for name in LAST_WRITER_WINS if name in states):
+        for state in (states[name] for name in LATEST_WINS_SETTINGS if name in states):
             in_future = self._future_flags(state)
             # Decide only by what will be signed, or admins with different clocks would override each other for ever.
-            decided = state.with_checked_times(in_future)
+            decided = state.with_future_flags(in_future)
             winner_has_highest_number = decided.is_legacy_compatible
             if in_future != state.in_future or not winner_has_highest_number:
                 yield partial(self._signer.sign_copy, decided)

@@ -48,7 +48,7 @@ class DeviceExpiry(Behaviour):
         if context.committer.is_writing_files or not schedule.is_due(self._check_at):
             return []
         # Take the earlier of this host's time and the members' median: a fast clock must not expire a device for good.
-        wall = min(context.wall(), context.setting_signer.time())
+        wall = min(context.wall(), context.setting_signer.mesh_time())
         evicted = context.facts.evicted_devices
         kept = tuple(each for each in stored.statics if each.expires > wall and each.wireguard not in evicted)
         backed_up = self._devices_backed_up_here()

@@ -25,7 +25,7 @@ def with_address(context: MeshContext, details: DeviceDetails) -> DeviceDetails:
     others = (*context.committer.stored.statics, *listed_by_anybody(directory.facts.annexes))
     network, random_number = context.facts.network, int.from_bytes(details.wireguard)
     address = choose_address(context.mesh, network, directory.own, directory.members, others, random_number)
-    return replace(details, ipv4=str(address), added=context.setting_signer.time())
+    return replace(details, ipv4=str(address), added=context.setting_signer.mesh_time())
 
 
 def grant_to_device(

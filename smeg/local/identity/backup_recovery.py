@@ -45,7 +45,7 @@ class BackupRecovery:
         """The restore time that a daemon with the same keys has reported directly. Its annex may never arrive here."""
 
     def begin(self, now: float) -> None:
-        self._is_recovering = self._publisher.paused = self._committer.stored.stale
+        self._is_recovering = self._publisher.is_recovering = self._committer.stored.stale
         self._timeout_at = self._wait_until = now + WAIT_TIMEOUT
 
     def poll_waiting(self, schedule: Schedule) -> bool:
@@ -83,7 +83,7 @@ class BackupRecovery:
     def finish(self) -> None:
         """Start publishing, after the wait for newer documents if there was one."""
         if self._is_recovering:
-            self._is_recovering = self._publisher.paused = False
+            self._is_recovering = self._publisher.is_recovering = False
             self._catch_up()
         self._publisher.annexes.set(restore_annex.LABEL, restore_annex.body(self._committer.stored.restored))
 

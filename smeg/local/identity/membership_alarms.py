@@ -113,7 +113,11 @@ class MembershipAlarms(Behaviour):
             directory = self._context.directory
             time_limited = directory.is_time_limited(certified)
             self._warning = self._admin_warning(wall) or expiry_warning(
-                self._name, certified.expires, wall, time_limited=time_limited, outdated=directory.outdated_names()
+                self._name,
+                certified.expires,
+                wall,
+                time_limited=time_limited,
+                outdated=directory.names_of_outdated_members(),
             )
         return []
 

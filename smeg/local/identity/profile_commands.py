@@ -157,7 +157,7 @@ class OwnProfile(Behaviour):
             published = self._with_configured(profile)
         except ValueError as error:
             raise LocalError("bad-argument", str(error), f"see `smeg-cli {command} --help`") from error
-        response: ChangedProfile = {**published.json(), "changed": profile != stored.profile}
+        response: ChangedProfile = {**published.api_row(), "changed": profile != stored.profile}
         if not response["changed"]:
             return Change(response=response)
         if profile.alias and profile.alias != stored.profile.alias:

@@ -134,7 +134,7 @@ def published_numbers(annexes: Annexes) -> dict[NodeKey, int]:
     }
 
 
-def body(number: int) -> bytes:
+def encode_number(number: int) -> bytes:
     return str(number).encode()
 
 
@@ -172,7 +172,7 @@ def mapped_host(address: int) -> IPv6Network:
     return prefix(_FIRST_MAPPED + address, 128)
 
 
-def read(text: str) -> IPv6Network:
+def parse_mapped(text: str) -> IPv6Network:
     """Parse a prefix of either family, and convert IPv4 to IPv4-mapped IPv6. Raises `ValueError`."""
     found = parse_unmapped(text)
     return found if isinstance(found, IPv6Network) else mapped(found)

@@ -12,7 +12,7 @@ from msgspec import Struct
 from smeg.argument_limits import MAX_OVERLAP
 from smeg.documents.annex_readers import reads_json
 from smeg.documents.certificates import FormerKey
-from smeg.documents.exchange_proofs import PROOF_BYTES, proves_keys
+from smeg.documents.exchange_proofs import PROOF_BYTES, is_valid_proof
 from smeg.documents.keys import KEY_BYTES, Secret, base64, from_base64, x25519_public
 from smeg.documents.records import CertifiedNode
 
@@ -57,7 +57,7 @@ class KeyRequest(Struct, frozen=True):
 
     def is_proven(self, mesh: str, certified: CertifiedNode) -> bool:
         """Whether `proof` is valid for the new key and the node's CURVE key (ZeroMQ's transport key)."""
-        return proves_keys(self.proof, mesh, certified.node, self.wireguard, certified.curve)
+        return is_valid_proof(self.proof, mesh, certified.node, self.wireguard, certified.curve)
 
     def former(self, certified: CertifiedNode, wall: int) -> FormerKey | None:
         """The certificate's entry for the key that is replaced at the Unix time `wall`. None without an overlap."""

@@ -13,7 +13,7 @@ DNS_PORT = 5383
 CONTAINER_DNS = IPv4Address("169.254.53.53")
 """The DNS server address that containers are configured with. No interface has this address, so the same setting fits
 every host and bridge, and DNS servers that listen on bridge addresses are not intercepted."""
-ANY_DNS_SERVER = (IPv4Address("192.0.0.8"), IPv6Address("100::53"))
+EXIT_DNS_IPS = (IPv4Address("192.0.0.8"), IPv6Address("100::53"))
 """Addresses that belong to no host (RFC 7600, RFC 6666). A query to one of them is answered by the exit."""
 NO_ANSWER = "exit-no-answer"
 """The problem code for an exit that does not work."""

@@ -74,7 +74,7 @@ Location = tuple[str, IPv4Network]
 """A site, and a network there."""
 
 
-def body(shares: Iterable[Share]) -> bytes:
+def annex_body(shares: Iterable[Share]) -> bytes:
     return orjson.dumps([share.fields() for share in shares])
 
 

@@ -47,7 +47,9 @@ class _OffersWithReason(Struct):
 def read_body(groups: list[_OffersWithReason]) -> Withheld:
     """The inverse of `body`. Drops IPv6 zone ids (`%eth0`), in which the sender could hide any text."""
     entries = ((network, group.reason) for group in groups for network in group.networks)
-    return {ipv4.read(network.partition("%")[0]): _sanitised(why) for network, why in islice(entries, MAX_OFFERS)}
+    return {
+        ipv4.parse_mapped(network.partition("%")[0]): _sanitised(why) for network, why in islice(entries, MAX_OFFERS)
+    }
 
 
 def _sanitised(reason: str) -> str:

@@ -65,7 +65,7 @@ class MergedState(Struct, frozen=True, eq=False, dict=True):
     clock: SettingsClock
     assumed_verdicts: dict[ChangeId, bool] | None = None
 
-    def with_checked_times(self, in_future: dict[ChangeId, bool]) -> MergedState:
+    def with_future_flags(self, in_future: dict[ChangeId, bool]) -> MergedState:
         """Preview the state after admins have signed which changes were `in_future`, ignoring this host's clock."""
         clock = replace(self.clock, in_future=frozenset())
         return MergedState(self.name, self.settings, self.removals, clock, assumed_verdicts=in_future)

@@ -174,7 +174,7 @@ KINDS = (
         importance=Importance.REVOCATION,
     ),
 )
-LAST_WRITER_WINS = tuple(kind.name for kind in KINDS if kind.merge is MergePolicy.LATEST_WINS)
+LATEST_WINS_SETTINGS = tuple(kind.name for kind in KINDS if kind.merge is MergePolicy.LATEST_WINS)
 _BY_NAME = {kind.name: kind for kind in KINDS}
 
 

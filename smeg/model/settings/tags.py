@@ -69,7 +69,7 @@ def tags_of_device(peer: NodeKey, device: Device, settings: Mapping[str, MergedS
     return merged_device_tags(device, settings.get(device_setting_name(peer, device))).tags
 
 
-def owner_of(setting: str) -> bytes:
+def audit_subject_of(setting: str) -> bytes:
     """The subject under which the audit log files a tag setting: the key of the member, or of the device's peer, or
     the prefix of the invitation's hash. Empty if the name is not that of a tag setting."""
     if not setting.startswith(PREFIX):
@@ -83,7 +83,7 @@ def owner_of(setting: str) -> bytes:
     return found[:PREFIX_BYTES] if is_for_invitation else found
 
 
-def value(tags: Iterable[str]) -> bytes:
+def invitation_value(tags: Iterable[str]) -> bytes:
     return write_tags(tags, admission_id=None)
 
 

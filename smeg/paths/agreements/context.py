@@ -115,7 +115,7 @@ class PathContext(Reports):
         since = self.silent[key].since
         return max(since, self._grace_began_at.get(key, since))
 
-    def poll_may_ask(self, key: NodeKey, schedule: Schedule) -> bool:
+    def poll_recovery_unlikely(self, key: NodeKey, schedule: Schedule) -> bool:
         """Whether to ask a silent member for another path. While its daemon is down, or during a grace period, the
         tunnel is likely to work again before the request arrives. Requests a wake-up for the end of that period."""
         began_at = self._grace_began_at.get(key)
@@ -156,9 +156,9 @@ class PathContext(Reports):
         member = self.members.get(key)
         return self.relays.of(member) if member is not None and member.role is Role.CLIENT else None
 
-    def is_decrypted(self, key: NodeKey) -> bool:
+    def relays_decrypt(self, key: NodeKey) -> bool:
         """Whether relays decrypt the packets between this node and a member, as older versions require."""
-        return self.relays.is_decrypted(self.own) or self.relays.is_decrypted(key)
+        return self.relays.relays_decrypt(self.own) or self.relays.relays_decrypt(key)
 
     @property
     def has_no_relay(self) -> bool:
@@ -166,10 +166,10 @@ class PathContext(Reports):
         own = self.members.get(self.own)
         return own is not None and own.role is Role.CLIENT and self.client_relays(self.own) is None
 
-    def waits_for(self, key: NodeKey) -> bool:
+    def awaits_dial_from(self, key: NodeKey) -> bool:
         """Whether this node has to wait for a live peer to initiate their tunnel, because that peer is behind NAT."""
         own = self.members.get(self.own)
-        return own is not None and self.is_live_peer(key) and own.waits_for(self.members[key])
+        return own is not None and self.is_live_peer(key) and own.awaits_dial_from(self.members[key])
 
     def is_on_same_lan(self, key: NodeKey) -> bool:
         """Whether a member seems to be in a network of this node, and accepts connections there."""

@@ -201,7 +201,7 @@ class Paths(Scheduled):
     def _send_by_all_routes(self, message: PathMessage) -> list[Message]:
         """Two peers with a relay between them may or may not have a gossip connection, so both routes are tried."""
         far_end = [message.to] if self._context.is_live_peer(message.to) and message.to in self._context.detours else []
-        return [self._router.via(hop, message) for hop in (*self._router.next_hops(message), *far_end)]
+        return [self._router.send_via(hop, message) for hop in (*self._router.next_hops(message), *far_end)]
 
     def _deliver(self, message: PathMessage, sender: NodeKey, now: float) -> list[Message]:
         """Hand a message for this node to the part that it concerns. Raises `RemoteError`."""

@@ -152,9 +152,12 @@ class Detours:
             detour.note_timeout(schedule.now)
 
     def _poll_request_due(self, key: NodeKey, detour: Detour, schedule: Schedule) -> bool:
-        """Whether a request is due; if later, set a wake-up. `poll_may_ask` waits for a daemon that is restarting."""
+        """Whether a request is due; if later, set a wake-up. `poll_recovery_unlikely` waits for a daemon that is
+        restarting."""
         context = self._context
-        if context.is_unreachable(key) and (detour.relay is not None or not context.poll_may_ask(key, schedule)):
+        if context.is_unreachable(key) and (
+            detour.relay is not None or not context.poll_recovery_unlikely(key, schedule)
+        ):
             return False
         delay = HIGHER_KEY_DELAY if key < context.own else 0.0
         return schedule.is_due(max(detour.paused_until, detour.changed_at + delay))
@@ -174,9 +177,9 @@ class Detours:
         # The relay may no longer reach the other end, which has then left the relay without telling this node. So the
         # request also goes to the other end directly.
         hops = (relay, key) if kind is Kind.DIRECT else (relay,)
-        return [self._router.via(hop, message) for hop in hops]
+        return [self._router.send_via(hop, message) for hop in hops]
 
-    def abandon_relay(self, key: NodeKey, now: float) -> None:
+    def change_detour_to(self, key: NodeKey, now: float) -> None:
         detour = self._detours[key]
         before = detour.relay
         detour.switch_to(None, now)
@@ -199,7 +202,7 @@ class Detours:
         detour.switch_to(sender if message.kind is Kind.RELAY else None, now)
         # The former relay stops relaying when it forwards this agreement on a direct path.
         hop = before if message.kind is Kind.DIRECT and before is not None else sender
-        return [self._router.via(hop, self._router.agree_to(message))]
+        return [self._router.send_via(hop, self._router.agree_to(message))]
 
     def handle_agreement(self, message: PathMessage, now: float) -> None:
         if (detour := self._detours.get(message.author)) is None:

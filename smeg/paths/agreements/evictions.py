@@ -70,7 +70,7 @@ class EvictionChecks:
         asked = sorted(waiting - {context.own}, key=lambda key: (key <= check.last_asked, key))[:MAX_ASKED]
         check.ask_at, check.last_asked = now + REQUEST_INTERVAL, asked[-1] if asked else b""
         requests = (PathMessage(Kind.EVICTION_QUERY, context.own, key, eviction) for key in asked)
-        return progress, [out for request in requests for out in self._router.via_relays(request)]
+        return progress, [out for request in requests for out in self._router.send_via_relays(request)]
 
     def _track(self, eviction: int) -> _Check:
         """Remember the eviction as the most recent one."""
@@ -93,7 +93,7 @@ class EvictionChecks:
     def handle_request(self, message: PathMessage) -> list[Message]:
         """Confirm an eviction to the member that asks, if it has been applied here."""
         answer = PathMessage(Kind.EVICTION_APPLIED, self._context.own, message.author, message.number)
-        return self._router.via_relays(answer) if self._is_applied_here(message.number) else []
+        return self._router.send_via_relays(answer) if self._is_applied_here(message.number) else []
 
     def handle_answer(self, message: PathMessage) -> None:
         if message.number in self._checks:

@@ -97,11 +97,11 @@ class MessageRouter:
     def agree_to(self, request: PathMessage) -> PathMessage:
         return PathMessage(Kind.AGREED, self._context.own, request.author, request.number, self._context.own_endpoints)
 
-    def via(self, hop: NodeKey, message: PathMessage) -> Message:
+    def send_via(self, hop: NodeKey, message: PathMessage) -> Message:
         """The command that makes the Gossip actor send the signed message to `hop`."""
         mesh = self._context.mesh
         return m.SendMember(mesh, m.Channel.PATHS, hop, write(mesh, message, self._signing_key))
 
-    def via_relays(self, message: PathMessage) -> list[Message]:
+    def send_via_relays(self, message: PathMessage) -> list[Message]:
         """The same for all `next_hops`, which do not depend on the tunnel between the two ends."""
-        return [self.via(hop, message) for hop in self.next_hops(message)]
+        return [self.send_via(hop, message) for hop in self.next_hops(message)]

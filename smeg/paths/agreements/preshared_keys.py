@@ -258,7 +258,7 @@ class KeyNegotiator:
         timeout = ANSWER_TIMEOUT + 2 * self._context.margin.through_peers(node) + state.pause
         state.pending = KeyRequest(body.step, message.number, now + timeout, seed)
         are_both_peers = all(self._context.members.rings.is_peer(one) for one in (self._context.own, node))
-        return [self._router.via(node, message)] if are_both_peers else self._router.via_relays(message)
+        return [self._router.send_via(node, message)] if are_both_peers else self._router.send_via_relays(message)
 
     def _parties(self, initiator: NodeKey, responder: NodeKey) -> Parties:
         one, two = ((node, self._context.members[node].certified.wireguard) for node in (initiator, responder))
@@ -323,7 +323,7 @@ class KeyNegotiator:
         if self._ml_kem is not None:
             ciphertext, state.next_key = accept(body.data, self._parties(message.author, message.to), self._ml_kem)
         content = KeyMessage(Step.ACCEPT, fingerprint(state.next_key), message.number, self._no_key_reason, ciphertext)
-        return [self._router.via(sender, self._router.new_message(Kind.KEY, message.author, pack(content)))]
+        return [self._router.send_via(sender, self._router.new_message(Kind.KEY, message.author, pack(content)))]
 
     def _finish_offer(self, state: KeyState, author: NodeKey, body: KeyMessage, seed: Secret, now: float) -> None:
         assert self._ml_kem is not None, "this node has made an offer"
@@ -347,7 +347,7 @@ class KeyNegotiator:
             number, sender = state.pending_reply
             state.pending_reply = None
             content = KeyMessage(Step.CONFIRM, fingerprint(state.key), number, self._no_key_reason)
-            out.append(self._router.via(sender, self._router.new_message(Kind.KEY, node, pack(content))))
+            out.append(self._router.send_via(sender, self._router.new_message(Kind.KEY, node, pack(content))))
         if state.needs_handshake:
             state.needs_handshake = False
             out.append(m.RestartTunnel(self._context.mesh, state.wireguard))

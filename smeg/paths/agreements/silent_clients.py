@@ -41,7 +41,7 @@ class SilentMembers:
         relays_of = {key: context.client_relays(key) for key in context.silent}
         # Other clients are silent only on a hole-punched path, which says nothing about their relays.
         own_clients = {key for key, relays in relays_of.items() if relays is not None and context.own in relays.all()}
-        behind_nat = set(filter(context.waits_for, context.silent.keys() - context.daemon_down))
+        behind_nat = set(filter(context.awaits_dial_from, context.silent.keys() - context.daemon_down))
         silent = own_clients | behind_nat | context.silent_through_relay
         return {key for key in silent if key in context.members and key not in context.pruned}
 
@@ -55,7 +55,7 @@ class SilentMembers:
                 self._repeats.extend(key, schedule.now)
                 schedule.wake_at(self._repeats.until(key))
                 body = REPEAT_BODY if key in before else b""
-                out += self._router.via_relays(self._router.new_message(Kind.SILENT, key, body))
+                out += self._router.send_via_relays(self._router.new_message(Kind.SILENT, key, body))
         return out
 
     def handle_request(self, message: PathMessage, now: float) -> list[Message]:
@@ -66,7 +66,7 @@ class SilentMembers:
             peers = {relays.relay, message.author} & relays.all()
         else:
             author, own = context.members[message.author], context.members.get(context.own)
-            peers = {author.key} if own is not None and author.waits_for(own) else set()
+            peers = {author.key} if own is not None and author.awaits_dial_from(own) else set()
         out: list[Message] = []
         for peer in sorted(peers - context.silent.keys()):
             if message.body == REPEAT_BODY:

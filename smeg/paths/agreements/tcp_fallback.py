@@ -115,7 +115,7 @@ class TcpFallback:
         needed = self._members_needing_tunnel()
         for key in self._initiated:
             tunnel = self._tunnels[key]
-            if key not in needed or key in context.udp_restored or context.waits_for(key):
+            if key not in needed or key in context.udp_restored or context.awaits_dial_from(key):
                 self._transition(key, Event.ENDED)
             elif key not in context.silent:
                 self._transition(key, Event.TUNNEL_ANSWERED)
@@ -138,7 +138,7 @@ class TcpFallback:
         for key in self._asked:
             self._transition(key, Event.NO_ANSWER)
             self._backoffs.extend(key, now)
-        unlikely_to_recover = (key for key in candidates if self._context.poll_may_ask(key, schedule))
+        unlikely_to_recover = (key for key in candidates if self._context.poll_recovery_unlikely(key, schedule))
         due = [key for key in unlikely_to_recover if schedule.is_due(self._earliest_request_at(key))]
         if not due:
             return []
@@ -151,29 +151,29 @@ class TcpFallback:
 
     def _request(self, key: NodeKey) -> Message:
         # Relays decrypt only for the sake of older versions, and those drop a request that has a body.
-        announces_low_mtu = key not in self._context.silent and not self._context.is_decrypted(key)
+        announces_low_mtu = key not in self._context.silent and not self._context.relays_decrypt(key)
         message = self._router.new_message(Kind.TCP, key, LOW_MTU_BODY if announces_low_mtu else b"")
         self._reset_for_request(key, Event.ASKED_FOR_TCP, message)
-        return self._router.via(key, message)
+        return self._router.send_via(key, message)
 
     def handle_request(self, message: PathMessage, sender: NodeKey, now: float) -> list[Message]:
         key = message.author
         if sender != key or (key in self._asked and self._context.own < key):
             # Both ends ask at once. The request of the lower key counts.
             return []
-        tunnel = self._reset_for_request(key, Event.TCP_GRANTED, message)
+        tunnel = self._reset_for_request(key, Event.TCP_AGREED_HERE, message)
         tunnel.fails_at = now + HANDSHAKE_TIMEOUT
         # Pause this end's own request for the same fault, which would replace the tunnel that it has just agreed to.
         self._backoffs.reset(key)
         self._backoffs.extend(key, now)
-        return [self._router.via(key, self._router.agree_to(message))]
+        return [self._router.send_via(key, self._router.agree_to(message))]
 
     def handle_agreement(self, message: PathMessage, now: float) -> None:
         """The first peer that agrees gets the tunnel. If this node is a client, each peer that agrees gets one."""
         key = message.author
         if key not in self._asked or self._tunnels[key].request_number != message.number or not self._udp_fails(key):
             return
-        self._transition(key, Event.TCP_AGREED)
+        self._transition(key, Event.TCP_AGREED_THERE)
         self._tunnels[key].fails_at = now + HANDSHAKE_TIMEOUT
         self._tunnels[key].is_udp_mtu_low = key not in self._context.silent
         if not self._is_client():
@@ -215,11 +215,11 @@ class TcpFallback:
         ]
 
     def _has_better_path(self, key: NodeKey) -> bool:
-        """Whether a peer behind NAT will dial this peer (`waits_for`), or a diallable peer can relay to it for this
-        client. UDP is tested at published endpoints, so a TCP tunnel to such a peer would never return to UDP."""
+        """Whether a peer behind NAT will dial this peer (`awaits_dial_from`), or a diallable peer can relay to it for
+        this client. UDP is tested at published endpoints, so a TCP tunnel to such a peer would never return to UDP."""
         context = self._context
         if not self._is_client():
-            return context.waits_for(key)
+            return context.awaits_dial_from(key)
         if key not in context.silent or not context.members[key].is_undiallable_peer:
             return False
         live_peers = filter(context.is_live_peer, context.members.rings.peers)

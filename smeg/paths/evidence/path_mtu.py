@@ -78,7 +78,7 @@ class PathMtuSearch:
             return [*range(MIN_MTU, self._mtu, STEP_BYTES), self._mtu, SMALL_PROBE]
         return [self.size] if self._is_routine_check else [self.size, SMALL_PROBE]
 
-    def answered(self, size: int, sent_at: float) -> None:
+    def note_answer(self, size: int, sent_at: float) -> None:
         """Record a reply. A small probe counts only if it was sent after the large ones, which may just be queued."""
         if size != SMALL_PROBE or (self._sent_at is not None and sent_at >= self._sent_at):
             self._answered.add(size)

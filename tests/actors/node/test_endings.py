@@ -8,7 +8,7 @@ from importlib.resources import files
 
 import pytest
 
-from actors.daemon import SHUTDOWN_TIMEOUT
+from actors.daemon import SHUTDOWN_TIMEOUT_SECONDS
 from actors.node.stop_order import STAGES
 from actors.runtimes.address import ActorKind
 from actors.runtimes.base import Actor
@@ -156,7 +156,11 @@ def test_the_log_names_an_actor_that_has_not_ended_in_time(world: World) -> None
 
 def test_systemd_and_the_commands_wait_for_the_longest_orderly_end() -> None:
     unit = files("smeg.edges.system").joinpath("units/smeg-node.service").read_text()
-    assert int(re.findall(r"^TimeoutStopSec=(\d+)$", unit, re.MULTILINE)[0]) >= MAX_SHUTDOWN_SECONDS > SHUTDOWN_TIMEOUT
+    assert (
+        int(re.findall(r"^TimeoutStopSec=(\d+)$", unit, re.MULTILINE)[0])
+        >= MAX_SHUTDOWN_SECONDS
+        > SHUTDOWN_TIMEOUT_SECONDS
+    )
 
 
 def test_everybody_stuck_takes_the_sum_of_the_limits_and_no_more(world: World) -> None:

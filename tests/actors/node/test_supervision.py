@@ -10,7 +10,7 @@ import pytest
 
 from actors.node.actor import Node
 from actors.node.environment import ActorEnvironment, OptionalActor
-from actors.node.meshes import LOAD_RETRY
+from actors.node.meshes import LOAD_RETRY_SECONDS
 from actors.node.node_problems import NodeProblems
 from actors.node.supervision import DAY, STOP_TIMEOUT
 from actors.runtimes.address import ActorKind
@@ -389,7 +389,7 @@ def test_a_mesh_that_cannot_be_read_is_read_again_later(world: World) -> None:
     vars(host.disk)["load_mesh"] = unreadable
     fail(actor_of(host, ActorKind.MESH, "one"))
     assert world.run(1.0, lambda: "store-failed" in codes(host))
-    assert world.run(LOAD_RETRY + 1.0, lambda: is_working(host, "one"))
+    assert world.run(LOAD_RETRY_SECONDS + 1.0, lambda: is_working(host, "one"))
 
 
 class ConfirmingHost(Actor):

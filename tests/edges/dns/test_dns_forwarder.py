@@ -11,8 +11,14 @@ import dns.message
 import dns.rcode
 import pytest
 
-from smeg.edges.dns.dns_forwarder import DEMOTION_TIME, FAILOVER_DELAY, MAX_RESOLVERS, QUERY_TIMEOUT, DnsForwarder
-from smeg.edges.dns.nameservers import Server, libc_resolvers
+from smeg.edges.dns.dns_forwarder import (
+    DEMOTION_TIME,
+    FAILOVER_DELAY,
+    MAX_SERVERS_PER_QUERY,
+    QUERY_TIMEOUT,
+    DnsForwarder,
+)
+from smeg.edges.dns.nameservers import Server, libc_servers
 from smeg.schedule import Schedule
 from tests.edges.resolvers import Behaviour, Resolver, failing, giving, records, resolver_factory, silent
 from tests.helpers.loopback import fresh_address
@@ -116,9 +122,9 @@ def test_an_answer_counts_after_the_turn_of_its_resolver(bench: Bench) -> None:
 
 
 def test_a_query_that_nobody_answers_ends_after_a_limited_number_of_resolvers(bench: Bench) -> None:
-    resolvers = [bench.add(silent) for _ in range(MAX_RESOLVERS + 1)]
+    resolvers = [bench.add(silent) for _ in range(MAX_SERVERS_PER_QUERY + 1)]
     bench.ask()
-    for _ in range(MAX_RESOLVERS):
+    for _ in range(MAX_SERVERS_PER_QUERY):
         assert not bench.answers
         bench.pass_time(FAILOVER_DELAY)
     assert bench.answers == [None]
@@ -168,6 +174,6 @@ def test_a_long_answer_is_truncated_by_udp_and_whole_by_tcp(bench: Bench) -> Non
 
 def test_the_resolvers_are_those_that_the_file_lists_now(tmp_path: Path) -> None:
     file = tmp_path / "resolv.conf"
-    assert libc_resolvers(file) == [("127.0.0.1", 53)]
+    assert libc_servers(file) == [("127.0.0.1", 53)]
     file.write_text("# nameserver 192.0.2.1\nnameserver nonsense\nnameserver fe80::1%eth0\nnameserver 127.0.0.53 # x\n")
-    assert libc_resolvers(file) == [("fe80::1%eth0", 53), ("127.0.0.53", 53)]
+    assert libc_servers(file) == [("fe80::1%eth0", 53), ("127.0.0.53", 53)]

@@ -35,7 +35,7 @@ def test_the_servers_behind_a_resolver_are_used_only_if_they_are_known(
     monkeypatch.setattr(resolved, "is_running", lambda: False)
     monkeypatch.setattr(nameservers, "_RESOLV_CONFS", (tmp_path / "programs",))
     monkeypatch.setattr(nameservers, "_NETWORK_MANAGER_CONF", tmp_path / "announced")
-    monkeypatch.setattr(upstream, "libc_servers", lambda: nameservers.libc_resolvers(tmp_path / "programs"))
+    monkeypatch.setattr(upstream, "libc_servers", lambda: nameservers.libc_servers(tmp_path / "programs"))
     found = read_upstream([])
     assert (is_upstream_known(), hosts(found.scopes), hosts(found.for_endpoints)) == (
         is_known,

@@ -85,13 +85,13 @@ def test_each_record_of_the_other_daemon_is_one_conflict() -> None:
     store = NodeStore(MESH.id)
     store.take(NODE.documents())
     one, other = Daemon("192.0.2.1"), Daemon("192.0.2.2")
-    one.writer.merge_members(store.members)
+    one.writer.adopt_replicated_record(store.members)
     one.publish(store)
-    assert not one.writer.merge_members(store.members), "it has written that record itself"
-    assert other.writer.merge_members(store.members), "newer than what it knows of itself"
-    assert not other.writer.merge_members(store.members), "once"
+    assert not one.writer.adopt_replicated_record(store.members), "it has written that record itself"
+    assert other.writer.adopt_replicated_record(store.members), "newer than what it knows of itself"
+    assert not other.writer.adopt_replicated_record(store.members), "once"
     other.publish(store)
-    assert one.writer.merge_members(store.members)
+    assert one.writer.adopt_replicated_record(store.members)
     one.publish(store)
     assert store.members[NODE.key].record.gossip == (Endpoint("192.0.2.1", 51800),)
 
@@ -102,9 +102,9 @@ def test_of_two_records_with_one_counter_the_loser_is_written_again(first: bool)
     store.take(NODE.documents())
     both = [Daemon("192.0.2.1"), Daemon("192.0.2.2")]
     for one in both:
-        one.writer.merge_members(store.members)
+        one.writer.adopt_replicated_record(store.members)
     for one in both if first else reversed(both):
         one.publish(store)
     assert both[0].writer.counter == both[1].writer.counter
-    assert sorted(one.writer.merge_members(store.members) for one in both) == [False, True]
+    assert sorted(one.writer.adopt_replicated_record(store.members) for one in both) == [False, True]
     assert sorted(one.writer.has_changes() for one in both) == [False, True]

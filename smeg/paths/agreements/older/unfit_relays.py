@@ -42,7 +42,7 @@ class UnfitRelays:
 
     def _unfit_relay_of(self, client: NodeKey) -> NodeKey | None:
         context = self._context
-        if not context.is_decrypted(client) or (relays := context.client_relays(client)) is None:
+        if not context.relays_decrypt(client) or (relays := context.client_relays(client)) is None:
             return None
         third_peer = context.detours.get(relays.relay)
         has_tunnel_to_third_peer = third_peer is not None and relays.carries_packets_of(third_peer)
@@ -57,10 +57,10 @@ class UnfitRelays:
         if (last := self._last_requests.get(client)) is not None:
             if now < last.at + last.pause:
                 return []
-            self._detours.abandon_relay(relay, now)
+            self._detours.change_detour_to(relay, now)
             pause = min(LONGEST_PAUSE, 2 * last.pause)
         self._last_requests[client] = _LastRequest(now, pause)
-        return self._router.via_relays(self._router.new_message(Kind.AVOID, client))
+        return self._router.send_via_relays(self._router.new_message(Kind.AVOID, client))
 
     def handle_request(self, message: PathMessage, now: float) -> None:
         """Avoid this client's current relay for a while, because a peer cannot reach the client through it."""
