@@ -94,11 +94,7 @@ class Interface:
 
     def _open_at(self, port: int) -> tuple[Backend, InterfaceState]:
         backend = self._open_backend(replace(self._spec, listen_port=port))
-        try:
-            state = backend.read()
-        except LocalError:
-            backend.close()
-            raise
+        state = backend.read()
         self.backend = backend
         self._host_backend = backend if isinstance(backend, BackendOnHost) else None
         self._cached = InterfaceModel(state)

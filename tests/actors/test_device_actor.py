@@ -17,7 +17,6 @@ from smeg.documents.certificates import Role as NodeRole
 from smeg.documents.keys import x25519_public
 from smeg.documents.records import Route
 from smeg.edges.wireguard.dry_run import DryRunBackend
-from smeg.errors import LocalError
 from smeg.interface.controller import CHECK_INTERVAL, KEEP_ADOPTED, LONGEST_PAUSE, PAUSE_PER_MEMBER
 from smeg.interface.interface import RETRY_AFTER, TEMPORARY_KEEPALIVE
 from smeg.interface.operations import difference
@@ -219,20 +218,6 @@ def test_an_unreadable_interface_is_reported_and_retried() -> None:
     bench.move_members(THERE)
     bench.run(RETRY_AFTER)
     assert bench.endpoints() == {THERE}
-
-
-class UnreadableAtFirst(Bench):
-    def _open(self, spec: InterfaceSpec) -> Backend:
-        self.device.broken = self.runtime.time < RETRY_AFTER
-        return super()._open(spec)
-
-
-def test_a_new_interface_that_cannot_be_read_is_closed_before_the_retry() -> None:
-    bench = UnreadableAtFirst(FEW, runs=RETRY_AFTER / 2)
-    with pytest.raises(LocalError, match="closed since"):
-        DryRunBackend.read(bench.device)
-    bench.run(RETRY_AFTER + SETTLED)
-    assert bench.endpoints() == {HERE}
 
 
 # The state that an earlier daemon left.
