@@ -26,7 +26,7 @@ from smeg.steps.devices import NewDeviceFields, NewFiles, new_device, new_static
 router = APIRouter()
 
 
-class NewDevice(ExpiringDeviceArguments, QrOption):  # A request. Its name is released in the OpenAPI document.
+class NewDevice(ExpiringDeviceArguments, QrOption):
     dns: NotRequired[Annotated[list[str], Constraints("ip addresses", example=["9.9.9.9"])]]
     """DNS servers for the device."""
 
@@ -48,11 +48,13 @@ class CreateFilesRequest(DeviceOptions, QrOption):
     """A key that was made on the device. Then the files have no private key, and there are no QR codes."""
 
 
-class FilesWithQr(NewFiles, QrField):
-    """The configuration files of a device, optionally also as QR codes."""
-
+class QrFields(QrField):
     spare_qr: NotRequired[str | None]
     """The file for the spare peer as a QR code in SVG; only on request."""
+
+
+class FilesWithQr(NewFiles, QrFields):
+    """The configuration files of a device, optionally also as QR codes."""
 
 
 @operation(router, Http("POST /meshes/{mesh}/device-files", name="device_add", status=201, query=("qr",)))
@@ -95,12 +97,12 @@ def _create_files(daemon: Daemon, arguments: CreateFilesRequest, *, renew: bool)
     options = CreateFilesRequest(**arguments)
     wants_qr, public_key = options.pop("qr", False), options.pop("public_key", None)
     with new_device(daemon.ask, options, public_key, renew=renew) as files:
-        response: FilesWithQr = {**files}
+        codes: QrFields = {}
         if wants_qr and files["has_private_key"]:
-            response["qr"] = svg(files["configuration"])
+            codes["qr"] = svg(files["configuration"])
             if "spare_configuration" in files:
-                response["spare_qr"] = svg(files["spare_configuration"])
-        return response
+                codes["spare_qr"] = svg(files["spare_configuration"])
+        return {**files, **codes}
 
 
 @operation(router, Http("GET /meshes/{mesh}/wg-quick"))

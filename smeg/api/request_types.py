@@ -30,7 +30,7 @@ from smeg.model.addressing.ipv4 import parse_mesh_network
 from smeg.model.routes.local_shares import read_network
 from smeg.model.settings.tags import MAX_TAGS
 from smeg.replacing import replace
-from smeg.rules.parser import MAX_ATTRIBUTE_BYTES as MAX_RULES_TEXT
+from smeg.rules.parser import MAX_TEXT as MAX_RULES_TEXT
 from smeg.steps.ipv4 import NO_IPV4
 from smeg.steps.joining import MAX_TOKEN
 

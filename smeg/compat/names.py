@@ -7,17 +7,22 @@ from __future__ import annotations
 
 import os
 import stat
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+import click
+
 from smeg.answers.status.convergence import check_convergence
+from smeg.cli.settings import serialise
 from smeg.compat.import_hook import present_names
 from smeg.errors import LocalError
 from smeg.replacing import replace
+from smeg.steps.devices import NewDeviceFields, new_static_device
 
 if TYPE_CHECKING:
     from smeg.answers.status_cache import StatusCache
+    from smeg.commands.declaration import Ask
     from smeg.model.host_setup.forwarding import ForwardingScope
     from smeg.model.routes.exit_choice import ExitOverride
 
@@ -68,6 +73,21 @@ def converge(self: StatusCache, text: str) -> Mapping[str, object]:
 def routes(self: StatusCache, text: str | None, wall: int) -> Mapping[str, object]:
     """The response to the command `routes`, for one mesh or for all. Raises `LocalError`."""
     return self.route_reports(wall).routes(self.find(text) if text else None)
+
+
+def add_static_client(
+    ask: Ask, mesh: str, name: str, expires: int | None, dns: Sequence[str]
+) -> tuple[NewDeviceFields, str]:
+    with new_static_device(ask, mesh, name, expires, dns) as device_and_file:
+        return device_and_file
+
+
+def write_json(content: object) -> None:
+    click.echo(serialise(content, "json"), nl=False)
+
+
+def write_yaml(content: object) -> None:
+    click.echo(serialise(content, "yaml"), nl=False)
 
 
 def is_open_to_own_group(status: os.stat_result) -> bool:

@@ -45,7 +45,7 @@ def require_root(action: str) -> None:
 def ensure_running(settings: CliSettings) -> dict[str, Any]:
     """Start the daemon unless it is running, wait until it responds, and enable it at boot. Raises `LocalError`.
 
-    In the result, `started` says whether this call started it, and `can_start_at_boot` whether it will start at boot.
+    In the result, `started` says whether this call started it, and `at_boot` whether it will start at boot.
     """
     started = not daemon_answers(settings)
     manager = node_service()
@@ -56,11 +56,8 @@ def ensure_running(settings: CliSettings) -> dict[str, Any]:
         _await_daemon(settings.ask, manager)
     elif os.geteuid() == 0:
         manager.enable_at_boot()
-    return {
-        "started": started,
-        "at_boot": manager.can_start_at_boot,
-        "changed": started or manager.can_start_at_boot != was_at_boot,
-    }
+    at_boot = manager.can_start_at_boot
+    return {"started": started, "at_boot": at_boot, "changed": started or at_boot != was_at_boot}
 
 
 def restart_daemon(settings: CliSettings) -> None:

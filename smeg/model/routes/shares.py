@@ -65,7 +65,7 @@ class Share:
     def fields(self) -> dict[str, object]:
         range_ = self.range if isinstance(self.range, int) else str(self.range)
         fields = {"network": str(self.network), "site": self.site, "range": range_, "translated": self.translated}
-        return {**fields, "both_ways": True} if self.both_ways else fields
+        return {**fields, **({"both_ways": True} if self.both_ways else {})}
 
 
 Range = int | IPv4Network
