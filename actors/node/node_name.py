@@ -71,7 +71,7 @@ def save_name(config: Config, name: str) -> None:
 
 
 def effective_name(config: Config) -> str:
-    """The name in force: the override if it still applies, or else the name in the configuration file."""
+    """The name in force, for a `config` as read from its file: the override if it still applies, or else its name."""
     saved = _read_override(config.state_dir)
     return saved.name if saved is not None and _still_applies(saved, configured_name=config.name) else config.name
 
