@@ -26,14 +26,14 @@ class Devices:
 
     def open(self, spec: InterfaceSpec) -> Backend:
         backend = self.by_name.get(spec.name)
-        if backend is None or backend._state is None:
+        if backend is None or backend._model is None:
             backend = self.by_name[spec.name] = DryRunBackend()
             backend.open(spec)
         return backend
 
     @property
     def existing(self) -> list[str]:
-        return sorted(name for name, backend in self.by_name.items() if backend._state is not None)
+        return sorted(name for name, backend in self.by_name.items() if backend._model is not None)
 
 
 def give_devices(host: Host) -> Devices:

@@ -49,4 +49,4 @@ def record_devices(host: Host) -> list[DryRunBackend]:
 
 
 def open_devices(devices: Iterable[DryRunBackend]) -> int:
-    return sum(backend._state is not None for backend in devices)
+    return sum(backend._model is not None for backend in devices)
