@@ -17,7 +17,8 @@ from smeg.replacing import replace
 from smeg.schedule import Schedule
 
 POLL_SECONDS = 60.0
-"""The wall clock may jump, so it is read at least this often while a device has an expiry."""
+"""The wall clock may jump, so it is read at least this often while a device has an expiry. The timer of `MeshFacts`
+would not do: it goes by this host's clock alone, and does not know the devices that are only in this node's files."""
 MAX_REMEMBERED = 1024
 """Expired devices of other peers. Beyond this number, those that expired first are forgotten."""
 
