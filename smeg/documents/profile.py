@@ -1,7 +1,7 @@
 """Validates and serialises the profile of a node: the alias, description and DNS-SD services that its user publishes.
 
 A profile is validated both when it is created and when it is read. It is part of the node's signed record and of its
-`mesh.api_row`, and empty fields are omitted in both. Alias conflicts between nodes are not detected here.
+`mesh.json`, and empty fields are omitted in both. Alias conflicts between nodes are not detected here.
 A description may contain zero-width "shaping" characters: joiners, bidirectional marks and emoji tag letters.
 """
 

@@ -29,7 +29,7 @@ from smeg.edges.wireguard.relay_offload import RelayOffload
 from smeg.relaying.table import Flow
 
 sender, *receivers = (Endpoint(host, 40000) for host in sys.argv[2:])
-relay_rules.MIXED_MILLISECONDS = int(sys.argv[1])
+relay_rules.SUSPENSION_MILLISECONDS = int(sys.argv[1])
 rules = RelayOffload(40000)
 for line in sys.stdin:
     flows = {{Flow(sender, session, to, {SIZE} * (session == int(line))) for session, to in enumerate(receivers, 1)}}

@@ -8,9 +8,9 @@ from hypothesis import strategies as st
 from actors.runtimes.address import ActorKind
 from actors.runtimes.virtual import WALL_START
 from smeg import messages as m
-from smeg.clock_check import skew_text
+from smeg.clock_check import TOLERATED_SKEW_SECONDS, skew_text
 from smeg.documents.keys import NodeKey
-from smeg.membership.clocks import TOLERATED_SKEW, Clocks, time_payload
+from smeg.membership.clocks import Clocks, time_payload
 from smeg.wire import unpack
 from tests.helpers.builders import QUICK, WALL
 from tests.local.worlds import UntracedWorld, codes
@@ -23,7 +23,9 @@ def test_a_clock_is_wrong_if_it_is_far_from_most_others(ahead: list[int]) -> Non
     for node, each in enumerate(ahead):
         _, items = unpack(time_payload(WALL - each))
         clocks.compare(NodeKey(bytes([node]) * 32), items, WALL, float(node))
-    far = max(sum(each > TOLERATED_SKEW for each in ahead), sum(each < -TOLERATED_SKEW for each in ahead))
+    far = max(
+        sum(each > TOLERATED_SKEW_SECONDS for each in ahead), sum(each < -TOLERATED_SKEW_SECONDS for each in ahead)
+    )
     assert (clocks.problem is not None) == (far > len(ahead) / 2)
 
 

@@ -132,10 +132,10 @@ def test_of_many_records_and_annexes_of_one_author_only_the_newest_are_verified(
     records = [FOUNDER.record(counter).raw for counter in range(2, 400)]
     annexes = [FOUNDER.annex("x", counter).raw for counter in range(2, 1002)]
     for documents in (records, annexes):
-        uncached_signature_checks = store.verifier.uncached_signature_checks
+        before = store.verifier.uncached_signature_checks
         for _ in range(2):
             store.take(documents)
-        assert store.verifier.uncached_signature_checks == uncached_signature_checks + 1
+        assert store.verifier.uncached_signature_checks == before + 1
     assert store.replica.records[FOUNDER.key].document.raw == records[-1]
     assert [annex.raw for annex in store.replica.sorted_annexes(FOUNDER.key)] == [annexes[-1]]
 
