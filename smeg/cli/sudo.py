@@ -10,7 +10,7 @@ import os
 import re
 
 _IN_BACKTICKS = re.compile(r"`([^`\n]+)`")
-_PERMISSIONS_HINT = re.compile(r"ch(mod|own) ([0-9]+|go-w|root) .+")
+_PERMISSIONS_HINT = re.compile(r"ch(mod|own) ([0-9]+|go-w|-h root|root) .+")
 """The hint for wrong file permissions is a bare command without backticks, because scripts may execute it verbatim."""
 _SHELL_OPERATOR = re.compile(r"( && | \|\|? )")
 _ROOT_EXECUTABLES = {

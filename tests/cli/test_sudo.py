@@ -31,6 +31,7 @@ FIREWALL = "open it with `ufw allow 51800/tcp && ufw allow 51820/udp`"
         (USER, False, "start it with `smeg-cli up`", "start it with `sudo smeg-cli up`"),
         (USER, False, "such as `sudo smeg-cli up`", "such as `sudo smeg-cli up`"),
         (USER, False, "chmod 600 /etc/key", "sudo chmod 600 /etc/key"),
+        (USER, False, "chown -h root /etc/smeg", "sudo chown -h root /etc/smeg"),
         (USER, False, "chmod has left the mesh", "chmod has left the mesh"),
         (USER, False, "run `sudo make install`", "run `sudo make install`"),
         (ROOT, True, "run `sudo wireguard-go -f test0`", "run `sudo wireguard-go -f test0`"),
