@@ -7,7 +7,9 @@ import pytest
 
 from scenarios.simulated.simulation import World
 from smeg.answers.status_cache import StatusCache
+from smeg.documents.keys import wireguard_text
 from smeg.errors import LocalError
+from tests.answers.fed_dashboard import OTHERS, WALL, FedDashboard
 
 
 @pytest.fixture(scope="module")
@@ -28,6 +30,28 @@ def plan(dashboard: StatusCache, *without: str) -> dict[str, list[dict[str, obje
 
 def test_an_applied_plan_has_no_changes(world: World) -> None:
     assert plan(world.hosts[0].dashboard)["changes"] == []
+
+
+def test_devices_and_ipv4_addresses_are_not_pending_removals() -> None:
+    world = World(7, 3, heartbeat_interval=1.0)
+    world.runtime.tracing = False
+    world.start()
+    world.form()
+    first = world.hosts[0]
+    first.ask("set-ipv4", mesh="demo", everybody=True)
+    first.ask("add-device", mesh="demo", name="phone", wireguard=wireguard_text(b"p" * 32))
+    world.run(10.0)
+    assert [len(peer["allowed_ips"]) for peer in plan(first.dashboard)["peers"] if peer["name"]] == [2, 2]
+    assert len(plan(first.dashboard)["peers"]) == 3
+    assert [plan(host.dashboard)["changes"] for host in world.hosts] == [[], [], []]
+    changes = plan(first.dashboard, "host2")["changes"]
+    assert [(change["operation"], change["subject"]) for change in changes] == [("remove-peer", "host2")]
+
+
+def test_a_path_through_another_member_is_not_a_pending_change() -> None:
+    fed = FedDashboard()
+    fed.change(hops={OTHERS[0].key: OTHERS[1].key})
+    assert fed.dashboard.plan("home", (), WALL)["changes"] == []
 
 
 def test_without_a_node_its_tunnel_and_its_address_are_removed(world: World) -> None:

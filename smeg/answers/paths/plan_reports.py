@@ -54,10 +54,11 @@ def pending_operations(
     view: MeshView, own: NodeKey, routes: m.RoutesChanged | None, failed: frozenset[NodeKey], keepalive: int
 ) -> list[OperationRow]:
     """The changes to the interface for these routes, if the nodes in `failed` were down. Raises `LocalError`."""
-    applied = applied_state(view)
+    applied, routes = applied_state(view), routes or m.RoutesChanged(view.id, ())
     inputs = View(
         view.id, own, view.table, pruned=view.pruned | failed, rekeyed=_rekeyed(view, own, applied),
-        routes=routes.routes if routes is not None else (), own_routes=routes.own_routes if routes is not None else (),
+        routes=routes.routes, own_routes=routes.own_routes, ipv4=routes.ipv4, ipv4_addresses=routes.ipv4_addresses,
+        device_ipv4=routes.device_ipv4, states=view.path_states, down=view.down,
         listen_port=applied.listen_port, mtu=applied.mtu, keepalive=keepalive,
     )  # fmt: skip
 
@@ -70,8 +71,9 @@ def pending_operations(
     if desired is None:
         return []
     endpoints = {key: peer.endpoint for key, peer in desired.peers.items() if peer.endpoint}
-    names = _names_by_wireguard_key(view)
-    return [_operation_row(operation, applied, names) for operation in difference(applied, desired, endpoints)]
+    # `inputs` has no devices, whose tunnels stay as they are.
+    names, kept = _names_by_wireguard_key(view), set(map(interface.RemovePeer, view.facts.listings))
+    return [_operation_row(op, applied, names) for op in difference(applied, desired, endpoints) if op not in kept]
 
 
 def applied_state(view: MeshView) -> InterfaceState:
