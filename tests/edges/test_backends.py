@@ -19,7 +19,7 @@ import pytest
 from scenarios.real.sysctls import RESET_SYSCTLS
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.system.interfaces import MESH_PREFIX
-from smeg.edges.underlay.addresses import has_route, local_addresses, resolve
+from smeg.edges.underlay.addresses import has_route, leads_into_mesh, local_addresses, resolve
 from smeg.edges.wireguard.backends import open_backend
 from smeg.errors import LocalError
 from tests.edges import backend_conformance
@@ -200,9 +200,19 @@ MESH = (
     ],
 )  # fmt: skip
 def test_addresses_are_offered_by_which_others_reach_this_host(setup: list[str], offered: list[str]) -> None:
+    assert list(call_in_child(local_addresses, wrapper=apart_with(setup), timeout=SECONDS)) == offered
+
+
+@pytest.mark.parametrize(("host", "in_mesh"), [("10.9.0.2", True), ("fd00:5::2", True), ("192.0.2.2", False)])
+def test_addresses_of_both_ip_versions_can_lead_into_a_mesh(host: str, in_mesh: bool) -> None:
+    setup = [PLAIN.format("192.0.2.9/24"), MESH.format("fd00:5::1/64"), f"ip addr add 10.9.0.1/24 dev {MESH_PREFIX}x"]
+    assert call_in_child(leads_into_mesh, host, wrapper=apart_with(setup), timeout=SECONDS) == in_mesh
+
+
+def apart_with(setup: list[str]) -> list[str]:
+    """The wrapper for a child in namespaces of its own, in which these commands have run."""
     reason = reason_to_skip("tunnel" if any("tuntap" in line for line in setup) else "underlay")
     if reason:
         pytest.skip(reason)
     script = f'mount -t sysfs sysfs /sys; {"; ".join(setup)}; exec "$@"'
-    wrapper = [*APART, "sh", "-c", INSIDE, "sh", "sh", "-ec", script, "sh"]
-    assert list(call_in_child(local_addresses, wrapper=wrapper, timeout=SECONDS)) == offered
+    return [*APART, "sh", "-c", INSIDE, "sh", "sh", "-ec", script, "sh"]

@@ -194,7 +194,8 @@ def is_behind_nat(endpoint: Endpoint) -> bool:
 def leads_into_mesh(host: str) -> bool:
     """Whether packets to a literal address would go through a mesh, even WireGuard's own packets."""
     source = source_address(Endpoint(host, _ANY_PORT))
-    return any(each.in_mesh and each.address == source for each in ipv6_addresses())
+    listed = ipv4_addresses() if isinstance(source, IPv4Address) else ipv6_addresses()
+    return source in [each.address for each in listed if each.in_mesh]
 
 
 def may_be_overlay(host: str) -> bool:
