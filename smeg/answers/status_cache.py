@@ -171,6 +171,7 @@ class StatusCache:
             self._uplink, self._unrouted = None, frozenset()
         for actor in ended:
             self._short_names_by_actor.pop(actor, None)
+            self._applied_domains.pop(actor, None)
             self._record_reports_by_actor.pop(actor, None)
             self._journal.problems.forget_actor(actor)
 

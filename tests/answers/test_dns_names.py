@@ -42,6 +42,16 @@ def test_no_name_is_shown_after_names_are_turned_off() -> None:
     assert shown(fed) == {None}
 
 
+def test_a_name_service_that_is_turned_on_again_has_applied_no_domains_until_it_reports() -> None:
+    fed = FedDashboard()
+    running = m.SupervisorReport((m.ActorState("hosts", "running", 0, ""),))
+    applied, view = m.DomainsApplied("hosts", {}), fed.dashboard.find("home")
+    fed.feed(running, applied, m.SupervisorReport(()), running)
+    assert not fed.dashboard.names(view).listed()["applied"]
+    fed.feed(applied)
+    assert fed.dashboard.names(view).listed()["applied"]
+
+
 def test_no_name_is_shown_if_two_meshes_have_the_same_name() -> None:
     fed = fed_with(FOUND)
     fed.feed(m.MeshAnnounced("another", "home", "active"))
