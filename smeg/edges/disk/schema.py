@@ -41,7 +41,7 @@ def copy(connection: sqlite3.Connection, path: Path, target: Path) -> None:
             with open(temporary, "rb") as file:
                 os.fsync(file.fileno())
             os.replace(temporary, target)
-            sync_folder(path.parent)
+            sync_folder(target.parent)
         finally:
             temporary.unlink(missing_ok=True)
 
