@@ -105,7 +105,7 @@ class FormerInterface:
         with suppress(LocalError):
             if not interface.is_open:
                 interface.open()
-            # Remove the kernel's relay rules for this port, which predate the rotation.
+            # Remove the kernel's relay rules for this port, which predate the rotation. This raises no `LocalError`.
             with closing(self._underlay.open_port(interface.ports[0])) as port:
                 port.flush_flows()
             interface.close()
