@@ -45,6 +45,7 @@ class Behaviours:
         self.renewer = CertificateRenewer(context)
         self.granting = GrantCommands(context, self.renewer)
         self.leaving = LeaveCommands(context, self.renewer)
+        self.reflectors = ReflectorChoice(context)
         self.role = OwnRole(context, settings)
         self.rules = MeshRules(context)
         served = ServedDevices(context)
@@ -70,7 +71,7 @@ class Behaviours:
             self.presence,
             self.profile,
             self.role,
-            ReflectorChoice(context),
+            self.reflectors,
         )
         """These receive all state updates from other actors, and run in this order while the node is active."""
         self.with_commands = (self.granting, self.leaving, self.profile, self.key_rotation, self.rules, self.devices)

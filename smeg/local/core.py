@@ -227,6 +227,7 @@ class Mesh(Scheduled):
         self._behaviours.role.resume(on_disk.record)
         self._behaviours.known_endpoints.resume(on_disk.record)
         self._behaviours.profile.resume(on_disk.record)
+        self._behaviours.reflectors.resume(on_disk.record, now)
         writer = self._new_writer(on_disk.certified)
         if on_disk.record is not None:
             writer.resume(on_disk.record)

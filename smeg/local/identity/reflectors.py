@@ -13,7 +13,7 @@ from smeg.core import Message
 from smeg.documents.certificates import Role
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
-from smeg.documents.records import Member
+from smeg.documents.records import Record
 from smeg.documents.tokens import Contact
 from smeg.gossip_versions import Since
 from smeg.local.context import Behaviour, MeshContext
@@ -34,24 +34,27 @@ class ReflectorChoice(Behaviour):
         self._foreign_endpoints: tuple[Endpoint, ...] = ()
         self._dial_until = 0.0
 
+    def resume(self, on_disk: Record | None, now: float) -> None:
+        """The disk may be a clone, so the record on it counts as foreign."""
+        if on_disk is not None:
+            self._note_foreign(on_disk, now)
+
     def update(self, message: Message, now: float) -> None:
         if isinstance(message, m.MonitoredMembers):
             self._monitored, self._reflectors = message.members, None
         elif isinstance(message, m.MembersChanged):
             self._reflectors = None
             own = message.members.get(self._context.directory.own)
-            if own is not None and self._is_new_foreign_record(own):
-                self._foreign_hash = own.record.hash
-                self._foreign_endpoints = own.record.gossip if own.role is Role.PEER else ()
-                self._dial_until = now + DIAL_DIRECTLY_FOR
+            if own is not None and self._context.lifecycle.is_member and self._is_new_and_foreign(own.record):
+                self._note_foreign(own.record, now)
 
-    def _is_new_foreign_record(self, own: Member) -> bool:
-        is_starting = not self._context.lifecycle.is_member
-        if is_starting:
-            # The disk may be a clone, so the first record, which was read from it, counts as foreign.
-            return self._foreign_hash is None
+    def _is_new_and_foreign(self, record: Record) -> bool:
         written = self._context.publisher.record
-        return own.record.counter >= written.counter and own.record.hash not in (written.hash, self._foreign_hash)
+        return record.counter >= written.counter and record.hash not in (written.hash, self._foreign_hash)
+
+    def _note_foreign(self, record: Record, now: float) -> None:
+        self._foreign_hash, self._foreign_endpoints = record.hash, record.gossip
+        self._dial_until = now + DIAL_DIRECTLY_FOR
 
     def act(self, schedule: Schedule) -> list[Message]:
         stored, publisher = self._context.committer.stored, self._context.publisher
@@ -62,7 +65,8 @@ class ReflectorChoice(Behaviour):
         if self._reflectors is None:
             self._reflectors = self._choose()
         contacts = tuple(self._reflectors)
-        if direct := tuple(each for each in self._foreign_endpoints if each not in publisher.writer.wanted.gossip):
+        direct = tuple(each for each in self._foreign_endpoints if each not in publisher.writer.wanted.gossip)
+        if direct and self._context.directory.members.rings.is_peer(self._context.directory.own):
             # A duplicate has this node's own CURVE key (ZeroMQ's transport key).
             contacts += (Contact(publisher.certified.curve, direct),)
         return [m.DuplicateCheckContacts(stored.id, contacts, stored.restored, publisher.record.counter)]

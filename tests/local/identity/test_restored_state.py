@@ -34,9 +34,9 @@ STORED = create_mesh(MESH, IDENTITY, CURVE, WIREGUARD, "smeg-home", 51820, lambd
 READY = m.InterfaceReady(STORED.id, "smeg-home", "dry-run", 51820)
 
 
-def record(counter: int, profile: NodeProfile) -> bytes:
+def record(counter: int, profile: NodeProfile, gossip: tuple[Endpoint, ...] = HERE) -> bytes:
     """A record as this node writes it, on the day of the backup or later."""
-    contents = OwnRecord("own", HERE, (Endpoint("192.0.2.1", 51820),), profile=profile)
+    contents = OwnRecord("own", gossip, (Endpoint("192.0.2.1", 51820),), profile=profile)
     credential = VERIFIER.read(STORED.admission[-1]).document.hash  # type: ignore[union-attr]
     return seal_record(STORED.id, contents, counter, credential, IDENTITY, NODE).raw
 
@@ -63,6 +63,7 @@ class Resumed:
         self.published: list[Record] = []
         self.on_disk = stored
         self.ended: list[m.MeshStopped] = []
+        self.searched_for_duplicate: set[Endpoint] = set()
 
     def on_message(self, message: Message, now: float) -> None:
         waiting = [*self.core.handle(message, now), *self.core.settle(now)]
@@ -76,6 +77,18 @@ class Resumed:
                     self.published += [each for each in map(VERIFIER.read, out.documents) if isinstance(each, Record)]
                 case m.MeshStopped():
                     self.ended.append(out)
+                case m.DuplicateCheckContacts():
+                    self.searched_for_duplicate |= {each for contact in out.contacts for each in contact.endpoints}
+
+
+@pytest.mark.parametrize("members_first", [True, False])
+def test_a_clone_dials_the_endpoint_in_its_stored_record_whichever_actor_is_ready_first(members_first: bool) -> None:
+    original = Endpoint("192.0.2.77", 51800)
+    on_disk = record(1, NodeProfile(), (original,))
+    node = Resumed(replace(STORED, documents=(*STORED.admission, on_disk)))
+    for message in (known_to_others(on_disk), READY) if members_first else (READY, known_to_others(on_disk)):
+        node.on_message(message, 1.0)
+    assert node.searched_for_duplicate == {original}
 
 
 @QUICK
