@@ -28,7 +28,7 @@ pause "$grace"; exit_if_adopted
 # Give the extra time to each daemon that is newer than this script. PIDs wrap around, so they do not tell.
 for file in $(grep -lsz '/smeg-node$' /proc/[0-9]*/cmdline); do
   process=${file%/*}
-  is_newer "$process" || continue
+  runs_in_this_netns "$process" && is_newer "$process" || continue
   while [ -z "$terminated" ] && [ "$extra" -gt 0 ] && runs_in_this_netns "$process"; do
     extra=$((extra - 1)); pause 1; exit_if_adopted
   done
