@@ -122,7 +122,7 @@ class Config(FileConfig):
 
     @property
     def routes(self) -> RoutePolicy:
-        """What this node advertises and accepts; `RoutePolicy` explains each field. An exit setting that is None
+        """The routes that this node advertises and accepts (see `RoutePolicy`). An exit setting that is None
         leaves the decision to `advertise_defaults` or `accept_defaults`. `use_now` is `use`, or False in a pause."""
         exit_settings, shared = self.exit_in_force, self.shared_in_force
         is_exit = self.advertise_defaults if exit_settings.offer is None else exit_settings.offer

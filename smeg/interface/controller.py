@@ -99,7 +99,7 @@ class InterfaceController:
     def _on_readable(self, message: m.Readable, now: float) -> None:
         is_from_udp_port = bool(message.descriptors) and message.descriptors <= self._monitor.port.descriptors
         port_needs_poll = self._monitor.port.receive(now)
-        # What came neither from WireGuard's UDP port nor as a netlink notification was a packet on the interface.
+        # A wake-up from neither WireGuard's UDP port nor netlink means a packet on the interface.
         if port_needs_poll or (not is_from_udp_port and not self._link_changes.read_notifications(now)):
             self._monitor.poll_soon(now)
 

@@ -1,7 +1,7 @@
 """Collects the newest messages about a mesh, and computes the *plan* from them: the desired state of its interface.
 
 `planned_peers.py` does the computation, and `smeg/paths/choice.py` chooses the paths. This module adds the preshared
-keys, notices when the plan is outdated, and answers queries about it. The inputs are kept in a snapshot, the `View`.
+keys, notices when the plan is outdated, and answers queries about it. The `View` is a snapshot of the inputs.
 """
 
 from __future__ import annotations

@@ -26,7 +26,7 @@ from smeg.replacing import replace
 
 
 class _Harm(IntEnum):
-    """What overwriting a slot costs, least first."""
+    """The harm of overwriting a slot, least first."""
 
     NONE = 0
     LOSES_SUPERSEDED_CHANGE = 1

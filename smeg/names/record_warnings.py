@@ -43,7 +43,7 @@ def old_version_warnings(facts: MeshFacts, records: Iterable[DnsRecord]) -> Iter
 
 
 def _ignored_options(facts: MeshFacts, record: DnsRecord) -> Iterator[str]:
-    """What release 1.4 does instead. A *site* is the named location of a shared subnet."""
+    """The effects of release 1.4 ignoring these options. A *site* is the named location of a shared subnet."""
     options = record.forwarding
     if options.port != DNS_PORT:
         yield f"asks port {DNS_PORT} instead of {options.port}"

@@ -107,7 +107,7 @@ class ShortNameOwners:
 
 
 def _clash_winner(name: MemberName, owner: str | None, lookup: Lookup | None) -> ShortNameOwner | None:
-    """Who gets a contested name. `UNDECIDED` while the resolver's answer is unclear, and None without a clash."""
+    """The winner of a contested name: `UNDECIDED` while the resolver's reply is unclear, None without a clash."""
     if owner is None:
         return ShortNameOwner.UNDECIDED if lookup is Lookup.UNCLEAR else None
     if owner == name.mesh:

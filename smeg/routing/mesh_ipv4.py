@@ -66,7 +66,7 @@ class MeshIpv4:
         self._lost_ranges: set[Range] = set()
         """Automatic ranges lost in conflicts. They stay the last choice for good, as a competitor may return to one."""
         self.seniority: Mapping[str, int] = {}
-        """What this node publishes: the age of each contested claim, and the start time of each configured one."""
+        """The published age of each contested claim of this node, and the start time of each configured one."""
         self._losses: list[tuple[Problem, float]] = []
         """The reports of addresses and ranges that were lost in conflicts, and until when each is shown."""
         self._unmet_problems: list[Problem] = []

@@ -41,7 +41,7 @@ class UplinkHealth:
         """The `reason` of each `ExitDegraded`, by its source."""
 
     def reachable_prefixes(self, policy: RoutePolicy) -> frozenset[IPv6Network]:
-        """Those of `policy.behind`, the IPv6 prefixes that this node originates, that it is known to reach now."""
+        """The IPv6 prefixes that this node originates (`policy.behind`) and is known to reach now."""
         if policy.probed and self.uplink is not True:
             return frozenset()
         return policy.behind - self.lost

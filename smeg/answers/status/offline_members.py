@@ -109,7 +109,7 @@ def _is_public_peer(member: Member) -> bool:
 
 
 def _provided_functions(view: MeshView, member: Member) -> Iterator[str]:
-    """What a member provides, in words. It announces most in annexes, the signed documents beside its record."""
+    """A member's functions, in words. It announces most in annexes, the signed documents beside its record."""
     annexes = view.facts.annexes.get(member.key, {})
     prefixes = advertised(annexes).keys()
     if DEFAULT in prefixes:
