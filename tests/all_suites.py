@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import subprocess
 import sys
 import time
@@ -49,7 +50,15 @@ class Result(NamedTuple):
     commit: str
     passed: bool
     seconds: float
-    last_line: str
+    summary: str
+
+
+def summarise(output: str) -> str:
+    """The last line of a suite's output. `make scenarios` runs two commands, so their counts are added."""
+    if counts := re.findall(r"^(\d+) held, (\d+) failed$", output, re.MULTILINE):
+        held, failed = (sum(map(int, column)) for column in zip(*counts, strict=True))
+        return f"{held} held, {failed} failed"
+    return output.strip().rpartition("\n")[2].strip("= ")
 
 
 class Checkout:
@@ -89,8 +98,8 @@ class Checkout:
         ]
         with log.open("wb") as output:
             done = subprocess.run(argv, cwd=self._root, stdout=output, stderr=subprocess.STDOUT, check=False)
-        last_line = log.read_text(errors="replace").strip().rpartition("\n")[2].strip("= ")
-        result = Result(code, commit, done.returncode == 0, time.monotonic() - began, last_line)
+        summary = summarise(log.read_text(errors="replace"))
+        result = Result(code, commit, done.returncode == 0, time.monotonic() - began, summary)
         self._file(suite, ".json").write_text(json.dumps(result._asdict()))
 
 
@@ -98,7 +107,7 @@ def row(suite: Suite, result: Result | None) -> str:
     command = f"make {' '.join(suite.make_arguments)}"
     if result is None:
         return f"{command:<29}not run on this code"
-    verdict, details = ("passed", result.last_line) if result.passed else ("FAILED", f"see {RESULTS / suite.name}.log")
+    verdict, details = ("passed", result.summary) if result.passed else ("FAILED", f"see {RESULTS / suite.name}.log")
     return f"{command:<29}{verdict}  {result.commit}  {result.seconds / 60:3.0f} min  {details}"
 
 

@@ -10,6 +10,8 @@ from tests.helpers.left_out import need
 MAKEFILE = """
 first second:
 \t@echo $@ >>build/ran; echo '== 2 passed$(SMOKE) =='; ! grep -qs $@ build/broken
+two-commands:
+\t@echo '48 held, 0 failed'; echo 'PASS late-leader'; echo '2 held, 0 failed'
 editing:
 \t@echo more >>source.py
 """
@@ -58,6 +60,12 @@ def test_a_change_repeats_the_suites_that_may_read_the_file(root, changed, again
 def test_a_run_during_which_the_code_has_changed_does_not_count(root):
     editing = [Suite("editing", ("editing",))]
     assert not run_all(Checkout(root), editing, editing)
+
+
+def test_the_table_counts_the_runs_of_each_command_of_a_suite(root, capsys):
+    suites = [Suite("scenarios", ("two-commands",))]
+    assert run_all(Checkout(root), suites, suites)
+    assert capsys.readouterr().out.endswith("min  50 held, 0 failed\n")
 
 
 def test_variables_of_the_outer_command_do_not_reach_a_suite(root, monkeypatch, capsys):
