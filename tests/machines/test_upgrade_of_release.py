@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from contextlib import ExitStack
 
 import pytest
 
@@ -48,6 +49,31 @@ def test_an_upgrade_keeps_the_layout_the_user_and_the_accepted_domains(bed: Bed,
     with no_ping_lost(laptop, web):
         web.run(f"{installation.PREFIX}/install go-back")
     assert version_and_user(web) == before
+
+
+def test_a_mesh_of_the_last_release_is_upgraded_and_one_machine_rolled_back_without_a_lost_ping(bed: Bed) -> None:
+    newer = packages.tar()
+    laptop = boot_laptop(bed, packages.tar(commit=commit_of(max(RELEASES))))
+    db, web = (boot_server(bed, laptop, name) for name in ("db", "web"))
+    machines = [laptop, db, web]
+    answer_to(laptop, f"sudo smeg-cli add admin@{db.address} admin@{web.address}")
+    wait_until_all_reach_each_other(*machines)
+    wait_for_value("the laptop's role", lambda: members(laptop)["laptop"]["role"], "client", 60)
+    (released,) = set(map(running_version, machines))
+    assert released != __version__
+
+    with ExitStack() as traffic:
+        for source, target in ((laptop, db), (db, web), (web, laptop)):
+            traffic.enter_context(no_ping_lost(source, target))
+        packages.install_tar(laptop, newer)
+        rows = answer_to(laptop, "sudo smeg-cli upgrade --all")["members"]
+        assert {row["name"]: row["state"] for row in rows} == {"db": "upgraded", "web": "upgraded"}
+        assert list(map(running_version, machines)) == [__version__] * 3
+        web.run(f"{installation.PREFIX}/install go-back")
+
+    assert list(map(running_version, machines)) == [__version__, __version__, released]
+    for machine in machines:
+        machine.eventually("smeg-cli status")
 
 
 @pytest.mark.parametrize("option", ["", "--from-source"], ids=["self-contained", "from-source"])
