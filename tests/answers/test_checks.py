@@ -385,3 +385,23 @@ def test_a_free_port_is_usable_on_a_kernel_without_ipv6(monkeypatch: pytest.Monk
     monkeypatch.setattr(socket, "socket", OnlyIpv4)
     monkeypatch.setattr(host_facts, "ipv6_state", lambda: "absent")
     assert host_facts._bind_error(socket.SOCK_DGRAM, "*", 0) == ""
+
+
+@pytest.mark.parametrize(("backend", "useless"), [("kernel", "wireguard-go"), ("userspace", "modprobe wireguard")])
+def test_a_missing_backend_gets_no_advice_for_the_other_one(backend: str, useless: str) -> None:
+    bare = replace(WELL, kernel_module=None)
+    (found,) = [each for each in check_host(bare, config(f"backend: {backend}")) if each.topic == "wireguard"]
+    assert found.state is State.WRONG
+    assert useless not in found.message + found.hint
+
+
+def test_an_untested_client_is_not_told_that_it_has_no_firewall() -> None:
+    findings = check_host(replace(WELL, firewalls=(UFW,)), config("role: client"))
+    assert [each.message for each in findings if each.topic == "firewall"] == [
+        "not tested: a client needs no open port"
+    ]
+
+
+def test_two_active_firewalls_are_plural() -> None:
+    (finding,) = firewall({"firewalls": (UFW, replace(UFW, name="nftables"))})
+    assert finding.message.startswith("ufw and nftables are active, and ")

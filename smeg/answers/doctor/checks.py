@@ -72,11 +72,15 @@ def _check_wireguard(facts: Facts, config: Config) -> Iterable[Finding]:
         yield Finding("wireguard", State.WARNING, "the backend is dry-run, so there is no interface and no traffic",
                       "set `backend: auto` in the configuration")  # fmt: skip
         return
-    has_kernel = facts.kernel_module is not None
-    is_tun_denied = facts.root and bool(facts.tun_error)
-    has_tun = facts.tun_error is not None  # The error is None if /dev/net/tun is missing, and empty if it opens.
-    has_userspace = facts.program is not None and has_tun and not is_tun_denied
-    if config.backend in ("auto", "kernel") and has_kernel:
+    yield from _check_backend(facts, config)
+    if facts.daemon is None and not facts.access_denied and not facts.net_admin:
+        yield Finding("permission", State.WARNING, "this user is not allowed to create network interfaces",
+                      "start smeg-node as root or with the capability NET_ADMIN")  # fmt: skip
+
+
+def _check_backend(facts: Facts, config: Config) -> Iterable[Finding]:
+    has_userspace = facts.program is not None and not _tun_fault(facts)
+    if config.backend in ("auto", "kernel") and facts.kernel_module is not None:
         detail = "has WireGuard" if facts.kernel_module == "loaded" else "can load WireGuard when needed"
         yield Finding("wireguard", State.GOOD, f"kernel {facts.kernel_release} {detail}")
     elif config.backend in ("auto", "userspace") and has_userspace:
@@ -91,18 +95,28 @@ def _check_wireguard(facts: Facts, config: Config) -> Iterable[Finding]:
         yield Finding("wireguard", State.GOOD, f"smeg-node has WireGuard interfaces (backend: {detail})")
         yield from _slow_wireguard_go(facts)
     else:
-        missing = [] if has_kernel else [f"kernel {facts.kernel_release} has no WireGuard"]
-        missing += [] if facts.program else [f"{config.wireguard_program} is not installed"]
-        missing += [] if has_tun else ["there is no /dev/net/tun"]
-        missing += [f"root cannot open /dev/net/tun: {facts.tun_error}"] if is_tun_denied else []
-        hint = "run `modprobe wireguard`, or install wireguard-go and run `modprobe tun`"
-        if facts.program and not has_userspace and config.backend != "kernel":
-            hint = NO_BACKEND.hint("closed_tun" if is_tun_denied else "tun")
-        yield Finding("wireguard", State.WRONG, "; ".join(missing), hint)
+        yield _no_backend_finding(facts, config)
 
-    if facts.daemon is None and not facts.access_denied and not facts.net_admin:
-        yield Finding("permission", State.WARNING, "this user is not allowed to create network interfaces",
-                      "start smeg-node as root or with the capability NET_ADMIN")  # fmt: skip
+
+def _no_backend_finding(facts: Facts, config: Config) -> Finding:
+    no_module = f"kernel {facts.kernel_release} has no WireGuard"
+    if config.backend == "kernel":
+        return Finding("wireguard", State.WRONG, no_module, "run `modprobe wireguard`, or set `backend: auto`")
+    missing, hint = [], "install wireguard-go and run `modprobe tun`"
+    if config.backend == "auto":
+        missing, hint = [no_module], f"run `modprobe wireguard`, or {hint}"
+    if facts.program:
+        hint = NO_BACKEND.hint("closed_tun" if facts.tun_error else "tun")
+    else:
+        missing.append(f"{config.wireguard_program} is not installed")
+    return Finding("wireguard", State.WRONG, "; ".join(filter(None, [*missing, _tun_fault(facts)])), hint)
+
+
+def _tun_fault(facts: Facts) -> str:
+    """Why not even root can use /dev/net/tun. Empty if no fault is known."""
+    if facts.tun_error is None:
+        return "there is no /dev/net/tun"
+    return f"root cannot open /dev/net/tun: {facts.tun_error}" if facts.root and facts.tun_error else ""
 
 
 def _slow_wireguard_go(facts: Facts) -> Iterable[Finding]:

@@ -1,7 +1,8 @@
 """Evaluates the test in which other members probe this host's ports, and explains how to open those that are closed.
 
 If no member could run the test, the finding names the active firewalls instead. A host behind NAT that connects to
-other peers needs no open port, unless its configuration asks it to accept connections.
+other peers needs no open port, unless its configuration asks it to accept connections. Members never probe the TCP
+ports for invitation codes, the short codes that a user types to join a mesh.
 
 In a member's result, `tcp`, `udp` and `ping` say whether that probe arrived, and are missing if it was skipped.
 `udp` is None if nothing arrived, but the member has not shown that it can send UDP. `outside` says whether the member
@@ -66,7 +67,7 @@ def check_ports(facts: Facts, config: Config) -> Iterator[Finding]:
     results = [result for test in facts.tests for result in test.results]
     is_tested = bool(results) if config.is_client else any("tcp" in result for result in results)
     if not is_tested:
-        findings.append(_NO_PORT_NEEDED if _only_dials_out(facts, config) else _untested_finding(facts, config))
+        findings.append(_untested_finding(facts, config))
     elif all(finding.state is State.GOOD for finding in findings):
         findings += _invitation_port_findings(facts, config)
     yield from dict.fromkeys([*findings, *_outgoing_findings(facts)])
@@ -162,13 +163,13 @@ def _missed_probe_finding(result: _ProbeResult, interface: str, facts: Facts, co
 
 
 def _unreached_ports(facts: Facts, config: Config) -> list[Port]:
-    """This host's ports that no probe has reached. Members never probe the ports for invitation codes."""
+    """This host's ports that no probe has reached."""
     reached = {each.port for test in facts.tests for each in _probe_results(test, facts, config) if each.reached}
     return [port for port in own_ports(facts, config) if port not in reached]
 
 
 def _invitation_port_findings(facts: Facts, config: Config) -> Iterator[Finding]:
-    """A closed port for invitation codes ("short codes") is not a fault, because tokens and `add` work without it."""
+    """A closed port for invitation codes is not a fault, because tokens and `add` work without it."""
     if config.is_client or _only_dials_out(facts, config):
         return
     unreached = [(protocol, number) for protocol, number in _unreached_ports(facts, config) if protocol == "tcp"]
@@ -201,17 +202,22 @@ def _how_to_open(facts: Facts, config: Config, port: Port | None, interface: str
 
 
 def _untested_finding(facts: Facts, config: Config) -> Finding:
-    names = [firewall.name for firewall in _blocking_firewalls(facts)] if not config.is_client else []
+    if config.is_client:
+        return Finding("firewall", State.GOOD, "not tested: a client needs no open port")
+    if _only_dials_out(facts, config):
+        return _NO_PORT_NEEDED
+    names = [firewall.name for firewall in _blocking_firewalls(facts)]
     if facts.firewall_errors and not names:
         message = f"cannot read the firewall rules: {facts.firewall_errors[0]}"
         return Finding("firewall", State.UNKNOWN, message, "run this as root")
     if not names:
         return Finding("firewall", State.GOOD, "nft and iptables show no firewall that drops packets by default")
+    are, have = ("are", "have") if len(names) > 1 else ("is", "has")
     commands = commands_to_open(facts, config)
     if not commands:
-        message = f"{with_and(names)} is active, and has firewall rules for the ports of the mesh"
+        message = f"{with_and(names)} {are} active, and {have} firewall rules for the ports of the mesh"
         return Finding("firewall", State.GOOD, message)
-    message = f"{with_and(names)} is active, and {_why_untested(facts)}"
+    message = f"{with_and(names)} {are} active, and {_why_untested(facts)}"
     return Finding("firewall", State.UNKNOWN, message, _with_commands("open the ports with", commands, names))
 
 
