@@ -239,3 +239,23 @@ def test_an_outage_that_ends_between_the_large_packets_and_a_small_one_does_not_
                 search.note_answer(size, now + 0.5)
         assert search.size == MTU
         now += 1.0
+
+
+def test_larger_packets_are_tried_even_if_that_falls_due_during_a_routine_check() -> None:
+    search = PathMtuSearch(MTU)
+
+    def step(now: float, link_mtu: int) -> list[int]:
+        sizes = search.take_due(Schedule(now))
+        for size in sizes:
+            if size <= link_mtu:
+                search.note_answer(size, now)
+        return sizes
+
+    for now in (0.0, 1.0, 2.0):
+        step(now, MIN_MTU)
+    assert search.size == MIN_MTU
+    raise_at = 2.0 + RAISE_INTERVAL
+    assert step(raise_at - 0.5, MTU) == [MIN_MTU]
+    for delay in (0.5, 0.5 + CHECK_INTERVAL, 1.5 + CHECK_INTERVAL):
+        step(raise_at + delay, MTU)
+    assert search.size == MTU

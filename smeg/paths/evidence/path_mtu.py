@@ -6,6 +6,7 @@ known sizes are sent, and the largest one that is answered counts. The result ma
 
 from __future__ import annotations
 
+from enum import Enum, auto
 from math import inf
 
 from smeg.schedule import Schedule
@@ -27,6 +28,15 @@ RAISE_INTERVAL = 600.0
 """Seconds until larger packets are tried again (PMTU_RAISE_TIMER)."""
 
 
+class _Round(Enum):
+    ROUTINE = auto()
+    """Probes only the current size, every `CHECK_INTERVAL`."""
+    CONFIRMATION = auto()
+    """Adds a small probe, which tells an outage from a low MTU. It is the first round, and repeats during an outage."""
+    FULL_SEARCH = auto()
+    """Probes all sizes: after a miss, and every `RAISE_INTERVAL` while the size is reduced."""
+
+
 class PathMtuSearch:
     """The search for one member. Times are monotonic seconds."""
 
@@ -36,27 +46,26 @@ class PathMtuSearch:
         self.round_trip = 0.0
         """The round-trip time of small packets in seconds."""
         self._mtu = mtu
-        self._is_first_round = True
+        self._round: _Round | None = None
+        """The kind of the latest round. None before the first."""
         self._next_step_at = -inf
         """When to send the next round of probes or, after sending, when to evaluate the answers."""
         self._sent_at: float | None = None
         """When the packets were sent whose answers are awaited."""
         self._answered: set[int] = set()
         self._misses = 0
-        """Rounds in a row without an answer at the current size. After one, all sizes are probed."""
-        self._is_routine_check = False
-        """Whether this round only confirms the current size, so that it needs no small probe."""
+        """Rounds in a row without an answer at the current size."""
         self._got_no_answer = False
         """Whether not even a small probe was answered in the last round."""
         self._raise_at = inf
 
     @property
     def is_searching(self) -> bool:
-        return self._sent_at is not None or self._is_first_round
+        return self._sent_at is not None or self._round is None
 
     def restart(self) -> None:
         """Measure again, because the path is used again or has changed. A reduced size counts as a first miss."""
-        self._is_first_round, self._next_step_at, self._sent_at = True, -inf, None
+        self._round, self._next_step_at, self._sent_at = None, -inf, None
         self._misses = 1 if self.size < self._mtu else 0
         self._got_no_answer = False
         self.size = max(self.size, MIN_MTU)
@@ -68,15 +77,19 @@ class PathMtuSearch:
             self._evaluate(now)
         if not schedule.is_due(self._next_step_at):
             return []
-        self._is_routine_check = not self._is_first_round and not self._misses
-        self._is_first_round = False
+        self._round = self._next_round(now)
         self._sent_at = now
         self._next_step_at = now + max(ANSWER_TIMEOUT, 2 * self.round_trip)
         self._answered.clear()
+        if self._round is _Round.FULL_SEARCH:
+            return [*range(MIN_MTU, self._mtu, STEP_BYTES), self._mtu, SMALL_PROBE]
+        return [self.size] if self._round is _Round.ROUTINE else [self.size, SMALL_PROBE]
+
+    def _next_round(self, now: float) -> _Round:
         is_outage = self._got_no_answer and self.size == self._mtu
         if (self._misses and not is_outage) or now >= self._raise_at:
-            return [*range(MIN_MTU, self._mtu, STEP_BYTES), self._mtu, SMALL_PROBE]
-        return [self.size] if self._is_routine_check else [self.size, SMALL_PROBE]
+            return _Round.FULL_SEARCH
+        return _Round.CONFIRMATION if self._round is None or self._misses else _Round.ROUTINE
 
     def note_answer(self, size: int, sent_at: float) -> None:
         """Record a reply. A small probe counts only if it was sent after the large ones, which may just be queued."""
@@ -87,17 +100,17 @@ class PathMtuSearch:
         self._sent_at = None
         largest = max(self._answered, default=0)
         # An outage may have ended after the large packets were sent, and before a small packet was.
-        may_be_outage = self._got_no_answer and largest == SMALL_PROBE
-        self._got_no_answer = not self._answered and not self._is_routine_check
-        may_retry = may_be_outage or self._misses < self._retries(largest)
+        outage_just_ended = self._got_no_answer and largest == SMALL_PROBE
+        self._got_no_answer = not self._answered and self._round is not _Round.ROUTINE
+        may_retry = outage_just_ended or self._misses < self._retries(largest)
         if largest < self.size and may_retry:
             self._misses += 1
-            return
+            return  # `_next_step_at` has passed, so the next round follows at once.
         self._misses = 0
         self._next_step_at = now + CHECK_INTERVAL
         if not self._answered:
             return  # Not even a small packet got through, so the size is not the reason.
-        if largest != self.size or now >= self._raise_at:
+        if largest != self.size or (self._round is _Round.FULL_SEARCH and now >= self._raise_at):
             self._raise_at = now + RAISE_INTERVAL if largest < self._mtu else inf
         self.size = largest
 
