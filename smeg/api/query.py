@@ -25,7 +25,7 @@ MAX_RESULT_BYTES = 16 * 1024 * 1024
 def evaluate(expression: str, members: list[Any]) -> Any:
     """Raises `LocalError` (`bad-query`) for an invalid expression, or one that exceeds the limits."""
     request = orjson.dumps({"expression": expression, "members": members})
-    command = [sys.executable, "-m", "smeg.api.query"]
+    command = [sys.executable, "-P", "-m", "smeg.api.query"]  # -P keeps the working directory off `sys.path`.
     try:
         process = subprocess.run(command, input=request, capture_output=True, timeout=TIMEOUT_SECONDS, check=False)
     except subprocess.TimeoutExpired:

@@ -105,3 +105,10 @@ def test_a_phone_searches_in_the_configured_dns_zone(
     daemon.answers["add-static"] = {"name": "phone", "address": "fd00::2", "expires": 1}
     _, phone = api.ask("POST", f"{MESH}/devices", {"name": "phone", "dns": ["fd00::1"]})
     assert "DNS = fd00::1, paris.office\n" in phone["configuration"]
+
+
+def test_a_query_imports_nothing_from_the_working_directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    (tmp_path / "orjson.py").write_text("raise SystemExit(1)")
+    monkeypatch.setenv("PYTHONPATH", str(Path(query.__file__).parents[2]))
+    monkeypatch.chdir(tmp_path)
+    assert query.evaluate("[].name", [{"name": "d0"}]) == ["d0"]
