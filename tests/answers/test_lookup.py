@@ -11,8 +11,10 @@ from smeg.answers.details import describe_host_or_record
 from smeg.answers.queries import QUERIES, Query
 from smeg.cli.monitoring.details import show_details
 from smeg.commands.rules import ALLOWED
+from smeg.documents.addresses import node_id
 from smeg.documents.keys import wireguard_text
 from smeg.errors import LocalError
+from smeg.replacing import replace
 from tests.local.worlds import formed_mesh
 
 
@@ -83,3 +85,15 @@ def test_an_admin_of_one_mesh_cannot_take_the_name_of_a_member_of_another_mesh()
     assert show(bridge, f"{other.name}.alpha.smeg")["member"]["name"] == bridge.name
     with pytest.raises(LocalError, match="several meshes"):
         show(bridge, None)
+
+
+def test_a_short_id_prefix_in_another_mesh_overrides_no_record_in_either_case() -> None:
+    world = formed_mesh(2)
+    admin, other = world.hosts
+    prefix = node_id(other.key)[:3]
+    admin.ask("add-name", mesh="demo", name=prefix, target=admin.name)
+    world.run(3)
+    lookup, view = admin.dashboard.lookup(admin.runtime.wall()), admin.dashboard.find("demo")
+    lookup = replace(lookup, views={**lookup.views, "b" * 32: replace(view, id="b" * 32, name="work", snapshot=None)})
+    assert lookup.find_record(prefix) is not None
+    assert lookup.find_record(prefix.upper()) is not None

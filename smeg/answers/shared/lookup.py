@@ -26,6 +26,7 @@ from smeg.model.membership.name_resolution import (
     Candidate,
     NameResolver,
     ambiguous_name_error,
+    canonical,
     describe_member,
     member_candidates,
     names_of,
@@ -51,6 +52,8 @@ class RecordMatch(Struct, frozen=True):
 
 
 class Lookup(Struct, frozen=True):
+    """Resolves names in the meshes `views`, whose DNS names end in `zone`."""
+
     views: Views
     external_domains: ExternalDomains
     zone: str
@@ -101,7 +104,7 @@ class Lookup(Struct, frozen=True):
         return address
 
     def host(self, text: str) -> Host:
-        """The member or device with this name, id or address. Raises `LocalError`."""
+        """Like `find_host`, but the text may also be the address of a member or a device. Raises `LocalError`."""
         try:
             address = ip_address(text)
         except ValueError:
@@ -134,13 +137,7 @@ class Lookup(Struct, frozen=True):
         competing_meshes = dict(self.views)
         if match.record.is_exact and self._is_accepted(match):
             del competing_meshes[match.view.id]  # It shadows the hosts of its own mesh, but never those of another.
-        try:
-            host = find_host(competing_meshes, text, self.wall)
-        except LocalError as error:
-            return error.problem.code == "ambiguous-node"  # Several hosts have this name, rather than none.
-        # An id prefix that is shorter than `SHORT_ID_LENGTH` does not take precedence.
-        member = host.view.table.at(host.address)
-        return member is None or not node_id(member).startswith(text)
+        return _names_a_host(competing_meshes, text, self.wall)
 
     def _full_name(self, match: RecordMatch) -> str:
         return full_name(match.record.key, f"{match.view.name}.{self.zone}")
@@ -154,6 +151,18 @@ def find_host(views: Views, text: str, wall: int) -> Host:
             return Host(view, address)
     view, key = min(find_memberships(views, name), key=lambda membership: membership[0].name)
     return Host(view, view.table[key].address)
+
+
+def _names_a_host(views: Views, text: str, wall: int) -> bool:
+    """Whether the text is the name or id of at least one host. A short id prefix, which may match by chance, is not."""
+    try:
+        host = find_host(views, text, wall)
+    except LocalError as error:
+        return error.problem.code == "ambiguous-node"
+    key, name = host.view.table.at(host.address), canonical(text)
+    if key is not None and node_id(key).startswith(name):
+        return len(name) >= SHORT_ID_LENGTH or name in names_of(host.view.table[key])
+    return True
 
 
 def _split_zone(views: Views, text: str) -> tuple[Views, str]:
