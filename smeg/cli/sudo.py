@@ -46,4 +46,5 @@ def _needs_sudo(command: str) -> bool:
         # A single word in backticks is a name, such as a configuration key, and not a command.
         return False
     ran_with_sudo = program == "smeg-cli" and is_under_sudo and is_root
-    return ran_with_sudo or program in {"sudo", *_ROOT_EXECUTABLES} or command.startswith(_ROOT_ONLY_COMMANDS)
+    first_two_words = " ".join(command.split()[:2])
+    return ran_with_sudo or program in {"sudo", *_ROOT_EXECUTABLES} or first_two_words in _ROOT_ONLY_COMMANDS

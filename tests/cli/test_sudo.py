@@ -29,6 +29,7 @@ FIREWALL = "open it with `ufw allow 51800/tcp && ufw allow 51820/udp`"
         ),
         (USER, False, "see `smeg-cli status`", "see `smeg-cli status`"),
         (USER, False, "start it with `smeg-cli up`", "start it with `sudo smeg-cli up`"),
+        (USER, False, "run `smeg-cli upgrade web`", "run `smeg-cli upgrade web`"),
         (USER, False, "such as `sudo smeg-cli up`", "such as `sudo smeg-cli up`"),
         (USER, False, "chmod 600 /etc/key", "sudo chmod 600 /etc/key"),
         (USER, False, "chown -h root /etc/smeg", "sudo chown -h root /etc/smeg"),
