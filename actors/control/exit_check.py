@@ -70,7 +70,7 @@ class ExitChecker:
         """The next hops of the default routes, without stale ones from before the last `exit use`."""
         settings = self._cache.policy.of(view.id, view.name)
         chosen = {route.via for route in view.chosen_routes if route.prefix == DEFAULT}
-        return {key for key in chosen if settings.accepts_exit(node_id(key), view.record_name(key))}
+        return {key for key in chosen if settings.accepts_member_as_exit(key, view.table)}
 
     def _access_problem(self, view: MeshView, wall: int) -> Problem | None:
         """The problem if the access rules of a mesh deny this node the internet, or DNS through the exit node."""

@@ -14,7 +14,7 @@ from msgspec import Struct, field
 from smeg import messages as m
 from smeg.config.keys import DEFAULT_GOSSIP_PORT
 from smeg.core import Message
-from smeg.documents.addresses import host_prefix, node_id, overlay_address, overlay_prefix
+from smeg.documents.addresses import host_prefix, overlay_address, overlay_prefix
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
@@ -179,7 +179,7 @@ class HostMeshes:
     def _knows_withheld_exit(self) -> bool:
         """Whether an acceptable exit node exists, but withholds its default route because of a fault."""
         return any(
-            self.settings.routes.of(id_, mesh.name).accepts_exit(node_id(key), mesh.members[key].record.name)
+            self.settings.routes.of(id_, mesh.name).accepts_member_as_exit(key, mesh.members)
             for id_, mesh in self._meshes.items()
             for key, offers in withheld_offers(mesh.members, mesh.annexes).items()
             if mesh.name and DEFAULT in offers

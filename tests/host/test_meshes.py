@@ -7,6 +7,7 @@ from ipaddress import IPv4Interface, IPv4Network, IPv6Network
 import pytest
 
 from smeg import messages as m
+from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Route
 from smeg.host.meshes import HostMeshes
@@ -18,6 +19,7 @@ from smeg.model.routes import withheld_offers
 from smeg.model.routes.exit_choice import ExitOverride
 from smeg.model.routes.load_balancing import DEFAULT
 from smeg.model.routes.route_policy import MeshPolicy, RoutePolicy
+from smeg.replacing import replace
 from tests.helpers.odd_annexes import MeshWithLiar
 
 HOME = "a" * 32
@@ -93,3 +95,18 @@ def test_an_exit_that_cannot_be_set_up_blocks_the_hosts_that_would_use_it(accept
     for message in (view.snapshot, view.started):
         meshes.handle(message)
     assert meshes.has_kill_switch is is_blocked
+
+
+def test_a_member_that_is_named_after_the_id_of_the_chosen_exit_does_not_turn_the_kill_switch_on() -> None:
+    world = MeshWithLiar()
+    world.publish(withheld_offers.LABEL, withheld_offers.body({DEFAULT: "it does not forward"}))
+    view = world.victim.dashboard.find("demo")
+    liar = view.table[world.liar.key]
+    for chosen, is_blocked in ((world.liar.key, True), (world.victim.key, False)):
+        prefix = node_id(chosen)[:12]
+        members = view.table.change({liar.key: replace(liar, record=replace(liar.record, name=prefix))})
+        policy = RoutePolicy(general=MeshPolicy(accept_defaults=True, exit=prefix))
+        meshes = HostMeshes(HostSettings(policy), had_kill_switch=False)
+        for message in (replace(view.snapshot, facts=replace(view.facts, members=members)), view.started):
+            meshes.handle(message)
+        assert meshes.has_kill_switch is is_blocked

@@ -103,7 +103,7 @@ def _own_upstreams(view: MeshView, chains: Chains, own: NodeKey, policy: RoutePo
     if not accepts_default_routes:
         return []
     if settings.exit:
-        matching = [node_id(key) for key in chains if settings.accepts_exit(node_id(key), view.record_name(key))]
+        matching = [node_id(key) for key in chains if settings.accepts_member_as_exit(key, view.table)]
         return matching or [settings.exit]
     user = node_id(own)
     loop_free = (key for key in chains if not policy.is_exit or chains[key].may_be_used_by(user, uses_any=True))

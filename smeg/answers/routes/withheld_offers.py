@@ -12,7 +12,6 @@ from msgspec import Struct
 
 from smeg.answers.shared.mesh_view import MeshView
 from smeg.answers.shared.wording import MAX_NAMED, first_few
-from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
 from smeg.model.addressing.ipv4 import unmapped
@@ -93,7 +92,7 @@ def _relevant_routes(view: MeshView, own: NodeKey, policy: RoutePolicy) -> Itera
     settings = policy.of(view.id, view.name)
     for each in withheld_routes(view):
         if each.prefix == DEFAULT:
-            is_wanted = policy.uses_exit and settings.accepts_exit(node_id(each.node), view.record_name(each.node))
+            is_wanted = policy.uses_exit and settings.accepts_member_as_exit(each.node, view.table)
         else:
             is_wanted = settings.imports.permits(unmapped(each.prefix))
         if is_wanted or each.node == own:

@@ -9,6 +9,9 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from ipaddress import IPv4Address, IPv4Network, IPv6Network
 
+from smeg.documents.addresses import node_id
+from smeg.documents.keys import NodeKey
+from smeg.documents.records import Member
 from smeg.model.addressing.ipv4 import mapped
 from smeg.model.per_mesh_config import SHORT_ID, entry_for_mesh
 from smeg.model.routes.load_balancing import DEFAULT
@@ -56,10 +59,16 @@ class MeshPolicy:
     def accepts_exit(self, node: str, name: str = "") -> bool:
         return self.accept_defaults and (not self.exit or matches_exit(self.exit, node, name))
 
+    def accepts_member_as_exit(self, key: NodeKey, members: Mapping[NodeKey, Member]) -> bool:
+        """Like `accepts_exit`, but a name does not count if it is a prefix of a member's id."""
+        is_named = key in members and members[key].record.name == self.exit
+        is_id = is_named and any(matches_exit(self.exit, node_id(each), name="") for each in members)
+        return self.accepts_exit(node_id(key), self.exit if is_named and not is_id else "")
+
 
 def matches_exit(text: str, node: str, name: str) -> bool:
     """Whether `text` is the node's name, its id `node`, or the id prefix that `smeg-cli members` shows.
-    If a name equals another member's id prefix, `resolve_exit` routes only through the owner of the id."""
+    If a name equals another member's id prefix, `resolve_exit` and `accepts_member_as_exit` ignore it."""
     if len(text) == len(node):
         # A member must not take the place of an exit by using its id as a name.
         return text == node
