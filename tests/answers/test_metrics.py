@@ -303,6 +303,17 @@ def test_silent_connections_end_and_do_not_keep_others_out(bench: Bench) -> None
         each.close()
 
 
+def test_a_client_that_half_closes_after_its_request_gets_the_page(bench: Bench) -> None:
+    with socket.create_connection(("127.0.0.1", bench.server.port), timeout=60) as client:
+        client.sendall(b"GET /metrics HTTP/1.1\r\nHost: localhost\r\n\r\n")
+        client.shutdown(socket.SHUT_WR)
+        for _ in ("accept", "request", "end of input"):
+            assert select.select([bench.server.descriptor], [], [], 60)[0]
+            bench.server.serve(0.0)
+        bench.server.answer("page")
+        assert client.recv(1000).endswith(b"page")
+
+
 def test_a_port_in_use_is_reported_with_the_key_to_change() -> None:
     with made() as first, pytest.raises(LocalError) as caught:
         MetricsServer(ip_address("127.0.0.1"), first.server.port)

@@ -36,20 +36,20 @@ class MetricsServer(TcpServer):
 
     def serve(self, now: float) -> bool:
         """Read and write as much as is possible now. Returns whether a client waits for the page."""
-        self._poll(self._reject_if_invalid, lambda source: True, now)
-        return any(map(_awaits_page, self.connections))
+        self._poll(self._handle_request, lambda source: True, now)
+        return any(connection.pending_responses for connection in self.connections)
 
     def answer(self, page: str | None) -> None:
         """Send the page to all waiting clients, or status 503 if it is None."""
-        for connection in filter(_awaits_page, self.connections):
+        for connection in [each for each in self.connections if each.pending_responses]:
             if page is None:
                 _respond(connection, HTTPStatus.SERVICE_UNAVAILABLE, "the daemon is not ready\n")
             else:
                 _respond(connection, HTTPStatus.OK, page)
             self._write(connection)
 
-    def _reject_if_invalid(self, connection: Connection) -> None:
-        """Queue an error response unless the request is incomplete or a valid request for the page."""
+    def _handle_request(self, connection: Connection) -> None:
+        """Once the request is complete, let it wait for the page, or queue an error response."""
         head, end_of_head, _ = connection.unread.partition(_END_OF_HEAD)
         request_line, *headers = head.decode("latin-1").split("\r\n")
         parts = request_line.split(" ")
@@ -65,10 +65,8 @@ class MetricsServer(TcpServer):
             _respond(connection, HTTPStatus.FORBIDDEN, "use the name localhost, or the address itself\n")
         elif parts[1].partition("?")[0] != "/metrics":
             _respond(connection, HTTPStatus.NOT_FOUND, "there is only /metrics\n")
-
-
-def _awaits_page(connection: Connection) -> bool:
-    return _END_OF_HEAD in connection.unread and not connection.is_input_closed
+        else:
+            connection.pending_responses = 1
 
 
 def _respond(connection: Connection, status: HTTPStatus, text: str) -> None:
@@ -79,7 +77,8 @@ def _respond(connection: Connection, status: HTTPStatus, text: str) -> None:
     extra = "Allow: GET, HEAD\r\n" if status is HTTPStatus.METHOD_NOT_ALLOWED else ""
     connection.unsent += f"{head}{extra}Connection: close\r\n\r\n".encode()
     connection.unsent += b"" if connection.unread.startswith(b"HEAD ") else content
-    connection.is_input_closed = True
+    connection.pending_responses = 0
+    connection.is_input_closed = True  # Further requests are not read.
 
 
 def _has_loopback_host(headers: list[str]) -> bool:
