@@ -1,6 +1,7 @@
 """Diagnoses common YAML mistakes: syntax errors, and text that YAML reads differently than its author intended.
 
 PyYAML reports only where it gave up. These heuristics find the line that the user has to change, and suggest a fix.
+One mistake is repaired before parsing instead, because an editor does not show it: unusual whitespace in pasted text.
 """
 
 from __future__ import annotations
@@ -18,15 +19,15 @@ _UNUSUAL_WHITESPACE = rf"""(?mx)
     | (?:^|(?<=[\s\[{{,:-]))                              # Where a value can begin,
       (?P<quoted>"(?:\\.|[^"\\\n])*"|'(?:''|[^'\n])*')    # a quoted string on one line.
     | (?P<blank>[{_BLANKS}]) | (?P<invisible>[{_INVISIBLE}])"""
-_LINE = r"""(?x)
+_QUOTED = r"\"(?:\\.|[^\"\\])*\"|'(?:''|[^'])*'"
+_LINE = rf"""(?x)
     (?P<indent>[ \t]*) (?:-[ ]+)?                         # The indentation, and the dash of a list item.
-    (?:(?P<key>[^\s:=#'"\[{][^:=#]*?):(?:[ ]+|$))?        # An optional, unquoted key.
-    (?P<value>.*?) (?:[ ]+\#.*)?                          # The value, and an optional comment.
+    (?:(?P<key>[^\s:=#'"\[{{][^:=#]*?):(?:[ ]+|$))?       # An optional, unquoted key.
+    (?P<value>(?:{_QUOTED})?.*?) (?:[ ]+\#.*)?            # The value, and an optional comment outside its quotes.
 """
 _RESERVED = "!&*%@`|>,]}"
 _BRACKETED = r"\[[^\[\]]*\]|\{[^{}]*\}"
 _RESERVED_IN_LIST = r"\[(?:.*,)? *[!&*%@`]"
-_QUOTED = r"\"(?:\\.|[^\"\\])*\"|'(?:''|[^'])*'"
 _WRONG_SEPARATOR = r"(?P<key>[\w-]+)[ ]*(?P<sign>[:=\uff1a])[ ]*(?P<value>[^\s:].*)"
 
 

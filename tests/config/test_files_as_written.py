@@ -70,6 +70,7 @@ WRONG = {
     "name: a\ngossipAddress: *": r"2: .*quotes around it: gossipAddress: '\*'",
     "name: @paris": "1: .*quotes around it: name: '@paris'",
     "publicEndpoint: 192.0.2.1: 51800": "1: .*colon and a space.*quotes",
+    'description: "room #4"\n  name: paris': "2: (?!.*closing quote)",
     "publicEndpoint: '192.0.2.1": "1: .*no closing quote",
     "publicEndpoint: 2001:db8::7:51800": r"1: .*did you mean \[2001:db8::7\]:51800\?",
     "publicEndpoint: 192.168.001.010": r"1: .*did you mean 192\.168\.1\.10\?",
