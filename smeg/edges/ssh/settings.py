@@ -79,10 +79,13 @@ def member_settings(account: Account, names: MeshNames) -> list[Setting]:
 
 
 def _settings_by_name(account: Account, names: MeshNames, for_all_hosts: Sequence[Setting]) -> list[Setting]:
-    """A member chooses its own name, and could match a pattern meant for other hosts, such as `Host prod-*`. So a
-    setting counts only if the same name under `.invalid` does not get it too."""
+    """The settings that the member's name gets, and other names in its zone do not.
+
+    A member chooses its own name, and could match a pattern meant for other hosts, such as `Host prod-*`. So a setting
+    counts only if the same name under `.invalid` does not get it too."""
     from_patterns = _differing(_settings_of(account, f"{names.name}.invalid"), for_all_hosts)
-    return [each for each in _settings_of(account, f"{names.name}.{names.zone}") if each not in from_patterns]
+    by_name = [each for each in _settings_of(account, f"{names.name}.{names.zone}") if each not in from_patterns]
+    return _differing(by_name, _settings_of(account, f"no_member.{names.zone}"))
 
 
 def _settings_of(account: Account, host: str) -> list[Setting]:
