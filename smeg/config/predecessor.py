@@ -132,7 +132,10 @@ def _is_one_of(node: Node, *words: str) -> bool:
 
 def _display_value(node: Node) -> str:
     """A scalar as `short_repr` shows it, without the quotes."""
-    return short_repr(str(node.value))[1:-1] if isinstance(node, ScalarNode) else describe_node(node)
+    if not isinstance(node, ScalarNode):
+        return describe_node(node)
+    quoted = short_repr(str(node.value))
+    return quoted[1:].removesuffix(quoted[0])  # A shortened value ends in an ellipsis instead of a quote.
 
 
 def _parse_mapping(text: str) -> MappingNode:

@@ -164,6 +164,11 @@ def test_a_file_of_this_configuration_is_not_taken_for_the_predecessors() -> Non
     assert is_predecessor_file("stubWg: true")
 
 
+def test_a_shortened_value_ends_in_an_ellipsis() -> None:
+    (row,) = translate(f"certificatePath: /{'a' * 80}").keys
+    assert row.value == f"/{'a' * 57}…"
+
+
 def test_stub_interfaces_are_a_dry_run_now() -> None:
     assert translate("stubWg: true").text == "backend: dry-run\n"
     assert translate("stubWg: false").text == ""
