@@ -314,8 +314,8 @@ _OPTIONAL_COLUMNS = {"SPARE": "spare", "EXIT": "uses_exit", "TAGS": "tags", "REC
 def remove(settings: CliSettings, mesh: str, name: str) -> None:
     """Remove a device.
 
-    Run this on the peer that added the device (VIA in `smeg-cli device list`). On any other admin, the command evicts
-    the device, which bans its key permanently. If several peers have a device of this name, write NAME.PEER.
+    Run this on the peer that added the device ("device of" in `smeg-cli show NAME`). On any other admin, the command
+    evicts the device, which bans its key permanently. If several peers have a device of this name, write NAME.PEER.
     """
     result = remove_device(settings.ask, mesh, name)
     show_done(settings, result, f"{name} is no longer in {mesh}")
