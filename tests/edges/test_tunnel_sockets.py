@@ -1,5 +1,6 @@
 """The sockets on the local host that stand for members whose packets go over TCP."""
 
+import resource
 import select
 import socket
 from contextlib import ExitStack, closing
@@ -31,6 +32,18 @@ def test_after_the_end_of_a_tunnel_only_a_handshake_begins_another(now):
         assert [list(report.accepted) for report in sockets.poll(Schedule(now + 10))] == [[MEMBER]]
         assert wireguard.recv(100) == INITIATION + b"new"
     sockets.close()
+
+
+def test_a_tunnel_is_not_opened_when_no_descriptor_is_left():
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    with closing(TunnelSockets(lambda mesh, member, payload: True)) as sockets:
+        sockets.set_port(MESH, 9)
+        resource.setrlimit(resource.RLIMIT_NOFILE, (0, hard))
+        try:
+            sockets.set_members(MESH, [MEMBER], 0.0)
+        finally:
+            resource.setrlimit(resource.RLIMIT_NOFILE, (soft, hard))
+        assert not any(report.all() for report in sockets.poll(Schedule(0.0)))
 
 
 class End:

@@ -22,6 +22,7 @@ from msgspec import Struct, field
 from smeg import messages as m
 from smeg.documents.keys import NodeKey
 from smeg.edges.gossip.window import Window
+from smeg.edges.system.sockets import closed_on_error
 from smeg.errors import RemoteError
 from smeg.model.tunnels.path_state import LOCALHOST
 from smeg.schedule import Schedule
@@ -211,15 +212,15 @@ class TunnelSockets:
             return self._proxies[mesh, key]
         if mesh not in self._ports or len(self._proxies) >= MAX_SOCKETS:
             return None
-        udp = socket.socket(socket.AF_INET, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
         try:
-            udp.bind((LOCALHOST, 0))
-            # Connect, so that no other local process can inject packets.
-            udp.connect((LOCALHOST, self._ports[mesh]))
+            udp = socket.socket(socket.AF_INET, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
+            with closed_on_error(udp):
+                udp.bind((LOCALHOST, 0))
+                # Connect, so that no other local process can inject packets.
+                udp.connect((LOCALHOST, self._ports[mesh]))
+                self._epoll.register(udp, select.EPOLLIN)
         except OSError:
-            udp.close()
             return None
-        self._epoll.register(udp, select.EPOLLIN)
         self._by_descriptor[udp.fileno()] = mesh, key
         proxy = self._proxies[mesh, key] = _Proxy(udp, now)
         self._changed = True
