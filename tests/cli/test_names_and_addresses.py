@@ -42,6 +42,18 @@ def test_up_finds_its_mesh_again(daemon: CannedDaemon, monkeypatch: pytest.Monke
     assert not orjson.loads(done.stdout)["changed"]
 
 
+def test_up_pings_each_of_the_members_that_share_a_name(daemon: CannedDaemon, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(up, "ensure_running", lambda settings: {"started": False, "at_boot": True, "changed": False})
+    monkeypatch.setattr(up, "local_addresses", lambda: [])
+    monkeypatch.setattr(up, "await_names", lambda *_: [])
+    monkeypatch.setattr("smeg.cli.diagnostics.connectivity.ping_once", lambda *_: 0.01)
+    mesh = {"name": "home", "id": "p" * 32, "state": "active"}
+    members = [{"name": "pi", "address": f"fd00::{n}", "state": "alive"} for n in (7, 8)]
+    daemon.answers = {"status": STATUS, "list-meshes": {"meshes": [mesh]}, "members": {"members": members}}
+    done = run(daemon, "up", "--no-invite", "--json")
+    assert orjson.loads(done.stdout)["reached"] == ["pi", "pi"]
+
+
 def test_up_does_not_rewrite_a_name_that_only_differs_in_spelling(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -151,7 +151,7 @@ def up(
         ipv4_fields = await_address(settings, mesh_id, ipv4_address)
     has_joined = membership.get("did") == "joined"
     try:
-        reached, silent = ([], []) if no_ping else _ping_members(settings, mesh_id, has_joined, deadline)
+        reached, silent = ({}, {}) if no_ping else _ping_members(settings, mesh_id, has_joined, deadline)
     except LocalError as error:
         if error.problem.code == "unknown-mesh":
             check_not_evicted(settings)
@@ -167,20 +167,19 @@ def up(
 
 
 def _collect_result(
-    settings: CliSettings, setup: Mapping[str, Any], reached: list[str], silent: list[str], wants_invite: bool
+    settings: CliSettings, setup: Mapping[str, Any], reached: dict[str, str], silent: dict[str, str], wants_invite: bool
 ) -> _Result:
     """Wait for the members' DNS names, and add the pings and the advice to the fields that the `setup` has returned."""
     mesh_id, mesh_name, has_joined = str(setup["mesh"]["id"]), str(setup["mesh"]["name"]), setup.get("did") == "joined"
-    name_hints = await_names(settings, reached, mesh_name)
+    name_hints = await_names(settings, list(reached.values()), mesh_name)
     await_own_name(settings, mesh_id)
     dns_name_of = dns_names(settings, mesh_id)
-    address_of = _other_members(settings, mesh_id) if dns_name_of else {}
     result = {
         **setup,
         "dns_name": dns_name_of.get(str(setup.get("address"))),
-        "reached": reached,
-        "reached_as": [dns_name_of.get(address_of.get(each, ""), each) for each in reached],
-        "silent": silent,
+        "reached": list(reached.values()),
+        "reached_as": [dns_name_of.get(address, name) for address, name in reached.items()],
+        "silent": list(silent.values()),
         "problems": settings.ask(STATUS({"mesh": mesh_id})).get("problems", []) if silent and not reached else [],
         **_next_steps(settings, mesh_id, wants_invite),
         "namesake": _name_conflict(settings),
@@ -256,25 +255,26 @@ def _name_conflict(settings: CliSettings) -> str:
 
 def _ping_members(
     settings: CliSettings, mesh: str, others_exist: bool, deadline: float | None
-) -> tuple[list[str], list[str]]:
-    """Ping some members. Returns the names of those that reply, and of those that do not. With `others_exist`, an empty
-    member list means that the daemon has not synced yet, so polling continues."""
-    reached: list[str] = []
+) -> tuple[dict[str, str], dict[str, str]]:
+    """Ping some members. Returns those that reply and those that do not, as names by address. With `others_exist`,
+    an empty member list means that the daemon has not synced yet, so polling continues."""
+    reached: dict[str, str] = {}
     timeout = _FIRST_PING_TIMEOUT
     others_deadline = math.inf
     seconds = _FIRST_REPLY_TIMEOUT if deadline is None else max(deadline - time.monotonic(), _OTHERS_TIMEOUT)
     for _ in poll_for(seconds):
         others = _other_members(settings, mesh)
         if not others and not others_exist:
-            return [], []
-        reached += ping_all({name: address for name, address in others.items() if name not in reached}, timeout)
+            return {}, {}
+        replied = ping_all({address: address for address in others if address not in reached}, timeout)
+        reached |= {address: others[address] for address in replied}
         timeout = min(2 * timeout, _MAX_PING_TIMEOUT)
         if reached:
             # The paths to the other members may take longer to set up.
             others_deadline = min(others_deadline, time.monotonic() + _OTHERS_TIMEOUT)
             if len(reached) >= len(others) or time.monotonic() >= others_deadline:
                 break
-    return reached, [name for name in others if name not in reached]
+    return reached, {address: name for address, name in others.items() if address not in reached}
 
 
 def _next_steps(settings: CliSettings, mesh: str, wants_invite: bool) -> dict[str, Any]:
@@ -298,10 +298,10 @@ def _has_public_address() -> bool:
 
 
 def _other_members(settings: CliSettings, mesh: str) -> dict[str, str]:
-    """The addresses of up to `MAX_PINGED` other members, by name. Offline members count only if none is alive."""
+    """The names of up to `MAX_PINGED` other members, by address. Offline members count only if none is alive."""
     rows = [row for row in settings.ask(MEMBERS({"mesh": mesh})).get("members", []) if row.get("self") is not True]
     alive = [row for row in rows if row.get("state") == "alive"]
-    return {str(row.get("name")): str(row.get("address")) for row in (alive or rows)[:MAX_PINGED]}
+    return {str(row.get("address")): str(row.get("name")) for row in (alive or rows)[:MAX_PINGED]}
 
 
 def _user_needing_sudo() -> str:
