@@ -92,6 +92,7 @@ class DirectAccessCheck:
                 return
             chains, self.unreadable = read_prerouting_chains()
         except LocalError as error:
+            self._fingerprint = None
             self.unreadable = [error.problem.message]
             return
         self._fingerprint = None if self.unreadable else current

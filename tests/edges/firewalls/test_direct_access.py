@@ -5,10 +5,13 @@ from __future__ import annotations
 import shlex
 from collections.abc import Iterator
 from contextlib import closing
+from ipaddress import ip_network
+from unittest.mock import Mock
 
 import pytest
 
-from smeg.errors import Problem
+from smeg.edges.firewalls import direct_access
+from smeg.errors import LocalError, Problem
 from tests.edges.firewalls.on_host import direct_access_problems
 from tests.edges.gateway import HOME, OFFICE, Gateway, address, network
 from tests.helpers.child_calls import call_on
@@ -101,3 +104,12 @@ def test_the_rule_for_a_published_port_counts_unless_it_is_for_loopback(gateway:
     assert reported(gateway, f"{append} -d 127.0.0.1 ! -i lo -j DROP", 4) == []
     (problem,) = reported(gateway, f"{append} {DROP}", 4)
     assert f"for {address(OFFICE, 4)} in {network(OFFICE, 4)}" in str(problem)
+
+
+def test_a_transient_error_ends_although_the_firewall_is_unchanged(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(direct_access, "fingerprint", Mock(side_effect=[(1,), LocalError("failed", "no helper"), (1,)]))
+    monkeypatch.setattr(direct_access, "read_prerouting_chains", lambda: ([], []))
+    check = direct_access.DirectAccessCheck()
+    for expected in ([], ["no helper"], []):
+        check.check({HOME: [ip_network("172.17.0.0/16")]})
+        assert check.unreadable == expected
