@@ -127,6 +127,7 @@ def test_a_default_route_leads_through_the_exit_and_what_carries_it_does_not(hos
 
 
 def test_a_route_through_the_mesh_does_not_make_a_member_reachable(hosts: Hosts) -> None:
+    hosts.set(hosts.near, near_wants(unmarked=["::/0"]))
     far = Endpoint(str(FAR), 1)
     assert call_on(hosts.near, has_route, far)
     assert str(NEAR_INSIDE) not in call_on(hosts.near, local_addresses)
@@ -139,6 +140,7 @@ def test_a_route_through_the_mesh_does_not_make_a_member_reachable(hosts: Hosts)
 
 def test_gossip_goes_beside_the_tunnel_in_both_directions(hosts: Hosts) -> None:
     near = hosts.near
+    hosts.set(near, near_wants(unmarked=["::/0"]))
     assert interface_to(near, FAR, "ipproto", "tcp", "dport", str(GOSSIP_PORT)) == "eth0"
     assert interface_to(near, FAR, "ipproto", "tcp", "sport", str(GOSSIP_PORT)) == "eth0"
     assert interface_to(near, FAR, "ipproto", "tcp", "dport", "22") == "smeg-test"
