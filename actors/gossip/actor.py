@@ -145,7 +145,8 @@ class GossipActor(Actor):
                 # This node has joined with an invitation code, which members have served at these endpoints.
                 self._address_book.set_code_endpoints(message)
             case m.DialBack():
-                self._dial_backs.begin(message, self._resolver.endpoints, now)
+                if error := self._dial_backs.begin(message, self._resolver.endpoints, now):
+                    self.runtime.log("warning", "cannot test a member's ports", error=error)
             case m.QueryKeys():
                 self._key_queries.begin(message, now)
             case m.ListenAt():

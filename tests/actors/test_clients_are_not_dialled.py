@@ -97,12 +97,13 @@ def test_a_tested_peer_cannot_send_a_frame_of_any_size(monkeypatch: pytest.Monke
             assert monitor.poll(GENEROUS * 1000)
 
 
-def test_a_request_for_a_test_is_ignored_when_no_descriptor_is_left() -> None:
+def test_a_request_for_a_test_is_refused_with_a_reason_when_no_descriptor_is_left() -> None:
     request = m.DialBack(HOME.id, members(HOME, {PEER: ()}).members[PEER.key], 1, HOST, secret("dial-back"))
     dial_backs, (soft, hard) = dial_back.DialBacks(OBSERVER.curve), resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (0, hard))
     try:
-        dial_backs.begin(request, lambda *_: (), 0.0)
+        error = dial_backs.begin(request, lambda *_: (), 0.0)
     finally:
         resource.setrlimit(resource.RLIMIT_NOFILE, (soft, hard))
+    assert "Too many open files" in error
     assert dial_backs.poll(Schedule(0.0)) == []

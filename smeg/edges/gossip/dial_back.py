@@ -155,10 +155,15 @@ class DialBacks:
         """This node's real CURVE key, so that the member's rate limit for non-members does not apply."""
         self._attempts: list[DialBackAttempt] = []
 
-    def begin(self, request: m.DialBack, resolve: Resolve, now: float) -> None:
-        if len(self._attempts) < MAX_DIAL_BACKS:
-            with suppress(OSError, zmq.ZMQError):  # Without free descriptors, the request is ignored, too.
+    def begin(self, request: m.DialBack, resolve: Resolve, now: float) -> str:
+        """Returns an error message if the sockets cannot be opened. Such a request gets no answer, because even an
+        inconclusive one would report a failed ping."""
+        try:
+            if len(self._attempts) < MAX_DIAL_BACKS:
                 self._attempts.append(DialBackAttempt(self._own_key, request, resolve, now))
+        except (OSError, zmq.ZMQError) as error:
+            return str(error)
+        return ""
 
     def poll(self, schedule: Schedule) -> list[m.DialledBack]:
         """Advance all attempts. Closes the finished ones and returns their results."""
