@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from contextlib import closing
 from ipaddress import IPv6Address
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -16,7 +17,7 @@ from smeg.edges.ssh.accounts import ssh_accounts
 from smeg.edges.ssh.logins import log_in_to_member
 from smeg.errors import LocalError
 from smeg.replacing import replace
-from smeg.steps.remote.adding import address_behind_nat
+from smeg.steps.remote.adding import AddJob, address_behind_nat
 from smeg.steps.remote.builds import Builds
 from smeg.steps.remote.machine import MachineInfo
 from smeg.steps.remote.members import address_of, find_members
@@ -153,3 +154,13 @@ def test_a_dead_member_is_not_dialled() -> None:
 
 def test_members_are_dialled_right_after_this_machine_was_upgraded() -> None:
     assert skip_reason({"self": False, "ephemeral": False, "state": "unknown"}) is None
+
+
+def test_the_hint_to_cancel_a_token_names_the_mesh():
+    def ask(request):
+        raise LocalError("no-daemon", "the daemon is down")
+
+    said = []
+    request = SimpleNamespace(local=SimpleNamespace(ask=ask), mesh={"id": "mfrggzdf", "name": "home"})
+    AddJob(request, SimpleNamespace(machine=None, progress=said.append))._cancel_token("k3n5dzyt")
+    assert said[0].endswith("run `smeg-cli cancel-token mfrggzdf k3n5dzyt`")

@@ -202,7 +202,7 @@ class AddJob:
         try:
             self._local.ask(CANCEL_TOKEN({"mesh": self._mesh, "token": token}))
         except SmegError as error:
-            hint = f"run `smeg-cli cancel-token {token}`"
+            hint = f"run `smeg-cli cancel-token {self._mesh} {token}`"
             self._progress(f"its token could not be cancelled: {error.problem.message}; {hint}")
         else:
             self._progress("its token is cancelled")
