@@ -195,6 +195,13 @@ def test_at_a_new_address_udp_is_tested_soon_whatever_failed_before(is_on_tcp: b
     assert times(node, 10.0, 20.0) == [10.0 + FIRST_RETRY, 10.0 + FIRST_RETRY + RETRY_INTERVAL]
 
 
+def test_members_on_tcp_are_tested_in_an_order_that_does_not_depend_on_hashes() -> None:
+    node = Node()
+    members = sorted(node.view.members)
+    node.udp.set_tcp_members(members, 0.0)
+    assert list(node.poll((), FIRST_RETRY)) == members
+
+
 # Packets from WireGuard's own port, which have to follow each test packet.
 
 

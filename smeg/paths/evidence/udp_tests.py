@@ -121,7 +121,7 @@ class UdpTests:
             works_since = self._retries[key].udp_works_since
             if works_since is None or now - works_since >= STABLE_AFTER:
                 del self._retries[key]
-        for key in self._tcp_members - before:
+        for key in sorted(self._tcp_members - before):
             if (earlier := self._retries.get(key)) is None:
                 self._retries[key] = _UdpRetry(now + FIRST_RETRY)
             else:
