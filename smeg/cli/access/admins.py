@@ -71,7 +71,7 @@ def remove(settings: CliSettings, mesh: str, node: str, undo: int | None) -> Non
     """Revoke the admin permissions of NODE.
 
     NODE stays a member, unless you run `smeg-cli evict`. Its admin key and its unused tokens stop working. NODE can
-    also be a key that `admin list` shows.
+    also be a key that `admin list` shows. If you distrust NODE, evict it too: as a member, it can still evict devices.
     """
     node = confirm_id_prefix(settings, mesh, node, "Remove {} as an admin")
     result = settings.ask(ADMIN_REMOVE({"mesh": mesh, "node": node, "undo": undo}))

@@ -3,7 +3,8 @@
 - A setting of the mesh has the WireGuard key of the device in its name. Like all documents of admins, the setting stays
   in force after its admin has left.
 - An annex, a signed document that the admin's node gossips under `LABEL`, lists the keys. It has the admin's
-  certificate and signature, and ends with the node's membership. Release 1.3 and older know only this form.
+  certificate and signature, and ends with the node's membership. Release 1.3 and older know only this form. It does
+  not show when it was signed, so a removed admin can still use it until it is evicted (`docs/reference/security.md`).
 
 Every member drops an evicted device, even if the device's own peer does not.
 """
