@@ -18,6 +18,7 @@ _PHRASES: Mapping[str, str] = {
     "forgotten": "was forgotten in",
 }
 """By reason. A member is "forgotten" when an admin removes it because it is dead (`smeg-cli forget`)."""
+_HINTS = {"hidden": "it is back as soon as it answers", "forgotten": "it rejoins by itself when it starts again"}
 
 
 class FormerMembers:
@@ -48,6 +49,5 @@ class FormerMembers:
             return None
         name, reason = self._former[matches[-1]]
         phrase = _PHRASES.get(reason, "is no longer in")
-        rejoin_hint = "it can join again with a new token: `smeg-cli invite`"
-        hint = "it is back as soon as it answers" if reason == "hidden" else rejoin_hint
+        hint = _HINTS.get(reason, "it can join again with a new token: `smeg-cli invite`")
         return LocalError("unknown-node", f"{name} {phrase} {mesh}", hint)
