@@ -106,9 +106,14 @@ def machines(entities: Sequence[Entity]) -> list[Machine]:
 def is_packet(one: Machine, other: Machine, entities: Sequence[Entity]) -> bool:
     """Whether a packet can be on its way between two addresses, whatever the rules say."""
     source, to = one.entity, other.entity
-    if to is None or source is to or one.address.version != other.address.version:
+    if to is None or one.address.version != other.address.version:
         return False
-    if source is None and any(contains(each, one.address) for each in to.networks):
+    # The subnets of one site contain each other here, so packets between them enter no tunnel.
+    site = [each for each in entities if each.kind is Kind.NETWORK and (each.via, each.site) == (to.via, to.site)]
+    beside = site if to in site else [to]
+    if source in beside:
+        return False
+    if source is None and any(contains(network, one.address) for each in beside for network in each.networks):
         return False
     if source is not None and source.kind is Kind.INTERNET:
         return False
