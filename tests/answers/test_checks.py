@@ -207,6 +207,17 @@ def test_a_closed_port_is_named_with_the_command_that_opens_it() -> None:
     assert closed.hint.endswith("TCP ports 51800 and 51820 and UDP port 51820")
 
 
+def test_a_member_is_not_said_to_have_reached_what_it_did_not_probe() -> None:
+    current = {"member": "athens", "tcp": True, "udp": True, "ping": True}
+    older = {"member": "berlin", "tcp": True, "udp": True}
+    found = firewall({"tests": (MeshPortTest("smeg-home", 51820, (current, older)),)})
+    assert [each.message for each in found] == [
+        "athens and berlin reached TCP port 51800 and UDP port 51820 of this host",
+        "athens reached smeg-home (pings) of this host",
+        "berlin cannot test yet whether pings through smeg-home get here",
+    ]
+
+
 @pytest.mark.parametrize("is_admin", [True, False])
 def test_one_fix_opens_all_ports_and_only_an_admin_needs_the_one_for_codes(is_admin: bool) -> None:
     ufw = replace(UFW, ports={**UFW.ports, ("tcp", 51820): ("ufw allow 51820/tcp",)})

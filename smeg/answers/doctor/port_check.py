@@ -132,11 +132,14 @@ def _gossip_port(facts: Facts, config: Config) -> int:
 def _test_findings(test: MeshPortTest, facts: Facts, config: Config) -> Iterator[Finding]:
     if _needs_no_port(test, facts, config):
         yield _NO_PORT_NEEDED
-    results = list(_probe_results(test, facts, config))
-    yield from (_missed_probe_finding(each, test.interface, facts, config) for each in results if each.missed)
-    if good := [each.label for each in results if not each.missed]:
-        members = with_and([result["member"] for result in test.results])
-        yield Finding("firewall", State.GOOD, f"{members} reached {with_and(good)} of this host")
+    labels_by_members: dict[str, list[str]] = {}
+    for each in _probe_results(test, facts, config):
+        if each.missed:
+            yield _missed_probe_finding(each, test.interface, facts, config)
+        else:
+            labels_by_members.setdefault(with_and(each.reached), []).append(each.label)
+    for members, labels in labels_by_members.items():
+        yield Finding("firewall", State.GOOD, f"{members} reached {with_and(labels)} of this host")
     if too_old := [result["member"] for result in test.results if "ping" not in result]:
         message = f"{with_and(too_old)} cannot test yet whether pings through {test.interface} get here"
         yield Finding("firewall", State.UNKNOWN, message, "upgrade smegmesh there")
