@@ -30,6 +30,8 @@ ip link set lo up
 ip address add {INTERNET}/32 dev lo
 ip link add wire address 02:00:00:00:00:01 up type bridge
 ip address add {ADDRESS}/24 dev wire
+# A real router's ARP requests have its address on the wire, also for packets from the internet.
+echo 2 >/proc/sys/net/ipv4/conf/wire/arp_announce
 mkdir "$groups"
 trap 'find "$groups" -depth -type d -delete' EXIT
 unshare --pid --fork --kill-child --mount-proc bash -c 'echo ready; read -r || true'

@@ -168,6 +168,7 @@ def test_after_a_reboot_nothing_leaks_and_requests_from_outside_are_answered(
         laptop.run(f"systemctl enable --now {name}-test")
 
     def wait_for_answers() -> None:
+        router.run("ip neighbour flush all")  # The laptop has to answer ARP and neighbour discovery, too.
         for source, address in ((INTERNET, laptop.address), (INTERNET_6, address_6(laptop))):
             router.eventually(f"{command(router, 'ask', address, SSH, source)} | grep -x {source}")
 
