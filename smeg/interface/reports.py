@@ -54,7 +54,7 @@ class TunnelReports:
         silent = planner.endpoints.silences(self._searches.silent, planner.relayed, view)
         # A tunnel that uses a relay answers. Only the probes show whether it would without the relay.
         unproven_relayed = ({*view.agreed_hops, *view.silent_peers} - proven) & planner.relayed.keys()
-        for key in unproven_relayed:
+        for key in sorted(unproven_relayed):
             if not self._try_pin_tcp(view.members[key], stats):
                 silent[key] = last.silent.get(key) or m.Silence(now, ())
         unrelayed = planner.wireguard_keys(view.direct_candidates.keys() - planner.relayed.keys())

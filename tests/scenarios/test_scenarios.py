@@ -345,9 +345,10 @@ def test_check_and_list() -> None:
 
 
 @pytest.mark.slow
-def test_equal_seeds_give_equal_runs_in_two_processes(tmp_path: Path) -> None:
+@pytest.mark.parametrize(("name", "nodes"), [("peer-of-a-client-dies", "6"), ("udp-blocked", "10")])
+def test_equal_seeds_give_equal_runs_in_two_processes(name: str, nodes: str, tmp_path: Path) -> None:
     """Each process has another seed for hashes."""
-    arguments = ["run", "peer-of-a-client-dies", "--nodes", "6", "--quiet", "--report"]
+    arguments = ["run", name, "--nodes", nodes, "--quiet", "--report"]
     other = [sys.executable, "-m", "scenarios.run", *arguments, tmp_path / "other"]
     subprocess.run(other, cwd=ROOT, env={**os.environ, "PYTHONHASHSEED": "4242"}, check=True, timeout=110)
     assert scenario(*arguments, tmp_path / "own").exit_code == PASSED
