@@ -119,12 +119,18 @@ def _name_resolution_setting() -> str:
 
 
 def _write_atomically(path: Path, text: str) -> None:
-    """Replace a file by a rename, and keep its mode. Raises `LocalError`."""
+    """Replace a file by a rename, and keep its mode and, where permitted, its owner and group. Raises `LocalError`."""
     new = path.with_name(f".{path.name}.new")
     try:
         path.parent.mkdir(parents=True, exist_ok=True)
-        mode = path.stat().st_mode & 0o777 if path.exists() else 0o644
-        with open(new, "w", opener=lambda name, flags: os.open(name, flags, mode)) as file:
+        old = path.stat() if path.exists() else None
+        mode = old.st_mode & 0o777 if old is not None else 0o644
+        new.unlink(missing_ok=True)  # A leftover may be a link to another file.
+        with open(new, "x", opener=lambda name, flags: os.open(name, flags, mode)) as file:
+            if old is not None:
+                with suppress(OSError):
+                    os.fchown(file.fileno(), -1, old.st_gid)
+                    os.fchown(file.fileno(), old.st_uid, -1)  # Unlike the group, only root can set this.
             os.fchmod(file.fileno(), mode)  # The umask may have removed bits.
             file.write(text)
             file.flush()
@@ -135,6 +141,7 @@ def _write_atomically(path: Path, text: str) -> None:
 
 
 def _unwritable(path: Path, error: OSError) -> LocalError:
-    is_read_only = error.errno == EROFS
-    hint = "this file system is read-only: change the file at its source" if is_read_only else "run this as root"
+    hint = "run this as root" if isinstance(error, PermissionError) else "check the path, and that its disk has space"
+    if error.errno == EROFS:
+        hint = "this file system is read-only: change the file at its source"
     return LocalError("config-unwritable", f"cannot write {path}: {error.strerror}", hint)

@@ -1,0 +1,44 @@
+"""Replacing the configuration file keeps its permissions, and explains a failure."""
+
+from __future__ import annotations
+
+import errno
+import os
+from pathlib import Path
+
+import pytest
+
+from smeg.cli.daemon.config_update import _write_atomically
+from smeg.errors import LocalError
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root can give a file to another user")
+def test_the_owner_group_and_mode_stay(tmp_path: Path) -> None:
+    path = tmp_path / "node.yaml"
+    path.write_text("old")
+    os.chown(path, 1234, 5678)
+    path.chmod(0o640)
+    _write_atomically(path, "new")
+    status = path.stat()
+    assert (path.read_text(), status.st_uid, status.st_gid, status.st_mode & 0o777) == ("new", 1234, 5678, 0o640)
+
+
+def test_a_link_in_place_of_the_temporary_file_is_not_followed(tmp_path: Path) -> None:
+    path, other = tmp_path / "node.yaml", tmp_path / "other"
+    other.write_text("other")
+    (tmp_path / ".node.yaml.new").symlink_to(other)
+    _write_atomically(path, "new")
+    assert (path.read_text(), other.read_text()) == ("new", "other")
+
+
+@pytest.mark.parametrize(
+    ("number", "hint"), [(errno.EACCES, "as root"), (errno.EROFS, "read-only"), (errno.ENOSPC, "has space")]
+)
+def test_the_hint_fits_the_error(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, number: int, hint: str) -> None:
+    def fail(descriptor: int) -> None:
+        raise OSError(number, os.strerror(number))
+
+    monkeypatch.setattr(os, "fsync", fail)
+    with pytest.raises(LocalError) as raised:
+        _write_atomically(tmp_path / "node.yaml", "new")
+    assert hint in raised.value.problem.hint
