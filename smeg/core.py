@@ -1,7 +1,7 @@
 """Defines the interface of a core: the sans-I/O state machine that holds the logic of an actor.
 
-The actor feeds messages to its core, and sends the messages that the core returns. Time and random numbers are passed
-in as well, so every run can be reproduced exactly.
+The actor passes in messages, time and random numbers, so every run is reproducible, and sends what the core returns.
+A core usually inherits `settle` and `next_deadline` from `smeg.schedule.Scheduled`, which calls the core's `act`.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ class Core(Protocol):
         """Do deferred work, batched over all messages since the last call. Called when the inbox is empty."""
 
     def next_deadline(self) -> float | None:
-        """When the core needs a `Tick`, in monotonic seconds; None for never."""
+        """When the actor's timer has to wake the core, in monotonic seconds; None for never."""
 
     def problems(self) -> Iterable[Problem]:
         """All problems that the core has now, for `status`. Called after each `settle`, so it has to be cheap."""

@@ -1,4 +1,4 @@
-"""Prints messages, tables and `label: value` lists, and formats the values in the daemon's responses.
+"""Presents the daemon's responses: messages and prompts, then values as text, then `label: value` lists and tables.
 
 Tables are plain aligned columns. Only a table that is too wide for the terminal is drawn by rich, which is slow to
 import. A missing value is shown as `-`, because the daemon may run another release.
@@ -37,6 +37,18 @@ _PIPED_LABELS = {
     "path mtu": "largest packet",
 }
 """Outside a terminal, `show` and `why` keep the labels of release 1.5, because scripts may parse them."""
+_STATE_COLOURS: Mapping[str, str] = {
+    **dict.fromkeys(("online", "active", "healthy", "chosen"), "green"),
+    **dict.fromkeys(("daemon-down", "never-connected", "waiting", "quarantined"), "yellow"),
+    **dict.fromkeys(("unreachable", "not healthy"), "red"),
+    "standby": "blue",
+}
+TERMINAL_STATE_NAMES = {"alive": "online", "pruned": "offline"}
+"""Friendlier names of member states, for terminals only."""
+
+Row = Mapping[str, object]
+Cell = str | Callable[[R], str]
+"""How a column gets its text: the name of a field of the row, or a function of the row."""
 
 
 def sanitise(text: str) -> str:
@@ -49,16 +61,6 @@ def _escape_if_unsafe(character: str) -> str:
     # Some scripts and emoji need the zero-width shaping characters: joiners, bidi marks and tag letters.
     is_shaping = without_shaping(character) == ""
     return character if character.isprintable() or is_shaping else character.encode("unicode_escape").decode("ascii")
-
-
-_STATE_COLOURS: Mapping[str, str] = {
-    **dict.fromkeys(("online", "active", "healthy", "chosen"), "green"),
-    **dict.fromkeys(("daemon-down", "never-connected", "waiting", "quarantined"), "yellow"),
-    **dict.fromkeys(("unreachable", "not healthy"), "red"),
-    "standby": "blue",
-}
-TERMINAL_STATE_NAMES = {"alive": "online", "pruned": "offline"}
-"""Friendlier names of member states, for terminals only."""
 
 
 def coloured(text: str, colour: str, err: bool = False) -> str:
@@ -87,11 +89,6 @@ def print_labelled(label: str, text: str, colour: str, err: bool = False) -> Non
 
 def uses_colour(stream: TextIO | None = None) -> bool:
     return (stream or sys.stdout).isatty() and not os.environ.get("NO_COLOR") and os.environ.get("TERM") != "dumb"
-
-
-Row = Mapping[str, object]
-Cell = str | Callable[[R], str]
-"""How a column gets its text: the name of a field of the row, or a function of the row."""
 
 
 def cell_text(row: Row, name: str) -> str:
@@ -132,6 +129,59 @@ def local_time(at: object) -> str:
     except OverflowError:
         # Where `time_t` has 32 bits, the time zone is known only until 2038.
         return f"{datetime(1970, 1, 1) + timedelta(seconds=at):%Y-%m-%d %H:%M} UTC"
+
+
+def ago(value: object) -> str:
+    return "-" if value is None else f"{duration_text(value)} ago"
+
+
+def duration_text(value: object) -> str:
+    """A duration in seconds as text, in its two largest units."""
+    if not isinstance(value, int | float) or not isfinite(value):
+        return "-"
+    left = max(0, int(value))
+    parts = []
+    for unit, length in (("d", 86400), ("h", 3600), ("m", 60), ("s", 1)):
+        count, left = divmod(left, length)
+        if count:
+            parts.append(f"{count}{unit}")
+    return " ".join(parts[:2]) or "0s"
+
+
+def rough_duration(seconds: float) -> str:
+    """A duration in its largest unit, such as `2 h`."""
+    units = (("d", 86400), ("h", 3600), ("min", 60))
+    unit, length = next(((unit, length) for unit, length in units if seconds >= length), ("s", 1))
+    return f"{max(0, int(seconds // length))} {unit}"
+
+
+def size_text(value: object) -> str:
+    """A number of bytes as text, with a binary unit."""
+    if not isinstance(value, int | float) or not isfinite(value):
+        return "-"
+    if value < 1024:
+        return f"{value:.0f} B"
+    number = value / 1024
+    for unit in ("KiB", "MiB", "GiB"):
+        if number < 1024:
+            return f"{number:.1f} {unit}"
+        number /= 1024
+    return f"{number:.1f} TiB"
+
+
+def labelled_fields(result: Row, *names: str) -> list[tuple[str, str]]:
+    """The fields `names` of a response, as the pairs that `show_fields` takes."""
+    return [(name, cell_text(result, name)) for name in names]
+
+
+def show_fields(fields: Iterable[tuple[str, str]]) -> None:
+    """Print aligned `label: value` lines on standard output."""
+    renamed = {} if sys.stdout.isatty() else _PIPED_LABELS
+    lines = [(f"{renamed.get(label, label)}:", sanitise(value)) for label, value in fields]
+    width = max((len(label) for label, _ in lines), default=0)
+    for label, value in lines:
+        shown = coloured(value, _STATE_COLOURS[value]) if value in _STATE_COLOURS else value
+        print_message(shown.rstrip(), f"{label.ljust(width)} " if shown.strip() else label)
 
 
 def show_rows(rows: Iterable[R], columns: Mapping[str, Cell[R]], optional: Sequence[str] = ()) -> None:
@@ -240,16 +290,6 @@ def _with_state_colour(cell: str) -> str:
     return click.style(state, fg=_STATE_COLOURS[state]) + gap + rest if state in _STATE_COLOURS else cell
 
 
-def show_fields(fields: Iterable[tuple[str, str]]) -> None:
-    """Print aligned `label: value` lines on standard output."""
-    renamed = {} if sys.stdout.isatty() else _PIPED_LABELS
-    lines = [(f"{renamed.get(label, label)}:", sanitise(value)) for label, value in fields]
-    width = max((len(label) for label, _ in lines), default=0)
-    for label, value in lines:
-        shown = coloured(value, _STATE_COLOURS[value]) if value in _STATE_COLOURS else value
-        print_message(shown.rstrip(), f"{label.ljust(width)} " if shown.strip() else label)
-
-
 def _fitting_columns(
     columns: Sequence[str], cells: list[list[str]], optional: Sequence[str], width: int
 ) -> tuple[list[str], list[list[str]]]:
@@ -288,46 +328,3 @@ def _print_wrapped(columns: Sequence[str], cells: list[list[str]], width: int) -
         # rich would interpret markup in plain strings, but not in a `Text`.
         table.add_row(*(Text(cell, style=_STATE_COLOURS.get(cell, "")) for cell in row))
     Console(width=width).print(table)
-
-
-def ago(value: object) -> str:
-    return "-" if value is None else f"{duration_text(value)} ago"
-
-
-def duration_text(value: object) -> str:
-    """A duration in seconds as text, in its two largest units."""
-    if not isinstance(value, int | float) or not isfinite(value):
-        return "-"
-    left = max(0, int(value))
-    parts = []
-    for unit, length in (("d", 86400), ("h", 3600), ("m", 60), ("s", 1)):
-        count, left = divmod(left, length)
-        if count:
-            parts.append(f"{count}{unit}")
-    return " ".join(parts[:2]) or "0s"
-
-
-def rough_duration(seconds: float) -> str:
-    """A duration in its largest unit, such as `2 h`."""
-    units = (("d", 86400), ("h", 3600), ("min", 60))
-    unit, length = next(((unit, length) for unit, length in units if seconds >= length), ("s", 1))
-    return f"{max(0, int(seconds // length))} {unit}"
-
-
-def size_text(value: object) -> str:
-    """A number of bytes as text, with a binary unit."""
-    if not isinstance(value, int | float) or not isfinite(value):
-        return "-"
-    if value < 1024:
-        return f"{value:.0f} B"
-    number = value / 1024
-    for unit in ("KiB", "MiB", "GiB"):
-        if number < 1024:
-            return f"{number:.1f} {unit}"
-        number /= 1024
-    return f"{number:.1f} TiB"
-
-
-def labelled_fields(result: Row, *names: str) -> list[tuple[str, str]]:
-    """The fields `names` of a response, as the pairs that `show_fields` takes."""
-    return [(name, cell_text(result, name)) for name in names]

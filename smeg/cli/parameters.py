@@ -24,7 +24,7 @@ from smeg.commands.values import SHORT_ID_LENGTH
 from smeg.dns_labels import LABEL_RULE, label
 from smeg.edges.system.argument_types import parse_argument
 from smeg.errors import LocalError, SmegError
-from smeg.problems.members import REPLACED_BY_RESTORE
+from smeg.problems.members import EVICTED, REPLACED_BY_RESTORE
 
 _F = TypeVar("_F", bound=Callable[..., Any])
 FILE = click.Path(path_type=Path)
@@ -243,5 +243,5 @@ def only_mesh(daemon: DaemonClient) -> str:
 
 def eviction_message(daemon: DaemonClient) -> str | None:
     """The message of `status` if this node was evicted or replaced by another machine, and has not joined again."""
-    problems, codes = daemon.ask(STATUS({})).get("problems", []), ("evicted", REPLACED_BY_RESTORE.code)
+    problems, codes = daemon.ask(STATUS({})).get("problems", []), (EVICTED.code, REPLACED_BY_RESTORE.code)
     return next((str(each.get("message")) for each in problems if each.get("code") in codes), None)

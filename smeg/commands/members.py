@@ -1,4 +1,4 @@
-"""Declares the commands that list, evict and forget members, and that rotate this node's WireGuard key.
+"""Declares the commands that list and identify members and devices, remove members, and rotate this member's key.
 
 Eviction bans a member, whereas a forgotten member may join again. A member is quarantined if it joined with an overused
 token, and a short code is a one-time password for a token. A device's "file" is its wg-quick configuration, and its
@@ -253,9 +253,9 @@ class EvictRequest(InMesh):
     """Also evict the members that the evicted node has admitted, directly or through others."""
 
 
-class Guest(NodeName):  # A member that the evicted node had admitted. "This node" below is that member.
+class Guest(NodeName):  # A member that the evicted node had admitted.
     stays: bool
-    """Whether this node, which the evicted node had admitted, is still a member."""
+    """Whether the node is still a member, although the evicted node had admitted it."""
 
 
 class Evicted(Changed):
@@ -278,6 +278,27 @@ EVICT = Command(
     "evict", EvictRequest, Evicted,
     "Remove a member permanently, on all members. Needs the mesh's admin key on this node.",
     actor="mesh", effect="update", requires=("documents",), http=Http("POST /meshes/{mesh}/evictions", status=201),
+)  # fmt: skip
+
+
+class EvictionProgressRequest(InMesh):
+    wireguard: Annotated[str, Constraints(high=64)]
+    """One of the `tunnels` in the answer to an eviction."""
+
+
+class EvictionProgress(TypedDict):
+    applied: list[NodeName]
+    """The members that have no tunnel to the evicted node any more."""
+    waiting: list[NodeName]  # Online members that have not confirmed yet.
+    unreached: list[NodeName]  # Members that this node cannot reach.
+    unknown: list[NodeName]
+    """The members whose release cannot report whether they still have the tunnel."""
+
+
+EVICTION_PROGRESS = Command(
+    "evicted", EvictionProgressRequest, EvictionProgress,
+    "The members that have removed their tunnel to an evicted node. Poll this until `waiting` is empty.",
+    actor="paths", http=Http("GET /meshes/{mesh}/evictions"),
 )  # fmt: skip
 
 
@@ -304,27 +325,6 @@ FORGET = Command(
     "forget", ForgetRequest, Forgotten,
     "Remove offline members, without revoking their tokens. Needs the mesh's admin key on this node.",
     actor="mesh", effect="update", requires=("documents",), http=Http("POST /meshes/{mesh}/forgotten"),
-)  # fmt: skip
-
-
-class EvictionProgressRequest(InMesh):
-    wireguard: Annotated[str, Constraints(high=64)]
-    """One of the `tunnels` in the answer to an eviction."""
-
-
-class EvictionProgress(TypedDict):
-    applied: list[NodeName]
-    """The members that have no tunnel to the evicted node any more."""
-    waiting: list[NodeName]  # Online members that have not confirmed yet.
-    unreached: list[NodeName]  # Members that this node cannot reach.
-    unknown: list[NodeName]
-    """The members whose release cannot report whether they still have the tunnel."""
-
-
-EVICTION_PROGRESS = Command(
-    "evicted", EvictionProgressRequest, EvictionProgress,
-    "The members that have removed their tunnel to an evicted node. Poll this until `waiting` is empty.",
-    actor="paths", http=Http("GET /meshes/{mesh}/evictions"),
 )  # fmt: skip
 
 

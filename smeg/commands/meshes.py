@@ -1,7 +1,7 @@
-"""Declares the commands that list, create, join and leave meshes, and that test convergence and reachability.
+"""Declares the commands that list, create, join and leave meshes, accept the loss of documents, and run checks.
 
-A "document" is a signed entry in the mesh's replicated state. Access rules "on trial" are commit-confirmed: they are
-rolled back unless an admin confirms them in time.
+A "document" is a signed entry in the mesh's replicated state. The checks are for convergence, reachability, and the
+authority that would go with a member. Field docstrings are published in the OpenAPI document; comments are not.
 """
 
 from typing import NotRequired, TypedDict
@@ -38,7 +38,7 @@ class MeshRow(MeshName, DnsName):
     """The names of the admins that are online, or of all admins if none is."""
     epoch: int  # The number of the leader's latest roll call.
     rules_trial_until: int | None
-    """If new rules are on trial: when they are rolled back, in seconds since 1970."""
+    """When new access rules are rolled back unless an admin confirms them, in seconds since 1970."""
     state: str  # `joining`, `starting`, `restarting`, `paused` or `active`.
 
 
@@ -123,7 +123,7 @@ ACCEPT_LOSS = Command(
 )  # fmt: skip
 
 
-class LossesRequest(InMesh):
+class LossesRequest(InMesh):  # About the admins, keys and permissions that would go with a member.
     node: NotRequired[NodeRef | None]
     """The member that would be evicted. Without it, the answer is about this node leaving the mesh."""
 

@@ -1,4 +1,4 @@
-"""Declares the commands for the daemon as a whole: status, metrics, events, reload, rename and backup."""
+"""Declares the commands for the daemon as a whole. Those for `viewers` are open to users with read-only access."""
 
 from typing import Annotated, NotRequired, TypedDict
 
@@ -73,7 +73,7 @@ class Status(TypedDict):
     actors: list[ActorRow]
     gossip: GossipStatus
     long_names: list[str]
-    """The names of members that have no short name on this host."""
+    """The names of members that this host resolves only as FQDNs, and not as single labels."""
     exit: ExitStatus | None
     """Null if this node is not set to use an exit node."""
     offers: list[OwnOffer]

@@ -1,4 +1,7 @@
-"""Declares `routes` (the routing table), `plan` (an interface's desired state) and `why` (the hops of a packet)."""
+"""Declares `routes` (the routing table), `plan` (an interface's desired state) and `why` (the hops of a packet).
+
+Field docstrings are published in the OpenAPI document. Comments are only for readers of this file.
+"""
 
 from typing import Annotated, NotRequired, TypedDict
 
@@ -12,14 +15,14 @@ class RouteRow(TypedDict):
     prefix: str
     via: str | None
     """The name of the member that advertises the route. It is null for a mesh of this node."""
-    node: str | None
+    node: str | None  # The id of the member `via`.
     path: list[str]
     """The meshes that the route crosses."""
     bridges: list[str]  # The bridges along `path`.
-    state: str  # An unused route is `longer` than the best, `standby` if as short, or `waiting` to be installed.
-    """`chosen` if the route is in use; otherwise `standby`, `longer` or `waiting`."""
-    parts: list[str]  # Subnets, into which load balancing splits a prefix. Empty if the route is unused.
-    """The parts of the prefix for which this node uses the route."""
+    state: str
+    """`chosen` (in use), `longer` (than the best), `standby` (equally short) or `waiting` (to be installed)."""
+    parts: list[str]
+    """The subnets of the prefix for which this node uses the route. Load balancing splits a prefix among routes."""
     rule: str
     """The reason for the state, in words. It has nothing to do with the rules of the mesh."""
 
@@ -96,13 +99,13 @@ Step = TypedDict("Step", {"mesh": str, "from": str, "to": str, "rule": str})  # 
 class AttemptRow(TypedDict):
     endpoint: str
     by: str  # The protocol that tried the endpoint: `wireguard` or `gossip`.
-    result: str
+    result: str  # The outcome of the attempt.
     age: float | None
     """The seconds since the attempt."""
 
 
 class Trace(DnsName, PathFields):
-    destination: str
+    destination: str  # The address to which the packet is traced.
     name: str
     reached: bool
     steps: list[Step]
@@ -110,7 +113,7 @@ class Trace(DnsName, PathFields):
     endpoints: list[AttemptRow]
     """For a member: the endpoints that were tried."""
     addresses: list[str]
-    """The destination. For the name of a member or a device, its IPv4 address follows."""
+    """The address in `destination`. For the name of a member or a device, its IPv4 address follows."""
     notes: list[str]
     interface: NotRequired[str]
     """The interface to which the kernel sends the packets; empty if it refuses them. The field is missing if the kernel

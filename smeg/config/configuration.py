@@ -1,7 +1,7 @@
-"""Defines a node's configuration and its defaults, and parses it from YAML.
+"""Defines a node's configuration, its defaults, its reference table, and the hook and route policies that it implies.
 
-`parse` reports all errors in a file at once, each with its line. This module does no I/O: `defaults` gets the host
-name, the privileges and the environment as arguments.
+`parse` reads YAML, and reports all errors at once, each with its line. This module does no I/O: `defaults` gets the
+host name, the privileges and the environment as arguments.
 """
 
 from __future__ import annotations
@@ -177,6 +177,30 @@ def defaults(hostname: str, root: bool, environ: Mapping[str, str]) -> Config:
     return Config(state_dir, runtime_dir, label)
 
 
+_read_cached = lru_cache(maxsize=1)(read)
+"""A starting daemon parses the same text six times, and PyYAML is slow. Callers must not mutate the shared result."""
+
+
+def parse(text: str, source: str, base: Config | None = None) -> Config:
+    """Parse YAML `text`. `source` is the file name for error messages. Keys that the text does not set come from `base`
+    (default: root's defaults, with the name `node`).
+
+    Raises `LocalError` (`bad-configuration`) with one line for each error: `FILE:LINE: key: what; expected …`.
+    """
+    base = defaults("node", root=True, environ={}) if base is None else base
+    parsed = _read_cached(text)
+    config = replace(base, **parsed.values, meshes={**base.meshes, **parsed.meshes})
+    if config.state_dir == config.runtime_dir:
+        parsed = read(text)  # A private copy, because the next lines mutate it.
+        line = parsed.lines.get("runtimeDir") or parsed.lines.get("stateDir", 1)
+        parsed.add_mistake(line, "runtimeDir", "is the same folder as stateDir", "a separate folder")
+    if parsed.mistakes:
+        message = "\n".join(f"{source}:{line}: {mistake}" for line, mistake in sorted(parsed.mistakes))
+        hint = "correct these lines; `smeg-cli manual configuration` explains every key"
+        raise LocalError("bad-configuration", message, hint)
+    return config
+
+
 def default_text(key: Key) -> str:
     if key.default:
         return key.default
@@ -205,27 +229,3 @@ def markdown_table() -> str:
         default = f"{default_text(key)} {key.type.unit}".strip()
         lines.append(f"| {name} | {value} | {default} | {key.meaning} |")
     return "\n".join(lines) + "\n"
-
-
-_read_cached = lru_cache(maxsize=1)(read)
-"""A starting daemon parses the same text six times, and PyYAML is slow. Callers must not mutate the shared result."""
-
-
-def parse(text: str, source: str, base: Config | None = None) -> Config:
-    """Parse YAML `text`. `source` is the file name for error messages. Keys that the text does not set come from `base`
-    (default: root's defaults, with the name `node`).
-
-    Raises `LocalError` (`bad-configuration`) with one line for each error: `FILE:LINE: key: what; expected …`.
-    """
-    base = defaults("node", root=True, environ={}) if base is None else base
-    parsed = _read_cached(text)
-    config = replace(base, **parsed.values, meshes={**base.meshes, **parsed.meshes})
-    if config.state_dir == config.runtime_dir:
-        parsed = read(text)  # A private copy, because the next lines mutate it.
-        line = parsed.lines.get("runtimeDir") or parsed.lines.get("stateDir", 1)
-        parsed.add_mistake(line, "runtimeDir", "is the same folder as stateDir", "a separate folder")
-    if parsed.mistakes:
-        message = "\n".join(f"{source}:{line}: {mistake}" for line, mistake in sorted(parsed.mistakes))
-        hint = "correct these lines; `smeg-cli manual configuration` explains every key"
-        raise LocalError("bad-configuration", message, hint)
-    return config

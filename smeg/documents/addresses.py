@@ -1,4 +1,4 @@
-"""Derives the mesh id, the overlay prefix and the overlay addresses from public keys, so that nothing is assigned.
+"""Derives mesh ids, node ids, overlay prefixes and overlay addresses from public keys, so that nothing is assigned.
 
 The mesh id is the hash of the root public key. Overlay addresses are unique local addresses (RFC 4193). Their first 64
 bits come from a hash of the mesh id, and their last 64 bits from a hash of the WireGuard public key.
@@ -25,7 +25,6 @@ NODE_ID_LENGTH = 52
 
 
 def mesh_id(root: bytes) -> str:
-    """The mesh id for a root public key. It has 32 characters."""
     return base32(blake2b(root, digest_size=MESH_ID_BYTES, person=b"smeg-mesh-id").digest())
 
 
@@ -64,7 +63,7 @@ def id_prefix_matcher(text: str) -> Callable[[NodeKey], bool]:
 
 
 def lowest_key_with_id(beginning: str) -> bytes | None:
-    """The lowest key whose id begins with a text. None if no id can begin with it."""
+    """The lowest key whose id has this prefix, found by padding it with `A`, base32's zero. None if it is invalid."""
     try:
         return b32decode(f"{beginning.upper():A<{NODE_ID_LENGTH}}====")
     except ValueError:

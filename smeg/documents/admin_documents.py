@@ -1,4 +1,4 @@
-"""Signs the admin documents other than plain evictions. `removes.py` defines their types, and parses them.
+"""Signs the admin documents other than plain evictions, and checks two kinds of them. `removes.py` has their types.
 
 To *seal* is to serialise and sign. `by` is the signing admin's certificate, and `seed` its secret key. `at` is the Unix
 time of signing. `serial` orders a document's versions. A function that takes only one of the two uses it for both.
@@ -69,7 +69,7 @@ def seal_admin_change(
 def seal_admin_removal(
     mesh: str, about: AdminCertificate, by: Document, seed: Secret, serial: int, still_valid: Iterable[bytes]
 ) -> list[Document]:
-    """Remove an admin, in as many documents as `still_valid` needs: at most `MAX_PARTS`."""
+    """Remove an admin, in as many documents as `still_valid` needs. The caller keeps that within `MAX_PARTS`."""
     hashes = sorted(still_valid)
     chunks = [hashes[start : start + MAX_LIST_ENTRIES] for start in range(0, max(1, len(hashes)), MAX_LIST_ENTRIES)]
     return [
@@ -128,7 +128,7 @@ def seal_invite_revocation(
 def seal_expired_tokens(
     mesh: str, by: Document, seed: Secret, serial: int, before: int, in_use: Iterable[bytes], at: int
 ) -> Document:
-    """Of the invitations that expired before the time `before`, list those in use (at most `MAX_LIST_ENTRIES`)."""
+    """Retire the invitations that expired in one 90-day period, up to `before`, except those that are `in_use`."""
     subject = remove_keys.expired_tokens_subject(by.hash, period_ending_at(before))
     fields = per_admin_fields(subject, by, seed, serial=serial, at=at, listed=in_use)
     return seal(Kind.REMOVE, mesh, {"expired": before, **fields}, seed)

@@ -1,7 +1,7 @@
-"""Wraps libsodium for Ed25519 identities and X25519 keys (WireGuard, ZeroMQ's CURVE), and keeps secrets out of logs.
+"""Defines Ed25519 identities and X25519 keys (WireGuard, CURVE), their base32 and base64 forms, and sets of keys.
 
-See RFC 7748 and RFC 8032. libsodium rejects keys and points of small order, and malleated signatures. `check_ed25519`
-also checks public keys when a document is parsed.
+`Secret` keeps private keys out of logs. libsodium does the cryptography (RFC 7748, RFC 8032), and rejects points of
+small order and malleated signatures. `check_ed25519` also checks public keys when a document is parsed.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Signs and parses node records, in which each node describes itself, and defines `Member`.
+"""Signs and parses node records, in which each node describes itself, and defines `Member` and a `Route` via one.
 
 Only the node itself writes its record, and a sequence number (`counter`) orders the versions. Reading checks form and
 bounds, and `smeg/membership/document_store.py` decides whether a record is accepted.

@@ -4,7 +4,7 @@ Release 0.1 replicates only that map, which is keyed by node. So each derived ke
 not exist. Anybody can compute its secret key, but a node that uses one counts as evicted.
 
 A *subject* is the derived key that a document names in place of an evicted node. Such a document has the storage key
-`per_admin_key(subject, …)`. In all storage keys, `by` is the signing admin's public key.
+`per_admin_key(subject, …)`. There, and in every `…_key`, `by` is the signing admin's public key.
 """
 
 from __future__ import annotations
@@ -25,7 +25,6 @@ def per_admin_key(subject: NodeKey, invite: bytes, by: bytes) -> NodeKey:
 
 
 def invite_revocation_subject(invite: bytes) -> NodeKey:
-    """The subject for the revocation of the invitation with this hash."""
     return _derive_key("smeg-cancel", invite)
 
 
@@ -45,12 +44,12 @@ def setting_subject(setting: str, version: int, part: int) -> NodeKey:
 
 
 def confirmation_key(by: bytes, part: int) -> NodeKey:
-    """The storage key of a list of members that stay even if their invitations were used too often."""
+    """The storage key of list number `part` of the members that stay even if their invitations were overused."""
     return _derive_key("smeg-confirm", by + bytes([part]))
 
 
 def history_list_key(by: bytes, part: int) -> NodeKey:
-    """The storage key of a list of audit log entries."""
+    """The storage key of list number `part`, from 1 to `HISTORY_LISTS`, of an admin's audit log entries."""
     return _derive_key("smeg-history", by + bytes([part]))
 
 

@@ -50,7 +50,7 @@ def collect_facts(
         kernel_release=os.uname().release,
         root=os.geteuid() == 0,
         net_admin="NET_ADMIN" in own_capabilities(CAPABILITIES),
-        kernel_module=_module_state("wireguard"),
+        kernel_module=_kernel_module_state("wireguard"),
         program=find_program(config.wireguard_program),
         tun_error=_tun_error(),
         ipv6=ipv6_state() != "absent",
@@ -79,13 +79,12 @@ def _interfaces_with_any_of(addresses: Iterable[str]) -> tuple[str, ...]:
     return tuple(sorted(ipv4 | ipv6))
 
 
-def _module_state(name: str) -> Literal["loaded", "there"] | None:
-    """The state of a kernel module: "loaded", "there" (installed but not loaded), or None (missing)."""
+def _kernel_module_state(name: str) -> Literal["loaded", "installed"] | None:
     if Path("/sys/module", name).exists():
         return "loaded"
     folder = Path("/lib/modules", os.uname().release)
     listed = read_kernel_file(folder / "modules.dep") + read_kernel_file(folder / "modules.builtin")
-    return "there" if f"/{name}.ko" in listed else None
+    return "installed" if f"/{name}.ko" in listed else None
 
 
 def _tun_error() -> str | None:

@@ -300,7 +300,7 @@ def test_without_a_test_the_active_firewall_and_its_commands_are_named(test: Mes
 @given(
     st.fixed_dictionaries(
         {
-            "kernel_module": st.sampled_from(["loaded", "there", None]),
+            "kernel_module": st.sampled_from(["loaded", "installed", None]),
             "program": st.sampled_from(["/bin/wireguard-go", None]),
             "tun_error": st.sampled_from(["", "denied", None]),
             "ipv6": st.booleans(),

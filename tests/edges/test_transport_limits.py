@@ -16,7 +16,7 @@ import pytest
 import zmq
 
 from smeg.edges.gossip import connections
-from smeg.edges.gossip.connections import SECONDS_BETWEEN_FULL_SWEEPS, Connections
+from smeg.edges.gossip.connections import SECONDS_BETWEEN_BATCH_SWEEPS, Connections
 from smeg.edges.gossip.events import Connected
 from smeg.edges.gossip.frames import MAX_PAYLOAD_BYTES
 from smeg.edges.gossip.listener import PROBLEM_HOLD_SECONDS
@@ -114,14 +114,14 @@ def test_connections_are_measured_in_turn_and_first_after_a_message(outside: Out
 
 
 def test_each_member_of_a_crowd_has_its_turn_to_be_cut_for_a_message_without_end(outside: Outside, monkeypatch) -> None:
-    monkeypatch.setattr(connections, "MAX_MEMBERS_PER_SWEEP", 2)
+    monkeypatch.setattr(connections, "SWEEP_BATCH_SIZE", 2)
     server = outside.node(Limits(receive_queue=8, max_undelivered=0))
     last = members_of(server, outside, 6)[-1]
     for _ in range(3):
         last.send_multipart([bytes(60_000)] * 20)
     now, deadline = time.monotonic(), time.monotonic() + GENEROUS
     while not server.count("connections-cut") and time.monotonic() < deadline:
-        now += SECONDS_BETWEEN_FULL_SWEEPS / 2
+        now += SECONDS_BETWEEN_BATCH_SWEEPS / 2
         server.transport.act(Schedule(now))
     assert (server.count("connections-cut"), server.count("connections-in")) == (1, 5)
 

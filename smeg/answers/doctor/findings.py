@@ -103,7 +103,7 @@ class Facts(Struct, frozen=True):
     net_admin: bool
     """Whether this process may create network interfaces."""
     kernel_module: str | None
-    """The state of the WireGuard kernel module: `loaded`, `there` if it can be loaded, or None if it is missing."""
+    """The state of the WireGuard kernel module: `loaded`, `installed` but not loaded, or None if it is missing."""
     program: str | None
     """The path of the userspace WireGuard implementation. None if it is not installed."""
     tun_error: str | None

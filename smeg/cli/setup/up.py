@@ -133,7 +133,7 @@ def up(
     options = {"name": name, "role": role, "publicEndpoint": public_endpoint}
     config_values = {key: value for key, value in options.items() if value is not None}
     deadline = None if settings.timeout is None else time.monotonic() + settings.timeout
-    if was_down := settings.control_socket == SOCKET and is_down():
+    if was_down := (settings.control_socket == SOCKET and is_down()):
         # Imported late: it loads pyroute2, which is slow.
         from smeg.cli.setup.down import undo_down
 

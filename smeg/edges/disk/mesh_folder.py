@@ -91,17 +91,17 @@ class MeshFolder:
             contacts=description.contacts,
             root_seed=_read_key(self.path / "root.key", problems),
             admin_seed=_read_key(self.path / "admin.key", problems),
-            statics=description.statics,
+            statics=description.statics,  # The devices that this peer has added.
             profile=description.profile,
             planned=PlannedKey(planned, description.planned_overlap) if planned is not None else None,
             former=PreviousKey(former, *description.former) if former is not None else None,
-            worked=self._read_endpoints(),
+            worked=self._read_endpoints(),  # The endpoints at which WireGuard has responded.
             restored=description.restored,
             stale=description.stale,
             dead_since=description.dead_since,
             expired_devices=description.expired_devices,
             known_at=description.known_at,
-            witnessed_deaths=description.witnessed_deaths,
+            witnessed_deaths=description.witnessed_deaths,  # The members that this node itself saw fail.
             manifest=self._read_manifest(),
         )
 

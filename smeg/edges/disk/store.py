@@ -8,7 +8,7 @@ whether it was damaged.
 This module never parses a document, never deletes a key that might be the only authority over a mesh, and every write
 is durable when its method returns.
 
-    lock  identity.key  curve.key  last-host  state.db  ended.json
+    lock  identity.key  curve.key  state.db  ended.json  last-host (where the folder was last used, to detect clones)
     meshes/<mesh id>/{mesh.json, manifest.json, wireguard.key, admin.key, root.key}
 
 An upgrade that changes the database leaves the old one as `state.db.version-N` (`schema.py`).

@@ -1,4 +1,4 @@
-"""Tracks inbound TCP connections, and cuts (shuts down) abusive ones. It reads no messages.
+"""Watches inbound TCP connections through TCP_INFO, measures their RTTs, and cuts (shuts down) abusive ones.
 
 - Endless messages: libzmq limits frame size and queue length, but not the frames per message, so one message could
   exhaust memory unseen. A connection is cut if TCP_INFO counts far more bytes than libzmq has delivered.
@@ -6,7 +6,7 @@
 - Floods: at the connection limit, the oldest *silent* connection (one without a message yet) of the *source* (IPv4
   address or IPv6 /64) with the most is cut. So a flooder loses its own connections, and a new node has time to send.
 
-`curve` is a public CURVE key (ZeroMQ's transport key). A periodic sweep also answers key queries, which ask for ours.
+`curve` is a public CURVE key (ZeroMQ's). A *key query* asks for ours; libzmq cannot answer it, so the sweep does.
 """
 
 from __future__ import annotations
@@ -26,8 +26,8 @@ from smeg.model.tunnels.round_trip import RoundTrip
 from smeg.schedule import Schedule
 
 SECONDS_BETWEEN_NON_MEMBER_SWEEPS = 0.25
-SECONDS_BETWEEN_FULL_SWEEPS = 2.0
-MAX_MEMBERS_PER_SWEEP = 512
+SECONDS_BETWEEN_BATCH_SWEEPS = 2.0
+SWEEP_BATCH_SIZE = 512
 MAX_RTTS_PER_CALL = 128
 TIMER_SLACK = 0.6
 """Seconds by which periodic work may be deferred, so that it shares the Gossip actor's wake-up for a heartbeat."""
@@ -117,7 +117,7 @@ class Connections:
         self._silent = SilentConnections(limits.max_silent_per_address)
         self._max_undelivered = limits.max_undelivered + limits.receive_queue * MAX_PAYLOAD_BYTES
         self._limits = limits
-        self._non_members_swept_at = self._members_swept_at = -math.inf
+        self._non_members_swept_at = self._batch_swept_at = -math.inf
         self.key_answer: Callable[[], bytes] = lambda: b""
         """Builds the answer to a key query. The owner sets it once it knows its meshes."""
         self.cuts = 0
@@ -238,15 +238,15 @@ class Connections:
     def sweep(self, schedule: Schedule) -> None:
         """When due, answer key queries, and cut connections that buffer too much or exceed the non-member timeout."""
         now = schedule.now
-        if self._open and schedule.is_due(self._members_swept_at + SECONDS_BETWEEN_FULL_SWEEPS, TIMER_SLACK):
-            self._members_swept_at = now
-            members = self._take_next_to_sweep()
+        if self._open and schedule.is_due(self._batch_swept_at + SECONDS_BETWEEN_BATCH_SWEEPS, TIMER_SLACK):
+            self._batch_swept_at = now
+            batch = self._take_next_batch()
         elif self._non_members and schedule.is_due(self._non_members_swept_at + SECONDS_BETWEEN_NON_MEMBER_SWEEPS):
-            members = []
+            batch = []
         else:
             return
         self._non_members_swept_at = now
-        for descriptor in self._non_members.union(members):
+        for descriptor in self._non_members.union(batch):
             self._sweep_connection(descriptor, now)
 
     def _sweep_connection(self, descriptor: int, now: float) -> None:
@@ -268,10 +268,10 @@ class Connections:
         if is_buffering or is_expired:
             self.cut(descriptor)
 
-    def _take_next_to_sweep(self) -> list[int]:
+    def _take_next_batch(self) -> list[int]:
         waiting = self._to_sweep or list(self._open)
-        self._to_sweep = waiting[MAX_MEMBERS_PER_SWEEP:]
-        return [descriptor for descriptor in waiting[:MAX_MEMBERS_PER_SWEEP] if descriptor in self._open]
+        self._to_sweep = waiting[SWEEP_BATCH_SIZE:]
+        return [descriptor for descriptor in waiting[:SWEEP_BATCH_SIZE] if descriptor in self._open]
 
     def _non_member_timeout(self, connection: _Connection, rtt: RoundTrip) -> float:
         """The maximum age in seconds. Before the first message, it is only the time for a handshake."""

@@ -3,7 +3,7 @@
 Each attempt is one `connect` of a shared ROUTER socket, under a new routing id. It sends a hello, and the connection is
 *established* once the hello is answered. libzmq's own reconnection is disabled by a very long interval, because it has
 no jitter and cannot move on to another endpoint. A *target* is a node that is dialled, and `curve` is its public CURVE
-key (ZeroMQ's transport key).
+key (ZeroMQ's transport key). Only the constructor's `curve` is this node's own secret key.
 """
 
 from __future__ import annotations

@@ -27,7 +27,7 @@ class Attempt(Struct):
     connect_timeout: float = 0.0
     """The TCP connect timeout in seconds."""
     is_redial: bool = False
-    """A redial is an extra attempt. It changes neither the order of the endpoints nor the backoff."""
+    """An attempt outside the rotation of the endpoints. It changes neither their order nor the backoff."""
     has_started: bool = False
     """Whether the socket monitor has reported the start of this attempt."""
     failed_at: float | None = None

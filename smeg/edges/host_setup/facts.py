@@ -64,7 +64,7 @@ def read_facts(ip: RouteSocket, networks: Collection[Network] = ()) -> HostFacts
         user=os.geteuid(),
         foreign_rules={family: _summarize(ip.foreign_rules(family), default_like, family) for family in (4, 6)},
         mesh_ipv6=tuple((index, each.ip) for index, each in on_mesh_links if isinstance(each, IPv6Interface)),
-        outside_ipv6=outside_ipv6(),
+        outside_ipv6=outside_ipv6(),  # The host's routable IPv6 addresses outside the meshes.
         ipv6_tables=frozenset(route.table for route in ip.routes(6) if route.index in mesh_indexes.values()),
         container_bridges={indexes[link.name]: link.name for link in links if link.is_for_containers},
     )
@@ -74,7 +74,7 @@ def _underlay_link(name: str, addresses: list[_Address], defaults: list[ListedRo
     """None for an interface that is unused, is loopback or smegmesh's own, or has a name that `nft` cannot quote."""
     default_families = frozenset(route.prefix.version for route in defaults if route.interface == name)
     is_in_use = bool(addresses or default_families)
-    is_internal = name in ("lo", SINK_INTERFACE) or name.startswith(MESH_PREFIX)
+    is_internal = name in ("lo", SINK_INTERFACE) or name.startswith(MESH_PREFIX)  # The sink is our dummy interface.
     if not is_in_use or is_internal or not is_quotable(name):
         return None
     # A bridge with a default route is an uplink, whatever its ports look like.
