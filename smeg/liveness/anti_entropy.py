@@ -1,6 +1,6 @@
 """Compares the two digests in a heartbeat with this node's own, and triggers a repair if one stays different.
 
-One digest (`root`) covers the replica of the membership documents, which the Membership actor repairs. The other
+One is the Merkle `root` of the replica of the membership documents, which the Membership actor repairs. The other
 (`states`) covers the members that are reported dead, which `Dissemination` repairs. A mismatch may last longer if
 either node has lag (a processing delay). A token bucket, the work budget, limits all repairs together.
 """
@@ -63,33 +63,33 @@ class AntiEntropy:
         self._recipients = recipients
         self._dissemination = dissemination
         self.replica_digest = EMPTY_ROOT
-        self._root_changed_at = 0.0
-        self._root_mismatches = Mismatches()
+        self._replica_changed_at = 0.0
+        self._replica_mismatches = Mismatches()
         self._state_mismatches = Mismatches()
         self._unmonitored_limits = TokenBuckets(1 / REPAIR_INTERVAL, burst=1.0, total=None, most=MAX_UNMONITORED)
         self._stray_limits = TokenBuckets(1 / STRAY_CLIENT_INTERVAL, burst=1.0, total=None, most=MAX_UNMONITORED)
 
-    def set_root(self, root: bytes, now: float) -> None:
+    def set_replica_digest(self, root: bytes, now: float) -> None:
         self.replica_digest = root
-        self._root_changed_at = now
+        self._replica_changed_at = now
 
-    def update(self) -> None:
+    def forget_unmonitored(self) -> None:
         """Forget the members that this node no longer monitors (gets heartbeats from)."""
-        self._root_mismatches.keep_only(self._probes.monitored)
+        self._replica_mismatches.keep_only(self._probes.monitored)
         self._state_mismatches.keep_only(self._probes.monitored)
 
     def compare(self, sender: NodeKey, beat: HeartbeatMessage, own_lag: float, now: float) -> list[Message]:
         """Compare the digests in a heartbeat. Call this before the heartbeat is recorded as a sign of life."""
         wait = repair_delay(own_lag, beat.lag)
-        same_root, same_states = beat.root == self.replica_digest, beat.states == self._states.digest
+        same_replica, same_states = beat.root == self.replica_digest, beat.states == self._states.digest
         if sender in self._probes.monitored:
-            repair_root = self._root_mismatches.record_comparison(sender, same_root, wait, now)
+            repair_replica = self._replica_mismatches.record_comparison(sender, same_replica, wait, now)
             states_wait = 0.0 if self._is_new_client(sender, beat) else wait
             repair_states = self._state_mismatches.record_comparison(sender, same_states, states_wait, now)
         elif sender in self._recipients.members:
             # The sender believes that this node monitors it, so it has missed some joins or failures.
-            misses_documents = not same_root and now > self._root_changed_at + wait
-            repair_root = misses_documents and self._unmonitored_limits.take(sender, now)
+            misses_documents = not same_replica and now > self._replica_changed_at + wait
+            repair_replica = misses_documents and self._unmonitored_limits.take(sender, now)
             misses_reports = not same_states and self._recipients.is_stray_client(sender)
             repair_states = misses_reports and self._stray_limits.take(sender, now)
         else:
@@ -98,7 +98,7 @@ class AntiEntropy:
         out: list[Message] = []
         if repair_states and self._recipients.try_spend_on(sender, self._dissemination.repair_cost, now):
             out += self._dissemination.repair(sender)
-        if repair_root and self._recipients.try_spend_on(sender, Cost.REPAIR, now):
+        if repair_replica and self._recipients.try_spend_on(sender, Cost.REPAIR, now):
             out.append(m.DigestDiffers(self._recipients.mesh, sender))
         return out
 
@@ -110,10 +110,10 @@ class AntiEntropy:
     def report(self, now: float) -> list[Message]:
         """Report which of the live monitored members have the same replica."""
         online = frozenset(key for key in self._probes.monitored if key not in self._states.offline)
-        agreeing = frozenset(key for key in online if self._has_same_root(key, now))
+        agreeing = frozenset(key for key in online if self._has_same_replica(key, now))
         return [m.ReplicasCompared(self._recipients.mesh, self.replica_digest, agreeing, online - agreeing)]
 
-    def _has_same_root(self, key: NodeKey, now: float) -> bool:
+    def _has_same_replica(self, key: NodeKey, now: float) -> bool:
         # Over a metered link the next heartbeat may take a minute, so an older one counts.
-        is_current = self._root_changed_at < self._probes.monitored[key].last_seen <= now
-        return (is_current or self._probes.is_metered(key)) and key not in self._root_mismatches
+        is_current = self._replica_changed_at < self._probes.monitored[key].last_seen <= now
+        return (is_current or self._probes.is_metered(key)) and key not in self._replica_mismatches

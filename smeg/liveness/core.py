@@ -122,10 +122,10 @@ class Heartbeat(Scheduled):
             case m.MembersChanged():
                 self._set_members(message, now)
                 return [] if message.initial_sync.is_awaited else self._hiding.documents_complete(now)
-            case m.RttsMeasured():
+            case m.RttsMeasured():  # A slow link adds a margin to its member's timeout.
                 self._probes.margin.set_rtts(message.members, message.least)
             case m.DigestChanged():
-                self._anti_entropy.set_root(message.root, now)
+                self._anti_entropy.set_replica_digest(message.root, now)
             case m.HostProbeAnswered():
                 self._detector.host_answered(message.member, now)
             case m.SleptOrMoved():
@@ -158,7 +158,7 @@ class Heartbeat(Scheduled):
                 out = [message for sender in senders for message in self._receive(sender, payload, arrived_at, now)]
         except RemoteError:
             return []
-        out += [message for sender in senders[:ASKED_MEMBERS] for message in self._hiding.ask(sender, now)]
+        out += [message for sender in senders[:ASKED_MEMBERS] for message in self._hiding.ask_for_pruned(sender, now)]
         return out + self._reports.member_heard(now)
 
     def _receive(self, sender: NodeKey, payload: bytes, arrived_at: float, now: float) -> list[Message]:
@@ -213,8 +213,8 @@ class Heartbeat(Scheduled):
         out = self._dissemination.ask_to_refute(sender, now) if sender in self._states.offline else []
         is_metered, is_outdated = self._recipients.is_metered_client(sender), beat.states != self._states.digest
         if is_metered and is_outdated and self._recipients.try_spend_on(sender, Cost.HISTORY, now):
-            # A client on a metered link gets no other answers to epochs, and would not learn that a member is back.
-            out.append(self._epochs.send_history(sender))
+            # Only this history of answers to epochs tells a client on a metered link that a member is back.
+            out.append(self._epochs.send_recent_answers(sender))
         is_stray = self._recipients.is_stray_client(sender)
         if is_metered or (is_stray and self._recipients.try_spend_on(sender, Cost.PING, now)):
             # Metered clients and those of other peers (strays) get no regular heartbeats. This tells them the epoch.
@@ -236,7 +236,7 @@ class Heartbeat(Scheduled):
         # releases keep the members on that list that an admin has removed with `forget`.
         forgotten = () if members.all_support_forgetting else message.forgotten
         self._states.set_forgotten(forgotten)
-        self._roll_call.set_members(ranks.change([*message.expired, *forgotten], ()), ranks)
+        self._roll_call.set_members(ranks.change(added=[*message.expired, *forgotten], removed=()), ranks)
         if ranks is before.ranks:
             return
         moves = ranks.since(before.ranks)
@@ -274,7 +274,7 @@ class Heartbeat(Scheduled):
         self._recipients.update()
         if self._recipients.is_metered and self._recipients.observers != observers:
             self._beats.next_at = now
-        self._anti_entropy.update()
+        self._anti_entropy.forget_unmonitored()
         self._dissemination.note_states_changed(now)
         self._leadership.update(now)
         new_neighbours = [key for key in self._recipients.neighbours if key not in neighbours] if neighbours else []
@@ -310,7 +310,7 @@ class Heartbeat(Scheduled):
             out += self._run_heartbeat_timer(schedule)
             out += self._search_for_contacts(schedule)
         out += self._epochs.act(schedule, self._hiding.hidden)
-        out += self._hiding.dial(schedule)
+        out += self._hiding.dial_hidden_peer(schedule)
         out += self._dissemination.act(schedule)
         out += self._reports.report_isolation(self._reachability(), schedule)
         out += self._update_recipients(schedule)

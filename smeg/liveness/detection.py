@@ -7,7 +7,7 @@ from msgspec import Struct
 
 class DetectionConfig(Struct, frozen=True):
     interval: float = 5.0
-    """The time between two epochs, the rounds of the mesh-wide roll call (`roll_call.py`)."""
+    """The time between two epochs: the rounds of the *roll call*, a liveness check that every member answers."""
     suspect_after: float = 3.0
     """The shortest silence after which a member is suspected."""
     restart_grace: float = 30.0

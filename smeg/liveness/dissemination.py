@@ -2,7 +2,8 @@
 
 A new update is merged into `member_states`, and forwarded to the neighbours. One that says down or dead is a *report*,
 which `flap_damping` may delay. Each update carries the epoch: the current round of the *roll call*, a periodic liveness
-check that every member answers. An answer to a later epoch also refutes a report.
+check that every member answers. An answer to a later epoch also refutes a report. A node that has just started may not
+know a member's incarnation, so it repeats its early reports once it does. A `repair` resends all reports to one member.
 """
 
 from __future__ import annotations
@@ -29,7 +30,7 @@ RECENT_FOR = 2.0
 PARTITION_THRESHOLD = 8
 """If more members than this are offline, the cause is probably a partition."""
 REPORTS_PER_UNIT = 4
-"""So many reports in an anti-entropy repair cost one unit of the work budget, up to half of its `RESERVE` for peers."""
+"""A token bucket (`work_budget`) limits anti-entropy repairs. A repair takes one more token for this many reports."""
 
 
 class Dissemination:
@@ -55,7 +56,7 @@ class Dissemination:
         self._early_reports: dict[NodeKey, StateUpdate] = {}
         """This node's own reports from its first epochs, in which it may not know the members' incarnations."""
         self._damping = FlapDamping()
-        self.alarm = FalseDeathAlarm()
+        self.alarm = FalseDeathAlarm()  # Warns if one member keeps reporting this node dead.
 
     def begin(self, now: float) -> None:
         self._startup_until = now + SILENT_EPOCHS * self._roll_call.interval
@@ -142,7 +143,7 @@ class Dissemination:
     def _apply(self, update: StateUpdate, source: NodeKey | None, now: float) -> None:
         if self._states.merge(update, now, outdated=self._is_outdated(update)):
             if update.state is MemberState.ALIVE:
-                # The member could not answer the epochs in which it was dead.
+                # The member could not answer the epochs in which it was dead, so they do not count as missed.
                 self._roll_call.exempt(update.member)
                 self._damping.note_alive(update.member, now)
             self._enqueue(update, source, now)
@@ -180,7 +181,7 @@ class Dissemination:
         if not self._recipients.try_reserve_reply(member, now):
             return []
         report = self._states.failure_reports.get(member)
-        return [*self._send([member], [] if report is None else [report]), self._epochs.send_history(member)]
+        return [*self._send([member], [] if report is None else [report]), self._epochs.send_recent_answers(member)]
 
     def _enqueue(self, update: StateUpdate, source: NodeKey | None, now: float) -> None:
         self._queue[update.member] = (update, source)
@@ -223,12 +224,13 @@ class Dissemination:
 
     @property
     def repair_cost(self) -> float:
+        """The tokens for one `repair`. The cap fits in the `RESERVE`, the tokens that are kept for work with peers."""
         return Cost.REPAIR + min(len(self._states.failure_reports) / REPORTS_PER_UNIT, RESERVE / 2)
 
     def repair(self, to: NodeKey) -> list[Message]:
         """Send all failure reports and recent answers to a member that disagrees on who is dead."""
         reports = [*self._states.failure_reports.values(), *self._states.reports_of_forgotten.values()]
-        return [*self._send([to], reports), self._epochs.send_history(to)]
+        return [*self._send([to], reports), self._epochs.send_recent_answers(to)]
 
     def _send(self, to: Sequence[NodeKey], updates: list[StateUpdate]) -> list[Message]:
         payloads = chunks(PayloadKind.STATE_UPDATES, (update.raw for update in updates))

@@ -1,10 +1,11 @@
 """Runs the roll call, a mesh-wide liveness check: gossips each round (epoch) and its answers, and finds who is absent.
 
 1. A peer that learns of a new epoch answers it, also on behalf of its live clients, and floods it at once.
-2. It collects answers for a short time, and forwards them to two peers. Clients get them with the next epoch.
-3. If answers of live members are missing, it requests them from two peers.
+2. It batches answers, and forwards them to two *partners* (peers it is in touch with). Clients get them an epoch later.
+3. If answers of live members are missing, it requests them from two partners.
 4. When the answer window is over, `pruning` prunes the members that have missed three epochs in a row.
 5. Every two seconds a few nodes send each offline peer the newest epoch, so that it can answer and come back.
+6. If no new epoch comes, a node announces its newest one to a neighbour, which replies if it knows a later one.
 
 A client sends its peers only the answers that their messages lack. That is usually nothing, but it connects two peers
 that cannot reach each other. A heartbeat also counts as an answer, because a live member's answer may be late.
@@ -34,7 +35,7 @@ RECONNECT_EVERY = 2.0
 RECONNECTING_NODES = 8
 """Nodes that try to reach each offline peer, on average. Otherwise thousands would dial a host that is switched off."""
 TO_CLIENTS_AFTER = 0.8
-"""The fraction of the answer window after which clients get them."""
+"""The fraction of the answer window after which clients get the answers, if the next epoch would be too late."""
 FETCH_AFTER = 0.4
 """The fraction of the answer window after which missing answers are requested."""
 FETCH_EVERY = 0.3
@@ -65,17 +66,17 @@ class Epochs:
         self._random = random
         self._unforwarded_epochs: set[int] = set()
         self._forward_at: float | None = None
-        self._forward_to_all = False
-        self._to_clients_at: float | None = None
-        self._fetch_at: float | None = None
+        self._next_batch_goes_to_all = False
+        self._clients_due_at: float | None = None
+        self._request_missing_at: float | None = None
         self._has_requested_answers = False
-        self._announce_at: float | None = None
+        self._announce_epoch_at: float | None = None
         self._reconnect_at: float | None = None
         self._cached_offline_bits = 0
         self._cached_for: tuple[int, Ranks] | None = None
 
     def begin(self, now: float) -> None:
-        self._announce_at = now + self._random.uniform(0, self._roll_call.interval)
+        self._announce_epoch_at = now + self._random.uniform(0, self._roll_call.interval)
 
     def receive(self, sender: NodeKey, items: list[bytes], now: float) -> list[Message]:
         """Merge the answers that another member has collected. Raises `RemoteError`."""
@@ -88,7 +89,7 @@ class Epochs:
         new_answers = self._roll_call.merge(member_list_hash, answers) + self._roll_call.add_answer(sender, epoch)
         self._note_new_answers(new_answers, sender, now)
         if is_behind and self._recipients.try_reserve_reply(sender, now):
-            return [*out, self.send_history(sender)]
+            return [*out, self.send_recent_answers(sender)]
         if answers:
             fills_gaps_of_sender = not self._forwards(sender) and not self._recipients.is_metered
             must_reply = fills_gaps_of_sender and self._roll_call.is_incomplete(epoch, member_list_hash, answers)
@@ -132,8 +133,8 @@ class Epochs:
         # Epochs are further apart in an idle mesh. Look ahead, because it may become idle before the next one.
         until_next_epoch = self._leadership.epoch_interval(now + 2 * interval)
         if self._has_heartbeats:
-            self._announce_at = now + until_next_epoch + interval
-        self._fetch_at, self._has_requested_answers = now + FETCH_AFTER * self._roll_call.window, False
+            self._announce_epoch_at = now + until_next_epoch + interval
+        self._request_missing_at, self._has_requested_answers = now + FETCH_AFTER * self._roll_call.window, False
         if self._forwards(source):
             self._forward_soon(epoch, now)
             out += self._send(recipients.flood_targets(), {epoch}) + self._send_to_clients()
@@ -162,7 +163,7 @@ class Epochs:
 
     def _send_to_clients_at(self, time: float) -> None:
         if self._recipients.roll_call_clients():
-            self._to_clients_at = min(time, self._to_clients_at or time)
+            self._clients_due_at = min(time, self._clients_due_at or time)
 
     def _revive(self, epoch: int, bits: int) -> None:
         """Bring the offline members among those that have answered an epoch back online."""
@@ -171,7 +172,7 @@ class Epochs:
                 # The answer may be old, and the member may not have had time for later epochs. Excuse it from them.
                 self._roll_call.exempt(key)
                 # A partition may be ending, and everybody should learn that soon.
-                self._forward_to_all = True
+                self._next_batch_goes_to_all = True
 
     def _offline_bits(self) -> int:
         inputs = (self._states.version, self._roll_call.ranks)
@@ -187,13 +188,13 @@ class Epochs:
         out = self.enter(self._roll_call.epoch + 1, self._own, now) if self._leadership.poll_epoch_due(schedule) else []
         if schedule.is_due(self._forward_at):
             out += self._forward_batch(now)
-        if schedule.is_due(self._to_clients_at):
-            self._to_clients_at = None
+        if schedule.is_due(self._clients_due_at):
+            self._clients_due_at = None
             out += self._send_to_clients()
-        if schedule.is_due(self._fetch_at):
+        if schedule.is_due(self._request_missing_at):
             out += self._request_missing(now)
-        if schedule.is_due(self._announce_at):
-            out += self._announce(now)
+        if schedule.is_due(self._announce_epoch_at):
+            out += self._announce_epoch(now)
         if schedule.is_due(self._roll_call.next_check_at()):
             self._prune_absent(now)
         return out + self._reconnect(schedule, hidden)
@@ -215,9 +216,9 @@ class Epochs:
         epochs, self._unforwarded_epochs = self._unforwarded_epochs, set()
         self._forward_at = None
         to = self._recipients.roll_call_partners()
-        if not self._forward_to_all:
+        if not self._next_batch_goes_to_all:
             return self._send(self._sample(to), epochs)
-        self._forward_to_all = False
+        self._next_batch_goes_to_all = False
         self._send_to_clients_at(now + self._recipients.flood_pause)
         return self._send(to, epochs)
 
@@ -225,20 +226,20 @@ class Epochs:
         """Request the missing answers of live members, as long as they would still come in time."""
         roll_call = self._roll_call
         if not (self._missing_twice() or self._leadership.awaits_leader()):
-            self._fetch_at = None
+            self._request_missing_at = None
             return []
         again = now + FETCH_EVERY * roll_call.window
-        self._fetch_at = again if again < roll_call.answers_due_at() else None
+        self._request_missing_at = again if again < roll_call.answers_due_at() else None
         # Some of an isolated client's candidates may be gone, and a bad random pick must not get the leader pruned.
         asks_all = self._has_requested_answers and not self._recipients.is_peer and self._leadership.awaits_leader()
         self._has_requested_answers = True
         candidates = self._recipients.roll_call_partners()
         return self._recipients.send_all(candidates if asks_all else self._sample(candidates), roll_call.request())
 
-    def _announce(self, now: float) -> list[Message]:
+    def _announce_epoch(self, now: float) -> list[Message]:
         """No epoch has come. Send the newest one to a random neighbour, which replies if it knows a later one. This
         also connects a client to its peers, so that the roll call does not depend on heartbeats."""
-        self._announce_at = now + self._leadership.epoch_interval(now)
+        self._announce_epoch_at = now + self._leadership.epoch_interval(now)
         neighbours = self._recipients.without_metered(self._recipients.neighbours)
         return self._send([self._random.choice(neighbours)], {self._roll_call.epoch}) if neighbours else []
 
@@ -257,12 +258,12 @@ class Epochs:
         live_nodes = len(members) - len(offline)
         if not peers or self._random.random() * live_nodes >= RECONNECTING_NODES * len(peers):
             return []
-        return [self.send_history(self._random.choice(peers))]
+        return [self.send_recent_answers(self._random.choice(peers))]
 
     def _sample(self, candidates: list[NodeKey]) -> list[NodeKey]:
         return self._random.sample(candidates, min(FAN_OUT, len(candidates)))
 
-    def send_history(self, to: NodeKey) -> m.SendMember:
+    def send_recent_answers(self, to: NodeKey) -> m.SendMember:
         """Send the answers to all remembered epochs to a member that was away."""
         return self._recipients.send(to, self._roll_call.history())
 

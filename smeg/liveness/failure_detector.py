@@ -231,10 +231,10 @@ class FailureDetector:
 
     def announce_restart(self) -> list[Message]:
         """Announce that this daemon goes down while its host stays up, which others cannot test if it is behind NAT.
-        A peer also tells the clients that it keeps up to date, because they monitor it like its observers do."""
+        A peer also tells the clients to which it forwards the periodic liveness check (roll call): they monitor it."""
         payload = pack(PayloadKind.SUSPECT, [self._own, bytes([MemberState.DAEMON_DOWN])])
-        observers, clients = self._recipients.for_heartbeats(is_quiet=False), self._recipients.roll_call_clients()
-        return self._recipients.send_all([*observers, *clients], payload)
+        all_observers = self._recipients.for_heartbeats(is_quiet=False)
+        return self._recipients.send_all([*all_observers, *self._recipients.roll_call_clients()], payload)
 
     def _suspect_once(self, suspicion: Suspicion, now: float) -> list[Message]:
         return [] if suspicion in self._suspicions.own else self._suspect(suspicion, now)

@@ -2,7 +2,7 @@
 
 Like pruning, hiding is a local decision, and nothing is signed for it. Hidden members are left out of
 `MembersChanged.members`, so they get no DNS name and no tunnel. Only gossip still knows them, so a hidden member comes
-back like any pruned one: by answering an epoch, a round of the mesh-wide roll call.
+back like any pruned one: by answering an epoch, a round of the mesh-wide roll call. So hidden peers are dialled.
 
 A node that has just started would show hidden members for another `hideAfter`, and pick neighbours among them. So it
 asks a few live members which ephemeral members they have pruned, and for how long (`PRUNED_EPHEMERALS`). It prunes
@@ -57,7 +57,7 @@ class HiddenMembers:
     ) -> None:
         self._own = own
         self._hide_after = hide_after
-        self._pruned_before_start = dead_for
+        self._dead_for = dead_for
         self._roll_call = roll_call
         self._states = states
         self._recipients = recipients
@@ -81,13 +81,13 @@ class HiddenMembers:
         self._pruned_since = since
         self._hide_at = min((at for at in hide_times.values() if at > now), default=None)
         hidden = frozenset(key for key, at in hide_times.items() if at <= now)
-        if hidden != self.hidden:
+        if hidden != self.hidden:  # An equal set keeps its identity, so that receivers can compare it cheaply.
             self.hidden = hidden
 
     def is_update_due(self, schedule: Schedule) -> bool:
         return schedule.is_due(self._hide_at)
 
-    def dial(self, schedule: Schedule) -> list[Message]:
+    def dial_hidden_peer(self, schedule: Schedule) -> list[Message]:
         """Send a random hidden peer the newest epoch. After a long partition, each side may have hidden the other."""
         if not self.hidden:
             self._dial_at = None
@@ -98,8 +98,8 @@ class HiddenMembers:
         self._dial_at = schedule.now + DIAL_INTERVAL_SECONDS
         members = self._recipients.members
         peers = [key for key in self._pruned_since if key in self.hidden and members.rings.is_peer(key)]
-        online, wanted_dials = len(members) - len(self._states.offline), DIALLING_NODES * len(peers)
-        is_own_turn = not self._recipients.is_metered and self._random.random() * online < wanted_dials and bool(peers)
+        probability = DIALLING_NODES * len(peers) / max(len(members) - len(self._states.offline), 1)
+        is_own_turn = not self._recipients.is_metered and self._random.random() < probability
         return [self._recipients.send(self._random.choice(peers), self._roll_call.history())] if is_own_turn else []
 
     def documents_complete(self, now: float) -> list[Message]:
@@ -110,12 +110,12 @@ class HiddenMembers:
         self._has_documents = True
         if any(member.is_ephemeral for member in self._recipients.members.table.values()):
             self._asking_until = now + ASKING_SECONDS
-        self._prune_listed(self._pruned_before_start, now)
+        self._prune_listed(self._dead_for, now)
         # A node that has just joined has not heard from anybody else yet.
         admitter = own.certified.countersigner
-        return self.ask(admitter, now) if admitter is not None else []
+        return self.ask_for_pruned(admitter, now) if admitter is not None else []
 
-    def ask(self, key: NodeKey, now: float) -> list[Message]:
+    def ask_for_pruned(self, key: NodeKey, now: float) -> list[Message]:
         """Ask a member that is probably alive for its pruned ephemeral members, unless enough members were asked."""
         if now >= self._asking_until or len(self._asked) >= ASKED_MEMBERS:
             return []
@@ -138,11 +138,11 @@ class HiddenMembers:
         entries = (_ENTRY.pack(key, int(now - since)) for key, since in self._pruned_since.items())
         return [self._recipients.send(sender, payload) for payload in chunks(PayloadKind.PRUNED_EPHEMERALS, entries)]
 
-    def _prune_listed(self, pruned_for: Mapping[bytes, float], now: float) -> None:
+    def _prune_listed(self, dead_for: Mapping[bytes, float], now: float) -> None:
         members, last_missed = self._recipients.members, self._roll_call.epoch - 1
-        listed = [key for key in members if key[:PREFIX_BYTES] in pruned_for] if pruned_for else []
+        listed = [key for key in members if key[:PREFIX_BYTES] in dead_for] if dead_for else []
         for key in listed:
             if key != self._own and members[key].is_ephemeral and not self._roll_call.answered_after(key, last_missed):
                 self._states.prune(key, last_missed, now)
-                since = now - min(pruned_for[key[:PREFIX_BYTES]], self._hide_after)
+                since = now - min(dead_for[key[:PREFIX_BYTES]], self._hide_after)
                 self._pruned_since[key] = min(since, self._pruned_since.get(key, now))

@@ -1,4 +1,4 @@
-"""Determines the leader, and decides when this node starts an epoch: a round of the mesh-wide roll call.
+"""Determines the leader, and when to start an epoch: a round of the *roll call*, a mesh-wide liveness check.
 
 - The leader is the live peer with the lowest key. It starts an epoch every interval, and has no other power.
 - While the mesh is *idle* (no member changes its state), epochs are further apart, because heartbeats detect failures.

@@ -88,8 +88,7 @@ class MonitoredLinks:
         self._histories: OrderedDict[bytes, _History] = OrderedDict()
 
     def set_monitored(self, message: m.MonitoredMembers) -> set[bytes]:
-        """Set the monitored members of one mesh. Returns the CURVE keys of those that are no longer monitored. The last
-        message counts, whatever its version, because a restarted actor counts from one again."""
+        """Set the monitored members of one mesh. Returns the CURVE keys of those that are no longer monitored."""
         before = self._monitored.get(message.mesh, frozenset())
         self._monitored[message.mesh] = frozenset(message.members)
         self._drop_unmonitored()

@@ -3,8 +3,8 @@
 Each round of the roll call is an *epoch*. Its answers are a bitmap over a sorted list of member keys, in which a
 member's index is its *rank*. A hash (`tag`) identifies the list. Bitmaps are merged with OR, so answers may arrive in
 any order and over any path. The list includes members whose certificates have expired: otherwise nodes with different
-clocks would have different lists, and could not read each other's answers. `epochs.py` sends them, in a
-payload that is called a *refresh*.
+clocks would have different lists, and could not read each other's answers. `epochs.py` sends the bitmaps in `REFRESH`
+payloads, which are encoded here because a bitmap has a meaning only together with its list.
 """
 
 from __future__ import annotations
@@ -147,6 +147,12 @@ class RollCall:
                 missing &= ~(each.answered | each.exempt)
         return missing
 
+    def missing_twice(self) -> int:
+        """The members that have answered neither the newest epoch nor the one before it, as bits by rank."""
+        if (before := self._epochs.get(self.epoch - 1)) is None:
+            return 0
+        return self._expected_bits & ~(before.answered | before.exempt | self._epochs[self.epoch].answered)
+
     def were_answered(self, epochs: range) -> bool:
         """Whether this node has read the answers of other members to each of these epochs. The first message about an
         epoch has only early answers, so one about a later epoch must have followed."""
@@ -214,12 +220,6 @@ class RollCall:
     def request(self) -> bytes:
         """The payload that asks for answers: it contains none."""
         return self.message(())
-
-    def missing_twice(self) -> int:
-        """The members that have answered neither the newest epoch nor the one before it, as bits by rank."""
-        if (before := self._epochs.get(self.epoch - 1)) is None:
-            return 0
-        return self._expected_bits & ~(before.answered | before.exempt | self._epochs[self.epoch].answered)
 
     def history(self) -> bytes:
         """The payload with all answers that are remembered."""
