@@ -3,6 +3,8 @@
 Each pair of members has an end-to-end WireGuard tunnel. Where there is no direct path, a relay forwards its encrypted
 packets. All nodes derive the same relay and standby relay for a client from the members and their liveness
 (`relays.py`). A *detour* is an agreed path between two peers through a third one. Older relays have to decrypt.
+The resulting `Hops` has this node's WireGuard peers (`neighbours`), the far end of the tunnel that encrypts the packets
+to each member (`to`), and the relay of each tunnel that needs one (`relayed`).
 """
 
 from __future__ import annotations
@@ -39,14 +41,14 @@ class DerivedPaths:
         self._pruned = pruned
         self._agreed = agreed
         self._silent = silent
-        self._direct_or_probed = {key for key in hole_punched if key in members}
+        self._hole_punched = {key for key in hole_punched if key in members}
         self._direct = {key for key, hop in agreed.items() if key == hop and key in members}
-        self._probed = self._direct_or_probed - self._direct
+        self._probed = self._hole_punched - self._direct
         self.relays = Relays(members, pruned, down)
         self.own_relays = self.relays.of(own) if own.role is Role.CLIENT else None
         """None on a peer, and while no peer is alive."""
-        indirect = ((key, hop) for key, hop in agreed.items() if key != hop) if own.role is not Role.CLIENT else ()
-        detours = {key: hop for key, hop in indirect if self._gets_packets(key) and self._gets_packets(hop)}
+        indirect = () if own.role is Role.CLIENT else ((key, hop) for key, hop in agreed.items() if key != hop)
+        detours = {key: hop for key, hop in indirect if self._is_reachable(key) and self._is_reachable(hop)}
         self._decrypting_detours = {key: hop for key, hop in detours.items() if hop in members.decrypting_relays}
         self._detours = {key: hop for key, hop in detours.items() if hop not in members.decrypting_relays}
         """On a peer: member → the peer that forwards its encrypted packets by agreement."""
@@ -56,7 +58,7 @@ class DerivedPaths:
         """Whether the caller has to recompute all `hops`, because the incremental `hops_to` may be wrong."""
         return bool(self._decrypting_detours) or self.relays.lacks_usable_peer
 
-    def _gets_packets(self, key: NodeKey) -> bool:
+    def _is_reachable(self, key: NodeKey) -> bool:
         return key != self._own.key and key in self._members.table and (key not in self._pruned or key in self._direct)
 
     def hops(self) -> Hops:
@@ -64,12 +66,12 @@ class DerivedPaths:
         if not decrypted:
             return hops
         direct_clients, _ = self._paths_to_clients(self._members.rings.clients)
-        kept_open = self._direct_or_probed | direct_clients
+        kept_open = self._hole_punched | direct_clients
         return with_older_members(hops, decrypted, self._own, self._members, self._pruned, self._agreed, kept_open)
 
     def hops_to(self, keys: Collection[NodeKey]) -> Hops:
-        """The paths to the members among these nodes. The result is valid only if no relay decrypts packets."""
-        next_hops = {key: self._decrypting_detours.get(key, key) for key in keys if self._gets_packets(key)}
+        """The paths to these nodes. Those to `relays.decrypted_members()` are wrong, and `hops` replaces them."""
+        next_hops = {key: self._decrypting_detours.get(key, key) for key in keys if self._is_reachable(key)}
         direct_clients, relayed_clients = self._paths_to_clients(keys)
         if self._own.role is not Role.CLIENT:
             relayed = {key: hop for key, hop in self._detours.items() if key in next_hops} | relayed_clients
@@ -79,14 +81,15 @@ class DerivedPaths:
         else:
             # No peer is alive, so this client has only its direct paths.
             next_hops, relayed = {key: key for key in keys if key in self._direct}, {}
-        neighbours = frozenset({*next_hops, *direct_clients, *self._direct_or_probed.intersection(keys)})
+        neighbours = frozenset({*next_hops, *direct_clients, *self._hole_punched.intersection(keys)})
         return Hops(neighbours, to=next_hops, relayed=relayed)
 
     def _paths_to_clients(self, keys: Iterable[NodeKey]) -> tuple[set[NodeKey], dict[NodeKey, NodeKey]]:
         """On a peer: the clients among these nodes that it reaches directly, and the relay to each other client."""
+        if self._own.role is Role.CLIENT:
+            return set(), {}
         own, direct_clients, relayed = self._own.key, set(), {}
-        possible_clients = keys if self._own.role is not Role.CLIENT else ()
-        for client in map(self._members.table.get, possible_clients):
+        for client in map(self._members.table.get, keys):
             if client is None or client.role is not Role.CLIENT or (relays := self.relays.of(client)) is None:
                 continue
             # If this standby relay needs a detour to the client's relay, it has lost UDP, and needs one to the client,
@@ -97,6 +100,6 @@ class DerivedPaths:
             if own in relays.all() and not has_lost_udp and not is_probing:
                 # Even if the client is thought dead, because WireGuard learns its new address only from its packets.
                 direct_clients.add(client.key)
-            elif self._gets_packets(client.key) and client.key not in self._direct:
+            elif self._is_reachable(client.key) and client.key not in self._direct:
                 relayed[client.key] = self._detours.get(relays.relay, relays.relay)
         return direct_clients, relayed

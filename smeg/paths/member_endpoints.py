@@ -2,7 +2,8 @@
 
 The candidates are the endpoints in the member's record, the one at which it answered a join by invitation code, and
 those that a relay has observed. First comes the one where WireGuard worked last, then one at a host that gossip has
-reached. If the two ends have agreed on a hole-punched path, only its `direct_candidates` count.
+reached. If the two ends have negotiated a hole-punched path (an *agreement*), only its `direct_candidates` count.
+A `Search` is the series of handshake attempts for a tunnel that does not answer.
 
 A choice holds until the caller calls `choose_again`, after a host name was resolved or half a minute has passed. An
 endpoint inside the mesh itself is never chosen. Nor is an unpublished one that is routed into a userspace VPN, which
@@ -34,10 +35,8 @@ from smeg.paths.view import View
 from smeg.problems.tunnels import ENDPOINT_INSIDE_MESH
 from smeg.replacing import replace
 
-MAX_REMEMBERED = 256
-"""The most endpoints in `_last_working`."""
-MAX_LISTED = 3
-"""The most members that a problem lists."""
+MAX_LAST_WORKING = 256
+MAX_NAMES_IN_PROBLEM = 3
 
 
 class Resolver(Protocol):
@@ -71,7 +70,7 @@ class MemberEndpoints:
         """`worked`: endpoints at which WireGuard has answered to earlier daemons."""
         self._overlay = overlay_prefix(mesh)
         self._resolver = resolver
-        self._last_working = tuple(worked)[:MAX_REMEMBERED]
+        self._last_working = tuple(worked)[:MAX_LAST_WORKING]
         """The endpoints where WireGuard has worked although others had priority, the latest first. No member is stored
         with them, because from one host an endpoint leads to one node."""
         self.gossip_hosts: frozenset[str] = frozenset()
@@ -79,7 +78,6 @@ class MemberEndpoints:
         self._choices: dict[NodeKey, _Choice] = {}
         self._pinned_to_unpublished: set[NodeKey] = set()
         self._moved: set[NodeKey] = set()
-        """The members whose endpoints have changed since `take_moved`, although their records may be the same."""
         self._checked_members = Members()
         self._inside_overlay: set[NodeKey] = set()
         """The members of `_checked_members` that publish an endpoint inside the mesh."""
@@ -88,7 +86,7 @@ class MemberEndpoints:
         self._code_endpoints: Mapping[bytes, Endpoint] = {}
         """The endpoints at which members answered a join by invitation code, by CURVE key (ZeroMQ's transport key)."""
         self._direct_choices: dict[NodeKey, Endpoint] = {}
-        """The current candidate of each member with a negotiated direct path."""
+        """The current candidate of each member with a hole-punched path."""
 
     def adopt(self, endpoints: Mapping[bytes, Endpoint]) -> None:
         """Keep the endpoints at which these WireGuard peers answered the previous daemon, as long as they work."""
@@ -105,14 +103,14 @@ class MemberEndpoints:
         moved = {curve_key for curve_key, _ in endpoints.items() ^ self._code_endpoints.items()}
         self._code_endpoints = endpoints
         for key in filter(None, map(members.holder, moved)):
-            self._replace_choice(key, None)
+            self._store_and_report_move(key, None)
         return bool(moved)
 
     def pin(self, member: Member, endpoint: Endpoint) -> None:
         """Use this endpoint until the member publishes others."""
-        self._replace_choice(member.key, _Choice(member.direct_endpoints, endpoint, is_pinned=True))
+        self._store_and_report_move(member.key, _Choice(member.direct_endpoints, endpoint, is_pinned=True))
 
-    def _replace_choice(self, key: NodeKey, choice: _Choice | None) -> None:
+    def _store_and_report_move(self, key: NodeKey, choice: _Choice | None) -> None:
         if choice != self._choices.get(key):
             self._moved.add(key)
             self._store_choice(key, choice)
@@ -139,11 +137,11 @@ class MemberEndpoints:
     ) -> tuple[Endpoint, ...]:
         """Remember where these WireGuard peers have answered. Returns the new list, or () if it is unchanged."""
         before = self._last_working
-        for key in answered:
-            endpoint, member = stats[key].endpoint, view.members.with_wireguard(key)
+        for wireguard in answered:
+            endpoint, member = stats[wireguard].endpoint, view.members.with_wireguard(wireguard)
             endpoints = self._resolver.candidates(self._known_endpoints(member), now) if member is not None else ()
             if endpoint in endpoints and self._by_preference(endpoints)[0] != endpoint:
-                self._last_working = tuple(dict.fromkeys((endpoint, *self._last_working)))[:MAX_REMEMBERED]
+                self._last_working = tuple(dict.fromkeys((endpoint, *self._last_working)))[:MAX_LAST_WORKING]
         return self._last_working if self._last_working != before else ()
 
     def take_moved(self, view: View) -> set[NodeKey]:
@@ -171,7 +169,7 @@ class MemberEndpoints:
         inherited = self._inherited.pop(member.certified.wireguard, None)
         if inherited is not None and endpoints:
             return _Choice(member.direct_endpoints, inherited, is_pinned=True)
-        return _Choice(member.direct_endpoints, next(iter(self._candidates(endpoints, now)), None))
+        return _Choice(member.direct_endpoints, next(iter(self._resolve_and_rank(endpoints, now)), None))
 
     def choose_again(self, peers: Container[bytes], view: View, now: float) -> bool:
         """Choose the endpoints of these peers again, because names and routes of the underlay change. Returns whether
@@ -191,7 +189,7 @@ class MemberEndpoints:
                 # A first endpoint is no move, so `take_moved` does not report it.
                 self._store_choice(key, choice)
             else:
-                self._replace_choice(key, choice)
+                self._store_and_report_move(key, choice)
         return has_new_endpoint
 
     def resolved_published(self, member: Member, now: float) -> tuple[Endpoint, ...]:
@@ -221,16 +219,16 @@ class MemberEndpoints:
     ) -> list[bytes]:
         """Choose these peers' next endpoints, and return the tunnels to restart. `relayed`: member → its relay."""
         restarted = []
-        for key, search in searches.items():
-            member = view.members.with_wireguard(key)
+        for wireguard, search in searches.items():
+            member = view.members.with_wireguard(wireguard)
             if member is None:
                 search.next_attempt_at = inf
             elif member.key in relayed:
                 # Only another handshake can help. A relay that does not answer has its own search.
                 search.retry(now)
-                restarted.append(key)
+                restarted.append(wireguard)
             elif self._try_next_endpoint(member, search, view, now):
-                restarted.append(key)
+                restarted.append(wireguard)
         return restarted
 
     def _try_next_endpoint(self, member: Member, search: Search, view: View, now: float) -> bool:
@@ -240,7 +238,7 @@ class MemberEndpoints:
         by_tcp = view.by_tcp.get(member.key)
         latest = self._ensure_choice(member, view, now)
         self._moved.add(member.key)
-        candidates = self._candidates(endpoints, now) if by_tcp is None else [by_tcp]
+        candidates = self._resolve_and_rank(endpoints, now) if by_tcp is None else [by_tcp]
         # A tunnel that stopped answering may only need another handshake at the same endpoint, so that comes first.
         endpoint = search.choose(sorted(candidates, key=lambda each: each != latest), now)
         if endpoint is None:
@@ -253,7 +251,7 @@ class MemberEndpoints:
     def _known_endpoints(self, member: Member) -> tuple[Endpoint, ...]:
         return tunnel_endpoints(self._code_endpoints.get(member.certified.curve), member.direct_endpoints)
 
-    def _candidates(self, endpoints: tuple[Endpoint, ...], now: float) -> list[Endpoint]:
+    def _resolve_and_rank(self, endpoints: tuple[Endpoint, ...], now: float) -> list[Endpoint]:
         return self._by_preference(self._resolver.candidates(endpoints, now), self.gossip_hosts)
 
     def _by_preference(self, endpoints: tuple[Endpoint, ...], gossip_hosts: Container[str] = ()) -> list[Endpoint]:
@@ -261,7 +259,7 @@ class MemberEndpoints:
         if len(endpoints) < 2:
             return list(endpoints)
         ranks = {endpoint: rank for rank, endpoint in enumerate(self._last_working)}
-        return sorted(endpoints, key=lambda each: (ranks.get(each, MAX_REMEMBERED), each.host not in gossip_hosts))
+        return sorted(endpoints, key=lambda each: (ranks.get(each, MAX_LAST_WORKING), each.host not in gossip_hosts))
 
     def silences(
         self, searches: Mapping[bytes, Search], relayed: Container[NodeKey], view: View
@@ -288,7 +286,7 @@ class MemberEndpoints:
         names = sorted(members[key].record.name for key in self._inside_overlay if key in self._choices)
         if not names:
             return []
-        more = f" and {len(names) - MAX_LISTED} more" if len(names) > MAX_LISTED else ""
-        who = ", ".join(names[:MAX_LISTED]) + more
+        more = f" and {len(names) - MAX_NAMES_IN_PROBLEM} more" if len(names) > MAX_NAMES_IN_PROBLEM else ""
+        who = ", ".join(names[:MAX_NAMES_IN_PROBLEM]) + more
         message = f"{who}: the published endpoint is inside the mesh itself, so this node ignores it"
         return [ENDPOINT_INSIDE_MESH.problem(message)]

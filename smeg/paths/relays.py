@@ -78,8 +78,10 @@ def relays_of(
 
 
 class Relays:
+    """Applies `relays_of`, with two kinds of peers as a last resort: those that are `down` (the host is up without its
+    daemon), which forward no handshakes, and older ones, which can relay only by decrypting."""
+
     def __init__(self, members: Members, pruned: _Keys, down: _Keys = frozenset()) -> None:
-        """`down`: members whose host is up without its daemon. They forward no handshakes, so are a last resort."""
         self._members = members
         self._pruned = pruned
         self._down = down
@@ -95,6 +97,7 @@ class Relays:
         return excluded | more if peer_remains else excluded
 
     def of(self, client: Member) -> ClientRelays | None:
+        """The relays of a client. A second derivation, as if no peer were down, finds the `restarting` ones."""
         found = relays_of(client, self._members, self._pruned, self._not_relaying, self.avoided)
         if found is None or self._if_none_down is None or (usual := self._if_none_down.of(client)) is None:
             return found
@@ -116,7 +119,7 @@ class Relays:
 
 
 def direct_peers(agreed: Mapping[NodeKey, NodeKey], members: Members) -> frozenset[NodeKey]:
-    """The peers with which a direct tunnel was agreed on."""
+    """The peers that are their own next hop in `agreed`, which maps members to their negotiated next hops."""
     return frozenset(key for key, hop in agreed.items() if key == hop and members.rings.is_peer(key))
 
 
@@ -129,8 +132,7 @@ class RelayChoice:
         self._own = own
         self.relay = relay
         self._better_peer: NodeKey | None = None
-        self._move_at = 0.0
-        """When to move to `_better_peer`, if there is one."""
+        self._move_to_better_at = 0.0
         self._tried: frozenset[NodeKey] = frozenset()
         """Relays whose tunnels did not answer during the present search."""
         self._next_try_at: float | None = None
@@ -183,8 +185,8 @@ class RelayChoice:
 
     def _return_to(self, best: NodeKey, schedule: Schedule) -> None:
         if self._better_peer != best:
-            self._better_peer, self._move_at = best, schedule.now + RETURN_AFTER
-        if schedule.is_due(self._move_at):
+            self._better_peer, self._move_to_better_at = best, schedule.now + RETURN_AFTER
+        if schedule.is_due(self._move_to_better_at):
             self.relay, self._better_peer = best, None
 
     def _peers_with_tunnel(self, members: Members, pruned: frozenset[NodeKey]) -> frozenset[NodeKey]:

@@ -9,7 +9,8 @@ from smeg.model.tunnels.path_state import LOCALHOST, NO_AGREEMENT, PathState
 
 
 def path_states(paths: m.PathsChanged, tcp: m.TcpTunnels, poll: m.TunnelsPolled) -> dict[NodeKey, PathState]:
-    """Members on a working default path are left out."""
+    """Members on a working default path are left out. The tunnels to `silent` members do not answer, and WireGuard
+    reaches the `roamed_relays` at other endpoints than the configured ones."""
     keys = {*paths.agreements, *tcp.all(), *poll.silent, *poll.silent_through_relay, *poll.roamed_relays}
     return {
         key: PathState(

@@ -96,7 +96,7 @@ class View(Struct, frozen=True, dict=True):
 
     @cached_property
     def paths(self) -> DerivedPaths:
-        """The next hops to the members. This node has to be a member."""
+        """Derives the relays, and the `hops` to some or all members. This node has to be a member."""
         own = self.members[self.own]
         return DerivedPaths(
             own, self.members, self.pruned, self.agreed_hops, self.direct_candidates, self.silent_peers, self.down

@@ -5,7 +5,8 @@ packets carry a receiver index from the handshake. So a relay needs no session k
 endpoints of its *neighbours*, the members that it reaches directly, from its own tunnels.
 
 A receiver index counts only between the two ends whose handshake this relay has forwarded in both directions. It leads
-to a member, not to an endpoint, because endpoints change.
+to a member, not to an endpoint, because endpoints change. The table also picks the busy sessions that nftables forwards
+in the kernel (*offload*), and detects bulk transfers, whose packets GRO can batch.
 
 Source: the WireGuard paper (Donenfeld, 2017), section 5.4.
 """
@@ -112,8 +113,7 @@ class RelayTable:
         self._own_mac1_key = mac_key(own)
         self._mac1_keys: dict[bytes, bytes] = {}
         """The key of `mac1` in packets to each member. The members of the latest handshakes are last."""
-        self._direct: dict[bytes, Endpoint] = {}
-        """The endpoints of the current neighbours."""
+        self._current_endpoints: dict[bytes, Endpoint] = {}
         self._endpoints: dict[bytes, Endpoint] = {}
         """The endpoints of the current and the former neighbours."""
         self._former_neighbours: dict[bytes, tuple[Endpoint, float]] = {}
@@ -139,20 +139,20 @@ class RelayTable:
         relay. If such a peer was a neighbour until now, it may still send its packets here for a moment."""
         self._update_former_neighbours(tunnels, relayed, now)
         known = ((key, tunnel.endpoint) for key, tunnel in tunnels.items() if tunnel.endpoint is not None)
-        self._direct = {key: endpoint for key, endpoint in known if key not in relayed}
-        self._endpoints = {key: address for key, (address, _) in self._former_neighbours.items()} | self._direct
+        self._current_endpoints = {key: endpoint for key, endpoint in known if key not in relayed}
+        self._endpoints = {key: to for key, (to, _) in self._former_neighbours.items()} | self._current_endpoints
         self._neighbours = {endpoint: key for key, endpoint in self._endpoints.items()}
         self._update_next_hops(tunnels, relayed)
 
     def _update_former_neighbours(self, peers: Collection[bytes], relayed: Collection[bytes], now: float) -> None:
         former = self._former_neighbours.items()
-        self._former_neighbours = {key: (at, until) for key, (at, until) in former if key in relayed and now < until}
-        for key, endpoint in self._direct.items():
+        self._former_neighbours = {key: (to, until) for key, (to, until) in former if key in relayed and now < until}
+        for key, endpoint in self._current_endpoints.items():
             if key in relayed and key in peers:
                 self._former_neighbours[key] = endpoint, now + FORMER_RELAY_GRACE
 
     def _update_next_hops(self, tunnels: Mapping[bytes, PeerStats], relayed: Collection[bytes]) -> None:
-        self._next_hops = {key: key for key in self._direct}
+        self._next_hops = {key: key for key in self._current_endpoints}
         for key in relayed:
             endpoint = tunnels[key].endpoint if key in tunnels else None
             if endpoint is not None and endpoint in self._neighbours:

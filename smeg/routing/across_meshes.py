@@ -23,13 +23,14 @@ def ambiguous_names(meshes: Collection[RoutedMesh], configured: Container[str]) 
 
 def bridged_by_others(meshes: Collection[RoutedMesh]) -> frozenset[tuple[str, str]]:
     """The pairs of own meshes (A, B) where this node bridges B to some third mesh, and only other nodes bridge A to B.
-    This node cannot tell the packets of A and B apart when both pass through it."""
-    routing = [mesh for mesh in meshes if mesh.is_routing]
-    unbridged = {mesh.id for mesh in routing if not mesh.policy.bridge}
-    bridged = [mesh for mesh in routing if mesh.policy.bridge]
+    `status` reports them, because this node cannot tell the packets of A and B apart when both pass through it."""
+    started = [mesh for mesh in meshes if mesh.is_routing]  # The others have no routes yet.
+    unbridged = {mesh.id for mesh in started if not mesh.policy.bridge}
+    bridged = [mesh for mesh in started if mesh.policy.bridge]
     forwards_between_meshes = len(bridged) > 1
     if not unbridged or not forwards_between_meshes:
         return frozenset()
+    # `crossed_meshes` are those through which the routes that were received in a mesh lead.
     return frozenset((crossed, mesh.id) for mesh in bridged for crossed in unbridged & mesh.received.crossed_meshes())
 
 

@@ -53,7 +53,7 @@ def annex_bodies(
 
 
 def _pack_within_limit(routes: list[AdvertisedRoute]) -> bytes:
-    """Pack as many routes as fit into one annex. Those whose `mask` covers most of the prefix come first."""
+    """Pack what fits into one annex, the widest routes first. `mask` has a bit for each served part of the prefix."""
     kept: list[AdvertisedRoute] = []
     for route in sorted(routes, key=lambda route: (-route.mask.bit_count(), route.mask)):
         if len(pack_routes([*kept, route])) <= MAX_ROUTE_BYTES:
@@ -89,6 +89,7 @@ def advertised_prefix(label: str) -> IPv6Network | None:
 
 @reads_bytes(_ADVERTISEMENT_LABEL_PREFIX, otherwise=(), cached=0)
 def _read_routes(body: bytes) -> tuple[AdvertisedRoute, ...]:
+    """The decorator registers this parser for the label, without a cache, and returns () for a malformed body."""
     return unpack_routes(body)
 
 
@@ -97,7 +98,7 @@ def read_advertisement(prefix: IPv6Network, annex: Annex) -> Advertisement:
     routes = _read_routes(annex.body)
     if not routes:
         raise RemoteError("malformed", "the routes cannot be read")
-    if str(prefix) != annex.label.removeprefix(_ADVERTISEMENT_LABEL_PREFIX):
+    if str(prefix) != annex.label.removeprefix(_ADVERTISEMENT_LABEL_PREFIX):  # Only the canonical spelling counts.
         raise RemoteError("malformed", f"the offer {annex.label[:60]} is not a prefix")
     return Advertisement(prefix, routes)
 

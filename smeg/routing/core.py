@@ -4,7 +4,8 @@
 
 1. `_update_mesh` verifies the advertisements in the members' annexes (their signed documents), and passes the usable
    ones to the `PathVector`. Those of a dead member are dropped, so the failure of a bridge acts as a withdrawal.
-2. The `PathVector` chooses the shortest routes, with a hold-down before a longer one to prevent loops.
+2. The `PathVector` chooses the shortest routes, with a hold-down before a longer one to prevent loops. It splits a
+   prefix with several originators into `2**shard_bits` subnets, for load balancing.
 3. `_update_offers` withholds this node's *offers* (its subnets and exit node service) that do not work.
 4. `RoutesChanged` gives the routes to the WireGuard device actor, which installs them in WireGuard and the kernel.
 5. `AdvertisementsChanged` gives this node's own advertisements to `smeg.local`, which signs and publishes them. It also
@@ -47,8 +48,7 @@ STARTUP_GRACE = 3.0
 Otherwise a restarted daemon would withdraw its advertisements and then make them again."""
 WITHDRAWAL_SECONDS = max(STARTUP_GRACE, RESTART_DELAY) + 0.2
 """Seconds after the start within which old advertisements are withdrawn."""
-MAX_PROBLEMS = 8
-"""The maximum number of problems that are reported for one mesh."""
+MAX_PROBLEMS_PER_MESH = 8
 EXPIRY_CHECK_INTERVAL = 60.0
 """Seconds between two checks whether certificates of other meshes have expired, by the wall clock."""
 
@@ -66,7 +66,6 @@ class RoutingTable(Scheduled):
         self._meshes: dict[str, RoutedMesh] = {}
         self._health = UplinkHealth()
         self._originated = self._health.reachable_prefixes(policy)
-        """The prefixes that this node originates, and can currently reach."""
         self.path_vector = PathVector(own, self._originated, policy.weight)
         self.path_vector.set_chained_exit(policy.is_chained_exit)
         self._changed_meshes: set[str] = set()
@@ -122,7 +121,7 @@ class RoutingTable(Scheduled):
 
     def act(self, schedule: Schedule) -> list[Message]:
         self._update_changed_meshes(schedule.now)
-        self._changed_meshes = self._poll_timers(schedule)
+        self._changed_meshes = self._poll_timers(schedule)  # The next `act` updates these.
         self._bridged_by_others = bridged_by_others(self._meshes.values())
         self._update_own_tables()
         changed = self.path_vector.recompute(schedule)
@@ -147,7 +146,7 @@ class RoutingTable(Scheduled):
             self._restore_distances(own_annexes, now)
 
     def _reconfigure(self, policy: RoutePolicy) -> None:
-        # If probing is only turned on now, the uplink counts as working until a probe fails.
+        # If health checks (`probed`) are only turned on now, the uplink counts as working until one fails.
         if not (self._policy.probed and policy.probed):
             self._health.uplink = True
         for routed in self._meshes.values():
@@ -231,7 +230,7 @@ class RoutingTable(Scheduled):
         routed.update_ipv4(subnets, self._policy.ipv4, self._wall(), now)
         policy = routed.received.resolve_exit(routed.policy)
         routed.received.find_loops(policy, self._policy.is_chained_exit)
-        changed = routed.received.update(policy, self._mesh_prefixes, self._grant, self._wall(), now)
+        changed = routed.received.update(policy, self._mesh_prefixes, self._grant_in_own_mesh, self._wall(), now)
         routed.faulty_exits.update(routed.received, routed.ipv4.addresses())
         self.path_vector.set_impaired_exits(mesh, frozenset(routed.faulty_exits.impaired))
         for node, advertisements in changed.items():
@@ -239,12 +238,10 @@ class RoutingTable(Scheduled):
             if routed.own_table is not None:
                 routed.own_table.receive(mesh, node, advertisements)
 
-    def _grant(self, mesh: str, node: NodeKey) -> Grant | None:
-        """The permissions of a member of one of this node's own meshes."""
+    def _grant_in_own_mesh(self, mesh: str, node: NodeKey) -> Grant | None:
         return self._meshes[mesh].grant(node) if mesh in self._meshes else None
 
     def _update_own_tables(self) -> None:
-        """If this node has several addresses, keep a table for each of them."""
         routing = [routed for routed in self._meshes.values() if routed.is_routing]
         for routed in routing:
             routed.update_own_table(self._originated, has_other_addresses=len(routing) > 1)
@@ -252,7 +249,7 @@ class RoutingTable(Scheduled):
     def _update_offers(self) -> set[IPv6Network]:
         """Decide in each mesh which offers to withhold. Returns the prefixes for which that has changed."""
         exit_failure = ""
-        if self._lacks_upstream_exit() and not self._policy.or_direct:
+        if self._lacks_upstream_exit() and not self._policy.or_direct:  # `or_direct` turns the kill switch off.
             exit_failure = LOOP if any(routed.received.looping for routed in self._meshes.values()) else NO_EXIT
         chain = own_chain(self._own, self._policy, self._meshes)
         changed: set[IPv6Network] = set()
@@ -304,7 +301,7 @@ class RoutingTable(Scheduled):
             ipv4_for_all=self._policy.ipv4_for_all or withholds_subnet,
             chain=routed.chain,
             withheld=routed.withheld,
-            held_for=routed.ipv4.seniority,
+            held_for=routed.ipv4.seniority,  # The ages of its contested IPv4 addresses, which decide conflicts.
         )
         return [message]
 
@@ -327,10 +324,9 @@ class RoutingTable(Scheduled):
         if routed.received.looping and self._lacks_upstream_exit():
             found.append(exit_loop(routed.received.members[node].record.name for node in routed.received.looping))
         found += routed.faulty_exits.problems(routed.used_exits())
-        return [*found, *routed.received.refused()][:MAX_PROBLEMS]
+        return [*found, *routed.received.refused()][:MAX_PROBLEMS_PER_MESH]
 
     def _poll_may_publish(self, routed: RoutedMesh, schedule: Schedule) -> bool:
-        """Whether all meshes have started, or `STARTUP_GRACE` is over."""
         assert routed.started_at is not None
         have_all_started = all(each.is_routing for each in self._meshes.values())
         return have_all_started or schedule.is_due(routed.started_at + STARTUP_GRACE)

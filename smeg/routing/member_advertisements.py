@@ -42,7 +42,7 @@ ANNEX_COST = 16
 CERTIFICATE_COST_DIVISOR = 4
 """Only a quarter of the size of certificates counts, because most of them were verified before."""
 GrantInOwnMesh = Callable[[str, NodeKey], Grant | None]
-"""Returns the permissions of any member of a mesh to which this node belongs."""
+"""The type of `own_grant`, which returns the permissions of any member of one of this node's own meshes."""
 
 _advertisements: WeakValueDictionary[tuple[str, NodeKey, str, bytes], Advertisement] = WeakValueDictionary()
 """The cache of advertisements with valid syntax and signatures, by mesh, author, label and body."""
@@ -72,7 +72,6 @@ class MemberAdvertisements:
         self._rejected: dict[str, str] = {}
         """The reasons why the others are not valid, by label."""
         self.problem: Problem | None = None
-        """The problem to show while some of the advertisements are rejected."""
         self._rate_limit = TokenBucket(CHECK_RATE, CHECK_BURST)
         self.foreign_proofs = ForeignMembers((), verifier)
         """The members of other meshes that the member's certificates prove."""
@@ -103,15 +102,15 @@ class MemberAdvertisements:
         if has_new_annexes and not is_postponed:
             before = self._certificates
             changed = self._read_changes(annexes, now)
-            if self._certificates is not before and not set(before) <= set(self._certificates):
+            if not set(before) <= set(self._certificates):
                 is_still_valid = False  # A certificate that is gone may have proven an advertisement.
         elif is_still_valid:
             return
         # Rejected advertisements are checked again in any case, because their certificates may have arrived.
-        changed |= self._rejected.keys() if is_still_valid else self._parsed.keys()
+        to_recheck = self._rejected.keys() if is_still_valid else self._parsed.keys()
         self._last_inputs = inputs
         self.until = self.foreign_proofs.next_expiry(wall)
-        self._validate(changed, member, inputs, own_grant)
+        self._validate(changed | to_recheck, member, inputs, own_grant)
 
     def _is_unaffected_by(self, inputs: _Inputs) -> bool:
         """Whether the results of the last check still hold with these inputs."""

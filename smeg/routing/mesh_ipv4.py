@@ -45,7 +45,6 @@ class MeshIpv4:
         self._own = own
         self._network = ipv4.derived_network(mesh)
         self.number = 0
-        """The host number of this node's address; 0 if it needs none."""
         self.configured = ConfiguredAddress(mesh, own)
         self._former_number = 0
         """The number from before the configured one was taken. The node falls back to it after losing a conflict."""
@@ -66,7 +65,7 @@ class MeshIpv4:
         self._lost_ranges: set[Range] = set()
         """Automatic ranges lost in conflicts. They stay the last choice for good, as a competitor may return to one."""
         self.seniority: Mapping[str, int] = {}
-        """The published age of each contested claim of this node, and the start time of each configured one."""
+        """What decides conflicts: the age of each contested claim of this node, the start time of a configured one."""
         self._losses: list[tuple[Problem, float]] = []
         """The reports of addresses and ranges that were lost in conflicts, and until when each is shown."""
         self._unmet_problems: list[Problem] = []
@@ -214,7 +213,7 @@ class MeshIpv4:
         return self._defend(Conflict(claim, competitors, holder), facts, loss, now)
 
     def _with_ages(self, own: Collection[Share], shared: Mapping[NodeKey, Collection[Share]]) -> tuple[Share, ...]:
-        """These shares of this node, with the seniority that the other members see."""
+        """These shares of this node, with the published age of their claims (`held_for`), as the others see it."""
         seconds = {share.range: share.held_for for share in shared.get(self._own, ())}
         return tuple(replace(share, held_for=seconds.get(share.range, 0)) for share in own)
 

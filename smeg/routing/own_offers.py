@@ -1,8 +1,8 @@
 """Decides which of this node's *offers*, its subnets and its exit node service, it advertises in one mesh.
 
-An offer is withheld, so that another member takes over, if the host has no route to it, if the host's setup for it has
-failed, or if a chained exit node has lost its upstream exit node. IPv4 subnets are IPv4-mapped IPv6 prefixes here, and
-`DEFAULT` stands for the exit node service.
+An offer is withheld, so that another member takes over, if the host has no route to it, if the host's setup for it or
+the uplink's health check has failed, or if a chained exit node has lost its upstream exit node (`NO_EXIT`, `LOOP`).
+IPv4 subnets are IPv4-mapped IPv6 prefixes here, and `DEFAULT` stands for the exit node service.
 
 With `policy.awaits_host`, a new offer waits until the Host actor reports that it is set up. One from before a restart
 does not, because the kernel still has the previous daemon's setup. An offer that was set up stays until it fails, even
@@ -34,11 +34,11 @@ class UplinkHealth:
 
     def __init__(self) -> None:
         self.uplink: bool | None = None
-        """None until the first probe has ended."""
+        """Whether the uplink answers. None until the first probe has ended."""
         self.lost: frozenset[IPv6Network] = frozenset()
         """This node's subnets to which its host has no route."""
         self.impairments: dict[str, str] = {}
-        """The `reason` of each `ExitDegraded`, by its source."""
+        """Why this exit node works only in part, by the check that has reported it."""
 
     def reachable_prefixes(self, policy: RoutePolicy) -> frozenset[IPv6Network]:
         """The IPv6 prefixes that this node originates (`policy.behind`) and is known to reach now."""
@@ -58,7 +58,6 @@ class OwnOffers:
         self._ready_offers: frozenset[IPv6Network] = frozenset()
         """The offers that were set up, perhaps before the start, and have not failed since."""
         self.failures: Withheld = {}
-        """The offers that do not work."""
         self.impaired: Withheld = {}
         """The exit node service with its fault, if it is still advertised, but only as a last resort."""
         self.withheld: frozenset[IPv6Network] = frozenset()

@@ -1,6 +1,6 @@
 """Builds the problems that `status` shows when routes or IPv4 addresses cannot be set up as configured.
 
-A *site* is a name that tells equal subnets at different locations apart.
+A *site* is a name that tells equal subnets at different locations apart. A *mapped subnet* is 1:1 NATed to a real one.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ def _grant_option(prefix: IPv4Network | IPv6Network) -> str:
 
 
 def networks_lost(networks: Iterable[IPv6Network]) -> Problem:
-    which = ", ".join(str(unmapped(network)) for network in sorted(networks))
+    which = ", ".join(str(unmapped(network)) for network in sorted(networks))  # IPv4-mapped prefixes become IPv4.
     message = f"this host has no route to {which}, which it is set to advertise, so other members do not use it"
     return routes.NETWORK_LOST.problem(message)
 

@@ -63,22 +63,20 @@ class RoutedMesh:
         self.has_restored_distances = False
         """Whether `RoutingTable` has read back the route lengths that this node advertised before its restart."""
         self.published: dict[IPv6Network, Advertisement] = {}
-        """The advertisements as they were published last."""
         self.unpublished: set[IPv6Network] = set()
-        """Prefixes whose advertisements have changed since then."""
+        """Prefixes whose advertisements differ from the `published` ones."""
         self.must_publish = True
         """Whether to publish although no advertisement has changed: at first, or for new certificates or IPv4."""
         self.offers = OwnOffers(mesh)
         self.withheld: Withheld = {}
         """The reason for each allowed offer that has failed, or that is *impaired*: an exit node that works in part."""
-        self._forbidden: frozenset[IPv6Network] = frozenset()
+        self._forbidden_offers: frozenset[IPv6Network] = frozenset()
         self.chain = ExitChain()
         """The upstream exit nodes of this node, while it is an exit node in this mesh."""
         self.forbidden_by_certificate: set[IPv6Network] = set()
         """The originated prefixes that only the certificate forbids, which is reported as a problem."""
 
         self._device_routes: Routes = {}
-        """Routes to devices, through the peers that serve them."""
         self._device_ipv4: Mapping[IPv6Network, IPv6Network] = {}
         self._legacy = LegacyDestinations()
         """The IPv4 networks at members of release 1.2, towards which the packets of devices are masqueraded."""
@@ -107,6 +105,7 @@ class RoutedMesh:
     def set_documents(self, message: m.FactsChanged) -> None:
         self.facts = message.facts
         self.received.members, self.received.annexes = self.facts.members, self.facts.annexes
+        # Until its first sync with a member is complete, this node has only a list of the IPv4 host numbers in use.
         self.ipv4.initial_sync, self.ipv4.taken_numbers = message.members.initial_sync, message.members.taken_numbers
         self.ipv4.configured.membership = message.members
 
@@ -182,8 +181,8 @@ class RoutedMesh:
         """Decide which offers to withhold. Returns the originated IPv6 prefixes (`policy.behind`) to advertise anew."""
         changed = self.offers.update(policy, health, exit_failure)
         forbidden = frozenset(each for each in policy.offers if not self.may_offer(each))
-        self._routes_changed |= forbidden != self._forbidden
-        self._forbidden = forbidden
+        self._routes_changed |= forbidden != self._forbidden_offers
+        self._forbidden_offers = forbidden
         before = self.withheld, self.chain
         reasons = {**self.offers.impaired, **self.offers.failures}
         self.withheld = {prefix: why for prefix, why in reasons.items() if self.may_offer(prefix)}
@@ -267,8 +266,8 @@ class RoutedMesh:
             ipv4=ipv4,
             address=self.ipv4.address,
             shares=self.ipv4.shares,
-            beyond=self.ipv4.remote_subnets(),
-            forbidden=self._forbidden,
+            beyond=self.ipv4.remote_subnets(),  # The subnets behind other members.
+            forbidden=self._forbidden_offers,
             ipv4_addresses=self.ipv4.addresses(),
             device_ipv4=self._device_ipv4,
             legacy_ipv4=self._legacy.networks if self._device_ipv4 else (),

@@ -152,7 +152,7 @@ class Access:
 
     @cached_property
     def _networks(self) -> NetworkIndex[int]:
-        """The entities that are networks, by their real prefixes, not those that 1:1 NAT maps them to."""
+        """The shared subnets and the networks `OUTSIDE` the mesh, by their real prefixes, before any 1:1 NAT."""
         networks = ((i, each) for i, each in enumerate(self.entities) if each.kind in (Kind.NETWORK, Kind.OUTSIDE))
         return NetworkIndex((entity.real_prefix, i) for i, entity in networks if entity.networks)
 

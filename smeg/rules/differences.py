@@ -39,7 +39,8 @@ class Change(Struct, frozen=True):
 def differences(before: SignedRules | None, after: SignedRules | None, entities: Sequence[Entity]) -> list[Change]:
     """The access that entities gain or lose by new rules, the losses first. None stands for no rules."""
     old, new = before or NO_RULES, after or NO_RULES
-    # The bitmaps can only be compared if both use the same list of entities.
+    # The bitmaps can only be compared if both use the same list of entities. The name of a mapped (1:1 NAT) subnet also
+    # has to cover its parts, the smaller networks in it that rules name.
     entities = with_named_networks(entities, old.networks() | new.networks())
     accesses = (Access(each.rules, with_parts_of_mapped_subnets(each, entities).names, entities) for each in (old, new))
     return sorted(_changes(*accesses), key=lambda change: (change.gains, str(change)))

@@ -36,7 +36,7 @@ class NamedMembers:
         kept = self._named.union((self._own,), *(entity.via for entity in others))
         has_devices = any(entity.kind is Kind.DEVICE and entity.is_protected_by(self._own) for entity in others)
         if has_devices:
-            # The egress filter for devices (`senders.py`) lists each member that a device may reach.
+            # This node protects (filters for) a device, and its egress filter lists each member that one may reach.
             kept = set(members)
         if self._representative in kept or self._representative not in members:
             self._representative = next((key for key in members if key not in kept), None)

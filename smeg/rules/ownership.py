@@ -1,8 +1,8 @@
 """Decides which entity of the access rules owns an address where networks overlap, as 10.0.0.0/8 overlaps most meshes.
 
-The mesh's networks belong to its members and devices. Any other address belongs to the shared or mapped (1:1 NAT)
-subnet with the longest matching prefix, because WireGuard accepts it only from that subnet's router. The packet filter,
-`smeg-cli why` and the tests in a rules file all use this module.
+The mesh's networks are *reserved* for its members and devices. Any other address belongs to the shared or mapped
+(1:1 NAT) subnet with the longest matching prefix, because WireGuard accepts it only from that subnet's router. The
+packet filter, `smeg-cli why` and the tests in a rules file all use this module.
 
 An entity is a member, a device, a shared subnet, a *part* of one that a rule names, or a network that a rule names but
 no member shares (`Kind.OUTSIDE`). A subnet's `via` are its routers, and its *site* is its location. It is *shadowed* if

@@ -18,15 +18,15 @@ from smeg.rules.entities import Kind, Network
 from smeg.rules.targets import Target
 
 Destinations = frozenset[Network]
-Sender = Target
+Chain = Target
 """An egress chain has the form of an ingress chain: `networks` selects the packets, here by their source, and
 `everything` and `services` have the addresses that are allowed at the other end."""
 
 
 class Senders(Struct, frozen=True):
-    devices: tuple[Sender, ...] = ()
-    own: Sender | None = None
-    """None if this node serves no device."""
+    devices: tuple[Chain, ...] = ()
+    own: Chain | None = None
+    """The chain for this node's own packets. None if it serves no device."""
     filtered: Destinations = frozenset()
     """The destinations to filter: those that could mistake this node for one of its devices."""
 
@@ -34,16 +34,16 @@ class Senders(Struct, frozen=True):
 def senders(access: Access, own: NodeKey, mesh_networks: Collection[Network]) -> Senders:
     # This node, its devices and its subnets: the entities for which it enforces the rules.
     local = {i: entity.kind for i, entity in enumerate(access.entities) if entity.is_protected_by(own)}
-    devices = tuple(_sender(access, own, i, always_allowed=0) for i, kind in local.items() if kind is Kind.DEVICE)
+    devices = tuple(_chain(access, own, i, always_allowed=0) for i, kind in local.items() if kind is Kind.DEVICE)
     own_index = next((i for i, kind in local.items() if kind is Kind.MEMBER), None)
     if not devices or own_index is None:
         return Senders()
     shared = (network for entity in access.entities if entity.kind is Kind.NETWORK for network in entity.networks)
-    this_node = _sender(access, own, own_index, always_allowed=sum(1 << i for i in local))
+    this_node = _chain(access, own, own_index, always_allowed=sum(1 << i for i in local))
     return Senders(devices, this_node, filtered=_ipv4((*mesh_networks, *shared)))
 
 
-def _sender(access: Access, own: NodeKey, index: int, always_allowed: Bitmap) -> Sender:
+def _chain(access: Access, own: NodeKey, index: int, always_allowed: Bitmap) -> Chain:
     def addresses(bitmap: Bitmap) -> Destinations:
         in_mesh = (access.entities[i] for i in indexes(bitmap) if access.entities[i].kind is not Kind.OUTSIDE)
         return _ipv4(network for entity in in_mesh for network in access.ownership.addresses(entity, seen_from=[own]))
@@ -52,7 +52,7 @@ def _sender(access: Access, own: NodeKey, index: int, always_allowed: Bitmap) ->
     unrestricted |= always_allowed
     further = {service: addresses(bitmap & ~unrestricted) for service, bitmap in sorted(by_service.items())}
     services = {service: destinations for service, destinations in further.items() if destinations}
-    return Sender(tuple(_ipv4(access.entities[index].networks)), everything=addresses(unrestricted), services=services)
+    return Chain(tuple(_ipv4(access.entities[index].networks)), everything=addresses(unrestricted), services=services)
 
 
 def _ipv4(networks: Iterable[Network]) -> frozenset[Network]:

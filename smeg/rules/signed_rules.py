@@ -171,8 +171,8 @@ def check(
 
 
 def with_parts_of_mapped_subnets(signed: SignedRules, entities: Sequence[Entity]) -> SignedRules:
-    """Members work out containment only for real prefixes, so store it in `names` for mapped ones (1:1 NAT). If the
-    rules name the mapped 10.9.0.0/24 and its part 10.9.0.5, then `names` binds 10.9.0.0/24 to both."""
+    """The rules, with each mapped (1:1 NAT) subnet bound in `names` to itself and its parts: 10.9.0.0/24 also to
+    10.9.0.5, if they name both. Members work out such containment by themselves only for real prefixes."""
     networks = {name: network for name in signed.used_names if (network := as_network(name)) is not None}
     with_parts = with_named_networks(entities, {network: name for name, network in networks.items()})
     subnets = (entity for entity in with_parts if entity.kind is Kind.NETWORK)

@@ -1,6 +1,6 @@
 """Gathers the facts for `smeg-cli doctor`: from the host, the daemon, and members that probe this host's ports.
 
-`smeg/answers/doctor/checks.py` turns the facts into findings with advice.
+`smeg/answers/doctor/checks.py` turns them into findings for `run_checks`. The other functions give advice to `up`.
 """
 
 from __future__ import annotations

@@ -14,7 +14,7 @@ from smeg.errors import LocalError
 
 def check_no_loop(exit_list: ExitList, own_id: str, first_hops: Iterable[str], hint: str) -> None:
     """Search breadth-first from the exit nodes with the ids in `first_hops`, and raise `LocalError` if their traffic
-    leads back to the node `own_id`."""
+    leads back to the node `own_id`. Exit nodes count even while they are *withheld*: not advertised after a fault."""
     rows: list[ExitRow | WithheldExit] = [*exit_list["exits"], *exit_list.get("withheld", ())]
     names = {row["node"]: row["name"] for row in rows}
     paths = deque([node] for node in dict.fromkeys(first_hops) if node != own_id)

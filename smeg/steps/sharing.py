@@ -46,7 +46,7 @@ class SharedNetwork(Changed):
     """Signs that this is the wrong machine, the other members' shares with the same addresses, and containers that
     Docker's firewall keeps from the members."""
     router_routes: list[RouterRoute]
-    """For `both_ways`, unless this host is the network's router."""
+    """For `both_ways`: the static routes that the network's router needs, unless it is this host."""
 
 
 def share_network(

@@ -14,7 +14,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.records import Member, OwnRecord
 from smeg.model.membership.members import Members
 from smeg.model.tunnels.interface import InterfaceState, PeerStats, WgPeer
-from smeg.paths.member_endpoints import MAX_REMEMBERED, MemberEndpoints
+from smeg.paths.member_endpoints import MAX_LAST_WORKING, MemberEndpoints
 from smeg.paths.view import View
 from smeg.replacing import replace
 from tests.helpers.builders import QUICK, MadeMesh, NodeStore
@@ -167,8 +167,8 @@ def test_the_latest_endpoint_that_worked_comes_first_then_one_that_gossip_has_re
 
 
 def test_only_the_latest_endpoints_that_worked_are_remembered() -> None:
-    endpoints = tuple(Endpoint("192.0.2.1", port) for port in range(1, MAX_REMEMBERED + 10))
-    reached = Reached(Underlay(*endpoints), *endpoints, worked=endpoints[:MAX_REMEMBERED])
+    endpoints = tuple(Endpoint("192.0.2.1", port) for port in range(1, MAX_LAST_WORKING + 10))
+    reached = Reached(Underlay(*endpoints), *endpoints, worked=endpoints[:MAX_LAST_WORKING])
     remembered = reached.answer(endpoints[-1])
-    assert len(remembered) == MAX_REMEMBERED
+    assert len(remembered) == MAX_LAST_WORKING
     assert remembered[0] == endpoints[-1]

@@ -42,7 +42,7 @@ def diagnose(own: Observation, report: Report | None) -> Diagnosis:
         return Diagnosis(Cause.ANSWERS_LOST)
     lacks_net_raw = not own.was_sent or report.has_arrived is None
     if lacks_net_raw:
-        return Diagnosis(Cause.UNWATCHED)
+        return Diagnosis(Cause.UNWATCHED)  # One end could not capture packets, so the loss cannot be located.
     if has_arrived:
         behind = report.wall - own.wall
         return Diagnosis(Cause.CLOCK_BEHIND, behind) if behind > CLOCK_TOLERANCE else Diagnosis(Cause.REFUSED)

@@ -55,7 +55,7 @@ _Stats = Mapping[bytes, PeerStats]
 class _UdpRetry(Struct):
     next_at: float
     interval: float = RETRY_INTERVAL
-    udp_works_since: float | None = None
+    udp_works_since: float | None = None  # Also set without a test, if only large packets are lost.
     failures: Backoff = field(default_factory=lambda: Backoff(None, 2 * RETRY_INTERVAL, LONGEST_RETRY_INTERVAL, inf))
 
 
@@ -72,7 +72,7 @@ class UdpTests:
         """When a member has last answered a handshake or a test packet by UDP."""
         self._new_until: float | None = None
         """Until when the interface is new. None while it is not open yet, and once any member has answered."""
-        self._waiting_since: float | None = None
+        self._unanswered_since: float | None = None
         self._test_all_endpoints_at = inf
         self._silent: AbstractSet[bytes] = frozenset()
         """The WireGuard keys of the silent tunnels that have already triggered a test."""
@@ -91,27 +91,27 @@ class UdpTests:
         return self._new_until is not None and now < self._new_until
 
     def handshake_started(self, now: float) -> None:
-        if self.is_new(now) and self._waiting_since is None:
-            self._waiting_since = now
+        if self.is_new(now) and self._unanswered_since is None:
+            self._unanswered_since = now
             self._test_all_endpoints_at = now + TEST_ALL_ENDPOINTS_AFTER
 
     def handshake_completed(self, at: float) -> None:
         """The latest handshake by UDP was at this time."""
         self.last_answer_at = max(self.last_answer_at, at)
-        is_awaited = self._waiting_since is not None and at > self._waiting_since
+        is_awaited = self._unanswered_since is not None and at > self._unanswered_since
         if is_awaited or self._new_until is not None:
             self._mark_udp_working()
 
     def _mark_udp_working(self) -> None:
         self.udp_blocked = False
-        self._new_until = self._waiting_since = None
+        self._new_until = self._unanswered_since = None
         self._test_all_endpoints_at = inf
 
     def update(self, now: float) -> None:
         self.udp_blocked = now >= self._blocked_at()
 
     def _blocked_at(self) -> float:
-        return inf if self._waiting_since is None else self._waiting_since + ANSWER_TIMEOUT + self._margin.least
+        return inf if self._unanswered_since is None else self._unanswered_since + ANSWER_TIMEOUT + self._margin.least
 
     def set_tcp_members(self, members: Iterable[NodeKey], now: float) -> None:
         """A recent return to UDP is remembered, so that the backoff grows if the tunnel falls back to TCP again."""
@@ -148,15 +148,15 @@ class UdpTests:
         return self._build_packets(tested, view)
 
     def _test_after_silence(self, view: View, silent: AbstractSet[bytes], stats: _Stats, now: float) -> list[NodeKey]:
-        """Start a test if a tunnel has fallen silent and no answer is awaited yet. Returns the members to test."""
+        """Start a test if a tunnel has fallen silent, or unblock UDP if none is left. Returns the members to test."""
         had_failures = self.udp_blocked or bool(self._silent)
         if had_failures and not silent and not self._tcp_members:
             # The failed tunnels answer again or are gone. No retry is left that could end the blocked state.
             self._mark_udp_working()
         self._silent &= silent
-        if not silent - self._silent or self._waiting_since is not None:
+        if not silent - self._silent or self._unanswered_since is not None:
             return []
-        self._silent, self._waiting_since = silent, now
+        self._silent, self._unanswered_since = silent, now
         # A laptop that comes home reaches its server only at the server's other endpoint.
         members_of_silent = filter(None, map(view.members.with_wireguard, sorted(silent)))
         with_other_endpoints = [each.key for each in members_of_silent if len(each.direct_endpoints) > 1]

@@ -1,9 +1,9 @@
 """Computes the next hops on paths whose relays decrypt and re-encrypt each packet, as older versions require.
 
 WireGuard's cryptokey routing accepts a packet only from the peer to which it would send the reply. So both ends and all
-relays derive the same path. No packet passes an interface twice, even while nodes disagree about who is alive.
-
-A relay drops out of such a path if the nodes before and after it run a newer version, and so have an end-to-end tunnel.
+relays derive the same path from the members' hash `rings`. No packet passes an interface twice, even while nodes
+disagree about who is alive. A relay drops out of such a path if the nodes before and after it run a newer version, and
+so have an end-to-end tunnel.
 """
 
 from __future__ import annotations
@@ -30,21 +30,21 @@ def with_older_members(
     hole_punched: Iterable[NodeKey],
 ) -> Hops:
     """Add to `hops` the paths to `decrypted`, the members whose packets relays must decrypt. See `older_hops`."""
-    old = older_hops(own, members, pruned, agreed, hole_punched)
+    decrypting_hops = older_hops(own, members, pruned, agreed, hole_punched)
     if own.key in decrypted:
-        return old
+        return decrypting_hops
     to = {key: hop for key, hop in hops.to.items() if key not in decrypted}
     for key in decrypted - pruned:
-        hop = old.via(key)
-        is_relayed_client = hop not in (None, key) and not members.rings.is_peer(key)
+        hop = decrypting_hops.via(key)
+        is_relayed_client = hop is not None and hop != key and not members.rings.is_peer(key)
         if is_relayed_client:
             # Skip the relays before the last one, unless that one is older, too.
             last_relay = _last_relay(own, members[key], members, pruned)
-            hop = old.via(last_relay) if last_relay in decrypted else last_relay
+            hop = decrypting_hops.via(last_relay) if last_relay in decrypted else last_relay
         if hop is not None:
             to[key] = hop
     relayed = {key: relay for key, relay in hops.relayed.items() if key not in decrypted}
-    return Hops(neighbours=(hops.neighbours - decrypted) | old.neighbours, to=to, relayed=relayed)
+    return Hops(neighbours=(hops.neighbours - decrypted) | decrypting_hops.neighbours, to=to, relayed=relayed)
 
 
 def older_hops(
@@ -78,7 +78,7 @@ def _hops_of_peer(own: NodeKey, members: Members, pruned: AbstractSet[NodeKey]) 
             continue
         if key not in pruned:
             to[key] = key if relays.carries_packets_of(own) else relays.relay
-        if relays.carries_packets_of(own) or own == relays.standby:
+        if relays.carries_packets_of(own) or own == relays.standby:  # A standby tunnel is kept open for failover.
             neighbours.add(key)
     return Hops(neighbours, to)
 

@@ -1,6 +1,6 @@
-"""Stages a build of smegmesh on another machine: copies a self-contained build, or builds the sources there.
+"""Delivers a build of smegmesh to another machine: copies a self-contained build, or builds the sources there.
 
-Staging never touches the installation or the service, so a long build does not count against the rollback timer.
+The build is only staged: the installation and the service stay, so a long build does not run down the rollback timer.
 """
 
 from __future__ import annotations

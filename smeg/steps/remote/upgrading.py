@@ -60,7 +60,7 @@ def plan(info: MachineInfo, builds: Builds) -> Outcome:
     if info.is_pending:
         hint = f"try again later: {AUTO_ROLLBACK_NOTE}"
         raise LocalError("upgrade-pending", "an earlier upgrade is not confirmed", hint)
-    build = builds.for_architecture(info.processor, info.release_blockers)
+    build = builds.for_architecture(info.processor, info.release_blockers)  # Blockers rule out a self-contained build.
     new = build.manifest
     if old.source == new.source:
         return Outcome("current", f"it has {old.full_version}")
