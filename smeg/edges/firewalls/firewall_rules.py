@@ -18,6 +18,7 @@ COMMENT_PREFIX = "smegmesh "
 """Begins the comment of each rule that smegmesh adds. The interface and a unique description follow."""
 _ACCEPTS = re.compile(r'"accept"|-j ACCEPT')
 _NAMES_INTERFACE = re.compile(r'"iif(name)?"| -i ')
+_NEGATED_MATCH = re.compile(r'"!=","left":[^}]*"(iif|iifname|dport)"| ! (-i|--dport) ')
 
 
 class AcceptRule(Struct, frozen=True):
@@ -178,7 +179,7 @@ def _owner_accepts(chain: FilterChain, rule: AcceptRule) -> bool:
     Other rules for the interface, such as one for ssh, say nothing about DNS."""
     assert rule.redirected_to is not None
     protocol, port = rule.redirected_to
-    accepting = filter(_ACCEPTS.search, _owners_rules(chain))
+    accepting = [text for text in _owners_rules(chain) if _ACCEPTS.search(text) and not _NEGATED_MATCH.search(text)]
     if not rule.in_interface:
         return any(_matches_port(text, protocol, port) and not _NAMES_INTERFACE.search(text) for text in accepting)
     for_interface = (text for text in accepting if _mentions_interface(text, rule.in_interface))

@@ -9,6 +9,7 @@ from contextlib import closing
 import pytest
 
 from smeg.edges.firewalls.firewall_chains import FilterChain
+from smeg.edges.firewalls.firewall_rules import needed_rules
 from smeg.model.host_setup.firewall_openings import FOR_CONTAINERS
 from smeg.replacing import replace
 from tests.edges.firewalls.on_host import hints_after_opening, open_during_a_reload
@@ -297,3 +298,27 @@ def nft_rule(field: str, right: str, operator: str = "==") -> str:
 )
 def test_a_rule_opens_only_its_destination_ports(rule: str, is_accepted: bool) -> None:
     assert FilterChain("", "", "input", "drop", (), (rule,)).accepts("udp", 51820) == is_accepted
+
+
+def nft_interface_rule(operator: str) -> str:
+    match = '{"op":"' + operator + '","left":{"meta":{"key":"iifname"}},"right":"' + HOME + '"}'
+    return '[{"match":' + match + '},{"accept":null}]'
+
+
+@pytest.mark.parametrize(
+    ("rule", "for_containers", "is_needed"),
+    [
+        (nft_interface_rule("=="), False, False),
+        (nft_interface_rule("!="), False, True),
+        (nft_rule("dport", str(DNS_PORT)), True, False),
+        (nft_rule("dport", str(DNS_PORT), "!="), True, True),
+        (f"-A INPUT -i {HOME} -j ACCEPT", False, False),
+        (f"-A INPUT ! -i {HOME} -j ACCEPT", False, True),
+        (f"-A INPUT -i {HOME} -p udp -m udp ! --dport {DNS_PORT} -j ACCEPT", False, True),
+    ],
+)
+def test_a_negated_match_does_not_accept_dns_queries(rule: str, for_containers: bool, is_needed: bool) -> None:
+    chain = FilterChain("nft", "inet f c", "input", "drop", (), (rule,))
+    wanted = FOR_CONTAINERS if for_containers else opening(4, dns_port=DNS_PORT)
+    redirected = [each.redirected_to for each in needed_rules(chain, wanted)]
+    assert (("udp", DNS_PORT) in redirected) == is_needed
