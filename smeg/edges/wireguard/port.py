@@ -12,7 +12,6 @@ from __future__ import annotations
 import re
 import socket
 import struct
-import time
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import closing, suppress
 from functools import lru_cache
@@ -22,6 +21,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.edges.system.interfaces import MESH_PREFIX, is_internal
 from smeg.edges.system.sockets import IP_PKTINFO, JUMP_IF_EQUAL, attach_filter, closed_on_error
 from smeg.edges.underlay.addresses import source_address
+from smeg.edges.underlay.short_cache import cached_for_a_second
 from smeg.edges.wireguard.background_offload import BackgroundOffload
 from smeg.edges.wireguard.relay_offload import RelayOffload
 from smeg.edges.wireguard.rtnetlink import RouteSocket
@@ -137,7 +137,7 @@ class WireGuardPort:
         if family not in self._sockets:
             return
         header = _UDP_HEADER.pack(self._port, to.port, _UDP_HEADER.size + len(payload), 0)
-        addresses, info = _send_parameters(to.host, to.port, local, int(time.monotonic()))
+        addresses, info = _send_parameters(to.host, to.port, local)
         if family == socket.AF_INET:
             header = header[:_CHECKSUM_OFFSET] + _checksum(addresses, header + payload)
         with suppress(OSError):
@@ -206,10 +206,9 @@ def _checksum(addresses: bytes, datagram: bytes) -> bytes:
     return (0xFFFF - int.from_bytes(data) % 0xFFFF).to_bytes(2)
 
 
-@lru_cache(maxsize=1024)
-def _send_parameters(host: str, port: int, local: str, cache_second: int) -> tuple[bytes, list[tuple[int, int, bytes]]]:
-    """The `addresses` for `_checksum`, and the ancillary data that selects the source address `local`. The argument
-    `cache_second` only makes cache entries expire."""
+@cached_for_a_second
+def _send_parameters(host: str, port: int, local: str) -> tuple[bytes, list[tuple[int, int, bytes]]]:
+    """The `addresses` for `_checksum`, and the ancillary data that selects the source address `local`."""
     to = Endpoint(host, port)
     requested = source_address(to, local) if local else None
     source = requested or source_address(to)
@@ -227,13 +226,13 @@ def _sources_for(to: Endpoint) -> Iterator[str]:
     if routed is None:
         return
     yield str(routed)
-    others = () if routed.is_loopback else _underlay_addresses(int(time.monotonic()))
+    others = () if routed.is_loopback else _underlay_addresses()
     yield from (str(each) for each in others if each.version == routed.version and each != routed)
 
 
-@lru_cache(maxsize=1)
-def _underlay_addresses(cache_second: int) -> list[IPv4Address | IPv6Address]:
-    """This host's addresses outside the meshes, public ones first. `cache_second` only makes the cache expire."""
+@cached_for_a_second
+def _underlay_addresses() -> list[IPv4Address | IPv6Address]:
+    """This host's addresses outside the meshes, public ones first."""
     try:
         with closing(RouteSocket()) as netlink:
             names, addresses = dict(socket.if_nameindex()), netlink.all_addresses()

@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
-from functools import lru_cache
 from ipaddress import IPv6Address
 
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.underlay.addresses import may_be_overlay
 from smeg.edges.underlay.pings import Pings
 from smeg.edges.underlay.resolver import Resolver
+from smeg.edges.underlay.short_cache import cached_for_a_second
 from smeg.edges.underlay.traffic_sample import TrafficSample
 from smeg.edges.underlay.udp_probes import UdpProbes
 from smeg.edges.wireguard.port import WireGuardPort
+
+_may_be_overlay = cached_for_a_second(may_be_overlay)
 
 
 class Underlay(Resolver):
@@ -24,7 +26,7 @@ class Underlay(Resolver):
         self._udp_probes = UdpProbes()
 
     def may_be_overlay(self, endpoint: Endpoint, now: float) -> bool:
-        return _may_be_overlay(endpoint.host, int(now))
+        return _may_be_overlay(endpoint.host)
 
     def recent_addresses(self, interface: str) -> frozenset[IPv6Address]:
         if self._traffic is None:
@@ -58,9 +60,3 @@ class Underlay(Resolver):
 
     def open_port(self, port: int) -> WireGuardPort:
         return WireGuardPort(port)
-
-
-@lru_cache(maxsize=1024)
-def _may_be_overlay(host: str, cache_second: int) -> bool:
-    """`cache_second` only makes cache entries expire."""
-    return may_be_overlay(host)
