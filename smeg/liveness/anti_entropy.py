@@ -32,7 +32,7 @@ MAX_UNMONITORED = 1024
 
 
 class Mismatches:
-    """The monitored members whose digest differs from this node's."""
+    """The monitored members (those whose heartbeats this node expects) with a digest that differs from this node's."""
 
     def __init__(self) -> None:
         self._repair_at: dict[NodeKey, float] = {}
@@ -74,7 +74,6 @@ class AntiEntropy:
         self._replica_changed_at = now
 
     def forget_unmonitored(self) -> None:
-        """Forget the members that this node no longer monitors (gets heartbeats from)."""
         self._replica_mismatches.keep_only(self._probes.monitored)
         self._state_mismatches.keep_only(self._probes.monitored)
 

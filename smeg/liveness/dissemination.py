@@ -30,7 +30,7 @@ RECENT_FOR = 2.0
 PARTITION_THRESHOLD = 8
 """If more members than this are offline, the cause is probably a partition."""
 REPORTS_PER_UNIT = 4
-"""A token bucket (`work_budget`) limits anti-entropy repairs. A repair takes one more token for this many reports."""
+"""A token bucket limits repairs. So many reports cost one token, up to half of those kept for peers (`RESERVE`)."""
 
 
 class Dissemination:
@@ -224,7 +224,6 @@ class Dissemination:
 
     @property
     def repair_cost(self) -> float:
-        """The tokens for one `repair`. The cap fits in the `RESERVE`, the tokens that are kept for work with peers."""
         return Cost.REPAIR + min(len(self._states.failure_reports) / REPORTS_PER_UNIT, RESERVE / 2)
 
     def repair(self, to: NodeKey) -> list[Message]:

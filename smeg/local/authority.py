@@ -165,8 +165,8 @@ class Authority:
         return certificate, seed
 
     def invite(self, arguments: InviteRequest, contacts: tuple[Contact, ...]) -> tuple[Secret, tuple[bytes, ...]]:
-        """Create a token with `contacts` as bootstrap peers, usable until `deadline`, for certificates that last `term`
-        seconds. Returns it, and the admin's certificate and the invitation to publish. Raises `LocalError`."""
+        """Create a token with `contacts` as bootstrap peers, and with the permissions, uses and lifetime in
+        `arguments`. Returns it, and the admin's certificate and the invitation to publish. Raises `LocalError`."""
         admin, seed = self.admin()
         check_clock(self._wall())
         role, prefixes = Role(arguments.get("role", "peer")), _parse_prefixes(arguments.get("prefixes", ()))

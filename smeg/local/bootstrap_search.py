@@ -54,7 +54,7 @@ class BootstrapSearch:
         """By CURVE key."""
         self._queue: deque[bytes] = deque()
         self._verified: set[bytes] = set()
-        self.failures: dict[Endpoint, str] = {}
+        self.failures: dict[Endpoint, str] = {}  # Why each host is of no use so far, also while it is being verified.
 
     def poll(self, schedule: Schedule) -> list[Message]:
         token = self._token

@@ -4,8 +4,8 @@
 is a member and its signed record is on disk, and `MeshStopped` when the node has left, was removed or failed to join.
 
 Each background task is a `Behaviour`. The `Committer` writes changes to disk before they are gossiped. The `Publisher`
-signs this node's record and its annexes, the documents that it publishes beside the record. A *dial-back* tests whether
-this node accepts connections. Its `presence` reports say when it last saw other members.
+signs this node's record and its annexes, the documents that it publishes beside the record. The record's `presence`
+report says when this node last saw other members. A *dial-back* tests whether this node accepts connections.
 """
 
 from __future__ import annotations
@@ -227,7 +227,7 @@ class Mesh(Scheduled):
         self._behaviours.role.resume(on_disk.record)
         self._behaviours.known_endpoints.resume(on_disk.record)
         self._behaviours.profile.resume(on_disk.record)
-        self._behaviours.reflectors.resume(on_disk.record, now)
+        self._behaviours.reflectors.resume(on_disk.record, now)  # Reflectors are members that help to detect a clone.
         writer = self._new_writer(on_disk.certified)
         if on_disk.record is not None:
             writer.resume(on_disk.record)
@@ -332,4 +332,4 @@ class Mesh(Scheduled):
 def _start_lease(writer: OwnRecordWriter, time: int) -> None:
     """If this node is ephemeral, start the lease that keeps it from being garbage-collected. `time` is Unix time."""
     if writer.certified.grant.ephemeral:
-        writer.set_lease_and_tally(time + EPHEMERAL_LEASE_SECONDS)
+        writer.set_lease_and_tally(time + EPHEMERAL_LEASE_SECONDS)  # The tally of token uses stays as it is.

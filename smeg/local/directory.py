@@ -1,6 +1,6 @@
 """Answers queries about a mesh's members, admins and invitations, and about which members are up.
 
-It caches the latest updates from the Membership and Heartbeat actors. Some nodes are not in `members`: *hidden* ones
+It mostly caches the updates of the Membership and Heartbeat actors. Some nodes are not in `members`: *hidden* ones
 are offline ephemeral members, *quarantined* ones joined with an overused token, and *forgotten* ones were removed by
 `forget` until they return. A `Contact` is a peer's gossip key (ZeroMQ CURVE) and endpoints, for bootstrapping.
 An *offline* member is either pruned ("dead" in field names), or only its daemon is down.
@@ -61,7 +61,7 @@ class MemberDirectory:
         """The certificates of the current admins. The longest-serving admin comes first."""
         self.facts = MeshFacts.without_documents(mesh)
         """The state that is derived from the mesh's documents."""
-        self._credentials: Mapping[bytes, CertifiedNode] = {}
+        self._credentials: Mapping[bytes, CertifiedNode] = {}  # By the hash of the certificate that admitted the node.
         self._tallies: tuple[Tally, ...] = ()
         """Signed counts of token uses, which include ephemeral members that were garbage-collected."""
         self._records: Mapping[NodeKey, Record] = {}
@@ -90,7 +90,7 @@ class MemberDirectory:
     def setting(self, name: str) -> MergedState:
         return self.facts.settings.merged_state(name)
 
-    def retired_tokens(self) -> RetiredTokens:
+    def retired_tokens(self) -> RetiredTokens:  # Expired tokens that were garbage-collected.
         return RetiredTokens(self.facts.settings.documents.values())
 
     def users_by_invite(self) -> dict[bytes, set[NodeKey]]:

@@ -235,7 +235,7 @@ def join_again(
     context: MeshContext, role: OwnRole, alarms: MembershipAlarms, contacts: StoredContacts, request: m.Request
 ) -> list[Message]:
     """Handle a token for a mesh that this node is already in. Its contacts reconnect a node that has lost all members.
-    If it came from a short code, `given_at` is the endpoint that served it, which the first contact has as `found`."""
+    A short code was redeemed at a working endpoint (`given_at`, `Contact.found`), so that contact is saved."""
     alarms.check_member()
     stored, publisher, arguments = context.committer.stored, context.publisher, request.arguments
     token = read_token(str(arguments.get("token", "")), str(arguments.get("given_at", "")))

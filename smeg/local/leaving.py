@@ -1,6 +1,6 @@
 """Handles `leave-mesh`, and lists what the mesh would lose if a member left, was evicted or stopped being an admin.
 
-A leave is a signed document. The node stops the mesh shortly after that document is saved and sent.
+A leave is a signed document. It is saved, gossiped and sent directly to a few peers (`Spread`). Then the mesh stops.
 
 An admin changes a member's permissions by *offering* a new certificate, which the member then *adopts*. The offer ends
 when the admin leaves. The mesh's *root key* is the only key that can add admins.
@@ -41,7 +41,7 @@ class LeaveCommands:
         self._stop_at: float | None = None
 
     def poll_must_wait(self, schedule: Schedule) -> bool:
-        """Start the timeout of a queued leave if necessary, and return whether it still waits for adoptions."""
+        """Whether the command queue must delay a leave until offers are adopted. The first call starts a timeout."""
         if self._wait_deadline is None:
             self._wait_deadline = schedule.now + WAIT_FOR_OFFERS
         members = self._renewer.members_with_old_permissions()
@@ -69,7 +69,7 @@ class LeaveCommands:
         return Change(documents=documents, on_saved=saved, on_failed=failed)
 
     def poll_finished(self, schedule: Schedule) -> bool:
-        """Whether this node has left, and the leave has had time to spread."""
+        """Whether `Mesh` may stop: this node has left, and the leave has had time to spread."""
         return schedule.is_due(self._stop_at)
 
     @method_handles(REMOVAL_LOSSES)

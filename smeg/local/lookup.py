@@ -1,4 +1,4 @@
-"""Resolves the name, alias or id prefix in a command to a node or device. `smeg/model/membership/name_resolution.py`
+"""Resolves a name, alias, id prefix or mesh address to a node or device. `smeg/model/membership/name_resolution.py`
 defines the matching. Nodes that joined with an overused token are *quarantined*, but commands can still name them."""
 
 from __future__ import annotations

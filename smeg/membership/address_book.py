@@ -1,4 +1,4 @@
-"""Maps the CURVE keys of gossip connections to members, and members to the endpoints at which they can be dialled.
+"""Maps the CURVE keys of gossip connections to members, authorises senders by that, and finds members' endpoints.
 
 A connection authenticates one CURVE (ZeroMQ transport) key, and that key alone determines the sender of a message. A
 connection serves all meshes, so membership is checked per mesh. A non-member may only ask to join, or respond to a

@@ -55,7 +55,7 @@ class Admission:
     def __init__(self, store: DocumentStore, identity: Secret, curve: Secret, wall: Callable[[], int]) -> None:
         self._chain = store.chain
         self._replica = store.replica
-        self._roster = store.roster
+        self._roster = store.roster  # Who is a member, and why the others are not.
         self._gc = store.gc
         self._verifier = store.verifier
         self._identity = identity
@@ -91,7 +91,7 @@ class Admission:
         """
         parts = (each for each in self._replica.admin_documents.values() if isinstance(each, SettingPart))
         rules = (raw for part in parts if part.setting == SETTING for raw in self._chain.with_issuers(part))
-        record_and_removals = self._replica.statements(certified.node)
+        record_and_removals = self._replica.statements(certified.node)  # Its record, its leave and its eviction.
         earlier = (*record_and_removals, *self._replica.sorted_annexes(certified.node)[-1:])
         certificates = self._chain.ancestry([certified.credential])
         return chunks(PayloadKind.ADMITTED, [*dict.fromkeys(rules), *(each.raw for each in earlier), *certificates])

@@ -3,6 +3,7 @@
 A certificate is stored only together with all its ancestors. A *credential* is the document that admits a node: a
 countersignature, or a node certificate signed directly by an admin. Expiry, evictions and an invitation's use limit are
 checked in `roster.py`. A credential's *sponsor* is the nearest non-ephemeral peer among its countersigners.
+A certificate's `grant` has its permissions and expiry, which may not exceed those of its issuer.
 
 In all methods, `attached` has the certificates that came with a message, by hash. A node certificate binds the node's
 identity to its WireGuard key and to its CURVE key (`curve`), with which ZeroMQ authenticates gossip connections.

@@ -13,8 +13,9 @@ further data that it signs, such as its *host number*, the host part of its IPv4
 Gossip can be lost, so replicas are also reconciled by anti-entropy, called a *repair* (`repair.py`): periodically
 (`repair_rounds.py`), and when heartbeats carry a different digest (`DigestDiffers`). A non-member may ask to join
 (`admission.py`) or present its certificates (`introductions.py`). A node with an empty replica gets a full state
-transfer (`state_transfer.py`). A node whose database has lost documents fails closed (`recovery.py`). `gc_driver.py`
-drops ephemeral members that were gone before a replicated time, the *horizon*, and *retired* (expired, unused) tokens.
+transfer (`state_transfer.py`). A node fails closed if its database lacks a document on its *manifest*, a list that is
+stored elsewhere (`recovery.py`). `gc_driver.py` garbage-collects ephemeral members that were gone before a replicated
+time, the *horizon*, and *retired* (expired, unused) tokens. `is_collected` says that this node itself was dropped.
 
 Failure detection is not done here. No unverified document is ever sent. Hash rings define the gossip topology.
 """
@@ -232,7 +233,7 @@ class Membership(Scheduled):
         """The sender need not be a member: documents are signed, and a joining node does not know the members yet."""
         changes = self.store.accept_documents(items, self._wall(), now)
         out = self._apply_side_effects(changes, sender, now) + self._gossip(changes, sender, now)
-        if (overused := changes.flooded) and sender is not None:
+        if (overused := changes.overused_invites) and sender is not None:
             out += self._send(sender, self._repairs.answer_overuse(sender, self._is_peer(sender), overused, now))
         return out + self._announce_first_members(now)
 

@@ -217,7 +217,7 @@ class DocumentStore:
                 batch.changes.waiting.append(statement.raw)
             if isinstance(error, InviteFlooded):
                 # The invitation's quota of credentials is full. The caller sends the stored ones, so replicas agree.
-                batch.changes.flooded.add(error.invite)
+                batch.changes.overused_invites.add(error.invite)
             if isinstance(error, MissingDocuments):
                 batch.changes.incomplete.add(statement.node)
             else:

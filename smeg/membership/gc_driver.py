@@ -1,4 +1,4 @@
-"""Drives the garbage collection of ephemeral members: renews this node's lease and, on a peer, signs tallies.
+"""Drives the garbage collection of ephemeral members and expired tokens, including this node's lease and tallies.
 
 An ephemeral member's record is dropped some time after its lease has ended. Its use of a token must still count, so
 peers first publish a *tally* of all uses up to the cutoff time `before`. The latest tally that is *trusted* (by a peer,
@@ -7,6 +7,7 @@ A cutoff precedes this host's time, the median, and the lease ends of all live m
 
 Each peer checks at a random moment whether a tally is due, and the first two sign it. Times called `now` or `…_at` are
 monotonic seconds, and all others are seconds since 1970. A *quarantined* node joined with an overused token.
+The `roster` has the members, and its hash `rings` the peers. A clock offset `is_checked` once its samples are reliable.
 """
 
 from __future__ import annotations
@@ -80,8 +81,8 @@ class GcDriver:
         self._last_horizon_inputs = inputs
         offset = self._clock_offset(now)
         if offset.is_checked and abs(offset.upper_bound - offset.estimate) <= RETENTION_SECONDS:
-            gc.rewind_to(self._wall() - offset.estimate)
-        if not gc.choose_horizon(self._wall() - offset.upper_bound):
+            gc.rewind_to(self._wall() - offset.estimate)  # The clocks may have been set back since the last count.
+        if not gc.choose_horizon(self._wall() - offset.upper_bound):  # The earlier median, so that GC is never early.
             return None
         return store.collect_garbage(self._own, self._wall())
 

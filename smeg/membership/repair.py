@@ -13,6 +13,7 @@ eviction), and its *annexes* (further data that it signs). A *range* holds the n
 A node sends the root range's digest or description only if it is *intact*, which means that it has lost no documents.
 
 `Repair` keeps no session state, so an interrupted repair costs nothing. `repair_rounds.py` decides when to open one.
+A joining node gets all documents at once instead (`full_state`), in the same bundles.
 """
 
 from __future__ import annotations
@@ -81,7 +82,7 @@ class Repair:
         return pack(PayloadKind.ROOT_DIGEST, [self._replica.digest.of(_ROOT_RANGE) if self.is_intact else EMPTY])
 
     def is_matched_by(self, kind: PayloadKind, items: list[bytes]) -> bool:
-        """Whether a message of a repair shows that its sender is intact, and has exactly the documents of this node."""
+        """Whether this node would send the very same message. Its sender is then intact, and has the same documents."""
         own_root_digest = pack(PayloadKind.ROOT_DIGEST, [self._replica.digest.of(_ROOT_RANGE)])
         return pack(kind, items) in (own_root_digest, *self._describe_ranges([_ROOT_RANGE]))
 
@@ -100,7 +101,7 @@ class Repair:
                 return self.documents(self._requested_nodes(items))
             case PayloadKind.GET_DOCUMENTS:
                 # The other side has the certificates, or else asks for them.
-                bundles = (bundle for node in self._requested_nodes(items) for bundle in self._documents_of(node))
+                bundles = (bundle for node in self._requested_nodes(items) for bundle in self._bundles_of(node))
                 return _pack_bundles(PayloadKind.DOCUMENTS, bundles)
             case PayloadKind.GET_OTHER_DOCUMENTS:
                 return self._compare_annexes(*_read_annex_ids(items))
@@ -115,8 +116,8 @@ class Repair:
         return pack(PayloadKind.GET_WITH_CERTIFICATES, list(nodes)[:MAX_NODES])
 
     def documents(self, nodes: Iterable[NodeKey]) -> list[bytes]:
-        """All documents of some nodes: those of admins, then records, then annexes. So no record arrives before the
-        document that has ended its membership."""
+        """Payloads with all documents of some nodes: those of admins, then records, then annexes. So no record arrives
+        before the document that has ended its membership."""
         keys, sent = list(nodes), set[bytes]()
         admin_documents = (self._replica.admin_documents[key] for key in keys if key in self._replica.admin_documents)
         bundles = [*self._admin_bundles(admin_documents, sent), *self._record_bundles(keys, sent)]
@@ -186,7 +187,7 @@ class Repair:
         annexes = (annex for node in nodes for annex in self._replica.sorted_annexes(node))
         return [[annex.raw] for annex in annexes if annex.hash[:_ANNEX_ID_BYTES] not in their_ids]
 
-    def _documents_of(self, node: NodeKey, their_ids: Collection[bytes] = ()) -> list[list[bytes]]:
+    def _bundles_of(self, node: NodeKey, their_ids: Collection[bytes] = ()) -> list[list[bytes]]:
         """All documents about a node and by it, except certificates and the annexes whose ids are in `their_ids`."""
         return [[each.raw] for each in self._replica.statements(node)] + self._annex_bundles([node], their_ids)
 
@@ -198,7 +199,7 @@ class Repair:
         annexes that are unknown here, a request for them."""
         ids = self._annex_ids(node)
         request = [] if their_ids.issubset(ids) else [pack(PayloadKind.GET_OTHER_ANNEXES, [node, b"".join(ids)])]
-        return [*_pack_bundles(PayloadKind.DOCUMENTS, self._documents_of(node, their_ids)), *request]
+        return [*_pack_bundles(PayloadKind.DOCUMENTS, self._bundles_of(node, their_ids)), *request]
 
     def _describe_ranges(self, ranges: Iterable[str]) -> list[bytes]:
         """Describe ranges that differ: small ones by a listing, large ones by the digests of their subranges."""

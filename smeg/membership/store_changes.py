@@ -26,7 +26,7 @@ class StoreChanges(Struct):
     """Nodes whose certificates are missing. The sender can be asked for them."""
     waiting: list[bytes] = field(default_factory=list)
     """Raw documents that were refused, but may be accepted once other documents have arrived."""
-    flooded: set[bytes] = field(default_factory=set)
+    overused_invites: set[bytes] = field(default_factory=set)
     """Hashes of the invitations that were used so often that a further node certificate was refused."""
     alarms: list[ReusedCounter] = field(default_factory=list)
     """The cases in which a node has signed two documents with one sequence number, as a cloned node does."""

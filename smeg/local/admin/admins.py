@@ -1,4 +1,4 @@
-"""Handles the commands that list, add and remove admins, and that import or delete the mesh's root key.
+"""Handles the commands on admins and on the root key that certifies them, and renews the admins' certificates.
 
 Only the root key can certify an admin or renew an admin's certificate. `smeg-cli root export` reads the root key from a
 backup, so that it does not cross the control socket. `smeg.membership.admins` validates the changes on every node.
@@ -87,7 +87,7 @@ def renew_admins(context: MeshContext) -> None:
 
 
 def _certify(context: MeshContext, key: NodeKey, serial: int, grant: Grant, renewed_at: int = 0) -> tuple[bytes, ...]:
-    """Certify `key` as an admin. `serial` is the certificate's. `renewed_at` is that of the change: 0 if it is new."""
+    """Sign an admin certificate with this `serial`, and the change that publishes it. `renewed_at` orders renewals."""
     signer, root = context.authority.root()
     certificate = context.verifier.read(new_admin(root, key, serial, grant).raw)
     assert isinstance(certificate, AdminCertificate)

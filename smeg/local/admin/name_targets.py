@@ -1,7 +1,7 @@
 """Resolves the target that an admin gives for a DNS record, or for the DNS servers of a split DNS domain.
 
 A target is a member, given by name, FQDN, id or address, or a `SubnetHost`: a host in a subnet that a member shares. A
-*site* is the label that tells overlapping shared subnets apart.
+*site* tells overlapping shared subnets apart. `members_denied_access` checks a resolved DNS server against the ACL.
 """
 
 from __future__ import annotations
@@ -92,7 +92,8 @@ class TargetFinder:
 
 
 def members_denied_access(context: MeshContext, server: DnsServer) -> list[str]:
-    """The names of the members that the access rules block from a DNS server by UDP or TCP. Empty without rules."""
+    """The names of the members that the access rules block from a DNS server by UDP or TCP. Empty without rules.
+    A *side* is the source or target of a connection. `asked` would add placeholders for tags that nobody has."""
     directory, facts, host = context.directory, context.facts, server.host
     rules = rules_of(facts.settings.rules.setting)
     address = facts.sites.address_of(host) if isinstance(host, SubnetHost) else directory.all_members()[host].address

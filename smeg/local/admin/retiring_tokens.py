@@ -53,7 +53,7 @@ class TokenRetirement(Behaviour):
 
     def _is_well_connected(self) -> bool:
         """Whether this node would know the users of its tokens. The smaller side of a partition does not: it drops the
-        ephemeral members of the other side."""
+        ephemeral members of the other side. The hash rings of the gossip topology (`rings`) list all peers."""
         directory = self._directory
         has_lost_documents = directory.facts.settings.loss is not None
         if directory.is_catching_up or has_lost_documents or self._context.committer.has_unpublished_documents:

@@ -71,7 +71,7 @@ class OwnRelay:
         direct = set(self._next_hops or ())
         has_decrypting_relays = bool(Relays(self._members, self._pruned).decrypted_members())
         if has_decrypting_relays:
-            # A relay that decrypts uses the direct paths, too. So all members must know this client's direct peers.
+            # A relay that decrypts packets and routes them on uses direct paths too, so all members must know them.
             direct.update(self._direct_peers or ())
         is_starting = self._next_hops is None or self._direct_peers is None
         if is_starting:

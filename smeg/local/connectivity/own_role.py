@@ -39,7 +39,7 @@ class OwnRole(Behaviour):
         self._settings = settings
         self._reachability = Reachability(context.mesh, context.directory.own, context.random, context.entropy)
         self._responder = DialBackResponder(context.mesh)
-        self._udp_reach = m.UdpReach.NONE
+        self._udp_reach = m.UdpReach.NONE  # Where this node's outgoing UDP is known to arrive.
         self._latest_interface: m.InterfaceReady | None = None
         self._port_mapping: m.PortsMapped | None = None
         """None until the attempt to map ports on the router is over."""
@@ -81,8 +81,8 @@ class OwnRole(Behaviour):
 
     def _reason_to_stay_peer(self) -> str | None:
         """Why this node must be a peer even if it is unreachable, if it must."""
-        own_devices, devices_as_failover_peer = self._context.committer.stored.statics, self._context.backup_devices
-        if own_devices or devices_as_failover_peer:
+        own_devices = self._context.committer.stored.statics  # On disk, the devices of a peer are called `statics`.
+        if own_devices or self._context.backup_devices:
             return "devices connect to it"
         return "it forwards packets for others" if self._settings.forwards_for_others else None
 

@@ -6,7 +6,7 @@ another network than this node. Success is proof but a timeout is not, so a node
 endpoints (`is_proven`) stays diallable while any outside tester gets through. A tester that does not respond is
 `unanswered`. One whose own network may have blocked the test is `inconclusive`.
 
-A change of role moves tunnels, so several rounds have to agree first (`hysteresis.py`).
+A role change moves tunnels, so rounds must agree first (`hysteresis.py`). With no live tester, `FallbackPeer` decides.
 """
 
 from __future__ import annotations
@@ -50,8 +50,8 @@ class TesterSelector:
         self._random = random
         self.members = Members()
         self.pruned: frozenset[NodeKey] = frozenset()
-        self.outside: Collection[NodeKey] = ()
-        """The last round's testers outside this node's network, or else its LAN testers with forwarded ports."""
+        self.beyond_lan: Collection[NodeKey] = ()
+        """The last round's testers that show that the mesh extends beyond the LAN: outside or port-forwarded ones."""
         self._polled_members, self._polled_pruned = self.members, self.pruned
         self._known_peers: set[NodeKey] = set()
         """The eligible peers as of the last `poll_new_peers`."""
@@ -84,7 +84,7 @@ class TesterSelector:
         """Pick up to two peers that were outside in the last round, or else seem to be by their addresses. Fill up with
         new peers, then with any. A fleet behind one NAT would otherwise mostly test itself."""
         peers = list(self._eligible(self.members.rings.peers))
-        chosen = [key for key in peers if key in self.outside][: TESTERS_PER_ROUND - 1]
+        chosen = [key for key in peers if key in self.beyond_lan][: TESTERS_PER_ROUND - 1]
         chosen = chosen or self._sample(self._on_other_networks(peers), ())[: TESTERS_PER_ROUND - 1]
         chosen += self._sample([key for key in peers if key in self._new_peers], chosen)
         chosen += self._sample(peers, chosen)
@@ -178,7 +178,7 @@ class Reachability:
         self._last_round_at = self._no_round_before = -inf
         self._round_trip = UNKNOWN_RTT
         self._had_outside_tester = False
-        """Whether a tester outside this node's network has answered since the endpoints last changed."""
+        """Whether an outside or port-forwarded tester has answered since the endpoints last changed."""
         self.enabled = False
         self.last_outcome: Outcome | None = None
         self.nat_address: str | None = None
@@ -299,13 +299,13 @@ class Reachability:
         outside = [key for key, result in ended.results.items() if result.outside]
         port_forwarded = [] if outside else self._testers.port_forwarded_among(ended.results)
         outcome = self._outcome_of(ended, outside, port_forwarded)
-        self._testers.outside = outside or port_forwarded
-        counts_as_outside = bool(self._testers.outside)
+        self._testers.beyond_lan = outside or port_forwarded
+        counts_as_outside = bool(self._testers.beyond_lan)
         self._had_outside_tester |= counts_as_outside
         if outcome is not None:
             self.last_outcome = outcome
         if counts_as_outside and outcome not in (None, Outcome.DIALLABLE):
-            # A peer outside this network is alive, so this node can be a client again.
+            # A peer that is reachable from other networks is alive, so this node can be a client again.
             self._fallback.end()
         if self.enabled:
             wait = self._hysteresis.count_round(outcome, now, from_outside=counts_as_outside)

@@ -1,4 +1,4 @@
-"""Validates the backup peer and the key of a new device, and lists the devices that a peer backs up.
+"""Validates the backup peer of a new device, and lists the devices that a peer backs up.
 
 A device fails over to its backup peer, called `spare` in the CLI and in saved data, when its primary peer is down.
 The backup peer cannot be *hidden* (ephemeral and offline), or in *quarantine* (its invitation token was overused)."""
@@ -9,9 +9,8 @@ from collections import Counter
 from collections.abc import Iterable
 
 from smeg.commands.devices import BackupPeer
-from smeg.documents.addresses import node_id
 from smeg.documents.certificates import Role
-from smeg.documents.keys import NodeKey, from_base64_or_empty, wireguard_text
+from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.documents.records import Member
 from smeg.errors import LocalError
 from smeg.gossip_versions import Since
@@ -19,7 +18,6 @@ from smeg.local.context import MeshContext
 from smeg.local.lookup import find_member, member_at
 from smeg.model.devices.details import DeviceDetails
 from smeg.model.devices.device_list import Device, backup_peer_of
-from smeg.model.devices.proofs import is_proven
 from smeg.model.membership.members import Members
 from smeg.replacing import replace
 
@@ -27,8 +25,8 @@ MAX_BACKUP_DEVICES = 64
 
 
 def devices_backed_by(backup: NodeKey, members: Members, devices: Iterable[tuple[NodeKey, Device]]) -> list[Device]:
-    """The devices with this backup peer, which serves only the first `MAX_BACKUP_DEVICES`. The list is round-robin by
-    primary peer, so that no peer can crowd out the others."""
+    """All devices with this backup peer, in round-robin order by primary peer. The backup peer serves only the
+    first `MAX_BACKUP_DEVICES`, and this order keeps one peer from crowding out the others."""
     counts = Counter[NodeKey | None]()
     ranked = []
     for _, device in devices:
@@ -68,26 +66,6 @@ def find_backup_peer(context: MeshContext, name: str, renewed: Device | None) ->
         return backup
     hint = "name another peer: `smeg-cli members --wide` lists them"
     raise LocalError("bad-spare", f"{backup.record.name} cannot be the spare: {reason}", hint)
-
-
-def with_proof(context: MeshContext, details: DeviceDetails, text: str | None) -> DeviceDetails:
-    """The details of a new device, with the key holder's proof that the device belongs to this node. `text` is the
-    proof in base64. Raises `LocalError`, also if the key is not free."""
-    _check_key_is_free(context, details.wireguard)
-    if not text:
-        return details
-    proof = from_base64_or_empty(text)
-    if not is_proven(proof, details.wireguard, context.mesh, node_id(context.directory.own)):
-        raise LocalError("bad-argument", "the proof is not for this key and this node", "use `smeg-cli device add`")
-    return replace(details, proof=proof)
-
-
-def _check_key_is_free(context: MeshContext, wireguard: bytes) -> None:
-    """Raise `LocalError` if another peer lists a device with this key."""
-    for peer, device in context.facts.listings.get(wireguard, ()):
-        if peer != context.directory.own:
-            message = f"the device {device.name} of {context.directory.members[peer].record.name} has this key"
-            raise LocalError("key-taken", message, "remove that device first, or make another key")
 
 
 def describe_backup_peer(backup: Member) -> BackupPeer:

@@ -21,10 +21,10 @@ from smeg.errors import LocalError
 from smeg.local.changes import Change
 from smeg.local.command_handlers import method_handles
 from smeg.local.context import MeshContext
-from smeg.local.devices.backup_peers import describe_backup_peer, with_backup_peer, with_proof
+from smeg.local.devices.backup_peers import describe_backup_peer, with_backup_peer
 from smeg.local.devices.better_peer import better_peer
 from smeg.local.devices.device_files import prepare_config, with_config_file
-from smeg.local.devices.device_identity import change_tags, with_address
+from smeg.local.devices.device_identity import change_tags, with_address, with_verified_key
 from smeg.local.devices.device_renewal import carry_over, inherit_details
 from smeg.local.devices.served_devices import ServedDevices
 from smeg.model.addressing.ipv4 import exported_device_address
@@ -101,7 +101,7 @@ class DeviceCommands:
         typed = normalize("NFC", arguments["name"]).strip()
         typed_name = typed if typed != device.name and typed.isprintable() else ""
         details = DeviceDetails(device.wireguard, exit=arguments.get("exit", False), typed_name=typed_name)
-        details = with_proof(self._context, details, arguments.get("proof"))
+        details = with_verified_key(self._context, details, arguments.get("proof"))
         details = with_backup_peer(self._context, details, arguments.get("spare"), renewed)
         return with_config_file(self._context, details, arguments)
 

@@ -1,4 +1,4 @@
-"""Assigns a new device its IPv4 address, and signs the tags by which access rules select devices.
+"""Establishes what identifies a device: its key, its IPv4 address, and the tags by which access rules select it.
 
 Each peer saves its devices as `statics`, and publishes them in `annexes`, signed documents beside its node record."""
 
@@ -8,19 +8,35 @@ from collections.abc import Iterable
 
 from smeg.commands.admins import GrantRequest, NodePermissions
 from smeg.documents.addresses import node_id
-from smeg.documents.keys import NodeKey
+from smeg.documents.keys import NodeKey, from_base64_or_empty
 from smeg.errors import LocalError
 from smeg.local.changes import Change
 from smeg.local.context import MeshContext
 from smeg.model.devices.details import DeviceDetails
 from smeg.model.devices.device_list import Device, listed_by_anybody
 from smeg.model.devices.numbers import choose_address
+from smeg.model.devices.proofs import is_proven
 from smeg.model.settings import tags
 from smeg.replacing import replace
 
 
+def with_verified_key(context: MeshContext, details: DeviceDetails, text: str | None) -> DeviceDetails:
+    """Check that no other peer lists the new device's key, and add the key holder's proof that the device belongs to
+    this node. `text` is the proof in base64. Raises `LocalError`."""
+    for peer, device in context.facts.listings.get(details.wireguard, ()):
+        if peer != context.directory.own:
+            message = f"the device {device.name} of {context.directory.members[peer].record.name} has this key"
+            raise LocalError("key-taken", message, "remove that device first, or make another key")
+    if not text:
+        return details
+    proof = from_base64_or_empty(text)
+    if not is_proven(proof, details.wireguard, context.mesh, node_id(context.directory.own)):
+        raise LocalError("bad-argument", "the proof is not for this key and this node", "use `smeg-cli device add`")
+    return replace(details, proof=proof)
+
+
 def with_address(context: MeshContext, details: DeviceDetails) -> DeviceDetails:
-    """The details of a new device of this node, with a free IPv4 address. Raises `LocalError`."""
+    """The details of a new device of this node, with a free IPv4 address and the time `added`. Raises `LocalError`."""
     directory = context.directory
     others = (*context.committer.stored.statics, *listed_by_anybody(directory.facts.annexes))
     network, random_number = context.facts.network, int.from_bytes(details.wireguard)

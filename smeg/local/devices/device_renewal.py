@@ -1,7 +1,7 @@
 """Carries a device's IPv4 address, tags and access rules over to its new key, for `smeg-cli device renew`.
 
 Admins sign tags and rules for a device's key, so that no peer can transfer them to another device. Therefore only an
-admin can renew a device that has tags, or that the rules name.
+admin can renew a device that has tags, or that the rules name. `context.directory` has the members and their settings.
 """
 
 from __future__ import annotations

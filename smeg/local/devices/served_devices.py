@@ -1,8 +1,8 @@
 """Decides which devices this node has tunnels for: its own, and those for which it is the backup peer (`spare`).
 
-Of a device's primary and backup peer, the one with the higher epoch is active, and the other is on standby. It takes
-over, by raising its epoch, when the device connects to it. Epochs and handshake times are gossiped, and survive a
-restart, in an annex: a signed document beside the node record. It changes on each connect or disconnect, or hourly.
+Of a device's primary and backup peer, the one with the higher epoch is active, and the other is on standby. When the
+device connects to the standby peer, that peer takes over by raising its epoch. Epochs and handshake times are gossiped
+and saved in an annex, a signed document beside the node record. It changes on each connect or disconnect, or hourly.
 """
 
 from __future__ import annotations
@@ -54,14 +54,14 @@ class ServedDevices(Behaviour):
             self._seen, self._update_at = message, now
 
     def serve(self, own: tuple[Device, ...]) -> m.DevicesServed:
-        """Recompute the served devices. `own` are this node's saved devices."""
+        """Recompute the served devices, and set `context.backup_devices`. `own` are this node's saved devices."""
         context = self._context
         self._own, self._is_outdated = own, False
         backed_up = self._devices_to_back_up()
         context.backup_devices = tuple(backed_up[:MAX_BACKUP_DEVICES])
         keys = {device.wireguard for device in (*own, *context.backup_devices)}
         enabled = (device for device in own if device.details is None or not device.details.disabled)
-        self._served = m.DevicesServed(context.mesh, (*enabled, *context.backup_devices), self._active_epochs(keys))
+        self._served = m.DevicesServed(context.mesh, (*enabled, *context.backup_devices), self._standby_devices(keys))
         self._problems = list(self._key_conflicts())
         if (count := len(backed_up)) > MAX_BACKUP_DEVICES:
             message = f"{count} devices have this node as their spare, and it takes only {MAX_BACKUP_DEVICES}"
@@ -76,15 +76,15 @@ class ServedDevices(Behaviour):
         others = ((peer, device) for peer, device in devices if device.wireguard not in excluded)
         return devices_backed_by(self._directory.own, self._directory.members, others)
 
-    def _active_epochs(self, keys: set[bytes]) -> dict[bytes, int]:
-        """For those of these devices whose other peer is active, that peer's epoch."""
+    def _standby_devices(self, keys: set[bytes]) -> dict[bytes, int]:
+        """Those of these devices for which this node is on standby, each with the epoch of its active peer."""
         return {
             device.wireguard: published_report(self._directory.facts.annexes, peer, device.wireguard).epoch
             for peer, device in self._context.facts.devices.values()
-            if device.wireguard in keys and peer != self._directory.own and self._has_two_peers(device)
+            if device.wireguard in keys and peer != self._directory.own and self._is_peer_of(device)
         }
 
-    def _has_two_peers(self, device: Device) -> bool:
+    def _is_peer_of(self, device: Device) -> bool:
         return device.details is not None and self._directory.own in (device.primary_peer, device.details.spare)
 
     def act(self, schedule: Schedule) -> list[Message]:
@@ -135,7 +135,7 @@ class ServedDevices(Behaviour):
         """A problem for each device of this node that another peer has taken or blocked by listing its key."""
         context, directory = self._context, self._directory
         for device in self._own:
-            claims = context.facts.listings.get(device.wireguard, [])
+            claims = context.facts.listings.get(device.wireguard, [])  # Each peer that publishes this key.
             competitors = [peer for peer, _ in claims if peer != directory.own]
             if competitors and ((found := valid_listing(context.mesh, claims)) is None or found[0] != directory.own):
                 name = directory.members[competitors[0]].record.name

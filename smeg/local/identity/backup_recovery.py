@@ -88,7 +88,7 @@ class BackupRecovery:
         self._publisher.annexes.set(restore_annex.LABEL, restore_annex.body(self._committer.stored.restored))
 
     def _catch_up(self) -> None:
-        """Copy what this node had published after the backup: its profile, its devices and its device evictions."""
+        """Copy the newest published profile (alias, services), devices (`statics`) and their evictions."""
         writer, stored, annexes = self._publisher.writer, self._committer.stored, self._replicated_annexes
         record = self._publisher.record
         if self._replicated_record is not None and self._replicated_record.counter > record.counter:

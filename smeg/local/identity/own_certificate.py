@@ -1,7 +1,7 @@
 """Adopts a renewed certificate for this node as soon as an admin offers one in an annex, a signed document that the
 admin gossips beside its node record (`smeg/local/admin/certificate_renewal.py`).
 
-The certificate is saved and published together with a new node record that refers to it. If it certifies a new
+The certificate is saved and published with a new node record that has its hash (`credential`). If it certifies a new
 WireGuard key (`StoredMesh.planned`), `key_rotation.py` takes over. The gossip key (ZeroMQ CURVE) stays the same.
 """
 

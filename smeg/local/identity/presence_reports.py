@@ -70,7 +70,8 @@ class PresenceReporter(Behaviour):
         return []
 
     def _renew_if_old(self, now: float) -> None:
-        last, today = read_presence_report(self._publisher.writer.wanted.presence_report), self._today()
+        next_record = self._publisher.writer.wanted  # The fields that this node will sign next.
+        last, today = read_presence_report(next_record.presence_report), self._today()
         if today is None:
             return
         if self._needs_recheck:

@@ -180,8 +180,8 @@ def _check_alias_is_free(context: MeshContext, alias: str) -> None:
     own = directory.members.get(directory.own)
     for member in directory.members.values():
         name = member.record.name
-        has_alias = member.key != directory.own and alias in (member.record.profile.alias, name)
-        if not has_alias or may_share_alias(context.publisher.certified, member.certified):
+        is_taken = member.key != directory.own and alias in (member.record.profile.alias, name)
+        if not is_taken or may_share_alias(context.publisher.certified, member.certified):
             continue
         kind = "alias" if alias == member.record.profile.alias else "name"
         node, dead = node_id(member.key)[:12], directory.is_pruned(member.key)

@@ -60,7 +60,7 @@ class ReflectorChoice(Behaviour):
         stored, publisher = self._context.committer.stored, self._context.publisher
         if self._foreign_endpoints and schedule.is_due(self._dial_until):
             self._foreign_endpoints = ()
-        if stored.stale:  # Just after a restore from a backup, the restore time (`restored`) is not final yet.
+        if stored.stale:  # The saved state is from a backup and has not caught up, so its restore time is not final.
             return []
         if self._reflectors is None:
             self._reflectors = self._choose()
