@@ -13,7 +13,7 @@ from itertools import product
 from msgspec import Struct
 
 from smeg.errors import Problem
-from smeg.host.nft_text import MESHES, Chains, only
+from smeg.host.nft_text import MESHES, Chains, only_ipv
 from smeg.host.own_pings import ECHO_ID
 from smeg.problems.host import FORWARDING_DROPPED, INBOUND_DROPPED, OWN_TRAFFIC_DROPPED
 from smeg.problems.kind import DEFAULT_REMEDY, ProblemKind
@@ -63,7 +63,7 @@ def counting_chains(hook: str) -> Chains:
     counted = [(flow, family) for flow in _FLOWS if flow.hook == hook for family in (4, 6)]
     for point, priority in _POINTS.items():
         rules = (
-            f"{only(family)} {flow.selector} counter name {flow.counter(family, point)}" for flow, family in counted
+            f"{only_ipv(family)} {flow.selector} counter name {flow.counter(family, point)}" for flow, family in counted
         )
         yield f"count_{hook}_{point}", f"filter hook {hook} priority {priority}", [*_NOT_COUNTED[hook], *rules]
 

@@ -2,7 +2,7 @@
 
 The samples in `expected_routes.py` have no source address. Those here come from this host's mesh addresses, or are
 forwarded for a LAN, containers, a shared subnet or members. The sources are samples, too: one for each network, and one
-for each foreign rule with a source selector. `layout.facts` is a snapshot of the kernel's network state.
+for each foreign rule with a source selector. A sample's `Goal` is where the kernel should route it.
 
 As in `packet_path.py`, `DIRECT_MARK` lets a packet bypass the exit node, and `SHARED_MARK` routes it to shared subnets.
 """
@@ -20,7 +20,7 @@ from smeg.model.host_setup.kernel_routing import MAIN_TABLE, OVERLAY_TABLE, Addr
 from smeg.model.tunnels.interface import DIRECT_MARK, SHARED_MARK
 from smeg.replacing import replace
 
-MAX_SENDERS = 32
+MAX_SOURCES = 32
 
 
 def expected_by_source(layout: Layout, working: Collection[ExpectedRoute]) -> Iterator[ExpectedRoute]:
@@ -33,9 +33,9 @@ def expected_by_source(layout: Layout, working: Collection[ExpectedRoute]) -> It
 
 def _from_lans(layout: Layout, into_meshes: Collection[ExpectedRoute]) -> Iterator[ExpectedRoute]:
     """Packets that this host forwards. A *gateway LAN* is a LAN for which this host is configured as the router."""
-    forwarding = ForwardingPlan(layout, is_filtered=True)
+    forwarding = ForwardingPlan(layout, is_filtered=True)  # Assume that the main nftables table has loaded.
     gateway_lans = {family: forwarding.gateway_lans(family) for family in (4, 6)}
-    for (source, interface), expected in product(islice(_sources_with_interface(layout), MAX_SENDERS), into_meshes):
+    for (source, interface), expected in product(islice(_sources_with_interface(layout), MAX_SOURCES), into_meshes):
         is_same_family = source.version == expected.packet.destination.version
         is_gateway_lan = interface in gateway_lans[source.version]
         if is_same_family and _should_enter_mesh(source, is_gateway_lan, expected.goal, layout):
@@ -56,7 +56,7 @@ def _from_members(layout: Layout) -> Iterator[ExpectedRoute]:
     """Packets from members to the directly connected subnets that this host advertises."""
     for mesh, network in product(layout.meshes, layout.routed_subnets):
         member_network = _mesh_networks(mesh).get(network.version)
-        may_advertise = network not in mesh.forbidden
+        may_advertise = network not in mesh.forbidden  # A certificate or export filter may rule a subnet out.
         if member_network is not None and may_advertise and link_at(sample_of(network), layout.facts):
             mark = DIRECT_MARK if network.version in layout.exit_families else 0
             packet = Packet(sample_of(network), SAMPLE_PORT, mark, source=sample_of(member_network), iif=mesh.interface)
@@ -68,7 +68,7 @@ def _mesh_networks(mesh: MeshOnHost) -> dict[int, Network]:
 
 
 def _sources_with_interface(layout: Layout) -> Iterator[tuple[Address, str]]:
-    facts = layout.facts
+    facts = layout.facts  # A snapshot of the kernel's network state.
     rule_sources = (rule.source for each in facts.foreign_rules.values() for rule in each.listed if rule.source)
     own = [address for link in facts.links for address in link.addresses]
     networks = (*rule_sources, *layout.routed_subnets, *(each.network for each in own))
@@ -91,18 +91,18 @@ def _interface_towards(address: Address, facts: HostFacts) -> str:
     return route.interface if route is not None and not route.is_own else ""
 
 
-def _should_enter_mesh(address: Address, is_gateway_lan: bool, goal: Goal, layout: Layout) -> bool:
-    """Whether a packet from `address` would enter a mesh if there were no foreign rules."""
-    if _is_in(address, layout.routed_subnets):
+def _should_enter_mesh(source: Address, is_gateway_lan: bool, goal: Goal, layout: Layout) -> bool:
+    """Whether a packet from `source` would enter a mesh if there were no foreign rules."""
+    if _is_in(source, layout.routed_subnets):
         # A subnet that is shared in one direction may only reply to members.
         if goal is Goal.SHARED_SUBNET:
-            return _is_in(address, layout.initiating_subnets)
+            return _is_in(source, layout.initiating_subnets)
         return goal is Goal.MESH or is_gateway_lan
-    if _is_in(address, NOT_INTERNET):  # Private and special-purpose addresses.
+    if _is_in(source, NOT_INTERNET):  # Private and special-purpose addresses.
         return is_gateway_lan
-    if address.version == 4:
-        return is_gateway_lan and goal is not Goal.EXIT  # No public address uses an exit node.
-    # Public IPv6 addresses use only the main table, which the mesh routes may have left for a table of their own.
+    if source.version == 4:
+        return is_gateway_lan and goal is not Goal.EXIT  # Packets from public sources bypass the exit node.
+    # Public IPv6 sources use only the main table, so they miss the mesh routes while those are in `OVERLAY_TABLE`.
     return is_gateway_lan and goal is Goal.MESH and OVERLAY_TABLE not in layout.facts.ipv6_tables
 
 

@@ -1,4 +1,4 @@
-"""Computes the forwarding sysctls, and the openings (accept rules) that foreign firewalls need for mesh traffic.
+"""Computes the forwarding and `rp_filter` sysctls, and the openings (accept rules) that foreign firewalls need.
 
 Linux forwards a packet if forwarding is enabled on its input interface. IPv6 has a per-interface setting only since
 Linux 6.17, and before that only a global one. Traffic between members needs only the mesh interfaces. On a subnet
@@ -54,7 +54,7 @@ class ForwardingPlan(Struct, frozen=True):
     def to_other_networks(self, mesh: MeshOnHost, family: int) -> bool:
         """Whether members reach networks outside the meshes through this host."""
         if family == 6:
-            return self._is_router_by_command(6) or self._is_router_by_config
+            return self._is_router_by_command(6) or self._is_ipv6_router_by_config
         return self._is_router_by_command(4) and mesh.address is not None
 
     def _is_router_by_command(self, family: int) -> bool:
@@ -65,7 +65,7 @@ class ForwardingPlan(Struct, frozen=True):
         return is_offered and self.is_filtered and bool(meshes_with_family)
 
     @property
-    def _is_router_by_config(self) -> bool:
+    def _is_ipv6_router_by_config(self) -> bool:
         layout = self.layout
         return bool(layout.configured_subnets) or (layout.advertises_default and not layout.is_exit)
 
@@ -79,7 +79,7 @@ class ForwardingPlan(Struct, frozen=True):
         """The interfaces on which only smegmesh has turned on forwarding."""
         if not self._enables_outer_links(family):
             return []
-        if family == 6 and self._ipv6_is_global:
+        if family == 6 and self._lacks_per_link_ipv6:
             # A container engine that starts later finds forwarding on, and relies on it.
             return [link.name for link in self.layout.facts.links if not link.is_for_containers]
         return [link.name for link in self.outer_links(family) if not forwards(self._baseline, link.name, family)]
@@ -91,26 +91,25 @@ class ForwardingPlan(Struct, frozen=True):
         return [name for name in not_ours if forwards(self._baseline, name, family)]
 
     def _enables_outer_links(self, family: int) -> bool:
+        """Whether smegmesh turns forwarding on outside the meshes, unless the global setting stays on anyway."""
         if self._baseline.get(GLOBAL_FORWARDING[family]) == _ON:
             return False
         if family == 4:
             return self._is_router_by_command(4)
-        if self.layout.settings.forwarding is Mode.NONE or self._is_ipv6_router:
+        if self.layout.settings.forwarding is Mode.NONE or self._keeps_global_ipv6_on:
             return False
-        devices_need_global = self._ipv6_is_global and self.is_filtered and bool(self.layout.devices)
+        devices_need_global = self._lacks_per_link_ipv6 and self.is_filtered and bool(self.layout.devices)
         return self._is_router_by_command(6) or devices_need_global
 
     @property
-    def _ipv6_is_global(self) -> bool:
-        """Whether the kernel lacks per-interface IPv6 forwarding."""
+    def _lacks_per_link_ipv6(self) -> bool:
         return forwarding_sysctl("all", 6) not in self._baseline
 
     @property
-    def _is_ipv6_router(self) -> bool:
-        """Whether `forwarding: host` enables global IPv6 forwarding permanently."""
+    def _keeps_global_ipv6_on(self) -> bool:
         meshes = self.layout.meshes
-        between = any(mesh.forwards_between_members for mesh in meshes) and self._ipv6_is_global
-        is_needed = bool(meshes) and (between or self._is_router_by_config)
+        between = any(mesh.forwards_between_members for mesh in meshes) and self._lacks_per_link_ipv6
+        is_needed = bool(meshes) and (between or self._is_ipv6_router_by_config)
         return is_needed and self.layout.settings.forwarding is Mode.HOST
 
     def sysctls(self) -> Sysctls:
@@ -118,12 +117,12 @@ class ForwardingPlan(Struct, frozen=True):
         return {name: value for name, value in wanted.items() if name in self._baseline}
 
     def persistent_sysctls(self) -> frozenset[str]:
-        return frozenset(dict(self._global_ipv6_sysctls()) if self._is_ipv6_router else ())
+        return frozenset(dict(self._global_ipv6_sysctls()) if self._keeps_global_ipv6_on else ())
 
     def _ipv6_sysctls(self) -> Iterable[tuple[str, str]]:
         if self._baseline.get(GLOBAL_FORWARDING[6]) == _ON or self.layout.settings.forwarding is Mode.NONE:
             return ()
-        needs_global = self._is_ipv6_router or (self._enables_outer_links(6) and self._ipv6_is_global)
+        needs_global = self._keeps_global_ipv6_on or (self._enables_outer_links(6) and self._lacks_per_link_ipv6)
         return self._global_ipv6_sysctls() if needs_global else self._per_interface_sysctls(6)
 
     def _per_interface_sysctls(self, family: int) -> Iterator[tuple[str, str]]:
@@ -167,7 +166,7 @@ class ForwardingPlan(Struct, frozen=True):
         serves_dns = devices_need_dns or (layout.is_exit and to_other_networks)
         if not (between or to_other_networks or serves_dns):
             return None
-        initiating_subnets = layout.initiating_subnets if to_other_networks else []
+        subnets_that_may_connect = layout.initiating_subnets if to_other_networks else []
         # If replies come only from subnets, smegmesh's table filters them, and foreign firewalls need no conntrack.
         routes_only_subnets = self.is_filtered and not (layout.has_kill_switch or layout.advertises_default)
         ipv4_network = mesh.address.network if mesh.address is not None else None
@@ -175,8 +174,8 @@ class ForwardingPlan(Struct, frozen=True):
             mesh.interface,
             family,
             between_members=between,
-            beyond=to_other_networks,
-            behind=_of_family(family, initiating_subnets),
+            beyond=to_other_networks,  # From members to networks outside the meshes, and the replies.
+            behind=_of_family(family, subnets_that_may_connect),  # Their hosts may open connections to members.
             routed=_of_family(family, (mesh.overlay, ipv4_network, mesh.device_network, *mesh.bridged, *mesh.shared)),
             dns_port=DNS_PORT if serves_dns else 0,
             untracked=_of_family(family, layout.routed_subnets) if routes_only_subnets else (),

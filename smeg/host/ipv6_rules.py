@@ -60,7 +60,8 @@ def ipv6_rules(layout: Layout, gossip_ports: Collection[int]) -> Iterator[Routin
         yield RoutingRule(HOST_ROUTES_RULE, MAIN_TABLE, suppress=0)
         yield from _gossip_rules(gossip_ports)
         yield RoutingRule(UNMARKED_RULE, UNMARKED_TABLE, unmarked=True)
-        yield from _skipping_rules(layout.facts.outside_ipv6, advertised=layout.settings.routes.behind)
+        advertised = layout.settings.routes.behind  # The prefixes behind this node, for which it is the router.
+        yield from _skipping_rules(layout.facts.outside_ipv6, advertised)
 
 
 def own_address_rules(layout: Layout) -> Iterator[RoutingRule]:

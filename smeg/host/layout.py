@@ -1,4 +1,4 @@
-"""Classifies a host's networks and interfaces, for its routing rules and for the nftables sets in `networks`."""
+"""Classifies a host's networks and interfaces for routing and nftables, and leaves out overlapping IPv4 networks."""
 
 from __future__ import annotations
 

@@ -8,7 +8,7 @@ connection's DNAT is set up only after those chains.
 from __future__ import annotations
 
 from smeg.host.layout import Layout
-from smeg.host.nft_text import MESHES, Chains, only
+from smeg.host.nft_text import MESHES, Chains, only_ipv
 
 _BEFORE_DSTNAT, _AFTER_DSTNAT = -105, -90  # Foreign NAT chains have the hook priority `dstnat`, which is -100.
 
@@ -25,7 +25,7 @@ def mapped_subnet_chains(layout: Layout) -> Chains:
         # Fall back to plain DNAT. Published container ports still work at this host's mapped address, which is local.
         rewriting, translating = [], [f"dnat ip prefix to ip daddr map {{ {pairs} }}"]
     # The nftables set `@inside` has the interfaces of the LANs whose gateway is this host.
-    senders = (f"iifname {MESHES}", f"{only(4)} iifname @inside")
+    senders = (f"iifname {MESHES}", f"{only_ipv(4)} iifname @inside")
     steps = (("rewriting_ranges", _BEFORE_DSTNAT, rewriting), ("ranges", _AFTER_DSTNAT, translating))
     for name, priority, rules in steps:
         yield name, f"nat hook prerouting priority {priority}", [f"{each} {rule}" for each in senders for rule in rules]

@@ -1,4 +1,4 @@
-"""Collects the other actors' messages into the inputs from which `plan.py` computes the host's desired state.
+"""Collects the other actors' messages into the inputs of `plan.py`, which include whether the kill switch is on.
 
 `FactsChanged` brings a mesh's members and their annexes, the signed documents that a node publishes beside its record.
 """
@@ -42,8 +42,7 @@ _ALL_INPUTS = frozenset({m.RoutesChanged, m.DevicesServed, m.ForwardingNeeded, m
 class _Mesh(Struct):
     on_host: MeshOnHost
     members: Members
-    exits: tuple[NodeKey, ...] = ()
-    """The exit nodes in use in this mesh."""
+    used_exits: tuple[NodeKey, ...] = ()
     missing_inputs: frozenset[type[Message]] = _ALL_INPUTS
     devices: tuple[Device, ...] = ()
     routes: m.RoutesChanged | None = None
@@ -53,7 +52,7 @@ class _Mesh(Struct):
 
     def has_legacy_exit(self) -> bool:
         """Whether devices use an exit node that is too old to route their IPv4 addresses."""
-        protocols = (self.members[key].record.protocol for key in self.exits if key in self.members)
+        protocols = (self.members[key].record.protocol for key in self.used_exits if key in self.members)
         return bool(self.on_host.exit_devices) and any(each < Since.DEVICE_NUMBERS for each in protocols)
 
     def update_devices(self) -> None:
@@ -100,7 +99,7 @@ class HostMeshes:
             case m.Ipv4MtusChanged():
                 mesh = self._mesh(message.mesh)
                 mesh.on_host = replace(mesh.on_host, mtus=message.mtus)
-            case m.FilterWanted() if message.filter is not None:
+            case m.FilterWanted() if message.filter is not None:  # Only its arrival matters here.
                 self._update(self._mesh(message.mesh), message)
             case m.InterfaceReady() | m.RoutesChanged() | m.DevicesServed() | m.ForwardingNeeded():
                 self._update(self._mesh(message.mesh), message)
@@ -121,9 +120,9 @@ class HostMeshes:
                 mesh.routes = message
                 mesh.on_host = _with_routes(mesh.on_host, message)
                 mesh.update_devices()
-                mesh.exits = tuple(route.via for route in message.routes if route.prefix == DEFAULT)
+                mesh.used_exits = tuple(route.via for route in message.routes if route.prefix == DEFAULT)
             case m.DevicesServed():
-                mesh.devices = message.clients
+                mesh.devices = message.clients  # Plain WireGuard clients, not members.
                 # The devices that their other (primary or backup) peer serves now.
                 standby = (host_prefix(overlay_address(message.mesh, key)) for key in message.standby)
                 mesh.on_host = replace(mesh.on_host, standby=frozenset(standby))
@@ -139,7 +138,7 @@ class HostMeshes:
         elif not self.has_kill_switch:
             self.has_kill_switch = self.settings.exit.use is True or self._has_exit() or self._knows_withheld_exit()
         meshes = self._meshes.values()
-        names = (mesh.members[key].record.name for mesh in meshes for key in mesh.exits if key in mesh.members)
+        names = (mesh.members[key].record.name for mesh in meshes for key in mesh.used_exits if key in mesh.members)
         self.last_exit = min(names, default=self.last_exit) if self.has_kill_switch else ""
 
     def on_host(self) -> tuple[MeshOnHost, ...]:
@@ -152,7 +151,7 @@ class HostMeshes:
         """Sample WireGuard packets to the exit nodes in use and to each mesh's first peers (possibly this node)."""
         records = []
         for mesh in self._meshes.values():
-            keys = (*mesh.exits[:MAX_CHECKED_PEERS], *islice(mesh.members.rings.peers, MAX_CHECKED_PEERS))
+            keys = (*mesh.used_exits[:MAX_CHECKED_PEERS], *islice(mesh.members.rings.peers, MAX_CHECKED_PEERS))
             records += [mesh.members[key].record for key in keys if key in mesh.members]
         return {record.name: _packets_to(record.wireguard) for record in records if record.wireguard}
 
@@ -163,7 +162,7 @@ class HostMeshes:
 
     def awaits_exit(self) -> bool:
         """Whether the kill switch is on without an exit node. After `exit use`, only one that routes IPv4 counts."""
-        if self.has_kill_switch and self.settings.exit.use:
+        if self.has_kill_switch and self.settings.exit.use is True:
             return not any(mesh.on_host.has_ipv4_exit for mesh in self._meshes.values())
         return self.has_kill_switch and not self._has_exit()
 
@@ -186,7 +185,7 @@ class HostMeshes:
         )
 
     def _has_exit(self) -> bool:
-        return any(mesh.exits for mesh in self._meshes.values())
+        return any(mesh.used_exits for mesh in self._meshes.values())
 
 
 def _packets_to(endpoints: Collection[Endpoint]) -> list[Packet]:
@@ -198,14 +197,14 @@ def _packets_to(endpoints: Collection[Endpoint]) -> list[Packet]:
 
 def _with_routes(mesh: MeshOnHost, routing: m.RoutesChanged) -> MeshOnHost:
     subnets = {route.prefix for route in routing.routes if not route.overlay and not is_part_of_default(route.prefix)}
-    fallback_dns = host_prefix(EXIT_DNS_IPS[1])
+    fallback_dns = host_prefix(EXIT_DNS_IPS[1])  # The IPv6 address at which an exit node answers DNS queries.
     parts_of_meshes = (route.prefix for route in routing.routes if route.overlay)  # Reached through bridges.
     bridged = {part.supernet(new_prefix=min(OVERLAY_BITS, part.prefixlen)) for part in parts_of_meshes} - {mesh.overlay}
     return replace(
         mesh,
         address=routing.address,
         has_ipv4_exit=any(route.prefix == ipv4.ALL_IPV4 for route in routing.ipv4),
-        shared=(*routing.beyond, *collapsed(subnets - {fallback_dns}, 6)),  # Other members' IPv4 and IPv6 subnets.
+        shared=(*routing.beyond, *collapsed(subnets - {fallback_dns}, 6)),  # Others' subnets: IPv4 (`beyond`), IPv6.
         has_dns_fallback=fallback_dns in subnets,
         bridged=tuple(sorted(bridged)),
         shares=routing.shares,  # This host's own IPv4 subnets.

@@ -34,7 +34,7 @@ def table_name(interface: str) -> str:
     return interface if interface.isascii() else interface.encode("punycode").decode()
 
 
-def only(family: int) -> str:
+def only_ipv(family: int) -> str:
     return f"meta nfproto ipv{family}"
 
 
@@ -89,7 +89,7 @@ class DualStackTable:
     """Renders a table from rule templates that are written once for IPv4 and IPv6.
 
     A template names a set of `networks` as in `daddr @near`, or of `interfaces` as in `iifname @inside`, and expands to
-    one rule for each IP version, or for one version if it begins with `only(version)`. Rules that cannot match, and
+    one rule for each IP version, or for one version if it begins with `only_ipv(version)`. Rules that cannot match, and
     chains without rules, are omitted. Named counters and dynamic sets (`update @answered4`) are declared implicitly."""
 
     def __init__(
@@ -117,11 +117,11 @@ class DualStackTable:
         if not references:
             yield rule
             return
-        limited_to = [each for each in FAMILIES if rule.startswith(only(each))]
+        limited_to = [each for each in FAMILIES if rule.startswith(only_ipv(each))]
         for family in limited_to or FAMILIES:
             can_match = all(self._elements(name, family) for _, negated, name in references if not negated)
             if can_match:
-                yield self._for_family(rule.removeprefix(f"{only(family)} "), family)
+                yield self._for_family(rule.removeprefix(f"{only_ipv(family)} "), family)
 
     def _for_family(self, rule: str, family: int) -> str:
         def lookup(found: re.Match[str]) -> str:
@@ -130,7 +130,7 @@ class DualStackTable:
             header = "" if field == "iifname" else f"{FAMILIES[family]} "
             return f"{header}{field} {negated}@{name}{family}"
 
-        return f"{only(family)} {_SET_REFERENCE.sub(lookup, rule)}"
+        return f"{only_ipv(family)} {_SET_REFERENCE.sub(lookup, rule)}"
 
     def _declare_set(self, name: str, family: int) -> None:
         kind = "ifname" if name in self._interfaces else f"ipv{family}_addr; flags interval"

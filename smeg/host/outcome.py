@@ -1,7 +1,7 @@
-"""Evaluates a host after its desired state was applied: its problems, and which offers may be advertised.
+"""Evaluates a host after its setup: its problems, which offers may be advertised, and reports for other actors.
 
 An *offer* is a subnet that this node is configured to advertise, or its service as an exit node (`DEFAULT`).
-`layout.facts` is a snapshot of the kernel's network state.
+A `Layout` says which role each of the host's networks has. Its `facts` are a snapshot of the kernel's network state.
 """
 
 from __future__ import annotations
@@ -77,7 +77,7 @@ class Outcome(Struct, frozen=True, dict=True):
         yield from self.exit_problems()
         yield from self._table_problems()
         yield from self._resolver_problems()
-        yield from self.plan.clashes.values()  # The meshes whose IPv4 network overlaps one of the host.
+        yield from self.plan.clashes.values()  # A *clash*: a mesh's IPv4 network overlaps one of the host.
         if applied.sysctl_problem is not None:
             yield applied.sysctl_problem
         for mesh in self.layout.meshes:
@@ -179,7 +179,7 @@ class Outcome(Struct, frozen=True, dict=True):
         nat_problem = _nat_problem(error) if error else None
         ipv6_problem = self._forwarding_problem(mesh, 6)
         ipv4_problem = nat_problem or self.plan.clashes.get(mesh.interface) or self._forwarding_problem(mesh, 4)
-        for network in layout.settings.routes.behind - {DEFAULT}:  # The IPv6 subnets that this node advertises.
+        for network in layout.settings.routes.behind - {DEFAULT}:  # The IPv6 subnets behind this subnet router.
             yield network, nat_problem if error and network in layout.own_subnets else ipv6_problem
         published = {share.network for share in mesh.shares}
         for share in layout.settings.shared.ipv4:

@@ -43,7 +43,7 @@ from smeg.host.forwarding import ForwardingPlan
 from smeg.host.layout import Layout
 from smeg.host.loops import loop_chains
 from smeg.host.mapped_subnets import mapped_subnet_chains
-from smeg.host.nft_text import FAMILIES, MESHES, MIDSTREAM, NO_HOOK, Chains, DualStackTable, collapsed, only
+from smeg.host.nft_text import FAMILIES, MESHES, MIDSTREAM, NO_HOOK, Chains, DualStackTable, collapsed, only_ipv
 from smeg.model.host_setup.host_plan import MeshOnHost
 from smeg.model.host_setup.kernel_routing import SINK_INTERFACE
 from smeg.model.routes.exit_choice import CONTAINER_DNS, DNS_PORT, EXIT_DNS_IPS, GOSSIP_DSCP
@@ -97,7 +97,7 @@ def packet_path(layout: Layout) -> str:
         if name not in EXIT_CHAINS or layout.ipv4_uses_exit:
             table.add_chain(name, hook, rules)
         elif layout.exit_families and any(rules):  # Only IPv6 uses an exit node, so IPv4 skips the chain.
-            table.add_chain(name, hook, [f"{only(4)} accept", *rules])
+            table.add_chain(name, hook, [f"{only_ipv(4)} accept", *rules])
     return table.text()
 
 
@@ -148,7 +148,7 @@ def _remember_requests(layout: Layout) -> Chains:
 def _redirect_queries(layout: Layout) -> Chains:
     """Redirect the DNS queries of devices and exit users to the daemon."""
     to_daemon = f"{_FROM_MESH} {_QUERY} redirect to :{DNS_PORT}"
-    rules = [f"{only(6)} saddr @devices daddr @own {to_daemon}"]
+    rules = [f"{only_ipv(6)} saddr @devices daddr @own {to_daemon}"]
     if layout.is_exit:
         # The daemon would query this host's resolvers, possibly bypassing the exit node that this host uses.
         rules.append("saddr @exit_devices accept" if layout.ipv4_uses_exit else "")
@@ -156,7 +156,7 @@ def _redirect_queries(layout: Layout) -> Chains:
         rules += [f"ip daddr {subnet} accept" for _, _, subnet in layout.mapped_subnets()]
         rules += [f'iifname "{mesh.interface}" accept' for mesh in layout.meshes if DEFAULT in mesh.forbidden]
         rules += [
-            f"{only(each.version)} daddr != @closed_to_users {FAMILIES[each.version]} daddr != {each} "
+            f"{only_ipv(each.version)} daddr != @closed_to_users {FAMILIES[each.version]} daddr != {each} "
             f"{_FROM_MESH} {_AUTHORITATIVE_ONLY} accept"
             for each in EXIT_DNS_IPS
         ]
@@ -177,7 +177,7 @@ def _redirect_to_exit_dns(layout: Layout) -> Chains:
         ("exit_own_queries", "nat hook output priority -90", 'oifname != "lo"'),
     ):
         yield name, hook, [
-            f"{only(each.version)} {query} {interfaces} dnat {FAMILIES[each.version]} to {each}"
+            f"{only_ipv(each.version)} {query} {interfaces} dnat {FAMILIES[each.version]} to {each}"
             for query in queries for each in EXIT_DNS_IPS
         ]  # fmt: skip
 
@@ -185,7 +185,7 @@ def _redirect_to_exit_dns(layout: Layout) -> Chains:
 def _redirect_containers(layout: Layout) -> Chains:
     if layout.settings.answers_containers:
         to_daemon = f"{_FOR_CONTAINER_DNS} redirect to :{DNS_PORT}"
-        arriving = [f"{only(4)} iifname @containers {to_daemon}"]
+        arriving = [f"{only_ipv(4)} iifname @containers {to_daemon}"]
         yield "container_queries", "nat hook prerouting priority dstnat - 10", arriving
         # Containers that use the host's network get the same DNS server from Docker.
         yield "own_container_queries", "nat hook output priority -110", [to_daemon]
@@ -209,7 +209,7 @@ def _mark_arriving(layout: Layout) -> Chains:
         f"daddr @offered {_FROM_MESH} {_REQUEST} {_GO_DIRECT}",
         f"daddr @direct_dns {_FROM_OUTSIDE} {_QUERY} {_GO_DIRECT}",
         f"daddr @public_links {_FROM_MESH} {_REPLY} {_GO_DIRECT}",
-        f"{only(4)} daddr @near {_FROM_OUTSIDE} {_REPLY} {_GO_DIRECT}",
+        f"{only_ipv(4)} daddr @near {_FROM_OUTSIDE} {_REPLY} {_GO_DIRECT}",
     ]
     yield "exit_arriving", "filter hook prerouting priority dstnat + 20", rules
 
@@ -247,7 +247,7 @@ def _filter_for_exit(layout: Layout) -> Chains:
         f"{_FROM_MESH} oifname != {MESHES} ct status dnat {_GO_DIRECT}",
         f"saddr @exit_devices daddr != @near daddr != @meshes daddr != @shared {_TO_MESH} {_REQUEST} {_USE_EXIT}",
         f"daddr @exit_devices {_CLAMP_MSS}",
-        "" if layout.advertises_default else f"{_FROM_MESH} accept",
+        "" if layout.advertises_default else f"{_FROM_MESH} accept",  # Unless this host advertises `::/0` itself.
         f"oifname != {MESHES} accept",
         "daddr @meshes accept",
         "daddr @shared accept",
@@ -288,7 +288,7 @@ def _filter(layout: Layout) -> Chains:
         "daddr @offered accept",
         # The kernel does not translate an invalid packet, so it would leave with the sender's own address.
         "daddr != @closed_to_users ct state != invalid accept" if layout.is_exit else "",
-        f"{only(6)} accept" if layout.advertises_default and not layout.is_exit else "",
+        f"{only_ipv(6)} accept" if layout.advertises_default and not layout.is_exit else "",
         "reject",
     ]
     yield "out_of_meshes", NO_HOOK, out_of_meshes
@@ -358,7 +358,7 @@ def _translate_sources(layout: Layout) -> Chains:
 def _skip_device_nat(mesh: MeshOnHost) -> str:
     """Skip masquerading for devices: an exit node in the same mesh knows them, and applies the access rules."""
     rule = f'saddr @exit_devices iifname "{mesh.interface}" oifname "{mesh.interface}" accept'
-    return f"{only(6)} {rule}" if mesh.has_legacy_exit else rule  # An old exit node lacks their IPv4 routes.
+    return f"{only_ipv(6)} {rule}" if mesh.has_legacy_exit else rule  # An old exit node lacks their IPv4 routes.
 
 
 def _masquerade_devices(mesh: MeshOnHost) -> Iterator[str]:

@@ -47,7 +47,7 @@ class PendingCommands:
         """The commands that have no reply yet, and when they came."""
 
     def act(self, outcome: Outcome, schedule: Schedule) -> Iterator[m.Reply]:
-        """`outcome` has to be from a check after the arrival of all waiting commands."""
+        """`outcome` is the result of setting the host up, and has to be newer than all waiting commands."""
         for request, since in list(self.waiting):
             problem, timeout = self._result(request, outcome)
             if schedule.is_due(since + timeout):
@@ -68,10 +68,10 @@ class PendingCommands:
         return _SUCCESS
 
     def _result_of_offer(self, offer: IPv6Network, outcome: Outcome) -> _Result:
-        """The result of advertising a subnet or an exit node (`DEFAULT`): a failure only if it failed in every mesh."""
+        """The result of an *offer*, to route a subnet or be an exit node (`DEFAULT`). One working mesh is enough."""
         if offer not in self._meshes.settings.routes.offers or not outcome.layout.meshes:
             return _SUCCESS
-        result_per_mesh = [problems.get(offer) for report, problems in outcome.offers if offer in report.checked]
+        result_per_mesh = [failures.get(offer) for report, failures in outcome.offers if offer in report.checked]
         if result_per_mesh:
             return _SUCCESS if None in result_per_mesh else _Result(result_per_mesh[0])
         # A subnet that the certificate forbids, or that has no route, is never checked. The CLI detects that itself.

@@ -45,7 +45,7 @@ EXIT_RULES = range(79, 90)
 """The priorities of the rules that exist while an exit node is used."""
 _LOCAL, _MARKED, _EXEMPT, _DESPITE_LAN, _LAN, _INTERNET, _BOUND_DNS, _REFUSED = EXIT_RULES[:8]
 _END = EXIT_RULES[-1]
-_NEVER_SHARED, _OWN_ROUTES, _SHARED = range(21240, 21243)
+_NEVER_SHARED, _OWN_ROUTES, _SHARED = range(21240, 21243)  # Exceptions, the host's own routes, shared subnets.
 PREEMPTING_PRIORITIES = 3
 """How many priorities `_preempting_rules` needs before the foreign rule."""
 DEVICE_RULE = 21244

@@ -9,7 +9,7 @@ another mesh's, or that of a subnet shared in both directions. Packets with `EXI
 
 The destination selects a chain `toN`. From there a search tree of chains `fromportsN` leads to a chain `fromN`, which
 looks the source up in a set. So a packet passes few rules however many there are, and each group of sources is stored
-once. For destinations, `phoneN` (from any device) and `peer` (from this host) lead to chains `reachN` in that way.
+once. Likewise, `phoneN` (a device) and `peer` (this host) lead to chains `reachN`, which look the destination up.
 
 A verdict map cannot replace the tree: its lookups miss during a table replacement, which resets allowed connections.
 """
@@ -143,37 +143,37 @@ def _sender_chains(senders: Senders, builder: _ChainBuilder) -> list[str]:
 
 
 def _own_egress_rules(senders: Senders) -> list[str]:
-    """Applies this host's limits at the `filtered` destinations, which could mistake it for one of its devices."""
+    """Limit this host's own packets to the destinations (`filtered`) that could mistake it for one of its devices."""
     return [f"{family} daddr {networks} goto peer" for family, networks in _sets(senders.filtered)]
 
 
 def _input_rules(
     ifnames: str, to_this_mesh: Iterable[str], targets: Iterable[Target], subnets: Collection[Network], own_chain: str
 ) -> Iterator[str]:
-    yield f"iifname {ifnames} {_REPLY} accept"
+    yield f"iifname {ifnames} {_REPLY} accept"  # Replies to this host's own connections.
     yield f"iifname {ifnames} goto this_host"
     yield from (f"iifname {MESHES} {_REQUEST} {each} goto this_host" for each in to_this_mesh)
     from_outside = f'iifname != {MESHES} iifname != "lo" {_REQUEST}'
     for family, addresses in _sets([network for target in targets if target.is_self for network in target.networks]):
-        if sources := dict(_sets(subnets)).get(family):
+        if sources := dict(_sets(subnets)).get(family):  # From a shared subnet to this host's mesh address.
             yield f"{family} daddr {addresses} {family} saddr {sources} {from_outside} goto {own_chain}"
 
 
 def _forward_rules(ifnames: str, to_this_mesh: Iterable[str], senders: Senders, internet: str) -> Iterator[str]:
-    """First exempts unrelated traffic, then checks local destinations (`towards`), then the internet and senders."""
+    """First exempts unrelated traffic, then checks local destinations (`towards`), then the internet and devices."""
     yield from (f"iifname {MESHES} oifname != {MESHES} {_REQUEST} {each} jump towards" for each in to_this_mesh)
-    yield f"iifname != {ifnames} oifname != {ifnames} accept"
+    yield f"iifname != {ifnames} oifname != {ifnames} accept"  # Unrelated to this mesh.
     yield f"iifname != {MESHES} {_UNTRACKED}"
     # A query from this host's LAN uses its exit node, even if it was for a server in a subnet that it shares.
     yield f"iifname != {MESHES} {_REQUEST} meta mark {EXIT_MARK:#x} accept"
     yield f"oifname != {MESHES} {_REPLY} meta l4proto {{ tcp, udp }} ct original proto-dst 53 accept"
     yield "jump towards"
-    yield f"iifname {ifnames} {_REQUEST} oifname != {MESHES} goto {internet}"
+    yield f"iifname {ifnames} {_REQUEST} oifname != {MESHES} goto {internet}"  # This host is the exit node.
     # This host forwards the traffic of a device, or of its own users, to another exit node.
     yield f"iifname {ifnames} {_REQUEST} meta mark {EXIT_MARK:#x} goto {internet}"
     for at, device in enumerate(senders.devices):
         yield from (f"iifname {ifnames} {_REQUEST} ip saddr {each} goto phone{at}" for each in device.networks)
-    yield f"oifname {ifnames} {_REPLY} iifname != {MESHES} goto {internet}"
+    yield f"oifname {ifnames} {_REPLY} iifname != {MESHES} goto {internet}"  # Replies to this exit node's users.
 
 
 def _output_rules(ifnames: str, to_this_mesh: Iterable[str], senders: Senders) -> list[str]:

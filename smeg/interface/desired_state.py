@@ -76,7 +76,7 @@ def member_peers(
 
 
 def _gets_ipv4_directly(view: View, hops: Hops, neighbour: NodeKey) -> bool:
-    """Whether it is live, and its own tunnel gets its packets (`via`). A relay that decrypts forwards only IPv6."""
+    """Whether the neighbour is live and gets its packets directly. A relay that decrypts forwards only IPv6."""
     return neighbour not in view.pruned and hops.via(neighbour) == neighbour
 
 
@@ -87,7 +87,7 @@ def with_other_peers(view: View, hops: Hops, peers: TrackedMap[bytes, WgPeer], t
     peers = peers.change(former_peers(view.mesh, view.members, view.rekeyed - {own.key}, hole_punched, hops, peers))
     # During a key rotation, packets from each of this node's addresses leave through the interface with that address.
     rotation_routes = {overlay_prefix(view.mesh)} if own.key in view.rekeyed else set()
-    # These may only handshake: the temporary keys of reachability tests, and devices now connected to another peer.
+    # These may only handshake: the keys of reachability tests, and devices for which this node is only the standby.
     without_prefixes = (*view.dial_back_keys, *view.standby_keys)
     wanted = (*(device.wireguard for device in view.static_clients), *without_prefixes)
     taken = {key for key in wanted if key in peers or key == own.certified.wireguard}
@@ -122,7 +122,7 @@ def _device_peers(view: View, taken: Collection[bytes]) -> Iterable[tuple[bytes,
         prefix = host_prefix(overlay_address(view.mesh, key))
         if key in taken or _is_member_address(prefix, view):
             continue
-        if device.details is not None:  # Every device has these settings, unless it is from `export --static`.
+        if device.details is not None:  # Only a device from `export --static` lacks `details` (its settings).
             yield key, WgPeer(key, (*_ipv4_of_device(view, prefix), prefix), None, 0)
             continue
         address = ipv4.mapped(IPv4Network(ipv4.exported_device_address(view.mesh, key)))
@@ -158,12 +158,12 @@ def routes_of(
     if hops.default is not None and hops.default in neighbours:
         routed[hops.default] = [overlay]
     of_devices = set(view.device_ipv4.values())
-    for route in view.ipv4:
+    for route in view.ipv4:  # The routes to IPv4 networks get allowed IPs here, but no kernel routes.
         if route.via in neighbours and _gets_ipv4_directly(view, hops, route.via) and route.prefix not in of_devices:
             routed.setdefault(route.via, []).append(route.prefix)
     if not view.routes and not view.own_routes:
         return tables, routed
-    assigned = _reserved_addresses(view)
+    claimed = _reserved_addresses(view)
     for route, hop, is_own in _live_routes(view, hops, neighbours):
         prefix, allowed = route.prefix, [route.prefix]
         if not prefix.subnet_of(overlay):
@@ -171,9 +171,9 @@ def routes_of(
         elif prefix.prefixlen != IPV6LENGTH or _is_member_address(prefix, view):
             continue  # Within the overlay, which is routed to the interface already, only devices have routes.
         elif _gets_ipv4_directly(view, hops, route.via):
-            allowed += _ipv4_of_device(view, prefix)
-        if prefix not in assigned:
-            assigned.add(prefix)
+            allowed += _ipv4_of_device(view, prefix)  # The route leads to a device.
+        if prefix not in claimed:
+            claimed.add(prefix)
             routed.setdefault(hop, []).extend(allowed)
     return {table: aggregate(prefixes) for table, prefixes in tables.items()}, routed
 

@@ -39,10 +39,10 @@ class Diagnoser:
         self,
         interface: Interface,
         planner: InterfacePlanner,
-        port: SharedPort,
+        port: SharedPort,  # Sends from WireGuard's own UDP port.
         udp: UdpTester,
         searches: EndpointSearches,
-        margin: TimeoutMargin[bytes],
+        margin: TimeoutMargin[bytes],  # Extends timeouts by the RTT to a member.
         entropy: Entropy,
         wall: Callable[[], int],
     ) -> None:
@@ -80,6 +80,7 @@ class Diagnoser:
     def _troubled(self, polled: m.TunnelsPolled) -> dict[NodeKey, bool]:
         """The troubled members that can take part in a test, each with whether it is stuck."""
         view, relayed = self._planner.view, self._planner.relayed
+        # If both ends have agreed on TCP because UDP's MTU is too low, the cause is known.
         by_tcp = (key for key in view.by_tcp if not view.state_of(key).agreement.is_udp_mtu_low)
         hole_punched = view.direct_candidates  # Such a path is given up when it fails, and not tested.
         direct = (key for key in polled.silent if key not in hole_punched)

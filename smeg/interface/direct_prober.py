@@ -27,7 +27,7 @@ class DirectProber:
         """The members with which a direct path was being tried or used at the last change of paths."""
 
     def awaiting_direct_path(self) -> set[NodeKey]:
-        """The relayed members with endpoints to try, an agreed next hop, or a direct tunnel that does not answer."""
+        """The relayed members with endpoints to try, a relay that both ends have agreed on, or a failing tunnel."""
         view = self._planner.view
         return {*view.direct_candidates, *view.agreed_hops, *view.silent_peers} & self._planner.relayed.keys()
 

@@ -147,6 +147,6 @@ def state_for_other_key(main: InterfaceState, mesh: str, key: bytes, port: int, 
         listen_port=port,
         addresses=(IPv6Interface((overlay_address(mesh, key), 128)),),
         routes=(overlay,) if is_preferred else (),
-        unmarked_routes=(),
+        unmarked_routes=(),  # Only `main` has the routes to shared subnets and exit nodes.
         own_routes=(overlay,),
     )

@@ -1,7 +1,7 @@
 """Collects the newest messages about a mesh, and computes the *plan* from them: the desired state of its interface.
 
 `planned_peers.py` does the computation, and `smeg/paths/choice.py` chooses the paths. This module adds the preshared
-keys, notices when the plan is outdated, and answers queries about it. The `View` is a snapshot of the inputs.
+keys, adopts a previous daemon's tunnels, and answers queries about the plan. The `View` is a snapshot of the inputs.
 """
 
 from __future__ import annotations
@@ -34,8 +34,7 @@ class _PeersWithKeys:
         self._peers: Mapping[bytes, WgPeer] = {}
         self._keys: Mapping[bytes, Secret] = {}
         self._with_keys: TrackedMap[bytes, WgPeer] = TrackedMap()
-        self.applied: TrackedMap[bytes, Secret] = TrackedMap()
-        """The keys that peers have got."""
+        self.applied_keys: TrackedMap[bytes, Secret] = TrackedMap()
 
     def update(self, peers: Mapping[bytes, WgPeer], keys: Mapping[bytes, Secret]) -> Mapping[bytes, WgPeer]:
         changed = changed_keys(self._peers, peers) | changed_keys(self._keys, keys)
@@ -43,7 +42,7 @@ class _PeersWithKeys:
         # `TrackedMap.change` deletes the entries whose new value is None.
         with_keys = {key: replace(peers[key], preshared=keys[key]) for key in changed if key in peers and key in keys}
         self._with_keys = self._with_keys.change({key: with_keys.get(key) or peers.get(key) for key in changed})
-        self.applied = self.applied.change({key: keys.get(key) if key in peers else None for key in changed})
+        self.applied_keys = self.applied_keys.change({key: keys.get(key) if key in peers else None for key in changed})
         return self._with_keys
 
 
@@ -125,11 +124,12 @@ class InterfacePlanner:
         before, after = self.view, replace(self.view, states=path_states(self._paths, self.tcp, self._last_poll))
         self.view = after
         self.endpoints.keep_direct_choices(after.direct_candidates)
+        # The plan depends on the peers that do not answer, on TCP, and on relays that have roamed to a new endpoint.
         self.is_outdated |= (before.silent_peers, before.by_tcp) != (after.silent_peers, after.by_tcp)
         self.is_outdated |= before.roamed_relays != after.roamed_relays
 
     def drop_expired(self) -> None:
-        """Remove the tunnels of expired devices (`static_clients` in the view), and of members' expired former keys."""
+        """Set the view's devices (`static_clients`) and members' former keys to those that have not expired."""
         valid, view = still_valid(self._devices, self._wall()), self.view
         served_devices = tuple(device for device in valid if device.wireguard not in self._standby)
         standby = tuple(device.wireguard for device in valid if device.wireguard in self._standby)
@@ -162,9 +162,9 @@ class InterfacePlanner:
         direct = self.wireguard_keys(member for member, next_hop in hops.items() if next_hop == member)
         direct_candidates = {key: (at,) for key, wg in direct.items() if (at := peers[wg].endpoint) is not None}
         if hops:
-            agreements = {key: Agreement(AgreedPath.DETOUR, (), hop) for key, hop in hops.items() if key != hop}
-            agreements |= {key: Agreement(AgreedPath.DIRECT, direct_candidates.get(key, ())) for key in direct}
-            self._paths = replace(self._paths, agreements=agreements)
+            via_relays = {key: Agreement(AgreedPath.DETOUR, (), relay) for key, relay in hops.items() if key != relay}
+            hole_punched = {key: Agreement(AgreedPath.DIRECT, direct_candidates.get(key, ())) for key in direct}
+            self._paths = replace(self._paths, agreements=via_relays | hole_punched)
             self._update_states()
         return [m.PathsInherited(self.view.mesh, hops, direct_candidates)]
 
@@ -189,7 +189,7 @@ class InterfacePlanner:
 
     def report_preshared_keys(self) -> list[m.PresharedApplied]:
         """Report the preshared keys in the last plan, which has been applied."""
-        return [m.PresharedApplied(self.view.mesh, self._with_keys.applied, self._preshared.version)]
+        return [m.PresharedApplied(self.view.mesh, self._with_keys.applied_keys, self._preshared.version)]
 
     def wireguard_keys(self, members: Iterable[NodeKey]) -> dict[NodeKey, bytes]:
         """The WireGuard key of each of these nodes that is a member."""

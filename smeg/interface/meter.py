@@ -7,7 +7,7 @@ member's kernel answers. `smeg/paths/evidence/path_mtu.py` adds larger requests.
 - and if even the smallest MTU is too large, `PathsMeasured` makes the Paths actor try WireGuard over TCP.
 
 The path to a device is measured in the same way, but only for the MTU of its routes. Its WireGuard key takes the place
-of a member's key, also in `Route.via`.
+of a member's key, also in `Route.via`. The same echo socket also tests whether a member's host is up (`ping_host`).
 """
 
 from __future__ import annotations
@@ -24,6 +24,7 @@ from msgspec import Struct, field
 from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.addresses import overlay_address
+from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Route
 from smeg.interface.interface import Interface
@@ -77,7 +78,7 @@ class PathMeter:
         self._devices: Collection[Route] = ()
         self._mesh = planner.view.mesh
         self._host_reply_at = inf
-        self._agreed_paths: Mapping[NodeKey, object] = {}
+        self._agreed_paths: Mapping[NodeKey, tuple[NodeKey | None, Endpoint | None, Endpoint | None]] = {}
         """The next hop that was negotiated with each member, and its TCP endpoints, if it has any."""
 
     def opened(self) -> None:
@@ -111,7 +112,7 @@ class PathMeter:
 
     def act(self, schedule: Schedule) -> list[Message]:
         if schedule.is_due(self._host_reply_at):
-            self._host_reply_at = inf
+            self._host_reply_at = inf  # The timer only wakes the actor, so that the reply is read below.
         out = self._read_replies()
         echoes = self._paths.take_due(schedule)
         for echo in echoes:

@@ -100,7 +100,7 @@ def _interface_differs(present: InterfaceState, wanted: InterfaceState) -> bool:
         or wanted.listen_port not in (0, present.listen_port)
         or present.mtu != wanted.mtu
         or present.fwmark != wanted.fwmark
-        or present.has_misplaced_routes != wanted.has_misplaced_routes
+        or present.has_misplaced_routes != wanted.has_misplaced_routes  # Routes in the wrong kernel table.
         or (wanted.up and not present.up)
     )
 

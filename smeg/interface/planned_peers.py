@@ -9,6 +9,7 @@ The result is always equal to that of `desired_state.py`. *Neighbours* are the m
 
 All members are recomputed if this node itself changes, or if a client's own relays do. They are also recomputed on
 every change while relays of older versions decrypt packets, or two members claim one key or address.
+The peers, which can be relays, are those on the consistent hash ring (`rings`).
 """
 
 from __future__ import annotations
@@ -42,8 +43,7 @@ class PlannedPeers:
         self._next_hops: dict[NodeKey, NodeKey] = {}
         self._relayed: TrackedMap[NodeKey, NodeKey] = TrackedMap()
         self._peers: TrackedMap[bytes, WgPeer] = TrackedMap()
-        self._routed: Mapping[NodeKey, list[IPv6Network]] = {}
-        """The prefixes that the routes give to each neighbour."""
+        self._routed_prefixes: Mapping[NodeKey, list[IPv6Network]] = {}
         self._underlay_addresses: list[int] = []
         """The `sorted_ipv6_ints` of the endpoints that the neighbours publish."""
         self._dependencies = _Dependencies()
@@ -68,8 +68,8 @@ class PlannedPeers:
         self._view = view
         old_wireguard_keys = self._update_hops(view, affected)
         tables, routed = routes_of(view, self.hops, self._neighbours, self._underlay_addresses)
-        affected |= changed_keys(self._routed, routed)
-        self._routed = routed
+        affected |= changed_keys(self._routed_prefixes, routed)
+        self._routed_prefixes = routed
         neighbours = [self._neighbours[key] for key in sorted(affected) if key in self._neighbours]
         addresses = {each.key: [host_prefix(each.address)] for each in neighbours if each.key in self._next_hops}
         wg_peers = member_peers(view, self.hops, neighbours, (addresses, routed), choose)
@@ -92,11 +92,11 @@ class PlannedPeers:
             moved,
             last.pruned ^ view.pruned,
             last.down ^ view.down,
-            last.silent_peers ^ view.silent_peers,
-            changed_keys(last.agreed_hops, view.agreed_hops),
-            changed_keys(last.direct_candidates, view.direct_candidates),
+            last.silent_peers ^ view.silent_peers,  # Peers whose direct tunnel does not answer.
+            changed_keys(last.agreed_hops, view.agreed_hops),  # Next hops that both ends have negotiated.
+            changed_keys(last.direct_candidates, view.direct_candidates),  # Endpoints for hole punching.
             changed_keys(last.by_tcp, view.by_tcp),
-            changed_keys(last.roamed_relays, view.roamed_relays),
+            changed_keys(last.roamed_relays, view.roamed_relays),  # Relays that WireGuard found at a new endpoint.
         )
         changed.update([key for key, hop in view.agreed_hops.items() if hop in changed])
         peers = [key for key in changed if view.members.rings.is_peer(key) or last.members.rings.is_peer(key)]

@@ -1,7 +1,8 @@
 """Tells the Paths actor what the polls of WireGuard have shown: which tunnels are used, and which do not answer.
 
 A tunnel that does not answer is *silent*. The Paths actor agrees on another next hop with the member.
-A relay has *roamed* if WireGuard reaches it at another endpoint than the planned one.
+Those are the `agreed_hops`, and `direct_candidates` are the endpoints to try by hole punching. A relay has *roamed* if
+WireGuard reaches it at another endpoint than the planned one. New TCP endpoints are *pinned*: kept in the plan.
 """
 
 from __future__ import annotations
@@ -76,22 +77,22 @@ class TunnelReports:
         self._planner.endpoints.pin(member, Endpoint(LOCALHOST, port))
         return True
 
+    def _silent_through_relay(self) -> frozenset[NodeKey]:
+        failing = {key for key, search in self._searches.pending.items() if search.retries >= RETRIES_BEFORE_REPORT}
+        members = map(self._planner.view.members.with_wireguard, failing)
+        return frozenset(member.key for member in members if member is not None and member.key in self._planner.relayed)
+
     def publish(self, report: m.TunnelsPolled) -> list[Message]:
         if not _differs_enough(report, self.last_report):
             return []
         self.last_report = replace(report, own_endpoints=self._own_endpoints() if report.silent else ())
         return [self.last_report]
 
-    def _silent_through_relay(self) -> frozenset[NodeKey]:
-        failing = {key for key, search in self._searches.pending.items() if search.retries >= RETRIES_BEFORE_REPORT}
-        members = map(self._planner.view.members.with_wireguard, failing)
-        return frozenset(member.key for member in members if member is not None and member.key in self._planner.relayed)
-
     def publish_traffic(self, active: frozenset[NodeKey]) -> list[Message]:
         """Report the members with which this host exchanges packets, if this node may need agreements with them."""
         view = self._planner.view
-        negotiates = view.is_client or view.direct_candidates or view.agreed_hops
-        if not negotiates or (not active and self.has_reported_traffic):
+        negotiates = view.is_client or bool(view.direct_candidates or view.agreed_hops)
+        if not negotiates or (not active and self.has_reported_traffic):  # The first report is sent even if empty.
             return []
         self.has_reported_traffic = True
         return [m.TunnelsUsed(view.mesh, active, self._own_endpoints())]

@@ -23,8 +23,8 @@ class UdpTester:
         interface: Interface,
         planner: InterfacePlanner,
         underlay: Underlay,
-        port: SharedPort,
-        searches: EndpointSearches,
+        port: SharedPort,  # Sends from WireGuard's own UDP port.
+        searches: EndpointSearches,  # Tries other endpoints for tunnels that do not answer (are *silent*).
     ) -> None:
         self._tests = tests
         self._interface = interface

@@ -1,6 +1,6 @@
 """Renders wg-quick(8) config files: for a copy of this node's interface, and for devices such as phones.
 
-Names that members chose appear only in comments, and control characters are replaced, so they cannot inject settings.
+Control characters are replaced in the names that members chose, so that these cannot inject settings.
 """
 
 from __future__ import annotations
@@ -47,8 +47,8 @@ def wg_quick(plan: InterfacePlan, private_key: str | None) -> str:
 def single_peer_config(
     added: AddedDevice, plan: InterfacePlan, private_key: str, dns: Iterable[str] = (), zone: str = "smeg"
 ) -> str:
-    """The config file for a device with a single peer. `added` is the daemon's response to `add-static`, and `plan` the
-    interface of that peer. With a DNS server, the mesh's domain in `zone` becomes the search domain."""
+    """The file of `export --static`; other devices use `DeviceFile`. `added` answers `add-static`, and `plan`
+    the interface of the only peer. With a DNS server, the mesh's domain in `zone` becomes the search domain."""
     # A config file has room for only one endpoint per peer.
     mesh, endpoint = plan["mesh"], next(iter(added.get("endpoints") or ()), "")
     servers = list(dns)
@@ -111,5 +111,4 @@ class DeviceFile(Struct, frozen=True):
 
 
 def _safe(value: object) -> str:
-    """Replace control characters with "?"."""
     return "".join(each if each.isprintable() else "?" for each in str(value))

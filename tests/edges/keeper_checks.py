@@ -14,7 +14,8 @@ from pathlib import Path
 from random import Random
 
 from scenarios.real.sysctls import add_namespace
-from smeg.edges.host_setup.reconciler import HostReconciler, is_kill_switch_active, remove_kill_switch
+from smeg.edges.host_setup.kill_switch import is_kill_switch_on, remove_kill_switch
+from smeg.edges.host_setup.reconciler import HostReconciler
 from smeg.edges.host_setup.sysctl_manager import SysctlManager
 from smeg.edges.netlink.host_watch import HostWatch
 from smeg.edges.system.other_process import OtherProcess
@@ -86,11 +87,11 @@ def everything_at_once_is_set_up(folder: Path) -> None:
     before = state()
     with closing(Keeper(folder)) as keeper:
         keeper.set_up(EVERYTHING)
-        assert is_kill_switch_active()
+        assert is_kill_switch_on()
         sh(f"nft --check -f {folder}/exit.nft")
         keeper.set_up(NOTHING)
         keeper.set_up(NOTHING)
-    assert (state(), is_kill_switch_active()) == (before, False)
+    assert (state(), is_kill_switch_on()) == (before, False)
 
 
 def any_plan_follows_any_other_and_is_applied_only_once(folder: Path) -> None:
@@ -207,7 +208,7 @@ def without_a_daemon_the_exit_is_left_and_the_share_stays_guarded(folder: Path) 
         keeper.set_up(EVERYTHING)
     remove_kill_switch(folder)
     rules = sh("nft list ruleset")
-    assert not is_kill_switch_active()
+    assert not is_kill_switch_on()
     assert "chain exit_" not in rules
     assert "opened4" in rules
     assert "dev wan" in sh("ip route get 9.9.9.9")

@@ -11,10 +11,9 @@ from pathlib import Path
 from smeg.cli.program import report
 from smeg.config.configuration import Config
 from smeg.edges.disk.exit_override import read_exit_override, write_exit_override
+from smeg.edges.disk.keyfiles import remove_file
 from smeg.edges.disk.symlinks import refuse_links
-from smeg.edges.host_setup.kill_switch import LIFTED_FILE
-from smeg.edges.host_setup.reconciler import is_kill_switch_active, remove_kill_switch
-from smeg.edges.host_setup.sysctl_manager import remove_file
+from smeg.edges.host_setup.kill_switch import LIFTED_FILE, is_kill_switch_on, remove_kill_switch
 from smeg.edges.system.daemon_user import as_owner
 from smeg.edges.system.down_marker import is_down
 from smeg.errors import LocalError
@@ -24,7 +23,7 @@ from smeg.steps.configuring import load_config
 
 
 def warn_of_kill_switch() -> None:
-    if is_kill_switch_active():
+    if is_kill_switch_on():
         note = "this host uses an exit node, so without smeg-node internet traffic may be blocked (kill switch)"
         report("note", note)
         command = "`smeg-cli down --direct`" if is_down() else "`smeg-cli exit off`"

@@ -21,8 +21,8 @@ from smeg.commands.meshes import LIST_MESHES, MeshRow
 from smeg.config.configuration import Config
 from smeg.edges.disk.exit_override import read_exit_override
 from smeg.edges.disk.keyfiles import ensure_private_folder, store_errors, sync_folder, write_file
-from smeg.edges.host_setup.kill_switch import lift_kill_switch, restore_kill_switch, restore_routing
-from smeg.edges.host_setup.reconciler import is_kill_switch_active, is_kill_switch_saved
+from smeg.edges.host_setup.kill_switch import is_kill_switch_on, lift_kill_switch, restore_kill_switch, restore_routing
+from smeg.edges.host_setup.reconciler import is_kill_switch_saved
 from smeg.edges.system.commands import run
 from smeg.edges.system.daemon_user import as_owner
 from smeg.edges.system.down_marker import DOWN, MARKERS, SOCKET, is_daemon_of_machine, is_down
@@ -89,7 +89,7 @@ def down(settings: CliSettings, direct: bool, keep_block: bool, yes: bool) -> No
 
 
 def _report_down(settings: CliSettings, config: Config, changed: bool, warnings: list[str]) -> None:
-    blocked = _is_kill_switch_enabled(config) and is_kill_switch_active()
+    blocked = _is_kill_switch_enabled(config) and is_kill_switch_on()
     result = {"down": True, "changed": changed, "blocked": blocked, "dependents": warnings}
     show_done(settings, result, "this machine is down, and stays a member; `smeg-cli up` connects it again")
     if blocked:

@@ -1,4 +1,4 @@
-"""Writes files atomically, and reads and writes private key files.
+"""Writes files atomically, removes them, and reads and writes private key files.
 
 A write creates a temporary file, fsyncs and renames it, and then fsyncs the folder, so a crash leaves the old file or
 the new one. If any step fails, the file counts as not saved, and an error is raised.
@@ -104,6 +104,14 @@ def clear_temporaries(folder: Path) -> None:
 def temporary_for(path: Path) -> Path:
     """The path of a temporary file that will replace `path`. `clear_temporaries` removes it after a crash."""
     return path.with_name(f".{path.name}.{os.urandom(6).hex()}.tmp")
+
+
+def remove_file(file: Path) -> None:
+    """Raises `LocalError` (`store-failed`)."""
+    try:
+        file.unlink(missing_ok=True)
+    except OSError as error:
+        raise STORE_FAILED.error(f"cannot remove {file}: {error.strerror}", "remove") from error
 
 
 def write_file(path: Path, data: bytes, mode: int) -> None:

@@ -1,4 +1,4 @@
-"""Lifts and restores the kill switch of an exit node while no daemon runs. The exit node setting is not changed.
+"""Inspects, removes and restores the kill switch while no daemon runs. The exit node setting is not changed.
 
 The kill switch has two halves: the nftables table that the daemon has saved, and policy routing rules, which survive a
 flush of nftables. `folder` is the state folder. All functions but `restore_after_boot` have to run as its owner.
@@ -11,14 +11,14 @@ from pathlib import Path
 
 from smeg.config.configuration import Config
 from smeg.edges.disk.exit_override import read_exit_override
-from smeg.edges.disk.keyfiles import PRIVATE_FILE, store_errors, write_file
+from smeg.edges.disk.keyfiles import PRIVATE_FILE, remove_file, store_errors, write_file
 from smeg.edges.disk.symlinks import refuse_link
 from smeg.edges.firewalls.nftables import TIMEOUT_SECONDS
 from smeg.edges.host_setup.facts import read_facts
-from smeg.edges.host_setup.reconciler import BOOT_FILE, is_kill_switch_saved, remove_kill_switch
+from smeg.edges.host_setup.reconciler import BOOT_FILE, is_kill_switch_saved
 from smeg.edges.host_setup.routing import HostRouting
-from smeg.edges.host_setup.sysctl_manager import SysctlManager, remove_file
-from smeg.edges.host_setup.tables import has_kill_switch
+from smeg.edges.host_setup.sysctl_manager import SysctlManager
+from smeg.edges.host_setup.tables import Tables, has_kill_switch, remove_exit_chains
 from smeg.edges.system.commands import run
 from smeg.edges.system.daemon_user import as_owner
 from smeg.edges.system.interfaces import mesh_interfaces
@@ -26,10 +26,36 @@ from smeg.edges.wireguard.rtnetlink import RouteSocket
 from smeg.errors import LocalError
 from smeg.host.plan import plan_host
 from smeg.model.host_setup.host_plan import HostSettings
+from smeg.problems.host import KILL_SWITCH_NOT_REMOVED
 from smeg.replacing import replace
 
 LIFTED_FILE = "exit.nft.lifted"
 """The name of the saved table while the kill switch is lifted, so that the next boot does not load it."""
+
+
+def is_kill_switch_on() -> bool:
+    """Whether the kernel has a kill switch, as far as this user may see. Raises `LocalError`."""
+    with closing(RouteSocket()) as ip:
+        return has_kill_switch() or HostRouting(ip).has_kill_switch()
+
+
+def remove_kill_switch(folder: Path) -> None:
+    """Remove the kill switch while no daemon runs. Running meshes keep their other rules. Raises `LocalError`."""
+    if mesh_interfaces():
+        error = remove_exit_chains()
+    else:
+        # No mesh interface is left to protect, so remove the whole main table. Access rules have their own tables.
+        with closing(Tables()) as own_tables:
+            error = own_tables.ensure_main_table(wanted=None, interfaces=())
+    if error and has_kill_switch():
+        raise KILL_SWITCH_NOT_REMOVED.error(f"the kill switch could not be removed: {error}", "root")
+    remove_file(folder / BOOT_FILE)
+    with closing(RouteSocket()) as ip:
+        HostRouting(ip).remove_exit_routing()
+    if mesh_interfaces():
+        return
+    if problem := SysctlManager(folder, changed=lambda *_: None).restore_all_except(()):
+        raise LocalError(problem.code, problem.message, problem.hint)
 
 
 def lift_kill_switch(folder: Path) -> bool:

@@ -10,16 +10,15 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection
-from contextlib import closing
 from pathlib import Path
 
-from smeg.edges.disk.keyfiles import PRIVATE_FILE, write_file
+from smeg.edges.disk.keyfiles import PRIVATE_FILE, remove_file, write_file
 from smeg.edges.firewalls.nftables import replacement_script
 from smeg.edges.firewalls.opening import Firewalls
 from smeg.edges.host_setup import tables
 from smeg.edges.host_setup.facts import read_facts
 from smeg.edges.host_setup.routing import HostRouting
-from smeg.edges.host_setup.sysctl_manager import ChangeCallback, SysctlManager, remove_file
+from smeg.edges.host_setup.sysctl_manager import ChangeCallback, SysctlManager
 from smeg.edges.system.interfaces import mesh_interfaces
 from smeg.edges.wireguard.rtnetlink import RouteSocket
 from smeg.errors import LocalError, Problem
@@ -28,7 +27,6 @@ from smeg.host.outcome import ApplyResult
 from smeg.host.packet_path import TABLE
 from smeg.model.host_setup.host_plan import Filter, HostFacts, HostPlan
 from smeg.model.host_setup.kernel_routing import Network
-from smeg.problems.host import KILL_SWITCH_NOT_REMOVED
 from smeg.replacing import replace
 
 BOOT_FILE = "exit.nft"
@@ -106,31 +104,6 @@ class HostReconciler:
 def is_kill_switch_saved(folder: Path) -> bool:
     """Whether a daemon has saved a kill switch in this state folder."""
     return (folder / BOOT_FILE).exists()
-
-
-def is_kill_switch_active() -> bool:
-    """Whether the kernel has a kill switch, as far as this user may see. Raises `LocalError`."""
-    with closing(RouteSocket()) as ip:
-        return tables.has_kill_switch() or HostRouting(ip).has_kill_switch()
-
-
-def remove_kill_switch(folder: Path) -> None:
-    """Remove the kill switch while no daemon runs. Running meshes keep their other rules. Raises `LocalError`."""
-    if mesh_interfaces():
-        error = tables.remove_exit_chains()
-    else:
-        # No mesh interface is left to protect, so remove the whole main table. Access rules have their own tables.
-        with closing(tables.Tables()) as own_tables:
-            error = own_tables.ensure_main_table(wanted=None, interfaces=())
-    if error and tables.has_kill_switch():
-        raise KILL_SWITCH_NOT_REMOVED.error(f"the kill switch could not be removed: {error}", "root")
-    remove_file(folder / BOOT_FILE)
-    with closing(RouteSocket()) as ip:
-        HostRouting(ip).remove_exit_routing()
-    if mesh_interfaces():
-        return
-    if problem := SysctlManager(folder, changed=lambda *_: None).restore_all_except(()):
-        raise LocalError(problem.code, problem.message, problem.hint)
 
 
 def _interface_names(facts: HostFacts) -> list[str]:

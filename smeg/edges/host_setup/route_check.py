@@ -1,4 +1,4 @@
-"""Detects foreign routes and rules that misroute mesh traffic, by kernel route lookups (`smeg/host/misrouting.py`)."""
+"""Detects foreign routes and rules that misroute mesh traffic: `RouteChanges` tells when, and `RouteCheck` checks."""
 
 from __future__ import annotations
 
@@ -16,6 +16,7 @@ from smeg.problems.interfaces import INTERFACE_FAILED
 from smeg.schedule import Schedule
 
 CONFIRMATIONS = 3
+CHECK_INTERVAL = 1.0
 PAUSE_SECONDS = 1.0
 FLOOD_PAUSE_SECONDS = 10.0
 """The pause after the netlink socket has overflowed with route changes."""
@@ -40,7 +41,7 @@ class RouteChanges:
         return self._watch.descriptors if self._paused_until is None else ()
 
     def take_changed(self, now: float) -> bool:
-        """Drain the socket. Returns whether a route of smegmesh, or one to a followed network, has changed."""
+        """Drain the socket. Returns whether a route has changed that is ours or overlaps those of `set_networks`."""
         changes = self._watch.take_changes()
         if changes is None:
             self._paused_until = now + FLOOD_PAUSE_SECONDS
@@ -73,7 +74,7 @@ class RouteCheck:
         return self._paused_until if self._has_unconfirmed_finding else None
 
     def act(self, layout: Layout, tunnels: TunnelPackets, schedule: Schedule) -> None:
-        """Check a new or changed snapshot, at most once per `PAUSE_SECONDS`. `tunnels` are sample WireGuard packets,
+        """Check a new or changed snapshot, at most once per `CHECK_INTERVAL`. `tunnels` are sample WireGuard packets,
         which change only together with the snapshot."""
         if layout is self._layout:
             return  # A snapshot counts only once. A confirmation needs a new one, even if it is equal.
@@ -81,7 +82,7 @@ class RouteCheck:
         if is_settled and layout == self._layout and tunnels == self._tunnels:
             self._layout = layout
         elif schedule.is_due(self._paused_until):
-            self._layout, self._tunnels, self._paused_until = layout, tunnels, schedule.now + PAUSE_SECONDS
+            self._layout, self._tunnels, self._paused_until = layout, tunnels, schedule.now + CHECK_INTERVAL
             latest = self._check(layout, tunnels)
             self._recent_results.append(latest)
             self.problems = [each for each in latest if all(each in result for result in self._recent_results)]

@@ -20,14 +20,13 @@ from typing import NamedTuple
 
 import orjson
 
-from smeg.edges.disk.keyfiles import PRIVATE_FILE, write_file
+from smeg.edges.disk.keyfiles import PRIVATE_FILE, remove_file, write_file
 from smeg.edges.system.daemon_user import TMPFS_FOLDER, is_daemon_user
 from smeg.edges.system.interfaces import MESH_PREFIX
 from smeg.edges.system.sysctls import read_kernel_file
 from smeg.errors import LocalError, Problem
 from smeg.host.layout import GLOBAL_FORWARDING
 from smeg.model.host_setup.host_plan import Sysctls
-from smeg.problems.daemon import STORE_FAILED
 from smeg.problems.interfaces import NO_PERMISSION
 
 FILE = "sysctls.json"
@@ -208,11 +207,3 @@ def _container_option(name: str, value: str) -> str:
     if setting.endswith("forwarding"):
         setting, value = "forwarding", _ON
     return f"net.{family}.conf.all.{setting}={value}"
-
-
-def remove_file(file: Path) -> None:
-    """Raises `LocalError` (`store-failed`)."""
-    try:
-        file.unlink(missing_ok=True)
-    except OSError as error:
-        raise STORE_FAILED.error(f"cannot remove {file}: {error.strerror}", "remove") from error

@@ -1,6 +1,7 @@
 """Maintains smegmesh's nftables tables: the main one, for the whole host, and one with each mesh's access rules (ACL).
 
 The tables survive the daemon. Some also get an *owned* copy (`flags owner`), which survives a firewall reload.
+Loading the main table also removes the *legacy* tables of releases 0.1 to 1.2.
 """
 
 from __future__ import annotations
@@ -20,7 +21,6 @@ from smeg.model.settings.enforced_rules import FallbackPolicy
 
 _LEGACY_EXIT_TABLE = "smeg-exit"
 _LEGACY_EXIT_NODE_TABLE = "smeg-offer"
-"""The tables of release 1.2 for using an exit node, and for being one."""
 _LEGACY_KILL_SWITCH_CHAIN = "last"
 _ABSENT = ""
 _REWRITE_TEST = "table inet smeg-test-of-rewriting { chain test { ip daddr set ip daddr & 0.0.0.255 | 192.0.2.0; }; }"
@@ -39,7 +39,7 @@ class Tables:
         self._replaced_by: dict[str, str] = {}
         """For the table of each interface from before a key rotation, the table that has replaced it."""
         self._migrated: set[str] = set()
-        """The interfaces whose legacy tables (releases 0.1 to 1.2) were removed."""
+        """The interfaces whose legacy tables were removed."""
         self._is_host_migrated = False
 
     def close(self) -> None:
@@ -54,7 +54,6 @@ class Tables:
         return bool(self._can_rewrite)
 
     def ensure_main_table(self, wanted: Filter | None, interfaces: Collection[str]) -> str:
-        """Load or remove the main table. The same transaction removes the tables of releases 0.1 to 1.2."""
         removals = _legacy_removals(set(interfaces) - self._migrated, include_host_tables=not self._is_host_migrated)
         error = self._remove(TABLE, removals) if wanted is None else self._load(TABLE, wanted, removals)
         if not error:
@@ -77,7 +76,8 @@ class Tables:
         return error
 
     def _ensure_interim_rules(self, interface: str, former_interface: str) -> str:
-        """While the rules are unknown, keep the last table, even a previous daemon's, or else deny all connections."""
+        """While the rules are unknown, keep the last table, even a previous daemon's, or else deny all connections.
+        A former interface that still has its own table stays under those rules."""
         name, former = table_name(interface), table_name(former_interface)
         if name not in self._loaded and self._table(name).exists():
             return ""
@@ -90,7 +90,7 @@ class Tables:
         was_in_use = name in self._loaded or interface in self._maybe_in_use
         if not was_in_use or self._is_in_kernel(name):
             return self._load(name, wanted)
-        # TCP connections may have been opened while there was no table. Drop their packets until conntrack is running.
+        # TCP connections may predate the table. `pausing_filter` drops their packets until conntrack is running.
         self._loaded.pop(name, None)
         table = self._table(name)
         error = table.ensure(table_body(pausing_filter([interface, former_interface]))) or self._load(name, wanted)
@@ -135,7 +135,7 @@ def fallback_filtering(interface: str) -> FallbackPolicy:
     """The filtering in effect after the access rules failed to load. The kernel keeps the previous table, which may
     be from an earlier daemon."""
     try:
-        # Only real access rules have the chain `towards`. A deny-all table has just the forward chain, `passing`.
+        # In `rules_filter.py`, only real access rules have the chain `towards`. A deny-all table has just `passing`.
         if has_chain(table_name(interface), "towards"):
             return FallbackPolicy.EARLIER_RULES
         return FallbackPolicy.CLOSED if has_chain(table_name(interface), "passing") else FallbackPolicy.OPEN

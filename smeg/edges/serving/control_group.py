@@ -41,7 +41,6 @@ class _Tag(IntEnum):
     OWNER = 0x01
     GROUP = 0x04
     NAMED_GROUP = 0x08
-    """A group that does not own the file."""
     MASK = 0x10
     OTHERS = 0x20
 
@@ -84,7 +83,9 @@ def open_to_group(folder: Path, group: int) -> None:
     if status.st_uid not in (0, os.geteuid()):
         hint = f"chown {os.geteuid()} {quoted}"
         raise LocalError("folder-exposed", f"the folder {folder} belongs to user {status.st_uid}", hint)
-    if mode & 0o077 & ~_FOLDER_MODE or (mode & 0o070 and status.st_gid not in (group, os.getegid())):
+    is_too_permissive = mode & (stat.S_IRWXG | stat.S_IRWXO) & ~_FOLDER_MODE
+    admits_other_group = mode & stat.S_IRWXG and status.st_gid not in (group, os.getegid())
+    if is_too_permissive or admits_other_group:
         message = f"the folder {folder} is accessible to other users (mode {mode:04o}, group {status.st_gid})"
         raise LocalError("folder-exposed", message, f"chmod 700 {quoted}")
     _set_group(folder, group, _FOLDER_MODE)

@@ -1,4 +1,4 @@
-"""Gets the effective user, port and keys for a destination from `ssh -G`, so that only ssh parses its configuration."""
+"""Asks OpenSSH's tools for a destination's settings and known host key, so that only they parse their own files."""
 
 from __future__ import annotations
 

@@ -16,7 +16,7 @@ MAX_DOWN_HOOK_SECONDS = 3.0
 
 
 class HookRun(CommandSequence):
-    """`limit` is in seconds, for all commands together."""
+    """The commands of one hook, running in turn in this process. `limit` is their total timeout in seconds."""
 
     def __init__(
         self, hook: Hook, commands: Iterable[Command], environment: Mapping[str, str], limit: float, now: float
@@ -56,8 +56,9 @@ def run_hook(hooks: Hooks, hook: Hook, interface: str, addresses: tuple[str, ...
     return HookRun(hook, hooks.of(hook, interface), environment, _timeout_of(hooks, hook), now)
 
 
-start_hook = root_helper.here_or_in_helper(run_hook, _run_in_helper)
-
-
 def _timeout_of(hooks: Hooks, hook: Hook) -> float:
     return hooks.limit if hook in (Hook.PRE_UP, Hook.POST_UP) else min(hooks.limit, MAX_DOWN_HOOK_SECONDS)
+
+
+start_hook = root_helper.here_or_in_helper(run_hook, _run_in_helper)
+"""The entry point: starts a hook in the root helper if there is one, or else in this process (`run_hook`)."""

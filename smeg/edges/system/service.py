@@ -1,6 +1,7 @@
 """Starts and stops smeg-node as a systemd service, or as a background process on a machine without systemd.
 
 A background process survives a logout, but not a reboot. `smeg-api` runs only under systemd.
+This module also installs what a service needs first: its unit files, users and groups.
 """
 
 from __future__ import annotations
@@ -180,12 +181,11 @@ class Systemd:
             return hidden
         invocation = self._property("InvocationID")
         # The journal may not have read the service's last lines yet.
-        _run(("journalctl", "--sync"))
-        output = _run(("journalctl", "--output=cat", f"_SYSTEMD_INVOCATION_ID={invocation}")).stdout
+        _run_systemd_tool(("journalctl", "--sync"))
+        output = _run_systemd_tool(("journalctl", "--output=cat", f"_SYSTEMD_INVOCATION_ID={invocation}")).stdout
         return parse_startup_error(output, f"systemd reports that {self._name} has failed", self.log, self._name)
 
     def log_command(self, lines: int) -> list[str]:
-        """The command that prints the last lines of the log."""
         return ["journalctl", "--no-pager", f"--unit={self._name}", f"--lines={lines}"]
 
 
@@ -199,8 +199,7 @@ class Background:
         self._file = log
         self.log = f"tail {log}"
         """The shell command that shows why the daemon did not start."""
-        self._log_offset = 0
-        """The position in the log at which the output of this process begins, in bytes."""
+        self._log_size_at_start = 0
         self._process: subprocess.Popen[bytes] | None = None
 
     def log_command(self, lines: int) -> list[str]:
@@ -217,7 +216,7 @@ class Background:
             if self._file.exists() and self._file.stat().st_size > _MAX_LOG:
                 self._file.replace(self._file.with_suffix(".log.1"))
             with open(os.open(self._file, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_NOFOLLOW, 0o640), "ab") as log:
-                self._log_offset = log.tell()
+                self._log_size_at_start = log.tell()
                 self._process = subprocess.Popen(
                     command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, cwd="/", start_new_session=True
                 )
@@ -260,7 +259,7 @@ class Background:
         """Why the process has exited; None while it runs."""
         if self._process is None or self._process.poll() is None:
             return None
-        output = self._file.read_bytes()[self._log_offset :].decode(errors="replace")
+        output = self._file.read_bytes()[self._log_size_at_start :].decode(errors="replace")
         return parse_startup_error(output, f"{NAME} stopped immediately", self.log)
 
 
@@ -343,7 +342,7 @@ def _write(path: Path, text: str) -> None:
 
 
 def _systemctl(*argv: str) -> None:
-    process = _run(("systemctl", *argv))
+    process = _run_systemd_tool(("systemctl", *argv))
     if process.returncode:
         output = " ".join(process.stderr.split()) or f"exit status {process.returncode}"
         message = f"systemctl {' '.join(argv)} failed: {output}"
@@ -351,10 +350,10 @@ def _systemctl(*argv: str) -> None:
 
 
 def _systemctl_output(*argv: str) -> str:
-    return _run(("systemctl", *argv)).stdout.strip()
+    return _run_systemd_tool(("systemctl", *argv)).stdout.strip()
 
 
-def _run(command: Sequence[str]) -> subprocess.CompletedProcess[str]:
+def _run_systemd_tool(command: Sequence[str]) -> subprocess.CompletedProcess[str]:
     try:
         return subprocess.run(command, capture_output=True, text=True, timeout=_TIMEOUT, check=False)
     except subprocess.TimeoutExpired:

@@ -1,4 +1,4 @@
-"""Queries this host's underlay (the network outside the meshes): local addresses, routes and blocking DNS lookups.
+"""Uses the underlay (the network outside the meshes): local addresses, routes, DNS lookups and TCP connections.
 
 Addresses of mesh interfaces are never published as endpoints, because a mesh cannot be reached through itself.
 """

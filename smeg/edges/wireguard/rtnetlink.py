@@ -1,4 +1,4 @@
-"""Reads and changes links, addresses, routes and policy routing rules over rtnetlink.
+"""Reads and changes links, addresses, routes and policy routing rules over rtnetlink, and checks that IPv6 is enabled.
 
 `route_messages.py` encodes and decodes the messages. A `family` argument is an IP version, 4 or 6.
 """
