@@ -7,8 +7,8 @@ from __future__ import annotations
 
 import os
 import stat
-from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 import click
@@ -19,10 +19,12 @@ from smeg.compat.import_hook import present_names
 from smeg.errors import LocalError
 from smeg.replacing import replace
 from smeg.steps.devices import NewDeviceFields, new_static_device
+from smeg.wire import PayloadKind, chunks
 
 if TYPE_CHECKING:
     from smeg.answers.status_cache import StatusCache
     from smeg.commands.declaration import Ask
+    from smeg.documents.keys import NodeKey
     from smeg.model.host_setup.forwarding import ForwardingScope
     from smeg.model.routes.exit_choice import ExitOverride
 
@@ -93,3 +95,18 @@ def write_yaml(content: object) -> None:
 def is_open_to_own_group(status: os.stat_result) -> bool:
     """Whether a socket has mode 0660, and belongs to a group of this process."""
     return stat.S_IMODE(status.st_mode) == 0o660 and status.st_gid in {os.getegid(), *os.getgroups()}
+
+
+@dataclass
+class News:
+    """Raw documents to forward as a rumour, and the nodes that they came from."""
+
+    certificates: dict[bytes, None] = field(default_factory=dict)
+    statements: dict[tuple[NodeKey, type, str], bytes] = field(default_factory=dict)
+    heard_from: set[NodeKey] = field(default_factory=set)
+
+    def payloads(self) -> Iterator[bytes]:
+        return chunks(PayloadKind.DOCUMENTS, [*self.certificates, *self.statements.values()])
+
+    def is_known_to(self, node: NodeKey) -> bool:
+        return self.heard_from == {node}

@@ -5,14 +5,18 @@ from __future__ import annotations
 
 from collections import Counter
 from dataclasses import fields
+from importlib import import_module
+from operator import attrgetter
 from pathlib import Path
 
 import pytest
 from scenarios.simulation import SimulatedConfig, World
 
+from smeg.cli.monitoring.status import show_status
 from smeg.config import Config, parse
 from smeg.documents.addresses import overlay_prefix
 from smeg.errors import LocalError
+from smeg.messages.paths import NoKeyReason
 from tests.released.comparing import positional
 from tests.released.examples import EXAMPLES
 from tests.released.kept import RELEASES, since
@@ -116,3 +120,22 @@ def test_names_that_the_examples_do_not_show_work_as_in_release_2(tmp_path: Path
     planned = plan(Reading(text, "dies", "dies.yaml").script, origin, origin.record_in(tmp_path))
     assert (planned.run.nodes, planned.run.seed, planned.run.logs) == (4, 7, tmp_path / "dies-simulated-4-7-logs")
     assert planned.again.startswith("again: smeg-scenario run dies.yaml")
+
+
+@pytest.mark.parametrize(
+    ("module", "name", "value"),
+    [
+        ("smeg.local.advertisements", "APART", 0.1),
+        ("smeg.local.annexes", "MOST", 960),
+        ("smeg.local.codes", "MOST", 64),
+        ("smeg.local.second_daemon", "FIRST", 1.0),
+        ("smeg.names.index", "MOST", 16),
+        ("smeg.paths.key_letters", "STATES", (None, NoKeyReason.OFF, NoKeyReason.UNSUPPORTED)),
+        ("smeg.paths.last_resort", "PATIENCE", 5.0),
+        ("smeg.cli.views", "status", show_status),
+        ("smeg.membership", "News.__name__", "News"),
+        ("smeg.membership.rumours", "News.__name__", "News"),
+    ],
+)
+def test_a_former_name_does_not_lead_to_its_namesake_in_another_module(module: str, name: str, value: object) -> None:
+    assert attrgetter(name)(import_module(module)) == value
