@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from enum import Enum
-from ipaddress import IPv4Network, IPv6Network, ip_network
+from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_network
 
 from msgspec import Struct
 
@@ -165,12 +165,14 @@ def _member(facts: MeshFacts, key: NodeKey, mesh_networks: tuple[Network, ...]) 
 def _devices(facts: MeshFacts) -> Iterable[Entity]:
     mesh, members, ipv4_by_device = facts.mesh, facts.members, facts.device_ipv4
     taken = set(ipv4_by_device.values())
+    owners: dict[tuple[NodeKey, IPv4Address], IPv6Address] = {}
     for address, (peer, device) in facts.devices.items():
         ipv4_address, primary = ipv4_by_device.get(address), device.primary_peer or peer
         # `export --static` publishes no `details`, such as an IPv4 address. The peer derives one from the key.
         is_masqueraded = device.details is None
         if is_masqueraded and (hashed := ipv4.exported_device_address(mesh, device.wireguard)) not in taken:
-            ipv4_address = hashed
+            # As in its AllowedIPs, each peer gives an address only to the first device that hashes to it.
+            ipv4_address = hashed if owners.setdefault((peer, hashed), address) == address else None
         ipv4_networks = () if ipv4_address is None else (IPv4Network(ipv4_address),)
         yield Entity(
             Kind.DEVICE,
