@@ -70,7 +70,7 @@ class IntroductionResponder:
             return state
         # The full state is over the limit. Send the taken IPv4 host numbers, so that the member can choose its own.
         # Listing them scans all members' data, so that is limited, too.
-        return self._transfer.taken_numbers(member) if limits.try_begin_repair(curve, now) else []
+        return self._transfer.host_numbers_payloads(member) if limits.try_begin_repair(curve, now) else []
 
 
 def current_records(store: DocumentStore, documents: Iterable[bytes]) -> list[Record]:

@@ -65,7 +65,7 @@ class RepairRounds:
         if self._own in members.metered:
             interval *= METERED_FACTOR
         self.due_at = now + interval * self._random.uniform(0.75, 1.25)
-        partner = self._choose_partner(members, offline, hidden, now)
+        partner = self._partner_unless_idle(members, offline, hidden, now)
         return [] if partner is None else self._opening_messages(partner, members, partner in offline, wall)
 
     def _opening_messages(self, partner: NodeKey, members: Members, is_offline: bool, wall: int) -> list[Message]:
@@ -76,7 +76,7 @@ class RepairRounds:
             payloads.append(time_payload(wall))
         out: list[Message] = [m.SendMember(store.mesh, m.Channel.MEMBERSHIP, partner, each) for each in payloads]
         own = store.roster.members.get(self._own)
-        is_sampled = self._random.random() < INTRODUCTION_FRACTION and not self._exchanges_heartbeats(members, partner)
+        is_sampled = self._random.random() < INTRODUCTION_FRACTION and self._may_miss_lost_record(members, partner)
         is_expired_ephemeral = own is not None and 0 < own.record.lease_end < wall
         if own is not None and (is_sampled or is_offline or is_expired_ephemeral):
             # If the partner has lost its database, or has missed or dropped this node's record, it treats this node as
@@ -86,12 +86,13 @@ class RepairRounds:
             out.append(m.SendMember(store.mesh, m.Channel.JOIN, partner, payload))
         return out
 
-    def _exchanges_heartbeats(self, members: Members, partner: NodeKey) -> bool:
-        """Whether heartbeats between the two would show that the partner has lost this node's record."""
+    def _may_miss_lost_record(self, members: Members, partner: NodeKey) -> bool:
+        """Whether heartbeats may fail to show that the partner has lost this node's record. A client and its peers
+        monitor each other, but two peers need not, and a metered client rarely sends heartbeats."""
         are_peers = members.rings.is_peer(self._own) and members.rings.is_peer(partner)
-        return not are_peers and self._own not in members.metered
+        return are_peers or self._own in members.metered
 
-    def _choose_partner(
+    def _partner_unless_idle(
         self, members: Members, offline: frozenset[NodeKey], hidden: frozenset[NodeKey], now: float
     ) -> NodeKey | None:
         """None if there is nobody, or if this round is skipped because the mesh is idle."""
@@ -107,12 +108,12 @@ class RepairRounds:
         if not candidates:
             return None
         is_idle = self._is_idle(members, tries_offline, offline_to_try, now)
-        skips_round = is_idle and self._random.random() * IDLE_FACTOR >= 1
+        skips_round = is_idle and self._random.random() >= 1 / IDLE_FACTOR
         return None if skips_round else self._random.choice(candidates)
 
     def _is_idle(self, members: Members, tries_offline: bool, offline_to_try: frozenset[NodeKey], now: float) -> bool:
         is_client = self._own in members and not members.rings.is_peer(self._own)
         if is_client:
-            is_after_first_round = now > self._intact_since + self._interval / 2
+            is_after_first_round = now > self._intact_since + self._interval / 2  # The latest time in `start`.
             return is_after_first_round and not tries_offline
         return not offline_to_try and now > self.changed_at + IDLE_FACTOR * self._interval

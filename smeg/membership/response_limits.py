@@ -1,4 +1,4 @@
-"""Rate-limits anti-entropy sessions (repairs) and response bytes with token buckets, per requester and per group.
+"""Opens and answers anti-entropy sessions (repairs), within rate limits per requester and per group of requesters.
 
 A peer's replica may differ from those of thousands of clients at once. A refused requester retries in its next round.
 """
@@ -74,30 +74,30 @@ class RepairResponder:
         self._store = store
         self._transfer = transfer
         self._recovery = recovery
-        self._queue = queue
+        self._client_rumours = queue
         self._limits = {is_peer: ResponseLimits(store.count_refused_response) for is_peer in (True, False)}
         self._overuse_responses = TokenBuckets(1 / OVERUSE_RESPONSE_INTERVAL, 1.0, None, MAX_REQUESTERS)
 
     def open(self, member: NodeKey, is_peer: bool, wall: int, now: float) -> list[bytes]:
         """Open a repair, because heartbeats have shown that the replica of a member differs. `wall` is Unix time."""
-        awaits_batch = not is_peer and self._queue.lagging_digest is not None
+        awaits_batch = not is_peer and self._client_rumours.lagging_digest is not None
         if awaits_batch or not self._limits[is_peer].try_begin_repair(member, now):
             return []
         # Send the time, too: a member whose clock is behind keeps the documents that others have garbage-collected.
-        has_collected_garbage = self._store.gc.horizon.before > 0
+        has_collected_garbage = self._store.gc.horizon.before > 0  # The horizon is the cut-off time.
         time = [time_payload(wall)] if has_collected_garbage else []
         return [*time, self._store.repair.opening()]
 
     def answer(self, member: NodeKey, is_peer: bool, kind: PayloadKind, items: list[bytes], now: float) -> list[bytes]:
-        """Respond to a repair message. An equal digest ends a recovery or a state transfer. Raises `RemoteError`."""
-        self._recovery.clear_damage_if_matched(kind, items)
+        """Respond to a repair message. An equal digest shows that this node lacks nothing. Raises `RemoteError`."""
+        self._recovery.clear_damage_if_matched(kind, items)  # Ends recovery from a corrupt database.
         if kind is PayloadKind.ROOT_DIGEST:
             (digest,) = expect(items, DIGEST_BYTES)
             if digest == self._store.replica.digest.of():
                 if not self._transfer.initial_sync.is_awaited:
                     self._transfer.mark_complete()
                 return []
-            awaits_batch = not is_peer and digest == self._queue.lagging_digest
+            awaits_batch = not is_peer and digest == self._client_rumours.lagging_digest
             if awaits_batch or not self._limits[is_peer].try_begin_repair(member, now):
                 return []
         return self._limits[is_peer].answer(member, lambda: self._store.repair.answer(kind, items), now)

@@ -24,7 +24,7 @@ class RetiredTokens:
         self._lists = {(each.by[:PREFIX_BYTES], each.period): each for each in lists}
 
     def list_for(self, token: TokenSummary) -> ExpiredTokens | None:
-        """The `ExpiredTokens` that covers a token's issuer and deadline, if any."""
+        """The `ExpiredTokens` for a token's issuer and `period` (the fixed time slot of its deadline), if any."""
         return self._lists.get((token.issuer, token.period))
 
     def __contains__(self, token: TokenSummary | None) -> bool:

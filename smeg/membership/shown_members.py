@@ -26,9 +26,9 @@ class ShownMembers:
         if hidden:
             keys = all_members.changed_since(self._all_members) | toggled
             changed = {key: None if key in hidden else all_members.get(key) for key in keys}
-            self.members = before.change(changed, part_of=all_members)
+            self.members = before.change(changed, part_of=all_members)  # Keeps the roles of the full table.
         else:
             self.members = all_members
         self._all_members, self._hidden = all_members, hidden
-        self.members.prepare()
+        self.members.prepare()  # Builds the hash rings before other threads share the table.
         return [(key, HIDDEN) for key in sorted(toggled & hidden) if key in before and key in all_members]

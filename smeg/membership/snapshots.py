@@ -1,8 +1,8 @@
 """Builds snapshots of a mesh's members, settings and digest for this node's other actors, whenever they change.
 
 The *facts* are all state that follows from the signed documents, including *annexes*, the data that nodes publish
-beside their records. The *loss* says which documents the database has lost. `roster.py` derives the members, and
-defines which other nodes are quarantined, expired or forgotten.
+beside their records. The *loss* says which documents the database has lost. A node's *verdict* says whether it
+is a member, or else why not, such as *quarantined* (its token was overused) or *forgotten* (an admin ran `forget`).
 """
 
 from __future__ import annotations
@@ -126,7 +126,7 @@ class SnapshotPublisher:
     def _poll_members(self) -> m.MembersChanged:
         roster, transfer = self._store.roster, self._transfer
         # During the initial sync, a member may list the numbers (host parts) of the IPv4 addresses that are taken.
-        has_taken_numbers = transfer.numbers is not None
+        has_taken_numbers = transfer.taken_host_numbers is not None
         sync_state = transfer.initial_sync, transfer.may_lack_removals, has_taken_numbers
         inputs = roster.version, sync_state, self.hidden, self.is_collected, self._recovery.loss
         if inputs == self._inputs_of_last_members:
@@ -144,7 +144,7 @@ class SnapshotPublisher:
             expired=roster.expired,
             forgotten=roster.forgotten,
             initial_sync=transfer.initial_sync,
-            taken_numbers=transfer.numbers,
+            taken_numbers=transfer.taken_host_numbers,
             all_members=members if self.hidden else None,
         )
         self.members = members

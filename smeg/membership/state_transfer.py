@@ -88,7 +88,7 @@ class StateTransfer:
         self.initial_sync = InitialSync.COMPLETE
         self.may_lack_removals = False
         """Whether `store.roster`, the table of members, may have some whose removals are still to come."""
-        self.numbers: frozenset[int] | None = None
+        self.taken_host_numbers: frozenset[int] | None = None
         """The taken host numbers that a sender has listed; None once the state is complete."""
         self._transfers: dict[bytes, _Transfer] = {}
         self._interrupted_at: float | None = None
@@ -107,11 +107,11 @@ class StateTransfer:
         total = 0 if self.initial_sync.is_awaited else len(payloads)
         digest = store.replica.digest.of()
         parts = [PartHeader(digest, at, member_parts, total).with_documents(each) for at, each in enumerate(payloads)]
-        return [*self.taken_numbers(requester), *parts] if len(parts) > 1 else parts
+        return [*self.host_numbers_payloads(requester), *parts] if len(parts) > 1 else parts
 
-    def taken_numbers(self, requester: Member) -> list[bytes]:
-        """The payload with the taken host numbers, so that the requester can choose its own before the annexes arrive.
-        Empty if it already had one: it must wait for that annex. A busy sender sends only this, to keep it waiting."""
+    def host_numbers_payloads(self, requester: Member) -> list[bytes]:
+        """List the taken host numbers, so that the requester can choose its own before the annexes arrive. A requester
+        that has already published a number gets no list, because it must wait for its own annex and keep that one."""
         if self.initial_sync is not InitialSync.COMPLETE or requester.record.protocol < Since.STATE_PARTS:
             return []
         published = ipv4.published_numbers(self._store.replica.annexes)
@@ -128,7 +128,7 @@ class StateTransfer:
     def mark_complete(self) -> None:
         self.initial_sync = InitialSync.COMPLETE
         self.may_lack_removals = False
-        self.numbers = None
+        self.taken_host_numbers = None
         self._transfers.clear()
 
     def senders(self) -> list[NodeKey]:
@@ -138,7 +138,7 @@ class StateTransfer:
 
     def set_taken_host_numbers(self, numbers: frozenset[int], now: float) -> None:
         if self.initial_sync is not InitialSync.COMPLETE:
-            self.numbers = numbers
+            self.taken_host_numbers = numbers
             self._overdue_at = None
             self._note_progress(now)
 

@@ -89,14 +89,14 @@ class DnsRecordsApplied(Struct, frozen=True):
 
 
 class ShortNameOwner(Enum):
-    """The target of a contested short name (a single label, such as `web`)."""
+    """Who has won a contested short name (a single label, such as `web`). The first owner keeps it."""
 
     MEMBER = auto()
-    RESOLVER = auto()
+    RESOLVER = auto()  # The host's resolver already knew the name.
     HOSTS_FILE = auto()
     OTHER_MESH = auto()
-    UNDECIDED = auto()
-    LOCAL_NETWORK = auto()
+    UNDECIDED = auto()  # The resolver's reply is still unclear.
+    LOCAL_NETWORK = auto()  # The name appeared while this host was a DNS server for the LAN.
 
 
 class ShortNameClash(Struct, frozen=True):

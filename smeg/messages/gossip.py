@@ -1,4 +1,4 @@
-"""Declares the messages to and from the Gossip actor: traffic with other nodes, and the state of the connections.
+"""Declares the messages about contact with other nodes: gossip, connections, open ports and duplicate identities.
 
 A `curve` is a node's public key for CurveZMQ, which authenticates gossip connections.
 """

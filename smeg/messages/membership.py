@@ -1,4 +1,4 @@
-"""Declares the messages about a mesh's membership CRDT: a set of signed documents, and the members derived from it."""
+"""Declares the messages about a mesh's signed documents (a CRDT): what follows from them, and what this node signs."""
 
 from __future__ import annotations
 
@@ -113,7 +113,7 @@ class RoleReason(Struct, frozen=True):
 
 
 class DigestChanged(Struct, frozen=True):
-    """The digest of this replica, 8 bytes. Equal replicas have equal digests."""
+    """`root` is the digest of this whole replica, 8 bytes. Equal replicas have equal digests."""
 
     mesh: str
     root: bytes
@@ -136,7 +136,7 @@ class DocumentsLearned(Struct, frozen=True):
 
 
 class DocumentsLost(Struct, frozen=True):
-    """The database actor may have lost documents, as after its restart. The reply is a `DocumentsLearned` with all."""
+    """The Store actor may have lost documents, as after its restart. The reply is a `DocumentsLearned` with all."""
 
     mesh: str
 

@@ -1,4 +1,4 @@
-"""Declares the messages about the path (direct, relayed or over TCP) to each member, and whether it works.
+"""Declares the messages about each tunnel: its path (direct, relayed or over TCP), its health and its preshared key.
 
 A tunnel is "silent" if it does not answer. Default paths follow from the members; all others are negotiated.
 """
@@ -125,9 +125,7 @@ class TcpTunnels(Struct, frozen=True):
 
     mesh: str
     initiated: Mapping[NodeKey, int] = field(default_factory=dict)
-    """The tunnels for which this node is the initiator."""
     accepted: Mapping[NodeKey, int] = field(default_factory=dict)
-    """The tunnels for which this node is the responder."""
 
     def all(self) -> dict[NodeKey, int]:
         return {**self.accepted, **self.initiated}
@@ -143,7 +141,7 @@ class NoKeyReason(Enum):
     OLDER = "an older smeg-node runs there"
 
 
-class PresharedKey(Struct, frozen=True):
+class PresharedKeyStatus(Struct, frozen=True):
     since: float | None = None
     """When the two ends agreed on the key, in monotonic seconds. None without a key, or for an adopted one."""
     used: bool = False
@@ -152,10 +150,10 @@ class PresharedKey(Struct, frozen=True):
 
 
 class PresharedKeys(Struct, frozen=True):
-    """The preshared keys of all tunnels that are in use."""
+    """Whether each tunnel in use has a preshared key. This contains no secrets."""
 
     mesh: str
-    tunnels: Mapping[NodeKey, PresharedKey] = field(default_factory=dict)
+    tunnels: Mapping[NodeKey, PresharedKeyStatus] = field(default_factory=dict)
     no_key_reason: NoKeyReason | None = None
     """Set if this node negotiates no keys at all."""
 

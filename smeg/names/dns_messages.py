@@ -1,7 +1,7 @@
-"""Answers a DNS query in wire format from a zone (RFC 1035, 2308, 6891, 8482). No query raises an exception.
+"""Parses and builds DNS messages (RFC 1035, 2308, 6891, 8482), for the zone's own answers and for forwarded queries.
 
-dnspython reads and writes the messages, and `Zone.find` has the records. Answers are cached until the zone changes,
-because dnspython alone would reach only a small part of `RATE`.
+`Responder` answers from `Zone.find`, and no query makes it raise. It caches answers until the zone changes, because
+dnspython alone would reach only a small part of `RATE`. The functions after it also serve the forwarders.
 """
 
 # dnspython's constructors of records have no type annotations.

@@ -27,13 +27,14 @@ _ADDRESS_PREFIXES = (b"fd", b"10.", b"172.", b"192.168.")
 """Every address in a mesh begins with one of these."""
 _RESERVED_NAMES = frozenset({"localhost", "ip6-localhost", "ip6-loopback", "broadcasthost"})
 Address = IPv4Address | IPv6Address
+Network = IPv4Network | IPv6Network
 HostEntry = tuple[str, str, tuple[Address, ...]]
 """A label, the label of its mesh, and its addresses."""
 FqdnEntry = tuple[str, tuple[Address, ...]]
 """An FQDN that has no single-label form, and its addresses."""
 WrittenLines = frozenset[tuple[bytes, bytes]]
 """The address and the FQDN of each line that smeg-node has written."""
-MeshZones = Mapping[IPv4Network | IPv6Network, tuple[str, ...]]
+MeshZones = Mapping[Network, tuple[str, ...]]
 """The networks of each mesh, and the zones of its names, such as `home.smeg`."""
 _ShortForms = dict[tuple[Address | None, bytes], set[bytes]]
 """The first labels of the meshes' FQDNs in the file, by the address and the comment of their lines."""
@@ -53,14 +54,14 @@ def with_names(
 
     `hostname` is the name of this host. `resolvable` has the single-label names to omit, because the host's resolver
     knows them. If several meshes have a name, the first gets the single-label form. `meshes` are the meshes in which
-    this node is or was. `written` is `own_lines` of the last result. `long_names` are FQDNs without a single-label
+    this node is or was. `written` is `own_pairs` of the last result. `long_names` are FQDNs without a single-label
     form. They are omitted if a foreign line has them.
     """
     lines = BytesIO(file).readlines()
-    foreign_parts = _foreign_parts(lines, meshes or {}, written - own_lines(file))
+    foreign_parts = _foreign_parts(lines, meshes or {}, rewritten=written - own_pairs(file))
     foreign_names = (name.decode("latin-1") for line in foreign_parts for name in line.partition(b"#")[0].split()[1:])
     taken = {*_RESERVED_NAMES, hostname.partition(".")[0].lower(), *map(str.lower, foreign_names)}
-    wanted = list(_new_lines(names, taken, resolvable, zone))
+    wanted = list(_new_lines(names, taken, resolvable, zone))  # This adds the labels to `taken`.
     wanted += [_line(address, name) for name, addresses in long_names if name not in taken for address in addresses]
     return _merge(list(zip(lines, foreign_parts, strict=True)), wanted)
 
@@ -93,10 +94,10 @@ def short_names_in(file: bytes) -> frozenset[str]:
     return frozenset(short.decode("latin-1") for _address, _fqdn, short, _hash, _comment in marked)
 
 
-def own_lines(file: bytes) -> WrittenLines:
+def own_pairs(file: bytes) -> WrittenLines:
     lines = (line.partition(b"#") for line in file.splitlines() if OWN_COMMENT in line)
     marked = (text.split() for text, _, comment in lines if comment.strip() == OWN_COMMENT)
-    return frozenset((words[0], words[1]) for words in marked if _is_own_format(words, min_dots=1))
+    return frozenset((words[0], words[1]) for words in marked if _is_own_format(words))
 
 
 def may_be_written(address: Address) -> bool:
@@ -104,15 +105,12 @@ def may_be_written(address: Address) -> bool:
     return address.packed[0] == 0xFD if address.version == 6 else any(address in network for network in PRIVATE)
 
 
-def writable_addresses(
-    addresses: Iterable[Address], clashing: Collection[IPv4Network | IPv6Network]
-) -> tuple[Address, ...]:
+def writable_addresses(addresses: Iterable[Address], clashing: Collection[Network]) -> tuple[Address, ...]:
     return tuple(each for each in addresses if may_be_written(each) and not any(each in net for net in clashing))
 
 
-def without_addresses_in(
-    networks: Collection[IPv4Network | IPv6Network], names: Iterable[HostEntry]
-) -> list[HostEntry]:
+def without_addresses_in(networks: Collection[Network], names: Iterable[HostEntry]) -> list[HostEntry]:
+    """The entries with only their private addresses outside `networks`, which clash with the host's own networks."""
     return [
         (label, mesh, kept) for label, mesh, addresses in names if (kept := writable_addresses(addresses, networks))
     ]
@@ -144,7 +142,7 @@ def _legacy_block(lines: list[bytes]) -> range:
     comments = {b" ".join(line.split()): number for number, line in enumerate(lines) if line.startswith(b"#")}
     first = comments.get(BEGIN, len(lines))
     last = comments.get(END, 0)
-    if all(_is_own_format(line.split()) for line in lines[first + 1 : last]):
+    if all(_is_own_format(line.split(), min_dots=2) for line in lines[first + 1 : last]):  # Only `LABEL.MESH.ZONE`.
         return range(first, last)
     return range(0)
 
@@ -160,6 +158,7 @@ def _short_forms(lines: Iterable[bytes], meshes: MeshZones) -> _ShortForms:
 
 
 def _foreign_part(line: bytes, in_block: bool, meshes: MeshZones, short: _ShortForms, rewritten: WrittenLines) -> bytes:
+    """Drop a line that is marked as smeg-node's. From any other, drop only the names that smeg-node has written."""
     if not line.startswith(b"#") and not _may_have_mesh_address(line):
         return line
     if b" ".join(line.split()) in (BEGIN, END):
@@ -167,7 +166,7 @@ def _foreign_part(line: bytes, in_block: bool, meshes: MeshZones, short: _ShortF
     text, hash_sign, comment = line.partition(b"#")
     words = text.split()
     is_marked_as_own = in_block or comment.strip().lower() == OWN_COMMENT
-    if is_marked_as_own and _is_own_format(words, min_dots=1):
+    if is_marked_as_own and _is_own_format(words):
         return b""
     address, fqdns = _address_and_fqdns(text, meshes)
     # Another tool may have joined lines with the same address, or given each name a line of its own.
@@ -190,7 +189,7 @@ def _address_and_fqdns(text: bytes, meshes: MeshZones) -> tuple[Address | None, 
     return address, {word for word in words if word.endswith(suffixes)}
 
 
-def _is_own_format(words: list[bytes], min_dots: int = 2) -> bool:
+def _is_own_format(words: list[bytes], min_dots: int = 1) -> bool:
     """Whether these words are a complete line as smeg-node writes it, in any zone: `fd51::1 web.home.smeg web`."""
     if len(words) < 2:
         return False

@@ -2,7 +2,7 @@
 
 A DNS record targets a member or a `SubnetHost`: a host in a subnet that a member shares. A *site* labels that subnet,
 and has a mapped subnet (1:1 NAT), through which the host is reachable even if its real address is ambiguous.
-Every tuple of addresses has the IPv6 addresses first.
+IPv6 addresses come first in every tuple. IPv4 addresses are *shown* (served) only if the mesh has IPv4 for all.
 """
 
 from __future__ import annotations

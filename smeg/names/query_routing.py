@@ -123,7 +123,7 @@ def route_query(raw: bytes, requester: Requester) -> Choice:
 
 
 def _for_exit_user(raw: bytes, user: ExitUser) -> Choice:
-    query = read_query(raw, user.hidden, user.exit_id)
+    query = read_query(raw, user.hidden, user.exit_id)  # The parsed query, or else the final reply.
     is_ordinary = isinstance(query, dns.message.Message) and query.flags & dns.flags.RD
     direct_query = None if is_ordinary else query_for_original_server(raw)
     if direct_query is not None and (server := user.original_server()) is not None:
@@ -176,20 +176,21 @@ def _in_accepted_domain(query: dns.message.Message, zone: Zone) -> Reply | ToSpl
         return None
     if question.rdclass != RdataClass.IN or question.rdtype in (RdataType.AXFR, RdataType.IXFR):
         return _error(query, dns.rcode.REFUSED)
-    mesh, record = zone.started.get(mesh_id), zone.external.find(name)
+    mesh, record = zone.started.get(mesh_id), zone.external.find(name)  # No mesh while it is starting.
     has_loaded_records = mesh_id in zone.external.dns_records
     if record is None and has_loaded_records:
         if _is_mdns_name(query):
             return _error(query, dns.rcode.NXDOMAIN)
-        return ToUpstream(query, is_endpoint=zone.external.is_endpoint(name))
+        return ToUpstream(query, is_endpoint=zone.external.is_endpoint(name))  # A member's public host name.
     if record is None or mesh is None:
-        # The mesh is still starting, and the name may be private.
+        # The name may be private, so it must not go upstream before the mesh has started.
         return _error(query, dns.rcode.SERVFAIL)
     if not record.is_forwarded and question.rdtype in _ADDRESS_TYPES:
         return None
     if (split_domain := mesh.dns_records.forwarded(f"{name}.")) is not None:
+        # A more specific record inside the split DNS domain overrides it.
         return ToSplitDns(query, mesh, split_domain) if record is split_domain else None
-    return None if _is_mdns_name(query) else ToUpstream(query, has_record=True)
+    return None if _is_mdns_name(query) else ToUpstream(query, has_record=True)  # The name exists: no NXDOMAIN.
 
 
 def _is_mdns_name(query: dns.message.Message) -> bool:

@@ -50,7 +50,7 @@ class ZoneMeshes:
                 changed = self._mesh(mesh_id).set_facts(members_and_settings)
             case m.RoutesChanged(mesh_id):
                 mesh = self._mesh(mesh_id)
-                changed = mesh.routing.shares != message.shares
+                changed = mesh.routing.shares != message.shares  # The subnets that this node shares.
                 mesh.routing = message
             case m.LivenessChanged(mesh_id, pruned=pruned):
                 changed = self._mesh(mesh_id).index.set_pruned(pruned)

@@ -8,7 +8,7 @@ client already has an open tunnel with it. `smeg/interface/handshakes.py` restar
 relay does not know their sessions. `RelayChoice` then publishes the new relay, so the client does not flap back.
 
 A client also leaves a live relay whose tunnel does not answer. If it sends nothing itself, it learns that from the
-other members (`smeg/paths/agreements/silent_clients.py`).
+other members (`smeg/paths/agreements/silent_members.py`).
 """
 
 from __future__ import annotations

@@ -18,7 +18,7 @@ from typing import NamedTuple
 from smeg.edges.system import root_helper
 from smeg.edges.system.root_requests import WriteHosts
 from smeg.errors import LocalError
-from smeg.names.hosts_file import FqdnEntry, HostEntry, MeshZones, WrittenLines, own_lines, short_names_in, with_names
+from smeg.names.hosts_file import FqdnEntry, HostEntry, MeshZones, WrittenLines, own_pairs, short_names_in, with_names
 from smeg.problems.kind import DEFAULT_REMEDY
 from smeg.problems.names import HOSTS_FILE_UNWRITABLE
 
@@ -102,7 +102,7 @@ class HostsFile:
         old = file.readall()
         new = with_names(old, **inputs._asdict(), meshes=self._all_meshes, zone=self._zone, written=self._own_lines)
         _write_difference(file.fileno(), old, new)
-        self.short_names, self._own_lines = short_names_in(new), own_lines(new)
+        self.short_names, self._own_lines = short_names_in(new), own_pairs(new)
         self._last_write = inputs, _fingerprint(os.fstat(file.fileno()))
 
 
@@ -128,7 +128,7 @@ hosts_file_at = root_helper.here_or_in_helper(HostsFile, _HostsFileInHelper)
 def has_own_lines(path: str) -> bool:
     try:
         with open(path, "rb") as file:
-            return bool(own_lines(file.read(_MAX_BYTES)))
+            return bool(own_pairs(file.read(_MAX_BYTES)))
     except OSError:
         return False
 

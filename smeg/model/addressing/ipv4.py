@@ -1,4 +1,4 @@
-"""Assigns IPv4 addresses to members without coordination, and converts IPv4-mapped prefixes.
+"""Assigns IPv4 addresses to members without coordination, and embeds them in the IPv6 prefixes that routing uses.
 
 Each mesh has an IPv4 /16, derived from the mesh id unless an admin has set another. A member that needs an address
 picks a 15-bit *host number*, its offset in the lower half of that network. It publishes the number in an annex, a
@@ -174,11 +174,11 @@ def mapped_host(address: int) -> IPv6Network:
 
 def parse_mapped(text: str) -> IPv6Network:
     """Parse a prefix of either family, and convert IPv4 to IPv4-mapped IPv6. Raises `ValueError`."""
-    found = parse_unmapped(text)
+    found = parse_prefix(text)
     return found if isinstance(found, IPv6Network) else mapped(found)
 
 
-def parse_unmapped(text: str, strict: bool = True) -> IPv4Network | IPv6Network:
+def parse_prefix(text: str, strict: bool = True) -> IPv4Network | IPv6Network:
     """Like `ip_network`, but rejects a zone index (`%eth0`), which no document may contain. Raises `ValueError`."""
     if "%" in text:
         raise ValueError(f"{text[:60]!r} has a zone")

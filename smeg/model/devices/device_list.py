@@ -1,4 +1,4 @@
-"""Serialises a peer's list of devices as an annex (a signed document gossiped under a label), and validates listings.
+"""Serialises and edits a peer's list of devices, a signed annex, and merges all peers' lists into the valid devices.
 
 A device ("static client" in errors) is a plain WireGuard client without a daemon, such as a phone. It connects to the
 peer that lists its key, or to a backup peer (`spare` in the JSON). It is not a member, and does not gossip. Its address
@@ -76,8 +76,8 @@ class Device(Struct, frozen=True):
         return file.options if file is not None and file.options is not None else FileOptions()
 
     def fields(self) -> dict[str, Any]:
-        listed = {"name": self.name, "wireguard": wireguard_text(self.wireguard), "expires": self.expires}
-        return listed if self.details is None else {**listed, "details": self.details.fields()}
+        basic = {"name": self.name, "wireguard": wireguard_text(self.wireguard), "expires": self.expires}
+        return basic if self.details is None else {**basic, "details": self.details.fields()}
 
 
 Listing = tuple[NodeKey, Device]
@@ -88,19 +88,19 @@ class _DeviceFields(Struct):
     name: str
     wireguard: str
     expires: int
-    details: DeviceDetails | None = None
+    details: DeviceDetails | None = None  # Only for the disk. In an annex, `published_devices` ignores it.
 
 
 def read_devices(value: object) -> tuple[Device, ...]:
     """Read a list of `Device.fields`. No two may have the same name or key. Raises `ValueError`."""
-    return _parse_devices(msgspec.convert(value, list[_DeviceFields]))
+    return _validated_devices(msgspec.convert(value, list[_DeviceFields]))
 
 
-def _parse_devices(listed: list[_DeviceFields]) -> tuple[Device, ...]:
-    if len(listed) > MAX_DEVICES_PER_PEER:
+def _validated_devices(entries: list[_DeviceFields]) -> tuple[Device, ...]:
+    if len(entries) > MAX_DEVICES_PER_PEER:
         raise ValueError(f"static clients are a list of at most {MAX_DEVICES_PER_PEER}")
     devices = tuple(
-        Device(each.name, from_wireguard_text(each.wireguard), each.expires, each.details) for each in listed
+        Device(each.name, from_wireguard_text(each.wireguard), each.expires, each.details) for each in entries
     )
     if len({each.name for each in devices}) < len(devices) or len({each.wireguard for each in devices}) < len(devices):
         raise ValueError("two static clients have one name or one key")
@@ -120,7 +120,7 @@ def bodies(devices: Collection[Device]) -> dict[str, bytes]:
 
 @reads_json(LABEL, list[_DeviceFields], otherwise=(), cached=1024)
 def read_body(listed: list[_DeviceFields]) -> tuple[Device, ...]:
-    return _parse_devices(listed)
+    return _validated_devices(listed)
 
 
 def by_address(
@@ -146,8 +146,8 @@ def listings(members: Members, annexes: Annexes, wall: int) -> dict[bytes, list[
         for device in published_devices(annexes[node]):
             if device.expires > wall:
                 has_backup = device.details is not None and device.details.spare
-                listed = replace(device, primary_peer=node) if has_backup else device
-                found.setdefault(device.wireguard, []).append((node, listed))
+                with_primary = replace(device, primary_peer=node) if has_backup else device
+                found.setdefault(device.wireguard, []).append((node, with_primary))
     return found
 
 

@@ -1,4 +1,4 @@
-"""Defines the runtime override of `smeg-cli exit` (use or offer an exit node), and constants for exit traffic."""
+"""Defines the runtime override of `smeg-cli exit`, and the constants by which nftables redirects or exempts traffic."""
 
 from __future__ import annotations
 

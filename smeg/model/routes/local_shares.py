@@ -13,7 +13,7 @@ from smeg.commands.shares import ShareRequest
 from smeg.compat.keywords import with_former_keyword
 from smeg.dns_labels import label_or_text
 from smeg.errors import LocalError
-from smeg.model.addressing.ipv4 import parse_unmapped
+from smeg.model.addressing.ipv4 import parse_prefix
 from smeg.model.routes.shares import MAX_SHARES, NO_RANGE, Share, check_shareable, read_shares
 from smeg.replacing import replace
 
@@ -90,7 +90,7 @@ def read_local_shares(value: object) -> LocalShares:
 def read_network(text: str) -> IPv4Network | IPv6Network:
     """Parse a network from user input, allowing host bits. Raises `LocalError` (`bad-argument`)."""
     try:
-        return parse_unmapped(text, strict=False)
+        return parse_prefix(text, strict=False)
     except ValueError as error:
         hint = "write it like 192.168.1.0/24"
         raise LocalError("bad-argument", f"{text[:60]!r} is no network", hint) from error

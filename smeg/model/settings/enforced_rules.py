@@ -1,6 +1,6 @@
-"""Serialises a member's report of the version of the access rules that it enforces, or of why it cannot.
+"""Reports which version of the access rules a member enforces, or why it cannot: to the mesh, and in its `status`.
 
-The report is an annex, a signed document that the member gossips under `LABEL`.
+The report to the mesh is an annex, a signed document that the member gossips under `LABEL`.
 """
 
 from __future__ import annotations

@@ -57,7 +57,7 @@ class MergedNames(Struct, frozen=True):
 
 class PackedTarget(Struct, frozen=True, omit_defaults=True):
     member: bytes = b""
-    site: str = ""
+    site: str = ""  # For a host in a shared subnet: the name of that subnet's location.
     address: str = ""
 
 

@@ -1,11 +1,11 @@
-"""Declares the kinds of mesh-wide settings that admins sign, each with its merge policy. This is the only such list.
+"""Declares the kinds of mesh-wide settings that admins sign, each with its merge policy.
 
 A new kind needs three things (for an example, see `addressing/ipv4.py` and `smeg/local/admin/ipv4_setting.py`):
 
 1. A module with the name of the setting, and a function that reads its value. Each actor that gets `FactsChanged` finds
    the winning version in `facts.settings.merged_state(NAME).setting`.
-2. A row in `KINDS`. It sets the merge policy, the audit log lines, and the message about a lost change.
-3. A command that signs it with `context.settings.change`.
+2. A row in `KINDS`. If its loss must be detected, it also needs a topic in `smeg/membership/recovery.py`.
+3. A command that signs it with `context.setting_signer.sign_change`.
 
 Older releases store and forward a setting that they do not know.
 """

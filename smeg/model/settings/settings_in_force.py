@@ -26,7 +26,7 @@ class SettingsInForce(Struct, frozen=True, eq=False, dict=True):
     documents: Mapping[NodeKey, AdminDocument]
     """All admin documents, not only the settings."""
     clock: SettingsClock
-    """The verdicts of this host's clock: which unconfirmed changes have timed out, and which are future-dated."""
+    """Which changes are future-dated, and which are rolled back because no admin has confirmed them in time."""
     loss: Loss | None = None
     """Set while this node lacks documents that its database has lost."""
 

@@ -1,4 +1,4 @@
-"""Defines the state of a WireGuard interface, the operations that change it, and the backends that apply them.
+"""Defines a WireGuard interface's state, marks and statistics, the operations that change it, and their backends.
 
 An `InterfaceState` is an interface as it is (`Backend.read`) or as it should be (`smeg/interface/desired_state.py`).
 `smeg/interface/operations.py` compares the two, and returns the `Operation`s that lead from one to the other.

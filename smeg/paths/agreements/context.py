@@ -1,7 +1,7 @@
 """Keeps the state that all parts of path negotiation share, and answers their questions about members and tunnels.
 
 `Reports` holds what other actors have reported, and only its `update` writes it. `PathContext` draws the conclusions.
-A tunnel is *silent* while it does not answer. A *detour* is a relayed path between two peers through a third one.
+A *silent* tunnel does not answer. A *detour* relays between two peers. `rings` are the hash rings of the peers.
 """
 
 from __future__ import annotations

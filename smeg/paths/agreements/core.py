@@ -3,13 +3,13 @@
 - If the tunnel between two peers does not answer, a third peer relays: a *detour* (`detours.py`).
 - A client punches holes for direct paths to the members that it exchanges packets with (`direct_paths.py`).
 - If UDP does not get through, a tunnel goes over TCP (`tcp_fallback.py`).
-- A client that does not answer is asked to test the tunnel with its relay (`silent_clients.py`).
+- A member that does not answer is asked to test the tunnel with its relay (`silent_members.py`).
 - The two ends of a tunnel in use agree on a preshared key for it (`preshared_keys.py`).
 - A client is asked to leave an *unfit* relay, through which a peer cannot reach it (`older/unfit_relays.py`).
 - Members confirm that they have removed their tunnels to an evicted node (`evictions.py`).
 
 The WireGuard device actor reports the state of the tunnels, and applies the result, `PathsChanged`. A peer also
-forwards the negotiation messages between other members, if it could relay their packets.
+forwards the negotiation messages between other members, if it could relay their packets. `rings` are hash rings.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ from smeg.paths.agreements.ml_kem import INSTALLED, MlKem
 from smeg.paths.agreements.older.unfit_relays import UnfitRelays
 from smeg.paths.agreements.path_messages import WITHOUT_OWN_NUMBER, Kind, PathMessage, forward, read
 from smeg.paths.agreements.preshared_keys import KeyNegotiator
-from smeg.paths.agreements.silent_clients import SilentMembers
+from smeg.paths.agreements.silent_members import SilentMembers
 from smeg.paths.agreements.tcp_fallback import TcpFallback
 from smeg.paths.evidence.outdated import OutdatedEvidence
 from smeg.rate_limits import TokenBuckets

@@ -126,6 +126,7 @@ class Detours:
         return out
 
     def _end_pauses_if_new_tcp_relay(self) -> None:
+        """A node without UDP finds no relay until it has a tunnel over TCP. That peer can relay, so ask at once."""
         by_tcp = frozenset(key for key in self._context.tcp.initiated if key not in self._context.silent)
         if by_tcp - self._tcp_relays:
             for detour in self._detours.values():
@@ -152,14 +153,13 @@ class Detours:
             detour.note_timeout(schedule.now)
 
     def _poll_request_due(self, key: NodeKey, detour: Detour, schedule: Schedule) -> bool:
-        """Whether a request is due; if later, set a wake-up. `poll_recovery_unlikely` waits for a daemon that is
-        restarting."""
-        context = self._context
-        if context.is_unreachable(key) and (
-            detour.relay is not None or not context.poll_recovery_unlikely(key, schedule)
-        ):
-            return False
-        delay = HIGHER_KEY_DELAY if key < context.own else 0.0
+        """Whether a request is due. If it is due later, set a wake-up."""
+        if self._context.is_unreachable(key):
+            if detour.relay is not None:
+                return False  # The detour is in place, and still needed.
+            if not self._context.poll_recovery_unlikely(key, schedule):
+                return False  # The peer's daemon may be restarting, so the tunnel may recover by itself.
+        delay = HIGHER_KEY_DELAY if self._context.own > key else 0.0
         return schedule.is_due(max(detour.paused_until, detour.changed_at + delay))
 
     def _choose_relay(self, key: NodeKey, detour: Detour) -> NodeKey | None:
@@ -179,7 +179,7 @@ class Detours:
         hops = (relay, key) if kind is Kind.DIRECT else (relay,)
         return [self._router.send_via(hop, message) for hop in hops]
 
-    def change_detour_to(self, key: NodeKey, now: float) -> None:
+    def abandon_relay(self, key: NodeKey, now: float) -> None:
         detour = self._detours[key]
         before = detour.relay
         detour.switch_to(None, now)

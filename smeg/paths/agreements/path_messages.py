@@ -1,4 +1,4 @@
-"""Encodes, signs and verifies the messages by which two members negotiate the path between them.
+"""Encodes, signs and verifies the messages by which two members negotiate a path, and ranks the endpoints in them.
 
 A message is signed by its author and addressed to one member. A member that forwards it may add the source of the
 author's WireGuard packets. So the addressee learns the public endpoint of an author behind NAT, as with STUN.
@@ -98,7 +98,7 @@ def write(mesh: str, message: PathMessage, signing_key: Secret) -> bytes:
 
 
 def forward(message: PathMessage, payload: bytes) -> bytes:
-    """The payload of a message that is forwarded, with the author's original signature."""
+    """The payload of a message that is forwarded, with the author's signature: the last item of `payload`."""
     return _payload(message, unpack(payload)[1][-1])
 
 

@@ -132,7 +132,6 @@ class KeyNegotiator:
             return False
         if own.certified.wireguard == self._wanted.own:
             return True
-        # With another WireGuard key all tunnels are new.
         self._states.clear()
         if self._inherited:
             for node, member in self._context.members.table.items():
@@ -170,7 +169,7 @@ class KeyNegotiator:
         context = self._context
         relayed = {node: self._failing_since.get(node, now) for node in sorted(context.silent_through_relay)}
         self._failing_since = {node: silence.since for node, silence in context.silent.items()} | relayed
-        for node in islice(self._failing_since, REQUEST_BURST):
+        for node in islice(self._failing_since, REQUEST_BURST):  # No more can be asked at once.
             # The other end may have a preshared key that this host has lost.
             if node in context.members:
                 self._ensure_state(node)
@@ -188,6 +187,7 @@ class KeyNegotiator:
         return idle and (state.key is None or (self._is_applied() and state.wireguard not in self._applied.keys))
 
     def _advance(self, node: NodeKey, state: KeyState, now: float) -> list[Message]:
+        """Unless a request is pending or paused, propose the key that both ends should use, and send the next step."""
         if state.pending is not None and now >= state.pending.until:
             state.note_timeout(now)
         if state.pending is not None or now < state.paused_until:
@@ -207,9 +207,9 @@ class KeyNegotiator:
             state.propose(None)
         elif is_sync_due or (is_coordinator and state.next_key is not None and self._has_fresh_session(state, now)):
             state.propose(state.next_key or state.key)
-        return self._send_next_request(node, state, is_coordinator, now)
+        return self._send_offer_or_sync(node, state, is_coordinator, now)
 
-    def _send_next_request(self, node: NodeKey, state: KeyState, is_coordinator: bool, now: float) -> list[Message]:
+    def _send_offer_or_sync(self, node: NodeKey, state: KeyState, is_coordinator: bool, now: float) -> list[Message]:
         may_offer = now < state.last_used_at + USED_FOR and now >= state.next_offer_at and self._no_key_reason is None
         # `margin` has the extra seconds for slow links and overloaded peers. Under load, short flows get no key.
         since_first_offer_due = now - state.first_used_at - self._context.margin.key_delay

@@ -7,7 +7,7 @@ from math import inf
 from msgspec import Struct
 
 from smeg.documents.keys import NodeKey, Secret
-from smeg.messages.paths import NoKeyReason, PresharedKey
+from smeg.messages.paths import NoKeyReason, PresharedKeyStatus
 from smeg.paths.agreements.key_agreement import NO_KEY, fingerprint
 from smeg.paths.agreements.key_messages import Step
 
@@ -105,10 +105,10 @@ class KeyState(Struct):
         self.paused_until = -inf
         self.pause = PAUSE
 
-    def status(self, handshake_at: float | None) -> PresharedKey:
+    def status(self, handshake_at: float | None) -> PresharedKeyStatus:
         """The state as other actors get it. `handshake_at` is the time of the last handshake."""
         if self.key is None:
-            return PresharedKey(no_key_reason=self.no_key_reason)
+            return PresharedKeyStatus(no_key_reason=self.no_key_reason)
         since = self.protected_since
         is_in_use = handshake_at is not None and since is not None and handshake_at >= since
-        return PresharedKey(self.agreed_at, is_in_use)
+        return PresharedKeyStatus(self.agreed_at, is_in_use)

@@ -138,20 +138,20 @@ class TcpFallback:
         for key in self._asked:
             self._transition(key, Event.NO_ANSWER)
             self._backoffs.extend(key, now)
-        unlikely_to_recover = (key for key in candidates if self._context.poll_recovery_unlikely(key, schedule))
-        due = [key for key in unlikely_to_recover if schedule.is_due(self._earliest_request_at(key))]
+        not_restarting = (key for key in candidates if self._context.poll_recovery_unlikely(key, schedule))
+        due = [key for key in not_restarting if schedule.is_due(self._earliest_request_at(key))]
         if not due:
             return []
-        extra_for_slow_link = self._context.margin.least
-        self._round_ends_at = now + REQUEST_TIMEOUT + extra_for_slow_link
+        self._round_ends_at = now + REQUEST_TIMEOUT + self._context.margin.least  # Extra seconds for slow links.
         # Peers that the first tunnel does not reach may need TCP themselves. They all ask the lowest key, and so meet.
         one_is_enough = self._initiated and not self._is_client()
         chosen = [min(due)] if one_is_enough else self._random.sample(sorted(due), min(PEERS_ASKED, len(due)))
         return [self._request(key) for key in chosen]
 
     def _request(self, key: NodeKey) -> Message:
-        # Relays decrypt only for the sake of older versions, and those drop a request that has a body.
-        announces_low_mtu = key not in self._context.silent and not self._context.relays_decrypt(key)
+        # Older versions drop a request that has a body. Only for their sake is relaying not encrypted end to end.
+        may_be_old_version = self._context.relays_decrypt(key)
+        announces_low_mtu = key not in self._context.silent and not may_be_old_version
         message = self._router.new_message(Kind.TCP, key, LOW_MTU_BODY if announces_low_mtu else b"")
         self._reset_for_request(key, Event.ASKED_FOR_TCP, message)
         return self._router.send_via(key, message)
@@ -159,7 +159,7 @@ class TcpFallback:
     def handle_request(self, message: PathMessage, sender: NodeKey, now: float) -> list[Message]:
         key = message.author
         if sender != key or (key in self._asked and self._context.own < key):
-            # Both ends ask at once. The request of the lower key counts.
+            # A forwarded request shows no connection for the tunnel. If both ends ask at once, the lower key counts.
             return []
         tunnel = self._reset_for_request(key, Event.TCP_AGREED_HERE, message)
         tunnel.fails_at = now + HANDSHAKE_TIMEOUT
@@ -199,7 +199,7 @@ class TcpFallback:
         return key in context.silent or (key in context.small_packets_only and not context.replies_over_tcp(key))
 
     def _candidates(self) -> list[NodeKey]:
-        """The members with which this node should initiate TCP, if no other member relays to them."""
+        """The members with which this node should initiate TCP, unless a relay or a direct path is agreed on."""
         context = self._context
         if not context.silent and not context.small_packets_only:
             return []
@@ -215,8 +215,8 @@ class TcpFallback:
         ]
 
     def _has_better_path(self, key: NodeKey) -> bool:
-        """Whether a peer behind NAT will dial this peer (`awaits_dial_from`), or a diallable peer can relay to it for
-        this client. UDP is tested at published endpoints, so a TCP tunnel to such a peer would never return to UDP."""
+        """Whether the member is a peer behind NAT that will dial this peer, or to which a diallable peer can relay for
+        this client. TCP to a peer behind NAT would never return to UDP, which is tested only at published endpoints."""
         context = self._context
         if not self._is_client():
             return context.awaits_dial_from(key)
@@ -228,7 +228,7 @@ class TcpFallback:
     def _earliest_request_at(self, key: NodeKey) -> float:
         """When a tunnel over TCP may be requested. The first call for a member draws its random delay."""
         paused_until = self._backoffs.until(key)
-        # If gossip needs a port forwarded to localhost, all members may be behind NAT. Wait for their handshakes then.
+        # If gossip has reached no member's address, only localhost, all may be behind NAT. Then await their handshakes.
         is_urgent = self._context.udp_blocked and not self._context.gossips_only_via_localhost
         if is_urgent or key not in self._context.silent:
             return paused_until

@@ -57,7 +57,7 @@ class UnfitRelays:
         if (last := self._last_requests.get(client)) is not None:
             if now < last.at + last.pause:
                 return []
-            self._detours.change_detour_to(relay, now)
+            self._detours.abandon_relay(relay, now)
             pause = min(LONGEST_PAUSE, 2 * last.pause)
         self._last_requests[client] = _LastRequest(now, pause)
         return self._router.send_via_relays(self._router.new_message(Kind.AVOID, client))

@@ -7,7 +7,7 @@ from smeg.core import Message
 from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import OwnRecord
-from smeg.paths.agreements.silent_clients import RESTART_INTERVAL
+from smeg.paths.agreements.silent_members import RESTART_INTERVAL
 from smeg.paths.relays import Relays
 from tests.helpers.builders import NodeStore, grant
 from tests.paths.cores import KEYS, MESH, NODES, Cores, store_of
