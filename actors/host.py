@@ -4,7 +4,7 @@ routing, forwarding, and accept rules in foreign firewalls.
 1. `HostMeshes` collects the settings, and the routes that the routing table has chosen.
 2. `plan_host` gives each of the host's networks its role (the `Layout`), and computes the desired state, which
    `HostReconciler` applies. This is repeated when an input changes, after netlink events, and periodically.
-3. `Outcome` evaluates the result: the problems for `status`, and which shared subnets and exit nodes may be advertised.
+3. `Outcome` evaluates the result: the problems for `status`, and which subnets and exit to advertise (`offers`).
    `PendingCommands` then answers the commands that wait for it.
 4. Foreign routes and firewalls can still break the setup. So `RouteCheck` asks the kernel where sample packets would
    go, `CounterCheck` reads nftables drop counters, and `DirectAccessCheck` finds Docker's rules that block containers.
@@ -89,10 +89,10 @@ class HostActor(Actor):
         super().__init__(runtime)
         self._reconciled_kill_switch = is_kill_switch_saved(state_dir)
         self._meshes = HostMeshes(settings, self._reconciled_kill_switch)
-        self._monitor = HostWatch()
+        self._host_watch = HostWatch()
         self._route_changes = RouteChanges()
         self._route_check = RouteCheck()
-        self._sample_packets: TunnelPackets = {}
+        self._tunnel_packets: TunnelPackets = {}
         self._descriptors: tuple[int, ...] = ()
         self._reconciler = HostReconciler(state_dir, self._log_sysctl)
         self._acls = _AclTables(self._reconciler)
@@ -118,7 +118,7 @@ class HostActor(Actor):
                 self._commands.waiting.append((message, now))
                 self._times.check_by(now)
             case m.Readable():
-                host_changed, routes_changed = self._monitor.take_changed(), self._route_changes.take_changed(now)
+                host_changed, routes_changed = self._host_watch.take_changed(), self._route_changes.take_changed(now)
                 if host_changed or routes_changed:
                     self._times.check_after_pause(now)
             case m.InterfaceReady() | m.ForwardingNeeded():
@@ -135,7 +135,7 @@ class HostActor(Actor):
         self._meshes.handle(message)
         if self._meshes.has_kill_switch and not had_kill_switch:
             self._exit_grace_ends = max(self._exit_grace_ends, now + ROUTE_TIMEOUT)
-        if isinstance(message, m.FactsChanged) and self._meshes.tunnel_packets() != self._sample_packets:
+        if isinstance(message, m.FactsChanged) and self._meshes.tunnel_packets() != self._tunnel_packets:
             self._times.check_by(now + RETRY_AFTER)
         return []
 
@@ -151,7 +151,7 @@ class HostActor(Actor):
             interval = interval_after(outcome, self._acls.has_owned_table())
             self._times.record_check(schedule.now, self.runtime.now(), interval)
         if self._outcome is not None:
-            self._route_check.act(self._outcome.layout, self._sample_packets, schedule)
+            self._route_check.act(self._outcome.layout, self._tunnel_packets, schedule)
             if (reconcile_at := self._route_check.needs_layout_at) is not None:
                 self._times.check_after_pause(reconcile_at)
             schedule.wake_at(self._times.next_at)
@@ -176,12 +176,12 @@ class HostActor(Actor):
         self._is_released = True
 
     def close(self) -> None:
-        self._monitor.close()
+        self._host_watch.close()
         self._route_changes.close()
         self._reconciler.close()
 
     def _update_watched_descriptors(self, schedule: Schedule) -> None:
-        descriptors = (*self._monitor.descriptors, *self._route_changes.descriptors(schedule))
+        descriptors = (*self._host_watch.descriptors, *self._route_changes.descriptors(schedule))
         if descriptors != self._descriptors:
             self._descriptors = descriptors
             self.address.watch(descriptors)
@@ -203,7 +203,7 @@ class HostActor(Actor):
         existing = mesh_interfaces()
         self._leftover_interfaces = set()
         self._reconciled_inputs = self._current_inputs()
-        self._sample_packets = self._meshes.tunnel_packets()
+        self._tunnel_packets = self._meshes.tunnel_packets()
         self._outcome = self._plan_and_apply(existing)
         self._counters.host_checked(self._outcome)
         self._check_direct_access(self._outcome.layout)
@@ -232,7 +232,7 @@ class HostActor(Actor):
         return Outcome(layout, plan, applied, meshes.dns.problem)
 
     def _check_direct_access(self, layout: Layout) -> None:
-        """Check the routed subnets of each mesh, except those that this node is forbidden to advertise there."""
+        """Check the routed subnets of each mesh, except those that the certificate or `exportRoutes` forbid there."""
         before, subnets = self._direct_access.unreadable, layout.routed_subnets
         allowed = {mesh.interface: [each for each in subnets if each not in mesh.forbidden] for mesh in layout.meshes}
         self._direct_access.check(allowed)
@@ -241,7 +241,7 @@ class HostActor(Actor):
 
     def _refresh_host_state(self) -> HostFacts:
         """Read the kernel's state. Adapt the route monitoring, and preempt any full-tunnel rule (`diversion`)."""
-        endpoints = (ip_network(packet.destination) for packets in self._sample_packets.values() for packet in packets)
+        endpoints = (ip_network(packet.destination) for packets in self._tunnel_packets.values() for packet in packets)
         networks = [*monitored_networks(self._meshes.on_host()), *endpoints]
         facts = self._reconciler.refresh_facts(networks)
         self._route_changes.set_networks([*networks, *map(ip_network, facts.resolvers)])

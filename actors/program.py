@@ -55,7 +55,7 @@ def main(path: Path | None, state_dir: Path | None, check: bool, clean_up: bool,
 
 
 def _check_configuration(path: Path | None, state_dir: Path | None) -> None:
-    refuse_replaced_files("actors", "smeg")
+    refuse_replaced_files("actors", "smeg")  # Never import code that an upgrade has replaced since the start.
     with _gc_paused():
         from actors.node.config_file import ConfigFile
     for note in ConfigFile(path, state_dir, _take_environment()).check():

@@ -131,7 +131,7 @@ class ControlActor(Actor):
 
     def _check_actors(self, schedule: Schedule) -> None:
         if self._registry is not None:
-            self._stuck_actors.act(self._registry.slots, schedule)
+            self._stuck_actors.act(self._registry.slots, schedule)  # `slots` has each actor's inbox, by kind and mesh.
         if not self._stuck_actors.found:
             self._watchdog.act(schedule)
 
@@ -183,8 +183,8 @@ class ControlActor(Actor):
         return [m.Request(request_id, command.name, command.arguments)]
 
     def _metrics(self, now: float) -> str:
-        addresses = self._registry.slots if self._registry is not None else {}
-        queues = {short_name(slot): QueueStats(address.waiting, address.dropped) for slot, address in addresses.items()}
+        inboxes = self._registry.slots if self._registry is not None else {}
+        queues = {short_name(actor): QueueStats(inbox.waiting, inbox.dropped) for actor, inbox in inboxes.items()}
         return self._cache.metrics(now, queues, own_resource_usage())
 
     def _result_or_problem(self, reply: m.Reply, command: Command) -> Mapping[str, object] | Problem:

@@ -87,15 +87,15 @@ class ExitDnsActor(Actor):
         """The meshes whose names a client must not resolve, cached by the ids of the meshes that it may see."""
         self._is_exit = is_exit
         self._names = NamesForDevices(self._zone.apex)
-        self._devices: dict[str, dict[Address, DeviceDetails]] = {}
-        self._device_services: dict[str, m.DeviceServices] = {}
+        self._device_details: dict[str, dict[Address, DeviceDetails]] = {}
+        self._device_services: dict[str, m.DeviceServices] = {}  # What this host offers devices: DNS, internet.
         self._resolvers = resolvers
         self._forwarder = DnsForwarder(resolvers)
         self._denied_networks: tuple[Network, ...] | None = None
         self._logged_errors: set[int | None] = set()
         self._resolver_health = UpstreamHealth()
-        self._device_dns = device_server
-        self._device_dns_health = UpstreamHealth()
+        self._device_server = device_server
+        self._device_server_health = UpstreamHealth()
         self._ready_interfaces: dict[str, m.InterfaceReady] = {}
         self._bound: dict[int, _BoundInterface] = {}
         """By interface index, which changes when an interface is recreated."""
@@ -115,15 +115,15 @@ class ExitDnsActor(Actor):
                 self._ready_interfaces[mesh] = message
                 self._check_at = now
             case m.MeshStopped(mesh):
-                for by_mesh in (self._ready_interfaces, self._devices, self._device_services):
+                for by_mesh in (self._ready_interfaces, self._device_details, self._device_services):
                     by_mesh.pop(mesh, None)
                 self._check_at = now
             case m.DevicesServed(mesh, devices):
                 details = (device.details for device in devices if device.details is not None)
-                self._devices[mesh] = {overlay_address(mesh, each.wireguard): each for each in details}
+                self._device_details[mesh] = {overlay_address(mesh, each.wireguard): each for each in details}
             case m.SleptOrMoved():
                 self._resolver_health.reset()
-                self._device_dns_health.reset()
+                self._device_server_health.reset()
                 self._forwarder.split_dns_health.reset()
             case m.DnsDeniedNetworks(networks):
                 self._denied_networks = networks
@@ -136,7 +136,7 @@ class ExitDnsActor(Actor):
         self._names.update(message)
         if isinstance(message, m.FactsChanged):
             without_members = MeshFacts(message.facts.settings, Members(), {}, message.facts.wall)
-            message = replace(message, facts=without_members)
+            message = replace(message, facts=without_members)  # `_zone` needs only the meshes.
         if isinstance(message, m.FactsChanged | m.MeshStarted | m.MeshStopped | m.DomainsAccepted):
             self._zone.update(message)
             self._hidden.clear()
@@ -146,7 +146,7 @@ class ExitDnsActor(Actor):
         for query in self._resolver_health.take_due_probes(schedule):
             record = partial(self._record_health, self._resolver_health, query, schedule.now)
             self._forwarder.ask(query, fresh_query(query), tcp=False, done=record, now=schedule.now)
-        for query in self._device_dns_health.take_due_probes(schedule):
+        for query in self._device_server_health.take_due_probes(schedule):
             self._ask_device_dns(query, fresh_query(query), tcp=False, done=lambda answer: None, now=schedule.now)
         for bound in self._bound.values():
             bound.listener.act(schedule)
@@ -164,8 +164,8 @@ class ExitDnsActor(Actor):
             clients_text = "the users of this exit node" if self._is_exit else "devices"
             message = f"no DNS server of this host resolves the queries of {clients_text}: {servers}"
             yield EXIT_NO_RESOLVER.problem(message)
-        if self._device_dns is not None and self._device_dns_health.is_down:
-            message = f"the DNS server {Endpoint(*self._device_dns)} does not resolve the queries of devices"
+        if self._device_server is not None and self._device_server_health.is_down:
+            message = f"the DNS server {Endpoint(*self._device_server)} does not resolve the queries of devices"
             yield DEVICE_DNS_UNUSABLE.problem(message, "server")
 
     def close(self) -> None:
@@ -189,7 +189,7 @@ class ExitDnsActor(Actor):
         return m.ExitDnsServed(frozenset(name for index, (_, name) in wanted.items() if index in self._bound), problem)
 
     def _interfaces(self) -> dict[int, tuple[str, str]]:
-        """The mesh id and the name of each existing mesh interface, by its index."""
+        """The mesh id and the name of each mesh interface, by index. A key rotation keeps the former one a while."""
         found = {}
         for mesh, ready in self._ready_interfaces.items():
             for name in filter(None, (ready.interface, ready.former_interface)):
@@ -215,7 +215,7 @@ class ExitDnsActor(Actor):
 
     def _admit_client(self, received: RedirectedQuery, mesh: str, now: float) -> Device | ExitUser | None:
         """Classify the sender, and charge its rate limit. None if the query is dropped."""
-        device = self._devices.get(mesh, {}).get(received.client)
+        device = self._device_details.get(mesh, {}).get(received.client)
         may_ask = device is not None or self._is_exit
         if not may_ask or not self._rate_limit.take(received.client.packed, now):
             return None
@@ -225,7 +225,7 @@ class ExitDnsActor(Actor):
             return None
         hidden = self._hidden_meshes(*(each.mesh for each in names.meshes))
         services = self._device_services.get(mesh) or m.DeviceServices(mesh)
-        return Device(names, hidden, self._node, services, device.exit, has_device_dns=self._device_dns is not None)
+        return Device(names, hidden, self._node, services, device.exit, has_device_dns=self._device_server is not None)
 
     def _forward(self, to: ForwardedQuery, received: RedirectedQuery, now: float) -> None:
         raw, tcp, reply = received.raw, received.tcp, partial(self._pending.reply, received)
@@ -250,11 +250,11 @@ class ExitDnsActor(Actor):
 
     def _ask_device_dns(self, query: Query, raw: bytes, tcp: bool, done: OnAnswer, now: float) -> None:
         def record(answer: bytes | None) -> None:
-            self._record_health(self._device_dns_health, query, now, answer)
+            self._record_health(self._device_server_health, query, now, answer)
             done(answer)
 
-        assert self._device_dns is not None
-        self._forwarder.ask_server(self._device_dns, query, raw, tcp, record, now)
+        assert self._device_server is not None
+        self._forwarder.ask_server(self._device_server, query, raw, tcp, record, now)
 
     def _hidden_meshes(self, *visible: str) -> HiddenMeshes:
         if visible not in self._hidden:

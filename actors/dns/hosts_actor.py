@@ -1,6 +1,7 @@
-"""Writes the names of members into `/etc/hosts`, and removes them when the daemon stops.
+"""Writes the names of members and the admins' DNS records into `/etc/hosts`, and removes them when the daemon stops.
 
-Each member gets its FQDN and, unless that conflicts with another name, its short name (a single label).
+Each member gets its FQDN and, unless that conflicts with another name, its short name (a single label), which
+then overrules the resolver. After a write, the actor tests that the names resolve, and reports the conflicts.
 """
 
 from __future__ import annotations
@@ -100,7 +101,7 @@ class HostsActor(Actor):
         self._routed.close()
 
     def _update_file(self, now: float) -> Iterable[Message]:
-        assignment = self._short_names.decide(now)
+        assignment = self._short_names.decide(now)  # Which member gets each short name.
         if self._short_names.awaits_resolver and not self._has_waited_for_resolver:
             # Most resolvers answer at once. Wait once, to write a new member's FQDN and short name together.
             self._has_waited_for_resolver = True
@@ -111,12 +112,12 @@ class HostsActor(Actor):
         self._write_at = now + CHECK_INTERVAL
         self._earliest_write = now + MIN_WRITE_INTERVAL_SECONDS
         try:
-            is_up_to_date = self._write_if_changed(assignment, now)
+            is_file_busy = not self._write_if_changed(assignment, now)
         except LocalError as error:
             self._written_inputs, self._written_records = None, frozenset()
             self._first_failure = self._first_failure or error.problem
             return []
-        if not is_up_to_date:
+        if is_file_busy:
             self._written_inputs, self._write_at = None, self._earliest_write
             return []
         return self._report(assignment)
@@ -141,7 +142,7 @@ class HostsActor(Actor):
         addressable = [
             (mesh, each) for mesh, each in records if writable_addresses(mesh.addresses_of(each.target), overlapping)
         ]
-        # A record outside the mesh zone is in the file only if it has an FQDN entry.
+        # A record outside the mesh zone is in the file only if its `base` (without a wildcard) has an entry.
         in_file = [(mesh.id, each) for mesh, each in addressable if not each.is_external or each.base in fqdns]
         self._written_records = frozenset(in_file)
         self._undecided = assignment.undecided(each.key for _, each in self._written_records if "." not in each.key)
@@ -171,8 +172,8 @@ class HostsActor(Actor):
         entries = without_addresses_in(overlapping, self._zone.host_entries())
         owners = {(name.label, name.mesh) for name in assignment.assigned.values()}
         # The first entry with a host label gets it as its short name, so the owners come first.
-        names = [(host, mesh_label, ips) for host, mesh_label, ips in entries if (host, ids[mesh_label]) in owners]
-        names += [(host, mesh_label, ips) for host, mesh_label, ips in entries if (host, ids[mesh_label]) not in owners]
+        names = [(label, mesh, ips) for label, mesh, ips in entries if (label, ids[mesh]) in owners]
+        names += [(label, mesh, ips) for label, mesh, ips in entries if (label, ids[mesh]) not in owners]
         without_short_name = {label for label, _, _ in names} - assignment.assigned.keys()
         try:
             return self._file.write(names, zones, without_short_name, now, long_names=fqdns)

@@ -114,7 +114,7 @@ class GossipActor(Actor):
             case m.Readable(descriptors) if descriptors == {self._heartbeats.descriptor}:
                 out += self._heartbeats.read(self.transport, now)
                 self._needs_act |= self._heartbeats.paused_until is not None
-            case m.Spread() | m.SendMember() | m.SendNonMember():
+            case m.Spread() | m.SendMember() | m.SendNonMember():  # `Spread` goes to several members.
                 self._queue.put(message)
             case _:
                 self._needs_act = True
@@ -147,7 +147,7 @@ class GossipActor(Actor):
             case m.DialBack():
                 if error := self._dial_backs.begin(message, self._resolver.endpoints, now):
                     self.runtime.log("warning", "cannot test a member's ports", error=error)
-            case m.QueryKeys():
+            case m.QueryKeys():  # Ask the nodes at an endpoint for their public keys.
                 self._key_queries.begin(message, now)
             case m.ListenAt():
                 return self._listen(message)
@@ -200,7 +200,7 @@ class GossipActor(Actor):
     def _dial(self, message: m.Dial, now: float) -> Iterable[Message]:
         self._address_book.dialled(message)
         self.outbox.dial(message.curve, message.endpoints, now)
-        if self.transport.reaches(message.curve):
+        if self.transport.reaches(message.curve):  # The dialled node (the contact) is connected already.
             return [m.ContactReached(message.mesh, message.curve)]
         unresolved = self._resolver.unresolved(message.endpoints)
         return [m.LinkFailed(message.mesh, message.curve, each, "the name does not resolve") for each in unresolved]

@@ -115,7 +115,7 @@ class Node(Actor):
             self._start_daemon_actors(schedule)
             out += self._reloading.confirm_overrides()
             if self._has_started_meshes:
-                out += self._reloading.end_exit_pause(schedule)
+                out += self._reloading.end_exit_pause(schedule)  # The end of `exit off --for`.
                 self._reloading.expire_exit_off()
                 self._configured_join.act(schedule)
         elif self._shutdown.advance(now):  # All other actors have stopped.

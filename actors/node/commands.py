@@ -81,7 +81,7 @@ def dispatch(context: CommandContext) -> list[Message]:
     context = replace(context, request=replace(context.request, arguments=arguments))
     if command in HANDLERS:
         return HANDLERS[command](context, arguments)
-    if command.actor == "host":
+    if command.actor == "host":  # Commands such as `exit use` and `share` override the configuration file.
         return context.reloading.apply_override(context.request, context.now)
     if command.actor in _ACTORS_OF_MESH:
         return context.to_mesh(_ACTORS_OF_MESH[command.actor])
@@ -138,7 +138,7 @@ def _device_host(context: CommandContext, arguments: InMesh) -> list[Message]:
 @handles(ADD_DEVICE)
 def _add_device(context: CommandContext, arguments: AddDeviceRequest) -> list[Message]:
     mesh = context.meshes.find_running(arguments["mesh"]).stored
-    context.devices.check(mesh, arguments.get("exit", False))
+    context.devices.check_new_device(mesh, arguments.get("exit", False))
     return context.to_mesh()
 
 

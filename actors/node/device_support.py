@@ -31,7 +31,7 @@ class DeviceSupport:
             case m.DevicesServed(mesh, devices) if any(device.details for device in devices):
                 # DNS is served only to devices whose settings (`details`) this node knows.
                 self._meshes_needing_dns.add(mesh)
-                self._import_actors()
+                self._import_dns_actors()
             case m.DevicesServed(mesh):
                 self._meshes_needing_dns.discard(mesh)
             case m.MeshStopped(mesh):
@@ -39,9 +39,10 @@ class DeviceSupport:
                 self._services.pop(mesh, None)
 
     def optional_actors(self) -> Iterator[ActorKind]:
-        has_devices = bool(self._meshes_needing_dns) and self._import_problem is None
+        """All optional actors of the daemon, without those for devices unless it serves DNS to some."""
+        serves_dns = bool(self._meshes_needing_dns) and self._import_problem is None
         optional = self._factory.environment.optional
-        return (kind for kind, actor in optional.items() if has_devices or not isinstance(actor, ActorForDevices))
+        return (kind for kind, actor in optional.items() if serves_dns or not isinstance(actor, ActorForDevices))
 
     def problems(self) -> list[Problem]:
         return [self._import_problem] if self._import_problem is not None and self._meshes_needing_dns else []
@@ -49,7 +50,7 @@ class DeviceSupport:
     def services(self, mesh: StoredMesh) -> m.DeviceServices:
         return self._services.get(mesh.id) or m.DeviceServices(mesh.id)
 
-    def check(self, mesh: StoredMesh, wants_exit: bool) -> None:
+    def check_new_device(self, mesh: StoredMesh, wants_exit: bool) -> None:
         """Raises `LocalError` if a new device would not work."""
         services = self.services(mesh)
         effective_exit = self._factory.config.exit_in_force
@@ -59,19 +60,19 @@ class DeviceSupport:
             raise LocalError("device-needs-exit", text, "run `smeg-cli exit offer` or `smeg-cli exit use` first")
         if services.problem is not None:
             raise LocalError(services.problem.code, services.problem.message, services.problem.hint)
-        for kind, actor in self._actors().items():
+        for kind, actor in self._dns_actors().items():
             # The test binds the DNS port, which a running actor holds. A daemon-wide actor has an empty mesh id.
             if self._supervisor.have_ended([(kind, "")]):
                 actor.check_interface(mesh.interface)
 
-    def _actors(self) -> dict[ActorKind, ActorForDevices]:
+    def _dns_actors(self) -> dict[ActorKind, ActorForDevices]:
         optional = self._factory.environment.optional
         return {kind: actor for kind, actor in optional.items() if isinstance(actor, ActorForDevices)}
 
-    def _import_actors(self) -> None:
+    def _import_dns_actors(self) -> None:
         self._import_problem = None
         try:
-            for actor in self._actors().values():
-                actor.load_code()
+            for actor in self._dns_actors().values():
+                actor.load_code()  # It is imported only once a device needs it.
         except LocalError as error:
             self._import_problem = DEVICE_DNS_UNUSABLE.caused_by(error.problem, "devices cannot resolve names")

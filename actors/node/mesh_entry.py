@@ -113,7 +113,7 @@ class MeshEntry(Struct):
         return _ORIGINS.get(self.progress, Origin.RESUMED)
 
     @property
-    def is_established(self) -> bool:
+    def is_on_disk(self) -> bool:
         return self.progress in (MeshProgress.SAVED, MeshProgress.STARTED)
 
     @property
@@ -134,7 +134,7 @@ class MeshEntry(Struct):
 
     @property
     def is_member(self) -> bool:
-        return self.is_established and not self.is_ending
+        return self.is_on_disk and not self.is_ending
 
     @property
     def is_configured_join(self) -> bool:

@@ -1,9 +1,9 @@
 """Starts, restarts, pauses and deletes the meshes of this node, by the state machine in `mesh_entry.py`.
 
-A mesh is created, joined or read from disk, and its five actors are started together. If one of them fails, all five
-are restarted from the state on disk, while the interface stays up. When a membership ends, the interface is removed,
-the actors stop, and then the Store actor deletes the mesh. While another daemon uses this node's keys, the meshes are
-paused: they have neither actors nor an interface, but stay on disk.
+A mesh is created, joined or read from disk (its `origin`), and its five actors are started together. If one of them
+fails, all five are restarted from the state on disk, while the interface stays up. When a membership ends, the
+interface is removed, the actors stop, and then the Store actor deletes the mesh. While another daemon uses this node's
+keys, the meshes are paused: they have neither actors nor an interface, but stay on disk.
 """
 
 from __future__ import annotations
@@ -144,7 +144,7 @@ class Meshes(dict[str, MeshEntry]):
         entry = self.get(started.mesh)
         if entry is None or entry.is_ending or entry.progress is MeshProgress.STARTED:
             return []
-        if not entry.is_established:
+        if not entry.is_on_disk:
             self._problems.clear_ended_meshes()
         entry.progress, entry.token, entry.is_ephemeral = MeshProgress.STARTED, None, started.ephemeral
         mesh = MeshName(name=started.name, id=started.mesh)
@@ -153,11 +153,11 @@ class Meshes(dict[str, MeshEntry]):
 
     def actor_failed(self, slot: Slot, problem: Problem, now: float) -> list[Message]:
         """Restart the mesh of this actor. A mesh that was being created or joined ends instead."""
-        _, mesh = slot
+        _, mesh = slot  # A slot identifies an actor by its kind and its mesh id.
         entry = self[mesh]
         if entry.phase is not MeshPhase.RUNNING:
             return []
-        if not entry.is_established:
+        if not entry.is_on_disk:
             self.stop(mesh, problem, now)
             return []
         return self._restart(entry, self._supervisor.restart_time(slot) or now, now)
@@ -224,7 +224,7 @@ class Meshes(dict[str, MeshEntry]):
         entry.advance(MeshEvent.END)
         entry.deadline = now + STOP_TIMEOUT
         entry.problem = problem
-        if problem is not None and entry.is_established:
+        if problem is not None and entry.is_on_disk:
             entry.ended = EndedMesh(mesh, problem, self._runtime.wall())
             self.show_ended(entry.ended, now)
         elif problem is not None and (earlier := self._problems.why_ended(mesh)) is not None:

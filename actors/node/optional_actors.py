@@ -40,9 +40,10 @@ def optional_actors(config: Config, runtime: Runtime) -> dict[ActorKind, Optiona
 
 def _enabled_actors(config: Config, runtime: Runtime) -> dict[ActorKind, OptionalActor]:
     actors = {}
+    # The networks behind this node: its IPv6 prefixes, and the IPv4 subnets from the file and from `smeg-cli share`.
     networks = config.routes.behind | {mapped(share.network) for share in config.shared_in_force.ipv4}
     if config.exit_probe or networks:
-        # The prober checks the networks behind this node. Without an interface, no packets come for them.
+        # Without an interface, no packets come for these networks, so they need no probes.
         probed = (config.exit_probe, networks if config.has_interfaces else frozenset())
         actors[ActorKind.PROBER] = OptionalActor(lambda _: ProberActor(runtime, *probed), depends_on=probed)
     if config.port_mapping:

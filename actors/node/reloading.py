@@ -1,4 +1,5 @@
-"""Applies configuration changes to the running daemon: reloads of the file, and runtime overrides (`overrides.py`).
+"""Applies configuration changes to the running daemon: reloads of the file, runtime overrides (`overrides.py`), the end
+of `exit off`, and accepted external domains (DNS domains outside a mesh's zone). All take effect like a reload:
 
 1. `reload` reads the file again. An invalid file changes nothing, and `status` shows the error until the next attempt.
    The same holds if the code for a new setting cannot be imported.
@@ -44,7 +45,7 @@ _NOT_SET_UP = Problem(
 
 
 class ReloadHandler:
-    """Each change derives a new `Config` and goes through `_apply`. A host in the test simulator cannot change."""
+    """Each change of the settings in force goes through `_apply`. A host in the test simulator cannot change."""
 
     def __init__(
         self, runtime: Runtime, factory: ActorFactory, supervisor: Supervisor, problems: NodeProblems, meshes: Meshes
@@ -117,7 +118,7 @@ class ReloadHandler:
         return [*out, *self.domain_state(), m.Reply(request_id, response)]
 
     def domain_state(self) -> list[Message]:
-        """The state message with the accepted split DNS domains. A simulated host serves no DNS, and sends none."""
+        """The state message with the accepted external domains. A simulated host serves no DNS, and sends none."""
         if self._factory.environment.is_simulated:
             return []
         return [m.DomainsAccepted(self._factory.config.domains_in_force(self._meshes.names()))]

@@ -1,4 +1,4 @@
-"""Registers the handlers of the read-only commands, which the Control actor serves from its cache (`StatusCache`).
+"""Registers what the Control actor serves from its `StatusCache`: read-only commands, and prechecks of other ones.
 
 The cache holds snapshots: the newest state that each actor has reported, such as a mesh's replicated state (`facts`).
 `must_wait_for_snapshots` says whether they suffice yet. A handler's `LocalError` becomes the error of the command.

@@ -90,7 +90,7 @@ class StatusCache:
         self._short_names_by_actor: dict[str, m.ShortNamesDecided] = {}
         self._external_domains = ExternalDomains()
         self._applied_domains: dict[str, Mapping[str, str]] = {}
-        """The external DNS domains (`smeg-cli name accept`) that each name service has applied."""
+        """The external DNS domains (`smeg-cli name accept`) that the actors `dns` and `hosts` have applied."""
         self._record_reports_by_actor: dict[str, m.DnsRecordsApplied] = {}
         self._metrics_served: m.MetricsServed | None = None
         self._gossip_port = 0
@@ -225,8 +225,8 @@ class StatusCache:
         return RouteReports(self.node, self.meshes, dry_run, wall)
 
     def _effective_policy(self) -> RoutePolicy:
-        """The route policy, with only those networks behind this node that it reaches now. That settles the conditions
-        for advertising them: the health check (`probed`) and the setup of the host (`awaits_host`)."""
+        """The route policy, with only those IPv6 (`behind`) and IPv4 subnets (`shares`) that this node reaches now.
+        That settles the conditions for advertising: the health check (`probed`) and the host setup (`awaits_host`)."""
         has_uplink = not self.policy.probed or (self._uplink is not None and self._uplink.reached)
         advertised = self.policy.behind - self._unrouted if has_uplink else frozenset()
         shares = routable_shares(self.policy.shares, self._unrouted)

@@ -1,4 +1,4 @@
-"""Builds the FastAPI application: all REST operations, the OpenAPI document, and the static files of the web UI."""
+"""Builds the FastAPI application: the REST API (v1 is that of the predecessor, smegd), OpenAPI, and the web UI."""
 
 from __future__ import annotations
 
@@ -16,11 +16,11 @@ from smeg.api import (
     diagnostics,
     events,
     exits,
+    graph,
     invitations,
     members,
     meshes,
     profile,
-    routes,
     rules,
     shares,
     v1,
@@ -35,7 +35,7 @@ from smeg.commands.values import ProblemRow
 
 WEB_UI_FOLDER = Path(__file__).parent / "page"
 _ROUTE_MODULES = (
-    diagnostics, meshes, members, invitations, admins, profile, devices, routes, exits, shares, rules, events, web,
+    diagnostics, meshes, members, invitations, admins, profile, devices, graph, exits, shares, rules, events, web,
 )  # fmt: skip
 _ERROR_STATUSES = {
     400: "An argument is invalid.",

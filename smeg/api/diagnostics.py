@@ -1,11 +1,11 @@
-"""Implements the REST operations that check a node: its metrics, host (`doctor`), replication and configuration.
+"""Implements the REST operations that check a node: its metrics, host (`doctor`), pings, replication and settings.
 
 "The predecessor" in the OpenAPI text is smegd, the program that smegmesh replaces.
 """
 
 from __future__ import annotations
 
-from typing import Annotated, TypedDict
+from typing import Annotated, NotRequired, TypedDict
 
 import anyio
 from fastapi import APIRouter, Query, Response
@@ -14,17 +14,19 @@ from pydantic import Field
 from smeg.api.daemon import Daemon, DaemonParam
 from smeg.api.operations import operation
 from smeg.api.request_types import SECONDS, MeshInPath
-from smeg.api.responses import Configuration, json
+from smeg.api.responses import Configuration, json_response
 from smeg.api.schemas import response_model
 from smeg.commands.declaration import Http
 from smeg.commands.meshes import CONVERGE, Convergence
 from smeg.commands.node import METRICS
-from smeg.commands.values import Constraints, NoArguments
+from smeg.commands.routes import WHY
+from smeg.commands.values import Constraints, NoArguments, NodeRef
 from smeg.config.writing import commented_template
 from smeg.edges.serving.known_meshes import known_meshes
 from smeg.steps.configuring import CheckedConfiguration, check_config_text, default_config
 from smeg.steps.converging import CONVERGE_INTERVAL_SECONDS, ConvergenceCheck
 from smeg.steps.doctor import Checkup, run_checks
+from smeg.steps.pings import Pinged, ping_destination
 
 router = APIRouter()
 MAX_WAIT_SECONDS = 60.0
@@ -55,7 +57,7 @@ async def convergence(
     while True:
         response = await anyio.to_thread.run_sync(daemon.ask, CONVERGE({"mesh": mesh}))
         if check.record_response(response) or anyio.current_time() >= deadline:
-            return json(response)
+            return json_response(response)
         await anyio.sleep(CONVERGE_INTERVAL_SECONDS)
 
 
@@ -74,3 +76,16 @@ class ConfigurationText(TypedDict):
 def check_configuration(daemon: Daemon, arguments: ConfigurationText) -> CheckedConfiguration:
     """The settings in a configuration file, or all its mistakes. A file of the predecessor is translated."""
     return check_config_text(arguments["text"], "text", known_meshes(daemon.socket))
+
+
+class PingRequest(TypedDict):
+    node: NodeRef
+    """A member or an address."""
+    count: NotRequired[Annotated[int, Constraints(low=1, high=10, example=1)]]
+    """Default: three."""
+
+
+@operation(router, Http("POST /pings"))
+def ping(daemon: Daemon, arguments: PingRequest) -> Pinged:
+    """Ping a member or an address through the mesh, and show the path to it."""
+    return ping_destination(daemon.ask(WHY({"destination": arguments["node"]})), arguments.get("count", 3), daemon.ask)

@@ -20,7 +20,7 @@ from starlette.exceptions import HTTPException
 from smeg.answers.events.journal import MAX_EVENTS
 from smeg.api.daemon import Daemon, DaemonParam
 from smeg.api.request_types import MeshFilter
-from smeg.api.responses import json
+from smeg.api.responses import json_response
 from smeg.api.schemas import response_model
 from smeg.commands.node import EVENTS, Events, EventsRequest
 from smeg.errors import SmegError
@@ -54,8 +54,8 @@ def events(
 ) -> Response:
     """The last events, or those since an earlier answer."""
     if run is not None and since is not None:
-        return json(daemon.ask(EVENTS({"mesh": mesh, "run": run, "since": since})))
-    return json(daemon.ask(EVENTS({"mesh": mesh, "last": last})))
+        return json_response(daemon.ask(EVENTS({"mesh": mesh, "run": run, "since": since})))
+    return json_response(daemon.ask(EVENTS({"mesh": mesh, "last": last})))
 
 
 @router.get("/events/stream", responses={200: {"content": {"text/event-stream": {"schema": {"type": "string"}}}}})

@@ -10,7 +10,7 @@ from fastapi import APIRouter, Path, Query, Request, Response
 
 from smeg.api.daemon import Daemon, DaemonParam
 from smeg.api.request_types import request_type
-from smeg.api.responses import json
+from smeg.api.responses import json_response
 from smeg.api.schemas import body_model, field_documentation, response_type
 from smeg.commands.catalogue import COMMANDS
 from smeg.commands.checking import fields_of
@@ -60,7 +60,7 @@ def _add_route(
         if body is not None:
             values |= body.model_dump(exclude_none=True)
         result = function(daemon, values, request) if takes_request else function(daemon, values)
-        return json(result, http.status)
+        return json_response(result, http.status)
 
     # FastAPI takes the inputs of an operation from its signature.
     endpoint.__signature__ = Signature(list(_parameters(http, hints["arguments"])))  # type: ignore[attr-defined]

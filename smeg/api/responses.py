@@ -1,4 +1,4 @@
-"""Builds JSON responses, and converts exceptions to errors of the form `{"error": {"code", "message", "hint"}}`."""
+"""Builds JSON responses, and turns exceptions and invalid requests into `{"error": {"code", "message", "hint"}}`."""
 
 from __future__ import annotations
 
@@ -26,12 +26,12 @@ class Configuration(TypedDict):
     configuration: str  # The text of a configuration file.
 
 
-def json(content: object, status: int = 200) -> Response:
+def json_response(content: object, status: int = 200) -> Response:
     return Response(orjson.dumps(content), status, media_type="application/json")
 
 
 def error_response(status: int, problem: Problem) -> Response:
-    return json({"error": problem_fields(problem)}, status)
+    return json_response({"error": problem_fields(problem)}, status)
 
 
 def install_error_handlers(app: FastAPI) -> None:
@@ -40,7 +40,7 @@ def install_error_handlers(app: FastAPI) -> None:
         problem, status = error.problem, http_status(error.problem)
         if request.url.path.startswith(f"{V1_PREFIX}/"):  # The errors of this older API are plain strings.
             text = str(Problem(**problem_fields(problem)))
-            return json({"error": text}, 400 if problem.code == "no-token" else status)
+            return json_response({"error": text}, 400 if problem.code == "no-token" else status)
         return error_response(status, problem)
 
     @app.exception_handler(RequestValidationError)

@@ -15,7 +15,7 @@ from pydantic import BaseModel, Field
 
 from smeg.api.daemon import Daemon, DaemonParam
 from smeg.api.request_types import INTEGER, Alias, Label, MeshInPath, Token
-from smeg.api.responses import json
+from smeg.api.responses import json_response
 from smeg.api.schemas import Body
 from smeg.commands.members import MEMBERS, MemberRow
 from smeg.commands.meshes import JOIN_MESH, LIST_MESHES, NEW_MESH
@@ -111,13 +111,13 @@ router = APIRouter(responses=_ERRORS)
 @router.get("/meshes", response_model=list[OldMesh], name="old_meshes")
 def meshes(daemon: DaemonParam) -> Response:
     """All meshes with their nodes."""
-    return json([_old_mesh(daemon, row["id"]) for row in daemon.ask(LIST_MESHES({}))["meshes"]])
+    return json_response([_old_mesh(daemon, row["id"]) for row in daemon.ask(LIST_MESHES({}))["meshes"]])
 
 
 @router.get("/mesh/{mesh}", response_model=OldMesh, name="old_mesh")
 def mesh(daemon: DaemonParam, mesh: MeshInPath) -> Response:
     """A mesh with its nodes."""
-    return json(_old_mesh(daemon, mesh))
+    return json_response(_old_mesh(daemon, mesh))
 
 
 @router.post("/mesh/create", response_model=OldMade, name="old_create")
@@ -127,7 +127,7 @@ def create(daemon: DaemonParam, body: OldCreating) -> Response:
     name = body.name or f"mesh-{secrets.token_hex(4)}"
     mesh_id = daemon.ask(NEW_MESH({"name": name}))["mesh"]["id"]
     _set_profile(daemon, mesh_id, body)
-    return json({"meshid": mesh_id, **body.notes()})
+    return json_response({"meshid": mesh_id, **body.notes()})
 
 
 @router.post("/mesh/join", response_model=OldJoined, name="old_join")
@@ -138,7 +138,7 @@ def join(daemon: DaemonParam, body: OldJoining) -> Response:
         raise LocalError("no-token", "joining needs a token: put the token of an invitation into bootstrap")
     joined = daemon.ask(JOIN_MESH({"token": body.bootstrap}))
     _set_profile(daemon, joined["mesh"]["id"], body)
-    return json({"status": "success", **body.notes()})
+    return json_response({"status": "success", **body.notes()})
 
 
 def _set_profile(daemon: Daemon, mesh: str, body: OldSettings) -> None:

@@ -13,7 +13,7 @@ from smeg.api.daemon import Daemon, DaemonParam
 from smeg.api.mesh_access import SIGN_IN, MeshAccess
 from smeg.api.mesh_listeners import has_mesh_address
 from smeg.api.request_types import MeshInPath
-from smeg.api.responses import json
+from smeg.api.responses import json_response
 from smeg.api.schemas import Body, response_model
 from smeg.api.sign_ins import LINK_SECONDS, SignIn
 from smeg.commands.members import MEMBERS, MemberList
@@ -54,7 +54,7 @@ async def create_web_link(daemon: DaemonParam, access: AccessParam, mesh: MeshIn
     response = WebLink(
         mesh=members["mesh"], link=link, seconds=LINK_SECONDS, closed_for=blocked, unchecked=skipped, changed=True
     )
-    return json(response, 201)
+    return json_response(response, 201)
 
 
 def _blocked_machines(daemon: Daemon, members: MemberList, address: str, port: int) -> tuple[list[str], int]:
@@ -79,7 +79,7 @@ async def web_list(access: AccessParam) -> Response:
     # Ignore errors: sign-ins must be listable and removable while the daemon is down.
     await access.refetch_machines()
     pages = sorted(f"http://{access.listeners.host(address)}/" for address in access.listeners.addresses)
-    return json(WebState(pages=pages, sign_ins=_rows(access, access.sign_ins.current())))
+    return json_response(WebState(pages=pages, sign_ins=_rows(access, access.sign_ins.current())))
 
 
 @router.delete("/web", response_model=response_model(EndedSignIns))
@@ -90,7 +90,7 @@ async def web_off(access: AccessParam) -> Response:
         access.sign_ins.end_all()
     finally:
         await access.listen_at({})
-    return json(EndedSignIns(ended=_rows(access, ended), changed=changed))
+    return json_response(EndedSignIns(ended=_rows(access, ended), changed=changed))
 
 
 @router.delete("/web/sign-ins/{name:path}", response_model=response_model(RemovedSignIns))
@@ -113,7 +113,7 @@ async def web_remove(
     # Where the current names are not known, a remaining sign-in may belong to a machine with this name.
     matched_by_id = all(each.id == name.lower() for each in ended)
     uncertain = [] if matched_by_id else [each for each in access.sign_ins.current() if each.mesh in problems]
-    return json(RemovedSignIns(ended=_rows(access, ended), unchecked=_rows(access, uncertain), changed=True))
+    return json_response(RemovedSignIns(ended=_rows(access, ended), unchecked=_rows(access, uncertain), changed=True))
 
 
 class SigningInBody(Body):
@@ -124,7 +124,7 @@ class SigningInBody(Body):
 async def sign_in(access: AccessParam, request: Request, body: SigningInBody) -> Response:
     """Exchange the secret of a link for a token that works only from the sender's address. Needs no token."""
     token, session = await access.redeem(body.secret, request.scope)
-    return json(NewSignIn(token=token, expires=session.expires, changed=True), 201)
+    return json_response(NewSignIn(token=token, expires=session.expires, changed=True), 201)
 
 
 @router.delete("/sign-in", response_model=response_model(EndedSignIns))
@@ -132,7 +132,7 @@ async def sign_out(access: AccessParam, request: Request) -> Response:
     """End the sign-in whose token this request has. With the API token, nothing changes."""
     ended = [own] if (own := request.scope.get(SIGN_IN)) else []
     access.sign_ins.end(ended)
-    return json(EndedSignIns(ended=_rows(access, ended), changed=bool(ended)))
+    return json_response(EndedSignIns(ended=_rows(access, ended), changed=bool(ended)))
 
 
 def _rows(access: MeshAccess, sign_ins: Iterable[SignIn]) -> list[SignInRow]:

@@ -16,7 +16,7 @@ from typing import Literal
 
 from smeg import __file__ as package_file
 from smeg import __version__
-from smeg.answers.doctor.checks import DaemonFacts, Facts
+from smeg.answers.doctor.findings import DaemonFacts, Facts
 from smeg.config.configuration import Config
 from smeg.edges.netlink.host_routes import default_routes
 from smeg.edges.system.commands import find_program, run

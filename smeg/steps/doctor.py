@@ -9,8 +9,8 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import TypedDict
 
-from smeg.answers.doctor.checks import Finding, State, check_host
-from smeg.answers.doctor.findings import DaemonFacts, Facts, MeshPortTest
+from smeg.answers.doctor.checks import check_host
+from smeg.answers.doctor.findings import DaemonFacts, Facts, Finding, MeshPortTest, State
 from smeg.answers.doctor.lan_only_meshes import lan_only_warning
 from smeg.answers.doctor.port_check import HOW_TO_PERSIST, commands_to_open, own_ports, ports_found_closed
 from smeg.commands.declaration import Ask

@@ -1,19 +1,24 @@
-"""Runs `ping` for a destination that the daemon has traced, and explains if the access rules (ACL) block it."""
+"""Pings several members at once, or one traced destination, and explains if the access rules (ACL) block it."""
 
 from __future__ import annotations
 
 import re
 import shutil
 import subprocess
+from collections.abc import Mapping
+from concurrent.futures import ThreadPoolExecutor
 from typing import TypedDict
 
 from smeg.commands.declaration import Ask
 from smeg.commands.routes import Trace
 from smeg.commands.rules import ALLOWED
 from smeg.edges.system.commands import c_locale_environment
+from smeg.edges.underlay.pings import ping_once
 from smeg.errors import LocalError, Problem, suppress_codes
 from smeg.steps.granting import hint_with_admins
 
+MAX_PINGED = 8
+"""How many members `up` and `rotate-key` ping at most."""
 _NO_VERDICT_CODES = ("unknown-node", "ambiguous-node", "documents-lost", "unknown-command")
 """The error codes with which the daemon says that it cannot evaluate the access rules for an address."""
 _SUMMARY = re.compile(r"(\d+) packets transmitted, (\d+) (?:packets )?received")
@@ -77,3 +82,10 @@ def parse_ping_summary(output: str) -> PingSummary:
     sent, received = map(int, counts.groups()) if counts else (0, 0)
     least, mean, most = map(float, times.groups()) if times else (None, None, None)
     return {"sent": sent, "received": received, "least_ms": least, "mean_ms": mean, "most_ms": most}
+
+
+def ping_all(addresses: Mapping[str, str], timeout: float, source: str = "::") -> list[str]:
+    """Ping each of `addresses` (by name) once, in parallel. Returns the names that replied."""
+    with ThreadPoolExecutor(MAX_PINGED) as pool:
+        times = pool.map(lambda address: ping_once(address, timeout, source), addresses.values())
+        return [name for name, seconds in zip(addresses, times, strict=True) if seconds is not None]

@@ -15,8 +15,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from smeg import __version__
-from smeg.answers.doctor.checks import CHECKS, WIREGUARD_OVERHEAD, DaemonFacts, Facts, Finding, State, check_host
-from smeg.answers.doctor.findings import Firewall, MeshPortTest
+from smeg.answers.doctor.checks import CHECKS, WIREGUARD_OVERHEAD, check_host
+from smeg.answers.doctor.findings import DaemonFacts, Facts, Finding, Firewall, MeshPortTest, State
 from smeg.cli.main import main
 from smeg.config.configuration import Config, defaults, parse
 from smeg.edges import host_facts

@@ -63,7 +63,7 @@ class ConnectionCheck:
             "allowed": verdict.allowed,
             "line": rule.line if rule is not None and rule.line else None,
             "rule": " ".join(map(str.strip, lines)),
-            "services": format_services(verdict.reached),
+            "services": format_services(verdict.reached),  # All that the source may use at the destination.
             "reason": verdict.reason,
             "notes": [*(f"nobody has {each} now" for each in unassigned), *filter(None, [verdict.note, *stale])],
         }
@@ -127,7 +127,7 @@ class ConnectionCheck:
         """Everything that an address, a network, a keyword, a group, a host name or `mesh:NAME` may stand for."""
         if (network := as_network(name)) is not None:
             found = [each for each in evaluator.sides_at(network, is_source) if not evaluator.is_placeholder(each)]
-            is_outside_mesh = bool(found) and found[0].index is None
+            is_outside_mesh = bool(found) and found[0].index is None  # It has no position in `_access.entities`.
             is_within_one_entity = bool(found) and found[0].address == network
             return found[:1] if is_outside_mesh or is_within_one_entity else _without_subranges(found)
         if name == INTERNET:
@@ -136,10 +136,10 @@ class ConnectionCheck:
             return _without_subranges(evaluator.sides(name, is_source))
         if hosts := find_hosts(self._access.entities, name):
             return [evaluator.side(self._access.entities.index(each)) for each in hosts]
-        meshes = [mesh for mesh, title in self._other_meshes.items() if name in (f"mesh:{mesh}", f"mesh:{title}")]
+        meshes = [mesh for mesh, label in self._other_meshes.items() if name in (f"mesh:{mesh}", f"mesh:{label}")]
         if meshes and is_source:
             return [evaluator.sides_at(overlay_prefix(each), is_source)[0] for each in meshes]
-        # Any other name in the rules is bound to the node that had it when the rules were signed.
+        # That leaves `tag:`, `site:` and `mesh:`. A plain name in the rules may be bound to a former member.
         return _without_subranges(evaluator.sides(name, is_source)) if name.startswith(PREFIXES) else []
 
     def _display_name(self, side: Side) -> str:

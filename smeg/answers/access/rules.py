@@ -1,4 +1,4 @@
-"""Reports on a mesh's access rules (ACL): their text, who enforces them, and the effect of a proposed change.
+"""Reports on a mesh's access rules (ACL): their text, who enforces them, a proposal's effect, and `why` verdicts.
 
 The keys of the responses are released JSON fields (`smeg/commands/rules.py`). Those that mislead have a comment.
 Rules apply to entities: members, devices and networks. Signing binds each name in them to the node that has it then.
@@ -102,7 +102,7 @@ class RulesReport:
         if issuer.key in self._view.table:
             return self._view.display_name(NodeKey(issuer.key))
         founders = [each.record.name for each in self._view.table.values() if is_founder(each.certified, issuer)]
-        return founders[0] if len(founders) == 1 else "an admin"
+        return founders[0] if len(founders) == 1 else "an admin"  # The founder has created the mesh.
 
     def _enforcement_rows(self, signed: SignedRules) -> list[EnforcingMember]:
         """Whether each member enforces the rules. Versions before `FIXED_IN` have a bug, and may allow too much."""
@@ -113,7 +113,7 @@ class RulesReport:
         return [self._enforcement_row(key, over_allowed_by.get(key, ())) for key in table]
 
     def _enforcement_row(self, key: NodeKey, over_allowed: Sequence[Entity]) -> EnforcingMember:
-        """Whether a member enforces the newest rules. Its older version wrongly allows `over_allowed`."""
+        """Whether a member enforces the newest rules. Its old version lets a wide subnet match `over_allowed` too."""
         member, current = self._view.table[key], self._current
         published_documents = self._view.facts.annexes.get(key, {})
         version, problem = read_report(published_documents)
@@ -130,7 +130,7 @@ class RulesReport:
         elif not wanted_version or version == wanted_version or is_ahead:
             state = "enforced"
         else:
-            state = "not yet" if liveness in ("alive", "unknown") else "off"
+            state = "not yet" if liveness in ("alive", "unknown") else "off"  # The member is offline.
         return {
             **self._view.node_reference(key),
             "alive": liveness == "alive",

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 
-from smeg.answers.doctor.findings import DaemonFacts, Facts, Finding, State
+from smeg.answers.doctor.findings import Facts, Finding, State
 from smeg.answers.doctor.port_check import check_ports, own_ports
 from smeg.clock_check import NTP_ADVICE
 from smeg.config.configuration import Config
@@ -18,8 +18,6 @@ from smeg.ports import in_words
 from smeg.problems.host import NO_FORWARDING
 from smeg.problems.interfaces import NO_BACKEND, no_ipv6_problem
 from smeg.public_addresses import is_public
-
-__all__ = ["CHECKS", "WIREGUARD_OVERHEAD", "Check", "DaemonFacts", "Facts", "Finding", "State", "check_host"]
 
 WIREGUARD_OVERHEAD = 80
 """The bytes that WireGuard adds to a packet over IPv6: 40 for IPv6, 8 for UDP and 32 of its own. Over IPv4 it is 60."""

@@ -1,5 +1,6 @@
-"""Builds the rows of `members`, `device list` and `list-meshes`. `smeg/commands/` documents their fields.
+"""Builds the rows of `members`, `device list` and `list-meshes`, and the advertised networks in `status`.
 
+`smeg/commands/` documents the fields. `condition` is the `state` or "unreachable"; `presence` is online or offline.
 In the JSON, `first_peer` and `spare` are a device's primary and backup peer, `warm` is a client's standby relay, and
 `rights` are a member's permissions. `epoch` counts the leader's liveness rounds. `own` is this node, `now` is monotonic
 seconds, and `wall` is Unix time. Members report subnets and handshakes in signed documents called annexes.
@@ -75,7 +76,7 @@ def mesh_row(view: MeshView, own: NodeKey, names: DnsNames = NO_NAMES) -> MeshRo
 
 def own_advertisements(views: Collection[MeshView], own: NodeKey, policy: RoutePolicy) -> list[OwnOffer]:
     """The subnets, and the default route of an exit node, that this node is set to advertise, and whether it does."""
-    ipv4_subnets, ipv6_prefixes = [share.network for share in policy.shares], policy.behind
+    ipv4_subnets, ipv6_prefixes = [share.network for share in policy.shares], policy.behind  # Behind this node.
     if not ipv4_subnets and not ipv6_prefixes:
         return []
     published = [_advertisement_fields(view, own, view.facts.shares.get(own, ())) for view in views]
@@ -245,7 +246,7 @@ def _other_addresses(view: MeshView, member: Member, ipv4: IPv4Address | None, w
     found: OtherAddresses = {} if ipv4 is None else {"ipv4": str(ipv4)}
     if member.certified.curve in view.found_at:  # Where it has served this node's invitation code.
         found["found_at"] = str(view.found_at[member.certified.curve])
-    if (former := member.certified.former) is not None and former.until > wall:
+    if (former := member.certified.former) is not None and former.until > wall:  # Its key before a rotation.
         found["former_address"] = str(overlay_address(view.id, former.wireguard))
         found["former_until"] = former.until
     return found

@@ -162,11 +162,11 @@ class NamesReport:
         return record.is_exact and (address is None or may_be_written(address))
 
     def _lookup_result(self, record: DnsRecord) -> CheckResult | None:
-        """The result of the test lookup through this host's resolver. None while it is pending."""
+        """The result of the test lookup through this host's resolver. None until the record is served and tested."""
         results = []
         for source, report in self._services.items():
             if source == "dns" or self._fits_hosts_file(record):
-                is_served = report is not None and (self._view.id, record) in report.given
+                is_served = report is not None and (self._view.id, record) in report.given  # Its served records.
                 domain = record.base if source == "dns" and record.is_external else self._zone
                 results.append(_domain_result(report, domain) if is_served else None)
         return _combine_results(results)

@@ -1,6 +1,7 @@
 """Builds the notes of `status` and `up` about members whose single-label ("short") names do not resolve on this host.
 
 A member gets its short name, such as `web`, only if that does not clash with a name that the host already resolves.
+The `owner` of a clash is what the name resolves to. It is `MEMBER` if the member had the name first, and keeps it.
 """
 
 from __future__ import annotations
@@ -30,7 +31,6 @@ def clashes_of_others(decisions: ShortNamesDecided | None, own_name: str) -> lis
 
 
 def fqdn_only_names(clashes: Iterable[ShortNameClash]) -> list[str]:
-    """The FQDNs of the members that have not got their short names."""
     return sorted(clash.long for clash in clashes if clash.owner is not ShortNameOwner.MEMBER)
 
 

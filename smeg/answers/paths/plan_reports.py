@@ -23,7 +23,7 @@ from smeg.paths.view import View
 def describe_interface(view: MeshView, operations: list[OperationRow]) -> InterfacePlan:
     """The interface as `wg showconf` shows it, with the names of the members. `own_routes` are only for packets from
     this node's address, and `unmarked_routes` for those without its firewall mark. Raises `LocalError`."""
-    applied, names, routes = applied_state(view), _names_by_wireguard_key(view), view.routes
+    applied, names = applied_state(view), _names_by_wireguard_key(view)
     described: InterfacePlan = {
         "mesh": view.reference,
         "interface": view.interface,
@@ -45,8 +45,8 @@ def describe_interface(view: MeshView, operations: list[OperationRow]) -> Interf
         ],
         "changes": operations,
     }
-    if routes is not None and routes.address is not None:
-        described["ipv4"] = str(routes.address.network)
+    if view.routes is not None and view.routes.address is not None:
+        described["ipv4"] = str(view.routes.address.network)
     return described
 
 
@@ -55,7 +55,7 @@ def pending_operations(
 ) -> list[OperationRow]:
     """The changes to the interface for these routes, if the nodes in `failed` were down. Raises `LocalError`."""
     applied, routes = applied_state(view), routes or m.RoutesChanged(view.id, ())
-    inputs = View(
+    path_view = View(
         view.id, own, view.table, pruned=view.pruned | failed, rekeyed=_rekeyed(view, own, applied),
         routes=routes.routes, own_routes=routes.own_routes, ipv4=routes.ipv4, ipv4_addresses=routes.ipv4_addresses,
         device_ipv4=routes.device_ipv4, states=view.path_states, down=view.down,
@@ -67,13 +67,14 @@ def pending_operations(
         peer = applied.peers.get(member.certified.wireguard)
         return peer.endpoint if peer is not None else next(iter(member.direct_endpoints), None)
 
-    desired = desired_state(inputs, lambda members: [present_endpoint(member) for member in members])
+    desired = desired_state(path_view, lambda members: [present_endpoint(member) for member in members])
     if desired is None:
         return []
     endpoints = {key: peer.endpoint for key, peer in desired.peers.items() if peer.endpoint}
-    # `inputs` has no devices, whose tunnels stay as they are.
-    names, kept = _names_by_wireguard_key(view), set(map(interface.RemovePeer, view.facts.listings))
-    return [_operation_row(op, applied, names) for op in difference(applied, desired, endpoints) if op not in kept]
+    # `path_view` has no devices, whose tunnels stay as they are. `listings` has their WireGuard keys.
+    device_removals = set(map(interface.RemovePeer, view.facts.listings))
+    operations, names = difference(applied, desired, endpoints), _names_by_wireguard_key(view)
+    return [_operation_row(op, applied, names) for op in operations if op not in device_removals]
 
 
 def applied_state(view: MeshView) -> InterfaceState:

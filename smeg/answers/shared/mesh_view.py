@@ -85,7 +85,7 @@ class MeshView(Struct):
     former_members: FormerMembers = field(default_factory=FormerMembers)
     preshared: m.PresharedKeys = field(default_factory=lambda: m.PresharedKeys(""))
     found_at: Mapping[bytes, Endpoint] = field(default_factory=dict)
-    """The endpoints at which members have served an invitation code, by CurveZMQ key."""
+    """Where a member has answered when this node joined with its one-time code (`up CODE`), by CurveZMQ key."""
     path_quality: Mapping[NodeKey, Quality] = field(default_factory=dict)
     """The quality of the paths to members with which this host exchanges packets."""
     is_isolated: bool = False

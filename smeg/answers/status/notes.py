@@ -60,7 +60,7 @@ def unreachable_member_notes(view: MeshView, node: NodeKey, now: float) -> list[
     for key, path in paths.all().items():
         is_cut_off_client = path.next_hop in silent and not view.table.rings.is_peer(key)
         if (key in silent_via_relay or is_cut_off_client) and paths.condition(key) == "unreachable":
-            has_lasted = is_confirmed(view, key, now, far_end=paths.failing_tunnel_end(key))
+            has_lasted = is_confirmed(view, key, now, paths.failing_tunnel_end(key))
             # A member that does not answer by gossip either may only be suspended.
             if has_lasted and not is_silent_by_gossip(view, key):
                 unreachable.append(key)
@@ -77,7 +77,7 @@ def tcp_fallback_notes(view: MeshView, node: NodeKey, now: float) -> list[Proble
     by_reason: defaultdict[Reason | None, list[NodeKey]] = defaultdict(list)
     for key, state in view.path_states.items():
         # A low MTU in the two ends' `agreement` on the path is reported at once, anything else once it has lasted.
-        if state.tcp and (state.agreement.is_udp_mtu_low or is_confirmed(view, key, now, far_end=key)):
+        if state.tcp and (state.agreement.is_udp_mtu_low or is_confirmed(view, key, now, key)):
             by_reason[paths.chosen(key).reason].append(key)
     notes = list(_low_mtu_notes(view, by_reason[Reason.UDP_MTU_LOW]))
     if blocked := by_reason[Reason.NO_ANSWER_BY_UDP]:

@@ -58,7 +58,7 @@ class Tracer:
         if ":" not in text:  # A name stands for both of its host's addresses.
             trace["addresses"] += map(str, self._ipv4_of_same_host(to))
         for view in self._views.values():
-            key = view.table.at_current_or_former(to)
+            key = view.table.owner_of_address(to)
             if key is not None and key != self._own:
                 paths = PathReport(view, self._own, self._now, self._wall)
                 return {**trace, **paths.fields(key), "endpoints": paths.endpoints(key)}
@@ -85,7 +85,7 @@ class Tracer:
         """The IPv4 address of the member or device with this IPv6 address, if this node has IPv4 in that mesh."""
         for view in self._views.values():
             if to in overlay_prefix(view.id) and view.routes is not None and view.routes.address is not None:
-                key = view.table.at_current_or_former(to)
+                key = view.table.owner_of_address(to)
                 prefix = view.routes.ipv4_addresses.get(key) if key is not None else None
                 found = prefix.network_address.ipv4_mapped if prefix else self._own_and_device_ipv4(view).get(to)
                 return [found] if found is not None else []
@@ -162,7 +162,7 @@ class Tracer:
 
     def _name_at(self, to: IPv6Address) -> str:
         for view in self._views.values():
-            if (key := view.table.at_current_or_former(to)) is not None:
+            if (key := view.table.owner_of_address(to)) is not None:
                 return f"{view.display_name(key)} in {view.name}"
         for view in self._views.values():
             if (entry := view.facts.at(self._wall).devices.get(to)) is not None:
@@ -171,7 +171,7 @@ class Tracer:
         return ""
 
     def _steps_within_mesh(self, view: MeshView, to: IPv6Address) -> list[Step]:
-        key = view.table.at_current_or_former(to)
+        key = view.table.owner_of_address(to)
         if key is None:
             return self._steps_to_device(view, to)
         if key == self._own:

@@ -18,7 +18,6 @@ import click
 
 from smeg.cli import output
 from smeg.cli.access.rules_preview import check_rules, offer_rollback, show_changes, warn_of_lockout
-from smeg.cli.access.rules_wait import await_rules_loaded
 from smeg.cli.output import print_labelled, sanitise, show_rows
 from smeg.cli.parameters import Duration, mesh_argument
 from smeg.cli.program import UNHEALTHY, report, shared_options, show_done, with_settings
@@ -41,6 +40,7 @@ from smeg.errors import LocalError
 from smeg.steps.granting import not_an_admin
 from smeg.steps.inviting import may_be_admin
 from smeg.steps.redaction import problem_fields
+from smeg.steps.rules_wait import await_rules_loaded
 from smeg.text_decoding import UNDECODED
 
 _EXAMPLE = """\

@@ -45,19 +45,19 @@ def require_root(action: str) -> None:
 def ensure_running(settings: CliSettings) -> dict[str, Any]:
     """Start the daemon unless it is running, wait until it responds, and enable it at boot. Raises `LocalError`.
 
-    In the result, `started` says whether this call started it, and `at_boot` whether it will start at boot.
+    The result says whether this call `started` it, whether it will start `at_boot`, and whether either has `changed`.
     """
-    started = not daemon_answers(settings)
+    must_start = not daemon_answers(settings)
     manager = node_service()
     was_at_boot = manager.can_start_at_boot
-    if started:
+    if must_start:
         check_may_start()
         manager.start()
         _await_daemon(settings.ask, manager)
     elif os.geteuid() == 0:
         manager.enable_at_boot()
     at_boot = manager.can_start_at_boot
-    return {"started": started, "at_boot": at_boot, "changed": started or at_boot != was_at_boot}
+    return {"started": must_start, "at_boot": at_boot, "changed": must_start or at_boot != was_at_boot}
 
 
 def restart_daemon(settings: CliSettings) -> None:

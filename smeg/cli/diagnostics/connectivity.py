@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import subprocess
 import sys
-from collections.abc import Mapping
-from concurrent.futures import ThreadPoolExecutor
 
 import click
 
@@ -17,14 +15,10 @@ from smeg.cli.settings import CliSettings
 from smeg.commands.meshes import CONVERGE, Convergence
 from smeg.commands.routes import WHY
 from smeg.edges.system.argument_types import BoundedInt
-from smeg.edges.underlay.pings import ping_once
 from smeg.errors import LocalError
 from smeg.steps.converging import CONVERGE_INTERVAL_SECONDS, ConvergenceCheck
 from smeg.steps.pings import denial_of_ping, ping_command, ping_destination
 from smeg.steps.polling import poll_for
-
-MAX_PINGED = 8
-"""How many members `up` and `rotate-key` ping at most."""
 
 
 @click.command()
@@ -52,13 +46,6 @@ def ping(settings: CliSettings, node: str, count: int) -> int:
     result = ping_destination(path, count, settings.ask)
     settings.write(result)
     return 0 if result["received"] else FAILED
-
-
-def ping_all(addresses: Mapping[str, str], timeout: float, source: str = "::") -> list[str]:
-    """Ping each of `addresses` (by name) once, in parallel. Returns the names that replied."""
-    with ThreadPoolExecutor(MAX_PINGED) as pool:
-        times = pool.map(lambda address: ping_once(address, timeout, source), addresses.values())
-        return [name for name, seconds in zip(addresses, times, strict=True) if seconds is not None]
 
 
 @click.command()

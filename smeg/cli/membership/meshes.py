@@ -1,4 +1,4 @@
-"""Implements `smeg-cli list-meshes`, `leave-mesh`, and `accept-loss`, which resumes after database damage."""
+"""Implements `smeg-cli list-meshes`, `leave-mesh` and `accept-loss`, and prints a mesh that was joined or created."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def show_meshes(result: MeshList) -> None:
         "LEADER": lambda row: str(row.get("leader_name") or short_id(row, "leader")),
         "STATE": "state",
     }
-    show_rows(result.get("meshes", []), columns, ("LEADER", "ID"))
+    show_rows(result.get("meshes", []), columns, optional=("LEADER", "ID"))
 
 
 @click.command("leave-mesh")

@@ -88,7 +88,7 @@ def show_details(details: Details) -> None:
 
 
 def _record_fields(row: NameRow) -> Fields:
-    site = f" at {row['site']}" if row["site"] else ""
+    site = f" at {row['site']}" if row["site"] else ""  # A site names the location of a shared subnet.
     return {
         "dns record": row["name"],
         "points to": None if row["forwarded"] else row["target"] + site,

@@ -18,7 +18,6 @@ import click
 
 from smeg.cli.daemon.config_update import update_config
 from smeg.cli.daemon.process import NO_AUTOSTART_HINT, check_may_start, daemon_answers, ensure_running, restart_daemon
-from smeg.cli.diagnostics.connectivity import MAX_PINGED, ping_all
 from smeg.cli.membership.join import read_invitation, report_other_tags
 from smeg.cli.membership.token_cache import remove_cached_token
 from smeg.cli.network.dns_wait import await_names, await_own_name, dns_names
@@ -51,6 +50,7 @@ from smeg.steps.configuring import load_config
 from smeg.steps.doctor import commands_to_open_ports, firewall_of_commands, lan_only_hint
 from smeg.steps.granting import hint_with_admins
 from smeg.steps.inviting import may_be_admin, new_code, private_address_note
+from smeg.steps.pings import MAX_PINGED, ping_all
 from smeg.steps.polling import poll_for
 
 _FIRST_REPLY_TIMEOUT = 30.0

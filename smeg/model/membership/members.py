@@ -227,7 +227,7 @@ class Members(Mapping[NodeKey, Member]):
         """The member with this overlay address. If two members have it, the one with the lower node key."""
         return self._by_address.get(address)
 
-    def at_current_or_former(self, address: IPv6Address) -> NodeKey | None:
+    def owner_of_address(self, address: IPv6Address) -> NodeKey | None:
         """The member that has this overlay address, or had it before it replaced its WireGuard key."""
         if address in self._by_address:
             return self._by_address[address]
