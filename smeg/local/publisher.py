@@ -104,7 +104,7 @@ class Publisher:
                 self._writer.raise_counter(message.counter + COUNTER_SKIP)
                 self._writer.supersede(self.record)
                 self._conflicts.clear()
-            case m.RecordUpkeep() if self._writer is not None:
+            case m.RenewRecord() if self._writer is not None:
                 # A renewed lease for an ephemeral member, or a new tally: the signed counts of token uses.
                 self._writer.set_lease_and_tally(message.lease_end, message.tally)
             case m.AdvertisementsChanged():

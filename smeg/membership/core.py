@@ -112,7 +112,7 @@ class Membership(Scheduled):
         # Expiry depends on whom all members have seen, according to their records, so it is evaluated after loading.
         self.store.roster.expire(self._wall())
         if self._has_others and all(node == self._own for node in self.store.replica.records):
-            self._transfer.expect()
+            self._transfer.start_waiting()
         self._rounds.start(now)
         return list(self.settle(now))
 

@@ -103,7 +103,7 @@ class GcDriver:
         lease_end = self._renew_lease(own, offline, now) if own.is_ephemeral else own.record.lease_end
         tally = self._poll_tally(own, offline, now)
         is_unchanged = lease_end == own.record.lease_end and tally is None
-        return [] if is_unchanged else [m.RecordUpkeep(self._store.mesh, lease_end, tally)]
+        return [] if is_unchanged else [m.RenewRecord(self._store.mesh, lease_end, tally)]
 
     def _renew_lease(self, own: Member, offline: frozenset[NodeKey], now: float) -> int:
         """The lease end that the record should have. Sets `_must_rejoin` if renewing is pointless."""

@@ -121,7 +121,7 @@ class StateTransfer:
 
     # Receiving.
 
-    def expect(self) -> None:
+    def start_waiting(self) -> None:
         """Start waiting for a transfer, because this node knows no other member yet."""
         self.initial_sync = InitialSync.UNDER_WAY
 

@@ -35,6 +35,6 @@ class StoreChanges(Struct):
 
     @property
     def are_urgent(self) -> bool:
-        """Whether the changes include an admin's command, such as an eviction or new access rules."""
+        """Whether an admin has signed more than a routine list of members (`Confirmation`), such as an eviction."""
         documents = (document for of_node in self.changed.values() for document in of_node)
         return any(isinstance(each, AdminDocument) and not isinstance(each, Confirmation) for each in documents)

@@ -80,7 +80,7 @@ class FactsChanged(Struct, frozen=True):
             yield replace(self.members, gone=self.gone)
 
 
-class RecordUpkeep(Struct, frozen=True):
+class RenewRecord(Struct, frozen=True):
     """Sign this node's record again, with this expiry of an ephemeral member (`lease_end`) and this `tally`."""
 
     mesh: str

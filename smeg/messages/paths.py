@@ -149,7 +149,7 @@ class PresharedKeyStatus(Struct, frozen=True):
     no_key_reason: NoKeyReason | None = None
 
 
-class PresharedKeys(Struct, frozen=True):
+class PresharedKeyStatuses(Struct, frozen=True):
     """Whether each tunnel in use has a preshared key. This contains no secrets."""
 
     mesh: str

@@ -154,7 +154,7 @@ class Fleet:
                     for digest in obsolete:
                         peer.disk.pop(digest, None)
                     peer.disk |= {document_hash(raw): raw for raw in documents}
-                case m.RecordUpkeep(tally=tally) if tally is not None:
+                case m.RenewRecord(tally=tally) if tally is not None:
                     peer.sign_if_changed(tally=tally)
                 case m.SendMember() | m.SendNonMember():
                     self._send(peer, [message.to], message.channel, message.payload)

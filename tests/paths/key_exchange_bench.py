@@ -39,7 +39,7 @@ class End:
         self.silent_since: float | None = None
         self.gone = False
         """Whether it has no tunnel to the other member."""
-        self.key_report = m.PresharedKeys(MESH.id)
+        self.key_report = m.PresharedKeyStatuses(MESH.id)
         self.messages = 0
 
     def start(self, interface_takes: float = 0.0) -> None:
@@ -88,7 +88,7 @@ class End:
                     couple.post(self.other, m.Received(mesh, channel, self.node.key, b"", payload))
                 case m.PresharedWanted():
                     couple.later(0.01, lambda core=core, wanted=out: self._take(core, wanted))
-                case m.PresharedKeys():
+                case m.PresharedKeyStatuses():
                     self.key_report = out
                 case m.RestartTunnel():
                     couple.later(0.01, couple.shake_hands)

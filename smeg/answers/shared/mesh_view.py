@@ -83,7 +83,7 @@ class MeshView(Struct):
     """The reason for this node's role, if its record does not contain it."""
     history: PathHistory = field(default_factory=PathHistory)
     former_members: FormerMembers = field(default_factory=FormerMembers)
-    preshared: m.PresharedKeys = field(default_factory=lambda: m.PresharedKeys(""))
+    preshared: m.PresharedKeyStatuses = field(default_factory=lambda: m.PresharedKeyStatuses(""))
     found_at: Mapping[bytes, Endpoint] = field(default_factory=dict)
     """Where a member has answered when this node joined with its one-time code (`up CODE`), by CurveZMQ key."""
     path_quality: Mapping[NodeKey, Quality] = field(default_factory=dict)
@@ -163,7 +163,7 @@ class MeshView(Struct):
                 self.peer_stats = dict(message.stats)
             case m.PathStates():
                 self.path_states = message.states
-            case m.PresharedKeys():
+            case m.PresharedKeyStatuses():
                 self.preshared = message
             case m.MembersFoundAt():
                 self.found_at = message.endpoints

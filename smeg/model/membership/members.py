@@ -1,7 +1,7 @@
 """Holds the members of a mesh in a persistent (immutable, structurally shared) table, sorted by key, with indexes.
 
-All actors of a node share one table, and so do thousands of simulated nodes. Equal key lists and equal hash rings are
-interned per process. `changed_since` diffs two tables without visiting the unchanged members.
+A member's position in the table (`Ranks`) is its bit in bitmaps of members. Key lists and hash rings are interned, as
+all actors, and thousands of simulated nodes, share them. `changed_since` diffs two tables without a full scan.
 """
 
 from __future__ import annotations
@@ -299,16 +299,16 @@ class Members(Mapping[NodeKey, Member]):
         return key in self._table
 
 
+def lacks_garbage_collection(member: Member) -> bool:
+    return member.record.protocol < Since.EPHEMERAL
+
+
 def _update_set(
     before: frozenset[NodeKey], changed: Mapping[NodeKey, Member | None], belongs: Callable[[Member], bool]
 ) -> frozenset[NodeKey]:
     """A set of members, updated after a change. It is the same object if it has the same members."""
     toggled = {key for key, member in changed.items() if (member is not None and belongs(member)) != (key in before)}
     return before ^ toggled if toggled else before
-
-
-def lacks_garbage_collection(member: Member) -> bool:
-    return member.record.protocol < Since.EPHEMERAL
 
 
 def _declares_client(member: Member) -> bool:

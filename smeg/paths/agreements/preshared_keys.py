@@ -366,4 +366,4 @@ class KeyNegotiator:
             for node, state in self._states.items()
             if state.key is not None or state.no_key_reason is not None
         }
-        return [m.PresharedKeys(self._context.mesh, tunnels, self._no_key_reason)]
+        return [m.PresharedKeyStatuses(self._context.mesh, tunnels, self._no_key_reason)]
