@@ -239,7 +239,8 @@ def join_again(
     alarms.check_member()
     stored, publisher, arguments = context.committer.stored, context.publisher, request.arguments
     token = read_token(str(arguments.get("token", "")), str(arguments.get("given_at", "")))
-    _check_same_permissions(stored.name, publisher.certified.grant, role.wanted_grant(token.invite.grant))
+    held, grant = publisher.certified.grant, token.invite.grant
+    _check_same_permissions(stored.name, held, grant if grant.role is held.role else role.wanted_grant(grant))
     out = introduce(stored, publisher.record, token.contacts)
     if token.contacts and token.contacts[0].found is not None:
         out += contacts.add(token.contacts[0])

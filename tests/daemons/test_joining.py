@@ -45,6 +45,20 @@ def test_joining_again_is_an_error_only_where_the_token_would_change_something()
     assert set(made.hosts[0].members("demo")) == {"host1", "host2"}
 
 
+def test_a_peer_that_is_now_configured_as_a_client_can_repeat_its_join() -> None:
+    made = world(2, form=False)
+    admin, host = made.hosts
+    admin.ask("new-mesh", name="demo")
+    token = admin.ask("invite", mesh="demo")["token"]
+    host.ask("join-mesh", token=token)
+    made.run(5.0)
+    host.crash()
+    host.start(role="client")
+    made.run(5.0)
+    assert host.ask("join-mesh", token=token)["already"]
+    assert refuse(host, admin.ask("invite", mesh="demo", role="client")["token"]) == "already-joined"
+
+
 def test_two_joins_with_one_token_at_once_are_one_join() -> None:
     made = world(2, form=False)
     made.hosts[0].ask("new-mesh", name="demo")
