@@ -115,6 +115,26 @@ def test_twenty_nodes_are_shown_with_their_states_and_events(
         page.locator("#chips").get_by_text("offline 2").wait_for()
 
 
+def test_a_click_counts_although_a_refresh_arrives_while_the_button_is_down(
+    browser: Browser, daemon: CannedDaemon, api: Service
+) -> None:
+    made = twenty()
+    made.serve(daemon)
+    with opened(browser, api) as page:
+        page.locator("#search").fill("laptop-ada")
+        page.locator("#shown").get_by_text("1 of").wait_for()
+        until(page, "document.querySelectorAll('.rows .row').length === 1")
+        name, trace = row(page, "laptop-ada").locator(".cell.name"), page.get_by_role("button", name="Trace path")
+        for target, result in ((name, trace), (trace, page.locator("#path").get_by_text("→ laptop-ada"))):
+            target.hover()
+            page.mouse.down()
+            for _ in range(2):  # When the second refresh begins, the first has had its time.
+                with page.expect_request_finished(lambda request: request.url.endswith("/routes")):
+                    made.happened("pruned", "europe", "turin-1")
+            page.mouse.up()
+            result.wait_for()
+
+
 @pytest.mark.long
 def test_three_thousand_are_sorted_filtered_and_scrolled_with_few_rows_in_the_page(
     browser: Browser, daemon: CannedDaemon, api: Service

@@ -13,6 +13,7 @@
 import { actions } from "./actions.js";
 import { PREFERS_DARK, restoreTheme, toggleTheme } from "./appearance.js";
 import { showAttention } from "./attention.js";
+import { clickEnded } from "./clicks.js";
 import { ApiError, Client, NO_CONNECTION, SIGNED_OUT, signIn, storeToken } from "./client.js";
 import { showDetail } from "./detail.js";
 import { addDevice } from "./devices.js";
@@ -58,6 +59,7 @@ async function refresh() {
     const members = await Promise.all(
       meshes.map((mesh) => client.get(`/meshes/${mesh.id}/members`).catch(() => ({ members: [] }))),
     );
+    await clickEnded();
     if (current !== lastRefresh) return;
     world.update(status, meshes, members, routes.routes, Date.now());
     if (view.mesh && !meshes.some((mesh) => mesh.id === view.mesh)) view.mesh = null;

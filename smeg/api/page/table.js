@@ -1,5 +1,6 @@
 // The table of machines. Only the visible rows are in the page, so that it can sort and filter thousands.
 
+import { clickEnded } from "./clicks.js";
 import { COLUMNS } from "./columns.js";
 import { comparable, readable } from "./names.js";
 import { collator, count, h, plural } from "./words.js";
@@ -158,7 +159,8 @@ export class Table {
   }
 
   #scheduleRender() {
-    this.pending ??= requestAnimationFrame(() => {
+    this.pending ??= requestAnimationFrame(async () => {
+      await clickEnded();
       this.pending = null;
       this.#render();
     });
