@@ -57,7 +57,7 @@ def converge(settings: CliSettings, mesh: str, wait: bool) -> int:
     """Check whether other members have this node's changes.
 
     This node compares its state with that of its gossip neighbours: eight members on a peer, and two on a client. Other
-    members are not checked. The exit status is 3 if a member is out of date or none answers.
+    members are not checked. The exit status is 3 if a member is out of date or none answers, and 1 if --wait times out.
     """
     timeout = settings.timeout_or(60.0)
     check = ConvergenceCheck()
