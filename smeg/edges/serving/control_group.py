@@ -15,8 +15,6 @@ import stat
 import struct
 from contextlib import suppress
 from enum import IntEnum
-from functools import reduce
-from operator import or_
 from pathlib import Path
 from typing import NamedTuple
 
@@ -117,7 +115,8 @@ def _add_acl_entry(path: Path, group: int, permissions: int) -> bool:
             if entry.tag != _Tag.MASK and (entry.tag, entry.id) != (_Tag.NAMED_GROUP, group)
         ]
         entries.append(_Entry(_Tag.NAMED_GROUP, permissions, group))
-        mask = reduce(or_, (entry.permissions for entry in entries if entry.tag in (_Tag.GROUP, _Tag.NAMED_GROUP)))
+        # The mode's group bits are the old mask. Recomputing it would undo a chmod(2) that limits inherited entries.
+        mask = (path.stat().st_mode >> 3 & 7) | permissions
         _write_acl(path, [*entries, _Entry(_Tag.MASK, mask)])
     except OSError:
         return False
