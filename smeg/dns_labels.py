@@ -14,7 +14,8 @@ from unicodedata import category, name, normalize
 from smeg.notation import short_repr, single_spaced
 
 LABEL_RULE = "1 to 63 letters, digits and -, no - at either end"
-_LABEL = re.compile(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?")
+LABEL = re.compile(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?")
+"""A label of a host name (RFC 1123, 2.1), in lower case."""
 _A_LABEL = re.compile(r"\bxn--[a-z0-9-]+")
 _PUNYCODE = lookup("punycode")
 _SCRIPT_GROUPS = {"HIRAGANA": "CJK", "KATAKANA": "CJK", "KATAKANA-HIRAGANA": "CJK", "HANGUL": "CJK", "BOPOMOFO": "CJK"}
@@ -25,7 +26,7 @@ def label(text: str) -> str:
     """Convert a name to a lower-case DNS label. Raises `ValueError`, which says what is wrong."""
     lowered = single_spaced(text).lower()
     found = lowered if lowered.isascii() else _to_a_label(lowered)
-    if not _LABEL.fullmatch(found):
+    if not LABEL.fullmatch(found):
         raise ValueError(f"is {short_repr(text)}{did_you_mean(lowered)}")
     return found
 
@@ -37,7 +38,7 @@ def did_you_mean(text: str) -> str:
 
 
 def is_label(text: str) -> bool:
-    return _LABEL.fullmatch(text if text.isascii() else _to_a_label(text)) is not None
+    return LABEL.fullmatch(text if text.isascii() else _to_a_label(text)) is not None
 
 
 def label_or_text(text: str) -> str:

@@ -38,7 +38,6 @@ _RESERVED_ZONES = {
 }
 _HOME_ZONE = ".home.arpa"
 """The zone for home networks (RFC 8375), which is the only one allowed under `arpa`."""
-_LABEL = re.compile(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?")
 _ENDPOINT = re.compile(r"\[(?P<v6>[^\[\]]*)\](:(?P<port6>[0-9]{1,5}))?|(?P<host>[^:\[\]]+)(:(?P<port>[0-9]{1,5}))?")
 
 
@@ -88,7 +87,7 @@ def host_and_port(text: str, lowest_port: int = 1) -> HostPort:
     else:
         # Names here are always fully qualified, so a trailing dot adds nothing.
         host = host.lower().removesuffix(".")
-        if len(host) > 253 or not all(_LABEL.fullmatch(part) for part in host.split(".")):
+        if len(host) > 253 or not all(dns_labels.LABEL.fullmatch(part) for part in host.split(".")):
             raise ValueError(f"{short_repr(text)} is neither an address nor a host name")
     return HostPort(host, port)
 

@@ -51,4 +51,4 @@ def presence_report_in(value: object) -> bytes:
     """The report in a field of a record, still packed. A malformed field is ignored, but the record is still accepted:
     older releases accept it, and all replicas must converge."""
     packed = from_base64_or_empty(value)
-    return packed if packed and read_presence_report(packed) is not None else b""
+    return packed if read_presence_report(packed) is not None else b""

@@ -17,7 +17,7 @@ import orjson
 from msgspec import Struct
 
 from smeg.commands import members
-from smeg.dns_labels import LABEL_RULE, did_you_mean
+from smeg.dns_labels import LABEL, LABEL_RULE, did_you_mean
 from smeg.replacing import replace
 from smeg.text_decoding import is_visible, one_line_problem, without_shaping
 
@@ -32,8 +32,6 @@ FIELDS = ("alias", "description", "services", "text")
 """The fields of a record that make up the profile. If some releases would refuse the description, `text` has all of it,
 and `description` has the part that every release accepts."""
 
-LABEL = re.compile(r"[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?")
-"""A label of a host name (RFC 1123, 2.1), in lower case."""
 _SERVICE = re.compile(r"(?=[a-z0-9-]{1,15}\Z)(?=.*[a-z])[a-z0-9]+(?:-[a-z0-9]+)*")
 """A service name of RFC 6335, 5.1, in lower case."""
 _OLD_EMOJI = re.compile("[\U0001f1e6-\U0001f1ff\U0001f300-\U0001f64f\U0001f680-\U0001f6c5\U0001f900-\U0001f9ff]")

@@ -39,7 +39,6 @@ class TunnelsPolled(Struct, frozen=True):
     """Relays that have roamed away from their configured endpoints, with their current ones."""
     diagnoses: Mapping[NodeKey, Diagnosis] = field(default_factory=dict)
     udp_reach: UdpReach = UdpReach.NONE
-    """How far this node's outgoing UDP is known to get: to private addresses, or to the internet."""
 
 
 class TunnelsUsed(Struct, frozen=True):

@@ -191,7 +191,6 @@ class TimeoutMargin(Generic[Key]):
         self._peer_lag = min(seconds, MAX_PEER_LAG)
 
     def of(self, key: Key) -> float:
-        """Seconds of additional time for the member with this key."""
         return self._slow_rtts.get(key, self._default_rtt).response_time
 
     def through_peers(self, key: Key) -> float:

@@ -18,9 +18,10 @@ from functools import cache
 from ipaddress import IPv6Address
 from typing import Any
 
+from smeg.dns_labels import LABEL
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
-from smeg.documents.profile import LABEL, Service
+from smeg.documents.profile import Service
 from smeg.documents.records import Member
 from smeg.membership.device_names import DeviceIndex
 from smeg.membership.name_conflicts import name_keepers

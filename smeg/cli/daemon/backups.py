@@ -26,7 +26,6 @@ from smeg.edges.disk.keyfiles import ensure_private_folder
 from smeg.edges.disk.lock import StateLock
 from smeg.edges.disk.store import Store
 from smeg.edges.disk.symlinks import refuse_links
-from smeg.edges.serving.control_client import default_socket
 from smeg.edges.system.daemon_user import User, as_owner, as_user
 from smeg.edges.system.listeners import listener_at
 from smeg.edges.system.user_files import PRIVATE, new_file
@@ -140,7 +139,7 @@ def state_archive(settings: CliSettings, config_file: Path | None) -> Iterator[t
 
 def _user_of_daemon(settings: CliSettings) -> User:
     try:
-        return listener_at(settings.socket or default_socket()).user
+        return listener_at(settings.control_socket).user
     except OSError as error:
         raise LocalError("control-failed", f"cannot reach smeg-node again: {error.strerror}", "try again") from None
 
@@ -201,11 +200,8 @@ def read_passphrase(passphrase_file: str | None, confirm: bool) -> Secret:
         typed = click.prompt("Passphrase", hide_input=True, confirmation_prompt=confirm, err=True)
         return Secret(str(typed).encode("utf-8", "surrogateescape"))
     try:
-        if passphrase_file == "-":
-            data = sys.stdin.buffer.read(_MAX_PASSPHRASE_BYTES + 1)
-        else:
-            with open(passphrase_file, "rb") as file:
-                data = file.read(_MAX_PASSPHRASE_BYTES + 1)
+        with click.open_file(passphrase_file, "rb") as file:
+            data = file.read(_MAX_PASSPHRASE_BYTES + 1)
     except OSError as error:
         message = f"cannot read a passphrase from {passphrase_file}: {error.strerror}"
         raise LocalError("passphrase-unreadable", message, "check the path after --passphrase-file") from None

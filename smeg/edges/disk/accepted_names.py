@@ -6,10 +6,10 @@ trusts nothing that the daemon can write, so the file is then next to the config
 
 from __future__ import annotations
 
-import re
 from collections.abc import Mapping
 from pathlib import Path
 
+from smeg.documents.addresses import MESH_ID
 from smeg.domains import external_domain
 from smeg.edges.disk.keyfiles import write_file
 from smeg.errors import LocalError
@@ -17,7 +17,6 @@ from smeg.text_decoding import decode
 
 FILE = "accepted-names"
 _HEADER = "# Written by `smeg-cli name accept`: a domain, and the id of the mesh that may give names in it.\n"
-_MESH_ID = re.compile("[a-z2-7]{32}")
 
 
 def read_accepted(folder: Path) -> dict[str, str]:
@@ -47,6 +46,6 @@ def write_accepted(folder: Path, accepted: Mapping[str, str], mode: int) -> None
 
 
 def _validated_mesh_id(text: str) -> str:
-    if not _MESH_ID.fullmatch(text):
+    if not MESH_ID.fullmatch(text):
         raise ValueError("this is not the id of a mesh")
     return text

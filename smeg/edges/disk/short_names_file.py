@@ -30,8 +30,7 @@ def read_bindings(path: Path) -> dict[str, str]:
     match fields:
         case {"names": dict(names)} if all(isinstance(target, str) for target in names.values()):
             return names
-    hint_name = "rewritten"
-    raise STORE_FAILED.error(f"{path} is damaged", hint_name)
+    raise STORE_FAILED.error(f"{path} is damaged", "rewritten")
 
 
 def write_bindings(path: Path, bindings: Mapping[str, str]) -> None:

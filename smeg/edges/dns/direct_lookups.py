@@ -15,7 +15,7 @@ import dns.query
 from dns.rdtypes.IN.A import A
 from dns.rdtypes.IN.AAAA import AAAA
 
-from smeg.edges.dns.nameservers import PORT, Server, libc_servers, nameservers, servers_in_all_files
+from smeg.edges.dns.nameservers import MAXNS, PORT, Server, libc_servers, nameservers, servers_in_all_files
 from smeg.edges.netlink.route_lookup import egress_for
 from smeg.edges.system.interfaces import read_local_networks
 from smeg.edges.system.sockets import family_of, underlay_socket
@@ -23,14 +23,12 @@ from smeg.model.routes.exit_choice import EXIT_DNS_IPS
 from smeg.model.tunnels.interface import DIRECT_MARK
 
 _TIMEOUT = 2.0
-_MAX_SERVERS = 3
-"""MAXNS of the C library."""
 _MAX_REMOTE_SERVERS = 6
 
 
 def resolve_bypassing_exit(name: str) -> tuple[str, ...]:
     """Query the configured DNS servers, bypassing the exit node. Empty on failure."""
-    return _first_answer(name, [(str(server), PORT) for server in nameservers()[:_MAX_SERVERS]])
+    return _first_answer(name, [(str(server), PORT) for server in nameservers()[:MAXNS]])
 
 
 def resolve_bypassing_cache(name: str) -> tuple[str, ...]:
@@ -43,7 +41,7 @@ def resolve_bypassing_cache(name: str) -> tuple[str, ...]:
 
 def _remote_servers() -> Iterator[Server]:
     """Distinct DNS servers on other hosts: those in resolv.conf files, a local dnsmasq's upstreams, and gateways."""
-    caches = [server for server in libc_servers() if _is_local(server)][:_MAX_SERVERS]
+    caches = [server for server in libc_servers() if _is_local(server)][:MAXNS]
     seen = set()
     for server in chain(
         servers_in_all_files(), chain.from_iterable(map(dnsmasq_upstreams, caches)), _default_gateways()

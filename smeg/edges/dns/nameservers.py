@@ -13,7 +13,7 @@ _RESOLV_CONFS = (Path("/etc/resolv.conf"), Path("/run/systemd/resolve/resolv.con
 _NETWORK_MANAGER_CONF = Path("/run/NetworkManager/no-stub-resolv.conf")
 """Lists the servers that the network has announced, regardless of any local cache."""
 PORT = 53
-_MAXNS = 3
+MAXNS = 3
 """The C library ignores any further servers in /etc/resolv.conf."""
 
 Server = tuple[str, int]
@@ -29,7 +29,7 @@ def nameservers() -> list[IPv4Address | IPv6Address]:
 def effective_nameservers(files: tuple[Path, Path] = _RESOLV_CONFS) -> list[IPv4Address | IPv6Address]:
     """The addresses that are actually queried: the C library's first three, and systemd-resolved's."""
     libc_file, resolved_file = files
-    return list(dict.fromkeys((*islice(_addresses_in(libc_file), _MAXNS), *_addresses_in(resolved_file))))
+    return list(dict.fromkeys((*islice(_addresses_in(libc_file), MAXNS), *_addresses_in(resolved_file))))
 
 
 def libc_servers(file: Path = _RESOLV_CONFS[0]) -> list[Server]:

@@ -11,7 +11,7 @@ import re
 from contextlib import closing
 
 from smeg.edges.netlink.host_watch import nftables_generation
-from smeg.edges.netlink.requests import GET, Netlink, text_attribute
+from smeg.edges.netlink.requests import GET, NETLINK_NETFILTER, Netlink, text_attribute
 from smeg.edges.system.commands import run
 
 _LOAD_COMMAND = ("nft", "-f", "-")
@@ -20,8 +20,7 @@ _DYNAMIC_ELEMENTS = re.compile(r"(flags dynamic[^}]*?)\s*elements = \{[^}]*\}")
 TIMEOUT_SECONDS = 45.0
 """On a slow machine, the first table has to wait until the kernel has loaded its modules. The timeout has to stay below
 the time after which an actor counts as stuck."""
-# From linux/netlink.h, linux/netfilter.h and linux/netfilter/nf_tables.h.
-_NETLINK_NETFILTER = 12
+# From linux/netfilter.h and linux/netfilter/nf_tables.h.
 _NFT_MSG_GETTABLE = 10 << 8 | 1
 _NFT_MSG_GETCHAIN = 10 << 8 | 4
 _FAMILIES = {"inet": 1, "ip": 2, "arp": 3, "netdev": 5, "bridge": 7, "ip6": 10}
@@ -56,7 +55,7 @@ def has_chain(table: str, name: str) -> bool:
 
 def _object_exists(request: int, family: str, names: bytes) -> bool:
     try:
-        with closing(Netlink(_NETLINK_NETFILTER)) as kernel:
+        with closing(Netlink(NETLINK_NETFILTER)) as kernel:
             return bool(kernel.request(request, GET, bytes([_FAMILIES[family], 0, 0, 0]) + names))
     except OSError as error:
         # The last two come from a kernel without nftables.

@@ -14,7 +14,7 @@ import struct
 import termios
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
-from ipaddress import IPv4Address, IPv6Address
+from ipaddress import IPv4Address, IPv6Address, IPv6Network
 
 from msgspec import Struct
 
@@ -35,8 +35,6 @@ _FULL_WINDOW_BYTES = 16 * 1024
 _MICROSECOND = 1e-6
 _LONG_RTO_SECONDS = 0.75
 """From this retransmission timeout on, in seconds, reconnecting is faster than waiting."""
-_SUBNET_BITS = 64
-"""An IPv6 host may use all addresses that begin with the same 64 bits."""
 
 
 class TcpInfo(Struct, frozen=True):
@@ -103,11 +101,11 @@ def remote_address(descriptor: int) -> str:
 
 
 def source(descriptor: int) -> str:
-    """The remote IPv4 address or IPv6 /64, for per-host limits. Empty if the connection is closed."""
+    """The remote IPv4 address or IPv6 /64, as one host may use all of it. Empty if the connection is closed."""
     with suppress(OSError), _wrap_descriptor(descriptor) as connection:
         address = _ip_of(connection.getpeername())
         if isinstance(address, IPv6Address):
-            return f"{IPv6Address(int(address) >> _SUBNET_BITS << _SUBNET_BITS)}/{_SUBNET_BITS}"
+            return str(IPv6Network((int(address), 64), strict=False))
         return str(address or "")
     return ""
 

@@ -11,7 +11,7 @@ from collections.abc import Collection, Sequence
 from contextlib import closing
 
 from smeg.edges.firewalls.firewall_chains import listings_of_dropping_chains
-from smeg.edges.netlink.requests import DUMP, HEADER_BYTES, Netlink, attributes, text_attribute
+from smeg.edges.netlink.requests import DUMP, HEADER_BYTES, NETLINK_NETFILTER, Netlink, attributes, text_attribute
 from smeg.edges.wireguard.errors import translate_errors
 from smeg.errors import LocalError, Problem
 from smeg.host.dropped_packets import DropMonitor
@@ -23,8 +23,7 @@ from smeg.schedule import Schedule
 
 BUSY_POLL_SECONDS, IDLE_POLL_SECONDS = 2.5, 10.0
 _NO_INTERNET_PROBLEM = EXIT_NO_INTERNET.problem("the users of this exit node get no answer from the internet")
-# From linux/netlink.h and linux/netfilter/nf_tables.h.
-_NETLINK_NETFILTER = 12
+# From linux/netfilter/nf_tables.h.
 _FAMILY_INET = bytes([1, 0, 0, 0])
 _NFT_MSG_GETOBJ = 10 << 8 | 19
 _NFTA_OBJ_TABLE, _NFTA_OBJ_NAME, _NFTA_OBJ_DATA = 1, 2, 4
@@ -99,7 +98,7 @@ class CounterCheck:
 
 def _list_counters() -> list[bytes]:
     """The attributes of each counter. Raises `LocalError`."""
-    with translate_errors("read the nftables counters", "the kernel"), closing(Netlink(_NETLINK_NETFILTER)) as kernel:
+    with translate_errors("read the nftables counters", "the kernel"), closing(Netlink(NETLINK_NETFILTER)) as kernel:
         messages = kernel.request(_NFT_MSG_GETOBJ, DUMP, _FAMILY_INET + text_attribute(_NFTA_OBJ_TABLE, TABLE))
     return [bytes(message[HEADER_BYTES + len(_FAMILY_INET) :]) for message in messages]
 

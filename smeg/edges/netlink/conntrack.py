@@ -5,12 +5,11 @@ from __future__ import annotations
 from contextlib import closing
 from ipaddress import IPv6Address, ip_address
 
-from smeg.edges.netlink.requests import GET, HEADER_BYTES, Netlink, attribute, attributes, nested
+from smeg.edges.netlink.requests import GET, HEADER_BYTES, NETLINK_NETFILTER, Netlink, attribute, attributes, nested
 from smeg.edges.system.sockets import family_of
 from smeg.model.host_setup.kernel_routing import Address
 
 # From linux/netlink.h and linux/netfilter/nfnetlink_conntrack.h.
-_NETLINK_NETFILTER = 12
 _IPCTNL_MSG_CT_GET = 1 << 8 | 1
 _NLM_F_ACK = 4
 _CTA_TUPLE_ORIG, _CTA_TUPLE_REPLY = 1, 2
@@ -31,7 +30,7 @@ def original_destination(protocol: int, local: tuple[Address, int], client: tupl
     ]
     header = bytes([family_of(str(local[0])), 0, 0, 0])
     reply_tuple = nested(_CTA_TUPLE_REPLY, [nested(_CTA_TUPLE_IP, addresses), nested(_CTA_TUPLE_PROTO, transport)])
-    with closing(Netlink(_NETLINK_NETFILTER)) as kernel:
+    with closing(Netlink(NETLINK_NETFILTER)) as kernel:
         # The kernel flags this response as multipart, and only the acknowledgement terminates it.
         (response,) = kernel.request(_IPCTNL_MSG_CT_GET, GET | _NLM_F_ACK, header + reply_tuple)
     value = response[HEADER_BYTES + len(header) :]

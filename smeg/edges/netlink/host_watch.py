@@ -10,6 +10,7 @@ import struct
 from collections.abc import Sequence
 from contextlib import suppress
 
+from smeg.edges.netlink.requests import GET, NETLINK_NETFILTER
 from smeg.edges.system.sockets import (
     JUMP_IF_EQUAL,
     LOAD_BYTE,
@@ -22,9 +23,7 @@ from smeg.edges.system.sockets import (
 )
 from smeg.model.host_setup.kernel_routing import PROTOCOL
 
-# From linux/netlink.h and linux/rtnetlink.h.
-_NETLINK_NETFILTER = 12
-_NLM_F_REQUEST = 1
+# From linux/rtnetlink.h.
 _RTM_DELLINK = 17
 _RTM_NEWADDR, _RTM_DELADDR = 20, 21
 _RTM_NEWROUTE, _RTM_DELROUTE = 24, 25
@@ -91,7 +90,7 @@ class HostWatch(_NetlinkWatch):
         )
         super().__init__(
             _subscribe(socket.NETLINK_ROUTE, _ROUTE_GROUPS, routes),
-            _subscribe(_NETLINK_NETFILTER, _NFTABLES_GROUP, _bpf_for_types(_NFT_MSG_NEWGEN)),
+            _subscribe(NETLINK_NETFILTER, _NFTABLES_GROUP, _bpf_for_types(_NFT_MSG_NEWGEN)),
         )
 
 
@@ -127,9 +126,9 @@ class Ipv4RouteWatch(_NetlinkWatch):
 
 def nftables_generation() -> int:
     """The generation id of the nftables ruleset; 0 if it cannot be read."""
-    with suppress(OSError, struct.error), socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, _NETLINK_NETFILTER) as sock:
+    with suppress(OSError, struct.error), socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, NETLINK_NETFILTER) as sock:
         sock.settimeout(1.0)
-        sock.sendto(struct.pack("=IHHIIBBH", 20, _NFT_MSG_GETGEN, _NLM_F_REQUEST, 1, 0, 0, 0, 0), (0, 0))
+        sock.sendto(struct.pack("=IHHIIBBH", 20, _NFT_MSG_GETGEN, GET, 1, 0, 0, 0, 0), (0, 0))
         response = sock.recv(4096)
         if struct.unpack_from("=H", response, _TYPE_OFFSET) == (_NFT_MSG_NEWGEN,):
             # The generation comes after the netlink header, the netfilter header and the header of the attribute.

@@ -14,6 +14,7 @@ import time
 from collections.abc import Iterable, Iterator
 from contextlib import closing
 
+NETLINK_NETFILTER = 12
 CHANGE = 0x005
 """NLM_F_REQUEST | NLM_F_ACK."""
 CREATE = CHANGE | 0x600

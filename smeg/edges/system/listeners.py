@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from smeg.edges.system.daemon_user import User
+from smeg.edges.system.sockets import closed_on_error
 
 _CREDENTIALS = struct.Struct("iII")
 
@@ -26,12 +27,9 @@ def listener_of(connection: socket.socket) -> Listener:
 def connect_to(path: Path | str, timeout: float = 1.0) -> socket.socket:
     """Raises `OSError`."""
     connection = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
-    try:
+    with closed_on_error(connection):
         connection.settimeout(timeout)
         connection.connect(str(path))
-    except OSError:
-        connection.close()
-        raise
     return connection
 
 

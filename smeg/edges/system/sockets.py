@@ -45,10 +45,10 @@ def parse_address(host: str) -> IPv4Address | IPv6Address | None:
     return (address.ipv4_mapped if isinstance(address, IPv6Address) else None) or address
 
 
-def underlay_socket(family: socket.AddressFamily, kind: int) -> socket.socket:
+def underlay_socket(family: socket.AddressFamily, kind: int, protocol: int = 0) -> socket.socket:
     """A socket whose packets bypass all meshes, because they have the same firewall mark as WireGuard's own. Without
     the privilege to set a mark, it is an ordinary socket."""
-    sock = socket.socket(family, kind)
+    sock = socket.socket(family, kind, protocol)
     with suppress(PermissionError):
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_MARK, DIRECT_MARK)
     return sock

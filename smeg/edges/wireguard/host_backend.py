@@ -6,12 +6,12 @@ from abc import ABC, abstractmethod
 from collections.abc import Iterable, Mapping
 from contextlib import ExitStack, closing
 from ipaddress import IPv6Network
-from pathlib import Path
 
 from msgspec import Struct
 
 from smeg.documents.keys import x25519_public
 from smeg.edges.netlink.host_watch import HostWatch
+from smeg.edges.system.daemon_user import CAPABILITIES, own_capabilities
 from smeg.edges.wireguard.allowed_ips import AllowedIps
 from smeg.edges.wireguard.errors import check_mtu, check_name, interface_gone, interface_taken, no_permission
 from smeg.edges.wireguard.routes import Routes, prefixes_by_table
@@ -32,8 +32,6 @@ from smeg.model.tunnels.interface import (
     Table,
 )
 from smeg.replacing import replace
-
-_CAP_NET_ADMIN = 12
 
 
 class OpenInterface(Struct):
@@ -73,7 +71,8 @@ class HostBackend(ABC):
         """Create or adopt the interface. After a failure, it is removed."""
         check_name(spec.name)
         check_mtu(spec.name, spec.mtu)
-        _check_permission(spec.name)
+        if "NET_ADMIN" not in own_capabilities(CAPABILITIES):
+            raise no_permission(f"this process is not allowed to create the interface {spec.name}")
         self.close()
         try:
             ip = self._cleanup.enter_context(closing(RouteSocket()))
@@ -198,11 +197,3 @@ def check_key(spec: InterfaceSpec, public_key: bytes) -> None:
     """Raises `LocalError` with code `interface-taken` if an existing interface has another key than `spec`."""
     if public_key not in (b"", x25519_public(spec.private_key)):
         raise interface_taken(spec.name, "it has another WireGuard key")
-
-
-def _check_permission(name: str) -> None:
-    """Raises `LocalError` with code `no-permission` if this process may not change interfaces (capabilities(7))."""
-    for line in Path("/proc/self/status").read_text().splitlines():
-        field, _, value = line.partition(":")
-        if field == "CapEff" and not int(value, 16) >> _CAP_NET_ADMIN & 1:
-            raise no_permission(f"this process is not allowed to create the interface {name}")

@@ -19,14 +19,14 @@ from ipaddress import IPv4Address, IPv6Address, ip_address
 
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.system.interfaces import MESH_PREFIX, is_internal
-from smeg.edges.system.sockets import IP_PKTINFO, JUMP_IF_EQUAL, attach_filter, closed_on_error
+from smeg.edges.system.sockets import IP_PKTINFO, JUMP_IF_EQUAL, attach_filter, closed_on_error, underlay_socket
 from smeg.edges.underlay.addresses import source_address
 from smeg.edges.underlay.short_cache import cached_for_a_second
 from smeg.edges.wireguard.background_offload import BackgroundOffload
 from smeg.edges.wireguard.relay_offload import RelayOffload
 from smeg.edges.wireguard.rtnetlink import RouteSocket
 from smeg.errors import LocalError
-from smeg.model.tunnels.interface import DIRECT_MARK, INITIATION_BYTES
+from smeg.model.tunnels.interface import INITIATION_BYTES
 from smeg.paths.evidence.path_probes import MAGIC
 from smeg.public_addresses import is_public
 from smeg.relaying.local_addresses import DEFAULT_SOURCE, LocalAddresses
@@ -80,15 +80,12 @@ class WireGuardPort:
         return tuple(each.fileno() for each in self._sockets.values())
 
     def _open(self, family: socket.AddressFamily) -> socket.socket:
-        raw = socket.socket(family, socket.SOCK_RAW | socket.SOCK_NONBLOCK, socket.IPPROTO_UDP)
+        raw = underlay_socket(family, socket.SOCK_RAW | socket.SOCK_NONBLOCK, socket.IPPROTO_UDP)
         with closed_on_error(raw):
             if family == socket.AF_INET6:
                 raw.setsockopt(_SOL_RAW, _IPV6_CHECKSUM, _CHECKSUM_OFFSET)
                 raw.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_RECVPKTINFO, 1)
             raw.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, _BUFFER_BYTES)
-            # The same firewall mark as on WireGuard's own packets keeps them out of tunnels.
-            with suppress(PermissionError):
-                raw.setsockopt(socket.SOL_SOCKET, socket.SO_MARK, DIRECT_MARK)
             _attach_filter(raw, self._port, ())
         return raw
 

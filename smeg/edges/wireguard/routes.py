@@ -21,7 +21,7 @@ from threading import Lock
 
 from smeg.edges.system.interfaces import outside_ipv6
 from smeg.edges.wireguard.rtnetlink import Link, RouteSocket, check_ipv6
-from smeg.errors import LocalError
+from smeg.errors import suppress_codes
 from smeg.model.host_setup.kernel_routing import (
     MAIN_TABLE,
     METRIC,
@@ -99,7 +99,8 @@ class Routes:
         with _move_lock:
             misplaced, table = self._find_misplaced(self._ip.routes())
             for route in misplaced:
-                self._copy_to_table(route, table)
+                with suppress_codes("device-gone"):  # The interface, perhaps another mesh's, may just have gone.
+                    self._ip.add_route(replace(route, table=table), f"interface {route.index}")
             for route in misplaced:
                 self._ip.remove_route(route)
 
@@ -117,14 +118,6 @@ class Routes:
         for route in self._ip.routes():
             if route.table == UNMARKED_TABLE and is_part_of_default(_prefix(route)):
                 self._ip.remove_route(route)
-
-    def _copy_to_table(self, route: KernelRoute, table: int) -> None:
-        """Copy a route into another table, ignoring that its interface, perhaps another mesh's, may just have gone."""
-        try:
-            self._ip.add_route(replace(route, table=table), f"interface {route.index}")
-        except LocalError as error:
-            if error.problem.code != "device-gone":
-                raise
 
 
 def prefixes_by_table(index: int, routes: Sequence[KernelRoute]) -> dict[Table, tuple[IPv6Network, ...]]:

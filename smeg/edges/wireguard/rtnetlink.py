@@ -8,7 +8,6 @@ from __future__ import annotations
 import errno
 import os
 from ipaddress import IPv4Interface, IPv6Interface, ip_address
-from pathlib import Path
 from socket import NETLINK_ROUTE
 
 from msgspec import Struct
@@ -20,6 +19,7 @@ from pyroute2.netlink.rtnl.ifinfmsg import IFF_UP, ifinfmsg
 from pyroute2.netlink.rtnl.rtmsg import rtmsg
 
 from smeg.edges.netlink.requests import APPEND, CHANGE, CREATE, DUMP, GET, HEADER_BYTES, Netlink
+from smeg.edges.system.sysctls import ipv6_state
 from smeg.edges.wireguard import route_messages as codec
 from smeg.edges.wireguard.errors import GONE_ERRNOS, interface_gone, ipv6_disabled, translate_errors
 from smeg.edges.wireguard.route_messages import FAMILIES, message
@@ -216,10 +216,5 @@ class RouteSocket:
 
 def check_ipv6(name: str) -> None:
     """Raises `LocalError` with code `ipv6-disabled`."""
-    path = Path("/proc/sys/net/ipv6/conf", name, "disable_ipv6")
-    try:
-        disabled = path.read_text().strip() != "0"
-    except FileNotFoundError:
-        disabled = not Path("/proc/sys/net/ipv6").exists()
-    if disabled:
+    if ipv6_state(name) != "on":
         raise ipv6_disabled(name)

@@ -18,11 +18,8 @@ from smeg.model.storage.manifest import Manifest
 
 @dataclass(frozen=True, slots=True)
 class StoredMesh:
-    """One mesh of this node.
-
-    The keys are in files of mode 0600, beside the description in `mesh.json`. The documents are in the database. So if
-    the database is lost, no key and no membership is lost.
-    """
+    """The keys are in files of mode 0600, beside the description in `mesh.json`. The documents are in the database. So
+    if the database is lost, no key and no membership is lost."""
 
     id: str
     name: str
