@@ -144,6 +144,7 @@ def test_commands_keep_their_exit_statuses_and_fields(upgraded: Mapping[str, Nod
 
     def new_key_has_preshared_key() -> bool:
         own, seen = (upgraded[name].members("home")["four"] for name in ("four", "one"))
+        upgraded["one"].wait_until_it_pings(own["address"])  # Only a tunnel that carries traffic gets a key.
         return seen["address"] == own["address"] and "preshared_key_age" in seen
 
     network.until("one and four agree on a preshared key again", new_key_has_preshared_key)
