@@ -118,7 +118,8 @@ class WireGuardDeviceActor(Actor):
         out = self._on_hook_finished(finished, now) if finished is not None else []
         if self._has_begun_removal:
             return out
-        if self._controller.poll_reopen_due(schedule):
+        # Polling consumes the timer, so wait for a `postUp` that has outlived its interface.
+        if not self._hooks.is_running and self._controller.poll_reopen_due(schedule):
             out += self._bring_up(now)
         was_open = self._interface.is_open
         out += self._controller.act(schedule)
@@ -130,8 +131,7 @@ class WireGuardDeviceActor(Actor):
         return out
 
     def _bring_up(self, now: float) -> list[Message]:
-        if not self._hooks.is_running:
-            self._hooks.try_start(Hook.PRE_UP, now)
+        self._hooks.try_start(Hook.PRE_UP, now)
         return [] if self._hooks.is_running else self._controller.open(now)
 
     def _on_hook_finished(self, hook: Hook, now: float) -> list[Message]:

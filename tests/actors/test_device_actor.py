@@ -9,9 +9,11 @@ from __future__ import annotations
 
 from ipaddress import IPv6Network
 from itertools import pairwise
+from types import SimpleNamespace
 
 import pytest
 
+from actors import wireguard_device
 from smeg import messages as m
 from smeg.documents.certificates import Role as NodeRole
 from smeg.documents.keys import x25519_public
@@ -20,6 +22,7 @@ from smeg.edges.wireguard.dry_run import DryRunBackend
 from smeg.interface.controller import CHECK_INTERVAL, KEEP_ADOPTED, LONGEST_PAUSE, PAUSE_PER_MEMBER
 from smeg.interface.interface import RETRY_AFTER, TEMPORARY_KEEPALIVE
 from smeg.interface.operations import difference
+from smeg.model.host_setup.hooks import Command, Hook, Hooks
 from smeg.model.membership.members import Members
 from smeg.model.tunnels.interface import (
     AddRoute,
@@ -33,12 +36,14 @@ from smeg.model.tunnels.interface import (
 )
 from smeg.replacing import replace
 from tests.actors.device_bench import (
+    CONFIGURED,
     FEW,
     HERE,
     HOME,
     MANY,
     NAMED,
     OTHER,
+    PLAIN,
     SETTLED,
     THERE,
     Bench,
@@ -292,3 +297,21 @@ def test_an_interface_that_needs_no_change_is_still_reported() -> None:
     bench.on_message(m.RoutesChanged(HOME.id, ()))
     bench.run(SETTLED)
     assert [found.plan for found in bench.received if isinstance(found, m.InterfaceApplied)] == [bench.device.read()]
+
+
+def test_an_interface_that_disappears_during_a_slow_post_up_is_created_again(monkeypatch: pytest.MonkeyPatch) -> None:
+    started: list[Hook] = []
+
+    def start_hook(hooks: Hooks, hook: Hook, interface: str, addresses: object, now: float) -> SimpleNamespace:
+        started.append(hook)
+        return SimpleNamespace(hook=hook, problem=None, poll=lambda at: at > now + 2 * RETRY_AFTER, close=lambda: None)
+
+    monkeypatch.setattr(wireguard_device, "start_hook", start_hook)
+    hooks = Hooks({Hook.POST_UP: (Command(("/bin/true",)),)})
+    bench = Bench(2, settings=replace(PLAIN, configured=replace(CONFIGURED, hooks=hooks)), runs=1.0)
+    bench.device.close()
+    bench.move_members(THERE)
+    bench.run(SETTLED)
+    assert bench.failures == ["device-gone"]
+    assert started == [Hook.POST_UP, Hook.POST_UP]
+    assert bench.endpoints() == {THERE}
