@@ -50,7 +50,7 @@ class Result(NamedTuple):
     commit: str
     passed: bool
     seconds: float
-    summary: str
+    last_line: str
 
 
 def summarise(output: str) -> str:
@@ -107,7 +107,7 @@ def row(suite: Suite, result: Result | None) -> str:
     command = f"make {' '.join(suite.make_arguments)}"
     if result is None:
         return f"{command:<29}not run on this code"
-    verdict, details = ("passed", result.summary) if result.passed else ("FAILED", f"see {RESULTS / suite.name}.log")
+    verdict, details = ("passed", result.last_line) if result.passed else ("FAILED", f"see {RESULTS / suite.name}.log")
     return f"{command:<29}{verdict}  {result.commit}  {result.seconds / 60:3.0f} min  {details}"
 
 
