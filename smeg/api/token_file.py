@@ -59,6 +59,6 @@ def _create(path: Path) -> Secret:
         message = f"cannot create the folder {path.parent}: {error.strerror}"
         raise LocalError("file-failed", message, "choose another file with --token-file") from None
     token = secrets.token_urlsafe(32)
-    with new_file(path, PRIVATE) as write:
+    with new_file(path, PRIVATE, for_sudo_user=False) as write:
         write(f"{token}\n")
     return Secret(token.encode())

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import stat
 import subprocess
 from collections.abc import Iterator
@@ -43,6 +44,14 @@ def test_the_token_is_made_once_in_a_private_file_and_not_taken_from_an_open_one
     file.write_text("short\n")
     with pytest.raises(LocalError, match="32 to 512"):
         read_or_create_token(file)
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root can give a file away")
+def test_a_token_that_was_made_under_sudo_is_read_again(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("SUDO_UID", "1000")
+    file = tmp_path / "api.token"
+    assert read_or_create_token(file).reveal() == read_or_create_token(file).reveal()
+    assert file.stat().st_uid == 0
 
 
 @pytest.mark.slow

@@ -17,12 +17,12 @@ _MAX_BYTES = 1024 * 1024
 
 
 @contextmanager
-def new_file(path: Path, mode: int) -> Iterator[Callable[[str | bytes], None]]:
+def new_file(path: Path, mode: int, *, for_sudo_user: bool = True) -> Iterator[Callable[[str | bytes], None]]:
     """Create a file with this mode. An existing file is never overwritten, and a symbolic link is never followed.
 
     Yields a function that writes into it. If the block raises an exception, the file is removed.
 
-    A private file belongs to the user who ran `sudo`, if there is one, because it is meant to be copied elsewhere.
+    With `for_sudo_user`, a private file belongs to the user who ran `sudo`, if any, who can then copy it elsewhere.
 
     Raises `LocalError`: `file-exists`, `file-failed`."""
     try:
@@ -32,7 +32,7 @@ def new_file(path: Path, mode: int) -> Iterator[Callable[[str | bytes], None]]:
     except OSError as error:
         raise LocalError("file-failed", f"cannot create {path}: {error.strerror}", "choose another path") from error
 
-    if mode == PRIVATE and os.geteuid() == 0 and os.environ.get("SUDO_UID", "").isdecimal():
+    if for_sudo_user and mode == PRIVATE and os.geteuid() == 0 and os.environ.get("SUDO_UID", "").isdecimal():
         with suppress(OSError):
             os.fchown(descriptor, int(os.environ["SUDO_UID"]), -1)
 
