@@ -10,16 +10,13 @@ from __future__ import annotations
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
 
 from smeg import messages as m
-from smeg.config.keys import MAX_SHARDS
 from smeg.documents.addresses import overlay_prefix
 from smeg.documents.keys import NodeKey
 from smeg.model.addressing.ipv4 import ALL_IPV4, mapped
 from smeg.model.mesh_facts import MeshFacts
+from smeg.model.routes.load_balancing import is_part_of_default
 from smeg.model.settings.dns_records import DnsRecord, DnsRecords, SubnetHost
 from smeg.names.index import MeshNames
-
-_SHARD_BITS = MAX_SHARDS.bit_length() - 1
-"""Routes up to this prefix length are shards of the default route, which is split among exit nodes."""
 
 
 class NamedMesh:
@@ -128,7 +125,7 @@ class NamedMesh:
             shared = (each.prefix for each in self.routing.ipv4 if each.prefix != ALL_IPV4)
             as_ipv6_prefix = mapped(IPv4Network(address))
             return any(map(as_ipv6_prefix.subnet_of, shared))
-        prefixes = (each.prefix for each in self.routing.routes if each.prefix.prefixlen > _SHARD_BITS)
+        prefixes = (each.prefix for each in self.routing.routes if not is_part_of_default(each.prefix))
         return any(address in each for each in (overlay_prefix(self.id), *prefixes))
 
     def to_mapped_address(self, domain: DnsRecord, address: IPv4Address) -> IPv4Address:

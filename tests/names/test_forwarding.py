@@ -2,15 +2,21 @@
 
 from __future__ import annotations
 
+from ipaddress import IPv6Address, IPv6Network
+
 import dns.flags
 import dns.message
 import dns.rcode
 import dns.rrset
 import pytest
 
+from smeg import messages as m
+from smeg.documents.records import Route
 from smeg.model.settings.dns_records import DnsRecord, DnsServer, SplitDnsOptions
 from smeg.names.forwarding import ToUpstream
+from smeg.names.named_mesh import NamedMesh
 from smeg.names.query_routing import ThisHost, route_query
+from tests.helpers.builders import MadeMesh
 from tests.names.office import GATE, MOVED, NAS, WEB, zone_with
 
 QUERY = dns.message.make_query("nas.office.lan", "A")
@@ -64,3 +70,13 @@ def test_an_upstream_server_cannot_deny_that_a_given_name_exists() -> None:
     answer.set_rcode(dns.rcode.NXDOMAIN)
     passed_on = (ToUpstream(QUERY, has_record).rewrite_answer(answer.to_wire()) for has_record in (True, False))
     assert [dns.message.from_wire(each).rcode() for each in passed_on] == [dns.rcode.NOERROR, dns.rcode.NXDOMAIN]
+
+
+@pytest.mark.parametrize(
+    ("prefix", "counts"),
+    [("::/0", False), ("2000::/4", False), ("2000::/9", False), ("2000::/11", False), ("2001:db8::/32", True)],
+)
+def test_a_shard_of_the_default_route_does_not_count_as_a_route_of_the_mesh(prefix: str, counts: bool) -> None:
+    mesh = NamedMesh(MadeMesh("home").id)
+    mesh.routing = m.RoutesChanged(mesh.id, (Route(IPv6Network(prefix), GATE.key),))
+    assert mesh.has_route_to(IPv6Address("2001:db8::1")) == counts
