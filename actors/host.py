@@ -3,7 +3,7 @@ routing, forwarding, and accept rules in foreign firewalls.
 
 1. `HostMeshes` collects the settings, and the routes that the routing table has chosen.
 2. `plan_host` gives each of the host's networks its role (the `Layout`), and computes the desired state, which
-   `HostReconciler` applies. This is repeated when an input changes, after netlink events, and periodically.
+   `HostReconciler` applies, after `AclTables` has loaded the access rules. Changes and a timer repeat this.
 3. `Outcome` evaluates the result: the problems for `status`, and which subnets and exit to advertise (`offers`).
    `PendingCommands` then answers the commands that wait for it.
 4. Foreign routes and firewalls can still break the setup. So `RouteCheck` asks the kernel where sample packets would
@@ -26,7 +26,7 @@ from smeg.edges.firewalls.direct_access import DirectAccessCheck
 from smeg.edges.host_setup.counter_check import CounterCheck
 from smeg.edges.host_setup.reconciler import HostReconciler, is_kill_switch_saved
 from smeg.edges.host_setup.route_check import RouteChanges, RouteCheck
-from smeg.edges.host_setup.tables import fallback_filtering
+from smeg.edges.host_setup.tables import AclTables
 from smeg.edges.netlink.host_watch import HostWatch
 from smeg.edges.system.interfaces import mesh_interfaces
 from smeg.errors import Problem
@@ -40,46 +40,12 @@ from smeg.host.plan import plan_host
 from smeg.host.replies import ROUTE_TIMEOUT, PendingCommands
 from smeg.host.rule_conflicts import RulePreemption
 from smeg.model.host_setup.host_plan import HostFacts, HostPlan, HostSettings
-from smeg.model.settings.enforced_rules import FallbackPolicy
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 
 STARTUP_SECONDS = 10.0
 """Seconds after the start in which the meshes and their exit nodes may still be unknown."""
 _NO_INTERNET_REASON = "its users get no answer from the internet"
-
-
-class _AclTables:
-    """Keeps one nftables table for each mesh's access rules (ACL). The Rules actor compiles its content, `filter`."""
-
-    def __init__(self, reconciler: HostReconciler) -> None:
-        self._reconciler = reconciler
-        self.wanted: dict[str, m.FilterWanted] = {}
-        self.changed_meshes: set[str] = set()
-        self._interfaces_without_table: set[str] = set()
-
-    def has_owned_table(self) -> bool:
-        """Whether any ACL has a copy with `flags owner`, which other processes cannot flush."""
-        return any(each.filter is not None and each.filter.has_owned_copy for each in self.wanted.values())
-
-    def load(self, check_all: bool) -> Iterator[Message]:
-        """Load the tables that have changed. `check_all`: also restore the others if the kernel's differ."""
-        meshes = self.wanted.keys() if check_all else self.changed_meshes
-        for wanted in [self.wanted[mesh] for mesh in meshes if mesh in self.wanted]:
-            error = self._reconciler.tables.ensure_rules(wanted.interface, wanted.filter, wanted.former_interface)
-            yield m.InterfaceFirewalled(wanted.mesh, wanted.interface)
-            if wanted.filter is not None:
-                fallback = fallback_filtering(wanted.interface) if error else FallbackPolicy.OPEN
-                yield m.FilterLoaded(wanted.mesh, wanted.number, wanted.version, error, fallback)
-        self.changed_meshes.clear()
-
-    def remove_unused(self, gone_interfaces: set[str]) -> None:
-        unused = gone_interfaces - {each.interface for each in self.wanted.values()}
-        self._interfaces_without_table &= unused
-        for interface in unused - self._interfaces_without_table:
-            error = self._reconciler.tables.remove_rules(interface)
-            if not error:
-                self._interfaces_without_table.add(interface)
 
 
 class HostActor(Actor):
@@ -93,9 +59,10 @@ class HostActor(Actor):
         self._route_changes = RouteChanges()
         self._route_check = RouteCheck()
         self._tunnel_packets: TunnelPackets = {}
+        """Sample WireGuard packets to peers. The routes to their endpoints are watched, to detect routing loops."""
         self._descriptors: tuple[int, ...] = ()
         self._reconciler = HostReconciler(state_dir, self._log_sysctl)
-        self._acls = _AclTables(self._reconciler)
+        self._acls = AclTables(self._reconciler.tables)
         self._counters = CounterCheck()
         self._direct_access = DirectAccessCheck()
         self._preemption = {4: RulePreemption(), 6: RulePreemption()}
@@ -124,11 +91,8 @@ class HostActor(Actor):
             case m.InterfaceReady() | m.ForwardingNeeded():
                 # The interface may be a new one, or have got its addresses.
                 self._times.check_by(now)
-            case m.FilterWanted(mesh):
-                self._acls.wanted[mesh] = message
-                self._acls.changed_meshes.add(mesh)
-            case m.MeshStopped(mesh):
-                self._acls.wanted.pop(mesh, None)
+            case m.FilterWanted() | m.MeshStopped():
+                self._acls.update(message)
             case m.SleptOrMoved():
                 self._counters.reset()
         had_kill_switch = self._meshes.has_kill_switch
@@ -151,11 +115,7 @@ class HostActor(Actor):
             interval = interval_after(outcome, self._acls.has_owned_table())
             self._times.record_check(schedule.now, self.runtime.now(), interval)
         if self._outcome is not None:
-            self._route_check.act(self._outcome.layout, self._tunnel_packets, schedule)
-            if (reconcile_at := self._route_check.needs_layout_at) is not None:
-                self._times.check_after_pause(reconcile_at)
-            schedule.wake_at(self._times.next_at)
-            self._counters.act(schedule)
+            self._verify_setup(self._outcome.layout, schedule)
         self._update_watched_descriptors(schedule)
         yield from self._state_messages()
         self._update_problems(schedule)
@@ -169,7 +129,7 @@ class HostActor(Actor):
     def release(self) -> None:
         """Undo the host's setup, unless a mesh interface still exists and so still receives packets."""
         if not self._is_released and not mesh_interfaces() & self._meshes.interfaces:
-            self._acls.wanted.clear()
+            self._acls.forget_all()
             self._meshes.settings = replace(self._meshes.settings, answers_containers=False)
             for problem in self._reconcile().exit_problems():
                 self.runtime.log("warning", "the host's settings were not fully restored", problem=str(problem))
@@ -179,6 +139,13 @@ class HostActor(Actor):
         self._host_watch.close()
         self._route_changes.close()
         self._reconciler.close()
+
+    def _verify_setup(self, layout: Layout, schedule: Schedule) -> None:
+        self._route_check.act(layout, self._tunnel_packets, schedule)
+        if (reconcile_at := self._route_check.needs_layout_at) is not None:
+            self._times.check_after_pause(reconcile_at)
+        schedule.wake_at(self._times.next_at)
+        self._counters.act(schedule)
 
     def _update_watched_descriptors(self, schedule: Schedule) -> None:
         descriptors = (*self._host_watch.descriptors, *self._route_changes.descriptors(schedule))

@@ -15,7 +15,7 @@ from collections.abc import Iterable
 
 from actors.gossip.catch_ups import FlushBarriers
 from actors.gossip.heartbeats import UdpHeartbeats
-from actors.gossip.link_status import LinkStatus
+from actors.gossip.link_monitor import LinkMonitor
 from actors.gossip.outbox import Outbox
 from actors.gossip.own_addresses import OwnAddresses
 from actors.gossip.peer_search import PeerSearch
@@ -64,7 +64,7 @@ class GossipActor(Actor):
         self._fast_keepalive = limits.keepalive == UNDIALLABLE_LIMITS.keepalive
         self._random = runtime.random(self.name)
         self._address_book = AddressBook()
-        self._links = LinkStatus(self._address_book, self._random)
+        self._links = LinkMonitor(self._address_book, self._random)
         self._resolver = Resolver()
         self._search = PeerSearch(self._own, self._address_book, self._resolver)
         self._outbox: Outbox | None = None
@@ -286,7 +286,8 @@ class GossipActor(Actor):
         out: list[Message] = []
         self._barriers.after_send(connections=self.transport.fair_queue_round(), now=now)
         batch = self.transport.receive(now)
-        self._links.has_traffic |= bool(batch.messages)
+        if batch.messages:
+            self._links.note_traffic()
         for inbound in batch.messages:
             try:
                 out += self._route(inbound, now)

@@ -150,7 +150,7 @@ class Node(Actor):
                 return self._meshes.started(message)
             case m.MeshStopped(mesh, problem):
                 self._configured_join.on_mesh_ended(mesh, problem)
-                self._meshes.stop(mesh, problem, now)
+                self._meshes.end_membership(mesh, problem, now)
             case m.MeshForgotten(mesh, keys_folder):
                 return self._mesh_deleted(mesh, keys_folder)
             case _ if self._shutdown is None:

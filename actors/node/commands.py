@@ -47,6 +47,7 @@ class CommandContext(Struct, frozen=True):
     meshes: Meshes
     reloading: ReloadHandler
     configured_join: ConfiguredJoin
+    """Joins a mesh automatically, with the token in `tokenFile` or `SMEG_TOKEN`."""
     devices: DeviceSupport
     defer: Callable[[m.Request], None]
 

@@ -138,7 +138,7 @@ class ActorFactory:
             interval=self.config.heart_beat_interval,
             suspect_after=self.config.suspect_after,
             restart_grace=self.config.restart_grace,
-            fast=self.environment.fast_detection,
+            fast=self.environment.fast_detection,  # Whether members send each other heartbeats.
             hide_after=self.config.hide_after,
         )
         dead_for = {prefix: self._runtime.wall() - since for prefix, since in stored.dead_since}

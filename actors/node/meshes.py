@@ -36,6 +36,7 @@ from smeg.replacing import replace
 from smeg.schedule import Schedule
 
 _NO_INTERFACE, _NO_PORT = "", 0
+_NO_RECEIVERS = ActorRegistry(0, {})
 MAX_MESHES = 64
 PORTS_TRIED = 16
 LOAD_RETRY_SECONDS = 5.0
@@ -158,7 +159,7 @@ class Meshes(dict[str, MeshEntry]):
         if entry.phase is not MeshPhase.RUNNING:
             return []
         if not entry.is_on_disk:
-            self.stop(mesh, problem, now)
+            self.end_membership(mesh, problem, now)
             return []
         return self._restart(entry, self._supervisor.restart_time(slot) or now, now)
 
@@ -206,7 +207,7 @@ class Meshes(dict[str, MeshEntry]):
                 self._supervisor.stop(entry.slots, entry.deadline)
                 out += [entry.announcement(), *entry.answer_requests(None, reason)]
             else:
-                self.stop(mesh, reason, now)
+                self.end_membership(mesh, reason, now)
         return out
 
     def resume(self) -> None:
@@ -215,8 +216,8 @@ class Meshes(dict[str, MeshEntry]):
             if entry.advance(MeshEvent.RESUME):
                 self.start(entry)
 
-    def stop(self, mesh: str, problem: Problem | None, now: float) -> None:
-        """End the membership for good: the mesh is deleted from disk. `problem` is None if the node has left it."""
+    def end_membership(self, mesh: str, problem: Problem | None, now: float) -> None:
+        """Stop the mesh for good, and delete it from disk. `problem` is None if the node has left it."""
         entry = self.get(mesh)
         # A pause also emits `MeshStopped` without a problem, which must not be taken for leaving.
         if entry is None or (problem is None and entry.is_paused) or entry.is_ending:
@@ -261,8 +262,7 @@ class Meshes(dict[str, MeshEntry]):
         if supervisor.have_ended([slot]) and not supervisor.was_released(slot) and not entry.started_cleanup_actor:
             entry.started_cleanup_actor = True
             self._start_interface_actor(entry)
-            # With an empty registry, its messages reach nobody.
-            supervisor.tell(slot, ActorRegistry(0, {}))
+            supervisor.tell(slot, _NO_RECEIVERS)
         supervisor.release([slot])
         supervisor.stop([slot], deadline)
 

@@ -21,6 +21,7 @@ from actors.runtimes.runtime import Runtime
 from smeg import messages as m
 from smeg.argument_limits import LONGEST_PAUSE
 from smeg.commands.catalogue import find
+from smeg.commands.exits import EXIT_USE
 from smeg.commands.names import ChangedDomain
 from smeg.commands.node import Reloaded
 from smeg.config.accepted_domains import after_accepting, after_declining
@@ -45,7 +46,7 @@ _NOT_SET_UP = Problem(
 
 
 class ReloadHandler:
-    """Each change of the settings in force goes through `_apply`. A host in the test simulator cannot change."""
+    """Turns each kind of change into a new configuration for `_apply`. Simulated hosts never change."""
 
     def __init__(
         self, runtime: Runtime, factory: ActorFactory, supervisor: Supervisor, problems: NodeProblems, meshes: Meshes
@@ -60,7 +61,7 @@ class ReloadHandler:
 
     def reload(self, request_id: int | None, now: float) -> list[Message]:
         """`request_id` is None after SIGHUP, when nobody waits for an answer."""
-        self._problems.clear("reload-failed")
+        self._problems.clear(RELOAD_FAILED.code)
         try:
             change = compare(self._factory.config, self._read())
             environment = self._environment_for(change)
@@ -76,9 +77,9 @@ class ReloadHandler:
         if self._factory.environment.is_simulated:
             raise LocalError("no-exits", "this daemon offers nothing to members")
         config = self._factory.config
-        handler = OVERRIDE_HANDLERS[find(request.command, request.arguments)]
-        overridden, result = handler(config, request.arguments, self._runtime.wall())
-        if request.arguments.get("use") is True:  # This command starts using an exit node.
+        command = find(request.command, request.arguments)
+        overridden, result = OVERRIDE_HANDLERS[command](config, request.arguments, self._runtime.wall())
+        if command is EXIT_USE and request.arguments["use"]:
             self._factory.environment.check_exit_use()
         change = compare(config, overridden)
         environment = self._environment_for(change)
@@ -153,7 +154,7 @@ class ReloadHandler:
         if config.exit.turned_off not in ("", config.exit_use):
             override = replace(config.exit, turned_off=config.exit_use if config.is_exit_turned_off else "")
             self._try_to_save(override)
-            # The settings in force stay the same.
+            # The settings in force stay the same, so `_apply` would have nothing to tell the actors.
             self._factory.environment = replace(self._factory.environment, config=replace(config, exit=override))
 
     def _try_to_save(self, override: ExitOverride) -> None:

@@ -11,11 +11,19 @@ from __future__ import annotations
 from collections import deque
 
 from actors.runtimes.inbox_gossip import GOSSIP_TYPES, WaitingGossip
-from actors.runtimes.runtime import MAX_INBOX_MESSAGES, NEVER_DROPPED
-from actors.runtimes.wiring import STATES, StateKey, state_key
+from actors.runtimes.wiring import STATES, ActorRegistry, StateKey, state_key
+from smeg import messages as m
 from smeg.core import Message
-from smeg.messages import FactsChanged, MembersChanged
 from smeg.replacing import replace
+
+MAX_INBOX_MESSAGES = 20_000
+"""Further messages are dropped and counted, except states and `NEVER_DROPPED`. `inbox_gossip.py` limits gossip."""
+_ACTOR_EVENTS = (ActorRegistry, m.Readable, m.Tick, m.Release, m.Stop, m.Shutdown, m.ActorFailed, m.ActorStopped)
+_MESH_EVENTS = (m.MeshAnnounced, m.MeshStopped, m.MeshRekeyed, m.SleptOrMoved)
+_CONFIG_CHANGES = (m.Reconfigured, m.SelfConfigured, m.InterfaceConfigured, m.HostConfigured, m.ListenAt)
+_REQUESTS_AND_REPLIES = (m.Publish, m.Published, m.CaughtUp, m.Reply)
+NEVER_DROPPED = _ACTOR_EVENTS + _MESH_EVENTS + _CONFIG_CHANGES + _REQUESTS_AND_REPLIES
+"""These would not be sent again."""
 
 
 class WaitingMessages:
@@ -74,6 +82,6 @@ class WaitingMessages:
 
 def _coalesce(older: Message, newer: Message) -> Message:
     """The state that replaces `older`. The lists of departed members (`gone`) are deltas, so they are merged."""
-    if isinstance(newer, MembersChanged | FactsChanged) and older.gone:
+    if isinstance(newer, m.MembersChanged | m.FactsChanged) and older.gone:
         return replace(newer, gone=tuple(dict((*older.gone, *newer.gone)).items()))
     return newer

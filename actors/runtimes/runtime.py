@@ -10,19 +10,6 @@ from random import Random
 from typing import Protocol
 
 from actors.runtimes.address import Address, Addressable
-from actors.runtimes.wiring import ActorRegistry
-from smeg import messages as m
-
-MAX_INBOX_MESSAGES = 20_000
-"""Further messages for an actor are dropped and counted. Exempt are `NEVER_DROPPED`, and complete snapshots of some
-state, where a newer one replaces a waiting one. Gossip has a separate limit: see `inbox_gossip.py`."""
-NEVER_DROPPED = (
-    *(ActorRegistry, m.Readable, m.Tick, m.Release, m.Stop, m.Shutdown, m.ActorFailed, m.ActorStopped),
-    *(m.MeshAnnounced, m.MeshStopped, m.MeshRekeyed, m.SleptOrMoved),
-    *(m.Reconfigured, m.SelfConfigured, m.InterfaceConfigured, m.HostConfigured, m.ListenAt),
-    *(m.Publish, m.Published, m.CaughtUp, m.Reply),
-)
-"""Lifecycle events, configuration changes and replies. They are rare, and would not be sent again."""
 
 
 class Runtime(Protocol):

@@ -33,7 +33,8 @@ NO_NAMES = DnsNames({})
 
 
 def refresh_dns_names(views: Collection[MeshView], suffix: str, services: NameServices) -> DnsNames:
-    """Find the meshes whose zones resolve on this host, and update their `name_index`. `suffix` is `dnsZone`."""
+    """Find the meshes whose zones resolve on this host, and update their `name_index`. `suffix` is `dnsZone`.
+    `services` has the reports of the actors that serve names: by DNS, and in the hosts file."""
     names = [view.name for view in views]
     # A zone name that two meshes share resolves to neither.
     zones = {f"{view.name}.{suffix}": view for view in views if names.count(view.name) == 1}
@@ -47,7 +48,7 @@ def refresh_dns_names(views: Collection[MeshView], suffix: str, services: NameSe
 
 
 def _resolves_on_this_host(zone: str, services: NameServices) -> bool:
-    """Whether a test lookup has succeeded for any service. The closest domain that encloses the zone decides."""
+    """Whether a test lookup has succeeded by DNS or in the hosts file. The closest enclosing domain decides."""
     results = (report.checks for report in services.values() if report is not None and report.checks)
     return any(by_domain.get(closest(zone, by_domain) or "") is CheckResult.FOUND for by_domain in results)
 

@@ -9,8 +9,7 @@ from smeg.cli.network.kill_switch import remove_kill_switch_as_owner
 from smeg.cli.program import show_done, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.edges.system.service import api_service
-from smeg.errors import LocalError
-from smeg.steps.configuring import default_config, load_config
+from smeg.steps.configuring import config_or_defaults
 
 
 @click.command()
@@ -18,17 +17,12 @@ from smeg.steps.configuring import default_config, load_config
 def remove(settings: CliSettings) -> None:
     """Stop smeg-node and smeg-api, and do not start them at boot.
 
-    The configuration, keys and meshes are kept.
+    The kill switch is removed. The configuration, keys and meshes are kept.
     """
     require_root("stop this machine's smeg-node")
     if api := api_service():
         api.remove()
     removed = node_service().remove()
-    try:
-        folder = load_config(None).state_dir
-    except LocalError:
-        # An invalid configuration must not prevent the removal.
-        folder = default_config().state_dir
-    remove_kill_switch_as_owner(folder)
+    remove_kill_switch_as_owner(config_or_defaults().state_dir)
     message = "stopped smeg-node" if removed else "the service was not installed"
     show_done(settings, {"removed": removed, "changed": removed}, message)

@@ -6,9 +6,8 @@ from random import Random
 
 import pytest
 
-from actors.runtimes.inbox import WaitingMessages
+from actors.runtimes.inbox import MAX_INBOX_MESSAGES, WaitingMessages
 from actors.runtimes.inbox_gossip import MAX_BYTES
-from actors.runtimes.runtime import MAX_INBOX_MESSAGES
 from actors.runtimes.wiring import STATES, StateKey, state_key
 from smeg import messages as m
 from smeg.core import Message

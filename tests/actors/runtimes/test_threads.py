@@ -11,7 +11,7 @@ from functools import partial
 import pytest
 
 from actors.runtimes.address import ActorKind, Address
-from actors.runtimes.runtime import MAX_INBOX_MESSAGES
+from actors.runtimes.inbox import MAX_INBOX_MESSAGES
 from actors.runtimes.threads import MAX_INLINE_MESSAGES, ThreadedRuntime
 from actors.runtimes.wiring import ActorRegistry
 from smeg import messages as m

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from actors.runtimes.address import ActorKind
-from actors.runtimes.runtime import MAX_INBOX_MESSAGES
+from actors.runtimes.inbox import MAX_INBOX_MESSAGES
 from actors.runtimes.virtual import VirtualRuntime, describe
 from actors.runtimes.wiring import ActorRegistry
 from scenarios.simulated.simulation import World

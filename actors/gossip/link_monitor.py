@@ -1,6 +1,6 @@
 """Turns the Gossip actor's connection events into reports on failed links, RTTs and reached hosts.
 
-It also redials the monitored members, starting at their endpoint `first`. A `curve` is a node's CurveZMQ public key.
+The failure detector needs fresh results, so lost links are redialled. A `curve` is a node's CurveZMQ public key.
 """
 
 from collections.abc import Iterator
@@ -29,13 +29,14 @@ OUTCOMES = {
 """The result of the TCP connect in a failed attempt. For any other reason, the endpoint was not tried."""
 
 
-class LinkStatus:
+class LinkMonitor:
+    """Measures the connections to members: whether they can be established, at which host, and with which RTT."""
+
     def __init__(self, address_book: AddressBook, random: Random) -> None:
         self._address_book = address_book
         self.monitored = MonitoredLinks(address_book, random)
         self.rtts = MemberRtts(address_book)
-        self.has_traffic = False
-        """Set by the actor when a message arrives. The kernel measures no RTT on idle connections."""
+        self._has_traffic = False
         self._measure_at = 0.0
         self._reached_hosts: dict[str, frozenset[str]] = {}
 
@@ -44,6 +45,7 @@ class LinkStatus:
         self._reached_hosts.pop(mesh, None)
 
     def redial(self, outbox: Outbox, schedule: Schedule) -> None:
+        """Dial the monitored members whose retry is due. `first` is the endpoint to try before the others."""
         for due in self.monitored.take_due(schedule):
             if outbox.transport.reaches(due.curve):
                 self.monitored.reached(due.curve)
@@ -52,9 +54,13 @@ class LinkStatus:
             dialled = outbox.transport.redial(due.curve, endpoints, due.first, schedule.now)
             self.monitored.set_dialled_endpoints(due.curve, dialled)
 
+    def note_traffic(self) -> None:
+        """Allow the next RTT sample. The kernel measures no RTT on idle connections."""
+        self._has_traffic = True
+
     def sample_rtts(self, transport: Transport, now: float) -> None:
-        if self.has_traffic and now >= self._measure_at:
-            self.has_traffic, self._measure_at = False, now + MEASURE_EVERY
+        if self._has_traffic and now >= self._measure_at:
+            self._has_traffic, self._measure_at = False, now + MEASURE_EVERY
             for curve, rtt in transport.rtts().items():
                 self.rtts.record(curve, rtt)
 
