@@ -29,6 +29,10 @@ def test_builds_are_ordered_by_their_version_and_then_by_their_commit() -> None:
     assert build("1.9.0", 0).order < build("1.9.0", 20260102000000).order < build("1.10.0", 20260101000000).order
 
 
+def test_a_release_is_newer_than_its_release_candidate() -> None:
+    assert build("1.5.9", 0).order < build("1.6.0rc1", 20260101000000).order < build("1.6.0", 20260102000000).order
+
+
 def test_a_manifest_may_have_more_keys_but_not_fewer() -> None:
     manifest = build("1.4.0", 20260101000000)
     assert Manifest.parse(f"{manifest.text()}later=a=b\n") == manifest

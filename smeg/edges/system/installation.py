@@ -64,8 +64,8 @@ class Manifest:
 
     @property
     def order(self) -> tuple[tuple[int, ...], int]:
-        """A sort key: newer builds are greater."""
-        return tuple(int(number) for number in re.findall(r"\d{1,18}", self.version)), self.commit_time
+        """A sort key: newer builds are greater. A suffix such as `rc1` is ignored, so the commit time decides."""
+        return tuple(int(number) for number in re.findall(r"\d{1,18}", self.version)[:3]), self.commit_time
 
     @property
     def full_version(self) -> str:
