@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from ipaddress import IPv4Network
+from ipaddress import IPv4Network, IPv6Network
 
 import pytest
 
@@ -10,17 +10,20 @@ from smeg import messages as m
 from smeg.answers.shared.path_history import ABSENT_SECONDS
 from smeg.answers.status.offline_members import RESUME_GRACE_SECONDS
 from smeg.answers.status_cache import StatusCache
+from smeg.documents.addresses import overlay_prefix
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.profile import NodeProfile, Service
 from smeg.documents.records import OwnRecord
 from smeg.model.devices import device_list
 from smeg.model.routes import shares
+from smeg.model.routes.advertised_routes import AdvertisedRoute, Advertisement, Hop
 from smeg.model.routes.route_policy import RoutePolicy
 from smeg.problems.host import NO_DEFAULT_ROUTE
+from smeg.routing.advertisement_labels import annex_bodies
 from tests.helpers.builders import MadeMesh, NodeStore, annex_of, grant
 from tests.helpers.mesh_facts import facts_changed
 
-HOME = MadeMesh("home")
+HOME, WORK = MadeMesh("home"), MadeMesh("work")
 NODES = {
     name: HOME.founder(name, serial, grant(prefixes=("::ffff:192.168.0.0/112",)))
     for serial, name in enumerate(("server", "nas", "alice", "bob"), 1)
@@ -80,6 +83,20 @@ def test_the_note_says_what_a_member_is_needed_for_and_advises_no_eviction(purpo
     assert "evict" not in note["hint"]
     (note,) = said(board, down=["nas"])
     assert note["hint"] == "start smeg-node on nas with `smeg-cli up`"
+
+
+@pytest.mark.parametrize(
+    ("prefix", "crossed", "purpose"),
+    [(overlay_prefix(WORK.id), WORK.id, "routes to other meshes"), (IPv6Network("fd07::/64"), "", "shared subnets")],
+)
+def test_a_bridge_is_told_from_a_member_that_shares_a_subnet(prefix, crossed, purpose) -> None:
+    board, nas = household("alice"), NODES["nas"]
+    advertisement = Advertisement(prefix, (AdvertisedRoute((Hop(crossed, nas.key, 0, 0),)),))
+    ((label, body),) = annex_bodies(HOME.id, {prefix: advertisement}, {}, nas.identity).items()
+    annexes = {nas.key: {label: annex_of(nas.annex(label, body=body))}}
+    board.update(facts_changed(HOME.id, board.meshes[HOME.id].table, annexes))
+    (note,) = said(board, pruned=["nas"])
+    assert note["message"] == f"no answer from nas in home, which is needed for {purpose}"
 
 
 def test_a_member_with_services_is_missed() -> None:

@@ -22,7 +22,7 @@ from smeg.errors import Problem
 from smeg.model.devices.device_list import published_devices
 from smeg.model.routes.load_balancing import DEFAULT
 from smeg.problems.tunnels import MEMBERS_OFFLINE
-from smeg.routing.advertisement_labels import advertised
+from smeg.routing.advertisement_labels import advertised, originated_networks
 
 RESUME_GRACE_SECONDS = 5.0
 """After a suspend or a network change, this node needs this long to learn which members have returned."""
@@ -112,10 +112,13 @@ def _provided_functions(view: MeshView, member: Member) -> Iterator[str]:
     """A member's functions, in words. It announces most in annexes, the signed documents beside its record."""
     annexes = view.facts.annexes.get(member.key, {})
     prefixes = advertised(annexes).keys()
+    subnets = originated_networks(member.key, annexes)
     if DEFAULT in prefixes:
         yield "an exit node"
-    if prefixes - {DEFAULT} or member.key in view.facts.shares:
+    if subnets or member.key in view.facts.shares:
         yield "shared subnets"
+    if prefixes - {DEFAULT, *subnets}:
+        yield "routes to other meshes"
     if published_devices(annexes):
         yield "devices"
     if member.record.profile.services:
