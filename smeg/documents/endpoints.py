@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable
 from dataclasses import dataclass
 from functools import lru_cache
 from ipaddress import IPv4Address, IPv6Address, ip_address, ip_network
@@ -78,3 +79,14 @@ def _address(host: str) -> IPv4Address | IPv6Address | None:
         return ip_address(host)
     except ValueError:
         return None
+
+
+def on_local_networks(endpoints: Iterable[Endpoint], own: Iterable[Endpoint]) -> list[Endpoint]:
+    """The endpoints that seem to be in the same LAN as one of the `own` endpoints."""
+    local = {_network_prefix(endpoint.host) for endpoint in own}
+    return [endpoint for endpoint in endpoints if _network_prefix(endpoint.host) in local]
+
+
+def _network_prefix(host: str) -> str:
+    """The /24 or /48 of an address, as text. This is only a heuristic for being in the same LAN."""
+    return IPv6Address(host).packed[:6].hex(":") if ":" in host else ".".join(host.split(".")[:3])

@@ -15,7 +15,6 @@ from smeg.documents.records import Route
 from smeg.model.addressing import ipv4
 from smeg.model.routes.load_balancing import OVERLAY_BITS
 from smeg.model.tunnels.interface import InterfaceState, Table, WgPeer
-from smeg.paths.evidence.traffic import ipv4_routes, member_routes
 from smeg.paths.view import View
 
 
@@ -33,7 +32,7 @@ def ipv4_route_mtus(
     if not path_mtus:
         return ()
     members = (Route(view.ipv4_addresses[key], key) for key in path_mtus if key in view.ipv4_addresses)
-    routes = (route for route in (*members, *ipv4_routes(view), *devices) if route.via in path_mtus)
+    routes = (route for route in (*members, *view.ipv4_routes(), *devices) if route.via in path_mtus)
     mtus = {ipv4.unmapped(route.prefix): path_mtus[route.via] for route in routes}
     return tuple(sorted((network, mtu) for network, mtu in mtus.items() if isinstance(network, IPv4Network)))
 
@@ -49,7 +48,7 @@ def ipv6_route_mtus(
     mesh_tables = (Table.MAIN, Table.OWN) if overlay in state.own_routes else (Table.MAIN,)
     mtus = {
         (table, route.prefix): path_mtus[route.via]
-        for route in (*member_routes(view, path_mtus), *view.routes, *view.own_routes, *devices)
+        for route in (*view.member_routes(path_mtus), *view.routes, *view.own_routes, *devices)
         if route.via in path_mtus and route.prefix.subnet_of(overlay)
         for table in mesh_tables
     }

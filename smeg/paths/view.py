@@ -5,12 +5,13 @@ A member's *default path* follows from the hash `rings` of the peers. Two ends m
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from functools import cached_property
 from ipaddress import IPv6Network
 
 from msgspec import Struct, field
 
+from smeg.documents.addresses import host_prefix, overlay_address
 from smeg.documents.certificates import Role
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
@@ -59,6 +60,20 @@ class View(Struct, frozen=True, dict=True):
     def awaits_dial_from(self, member: Member | None) -> bool:
         """Whether that member is behind NAT, so that only it can start or repair its tunnel with this node."""
         return member is not None and self.own in self.members and self.members[self.own].awaits_dial_from(member)
+
+    def member_routes(self, keys: Iterable[NodeKey]) -> Iterator[Route]:
+        """The routes to the IPv6 addresses of these members, including the address of a key that was rotated."""
+        for member in filter(None, map(self.members.get, keys)):
+            yield Route(host_prefix(member.address), member.key)
+            if member.key in self.rekeyed and (former := member.certified.former):
+                yield Route(host_prefix(overlay_address(self.mesh, former.wireguard)), member.key)
+
+    def ipv4_routes(self) -> Iterator[Route]:
+        """The routes to IPv4 subnets and devices, as IPv4-mapped IPv6 prefixes."""
+        yield from self.ipv4
+        if self.device_ipv4:
+            to_devices = (route for route in self.routes if route.prefix in self.device_ipv4)
+            yield from (Route(self.device_ipv4[route.prefix], route.via) for route in to_devices)
 
     @cached_property
     def agreed_hops(self) -> Mapping[NodeKey, NodeKey]:

@@ -13,13 +13,15 @@ from operator import or_
 from msgspec import Struct
 
 from smeg.rules.access import Access, Bitmap, ResolvedRule, indexes
-from smeg.rules.entities import Entity, format_names, with_named_networks
+from smeg.rules.entities import Entity
+from smeg.rules.ownership import with_named_networks
 from smeg.rules.parser import ALL
 from smeg.rules.services import EVERYTHING, Services, format_services, union, without
 from smeg.rules.signed_rules import NO_RULES, SignedRules, with_parts_of_mapped_subnets
 
 MAX_STEPS = 500_000
 """The budget of comparisons between entity groups and rules. Beyond it, the changes are listed rule by rule."""
+MAX_SHOWN = 4
 _RuleKey = tuple[Bitmap, Bitmap, Services]
 """The sources, the destinations and the services of a rule."""
 _Difference = tuple[Bitmap, Services, Services]
@@ -149,3 +151,11 @@ def _describer(access: Access) -> Callable[[Bitmap, Bitmap], str]:
         return names.get(bitmap) or format_names((access.entities[index] for index in indexes(bitmap)), "and")
 
     return describe
+
+
+def format_names(entities: Iterable[Entity], conjunction: str) -> str:
+    """The first few names, and how many more there are. There must be at least one."""
+    names = sorted({entity.name.removesuffix("/128" if ":" in entity.name else "/32") for entity in entities})
+    more = len(names) - MAX_SHOWN
+    *first, last = names if more <= 1 else [*names[:MAX_SHOWN], f"{more} others"]
+    return f"{', '.join(first)} {conjunction} {last}" if first else last

@@ -8,7 +8,7 @@ are the host numbers of the members' IPv4 addresses, after conflicts are resolve
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable
 from enum import Enum
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_network
 
@@ -22,17 +22,14 @@ from smeg.model.membership.annex_table import Annexes, authors
 from smeg.model.membership.name_resolution import MIN_ID_PREFIX, Candidate, NameResolver
 from smeg.model.mesh_facts import MeshFacts
 from smeg.model.routes.load_balancing import DEFAULT
-from smeg.model.routes.shares import member_and_device_networks
 from smeg.model.settings.tags import tags_of_device
 from smeg.model.tracked_map import TrackedMap, changed_keys
 from smeg.replacing import replace
 from smeg.routing.advertisement_labels import advertised, is_for_routes, originated_networks
-from smeg.rules.network_index import NetworkIndex
 
 Network = IPv4Network | IPv6Network
 ID_LENGTH = 13
 """Characters of a node's id by which signed rules name it: 65 bits."""
-MAX_SHOWN = 4
 
 
 class Kind(Enum):
@@ -201,91 +198,12 @@ def _networks(facts: MeshFacts, advertisers: Annexes) -> Iterable[Entity]:
     for node, annexes in advertisers.items():
         for network in originated_networks(node, annexes):
             routers.setdefault(("", (network,)), set()).add(node)
-    for (site, networks), nodes in sorted(routers.items(), key=str):
+    for (site, networks), nodes in sorted(routers.items(), key=str):  # IPv4 and IPv6 networks cannot be compared.
         name = str(networks[0])
         entity = Entity(Kind.NETWORK, id=name, name=name, networks=networks, via=frozenset(nodes), site=site)
         if isinstance(prefix := networks[0], IPv4Network):
             entity = replace(entity, both_ways=(site, prefix) in both_ways, is_shadowed=first_site[prefix] != site)
         yield entity
-
-
-def with_named_networks(entities: Iterable[Entity], named: Mapping[Network, str]) -> tuple[Entity, ...]:
-    """Add entities for the networks that rules name: parts of shared subnets, and networks outside the mesh. `named`
-    has the display name of each of the latter. Nothing is added twice."""
-    result = list(entities)
-    subnets = [entity for entity in result if entity.kind is Kind.NETWORK]
-    other_networks = {network for entity in result if entity.kind is not Kind.NETWORK for network in entity.networks}
-    # The index `i` lets the results of a lookup be sorted into the order of `subnets`.
-    by_any_prefix = NetworkIndex((each, (i, each)) for i, subnet in enumerate(subnets) for each in subnet.networks)
-    by_real_prefix = NetworkIndex((subnet.real_prefix, subnet) for subnet in subnets)
-    reserved = reserved_networks(result)
-    parts: dict[tuple[str, tuple[Network, ...]], Entity] = {}
-    for network, name in named.items():
-        if network in other_networks:
-            continue
-        supernets = [(subnets[i], prefix) for i, prefix in sorted(by_any_prefix.around(network))]
-        found = list(_parts(network, supernets, reserved))
-        for part in found:
-            parts.setdefault((part.site, part.networks), part)
-        if not found and not by_real_prefix.inside(network):
-            result.append(Entity(Kind.OUTSIDE, id=str(network), name=name, networks=(network,)))
-    existing = {(subnet.site, subnet.networks) for subnet in subnets}
-    return (*result, *(part for key, part in parts.items() if key not in existing))
-
-
-def _parts(
-    network: Network, supernets: Sequence[tuple[Entity, Network]], reserved: NetworkIndex[Network]
-) -> Iterator[Entity]:
-    """The parts of shared subnets that a network names. `supernets` has each subnet with its prefix that contains
-    `network`.
-
-    Addresses of the mesh and mapped addresses are not part of a wider subnet. Those of a narrower shared subnet are,
-    because routes fall back to the wider one while the router of the narrower one is down.
-    """
-    for subnet, whole in supernets:
-        narrower = [(other, prefix) for other, prefix in supernets if prefix.prefixlen > whole.prefixlen]
-        is_mesh_address = any(contains(each, network) for each in reserved_overlaps(whole, reserved))
-        is_mapped_address = any(prefix != other.real_prefix for other, prefix in narrower)
-        is_fallback = bool(narrower) and not subnet.mapped_prefixes
-        is_useless_fallback = is_fallback and any(other.via & subnet.via for other, _ in narrower)  # Same router.
-        if not (is_mesh_address or is_mapped_address or is_useless_fallback):
-            networks = _prefixes_of_part(subnet, network)
-            text, both_ways = str(networks[0]), subnet.both_ways and not is_fallback
-            yield replace(subnet, id=text, name=text, networks=networks, is_part=True, both_ways=both_ways)
-
-
-def reserved_networks(entities: Iterable[Entity]) -> NetworkIndex[Network]:
-    """The networks of the mesh, and the addresses of devices, which may lie outside them."""
-    hosts = {each.mesh_networks or each.networks for each in entities if each.kind in (Kind.MEMBER, Kind.DEVICE)}
-    return NetworkIndex((each, each) for networks in hosts for each in networks)
-
-
-def reserved_overlaps(shared: Network, reserved: NetworkIndex[Network]) -> list[Network]:
-    """The reserved networks that overlap a shared subnet, without the mesh's space for mapped subnets."""
-    around = (part for each in reserved.around(shared) for part in without_mapped_subnets(each))
-    return [*reserved.inside(shared), *around]
-
-
-def without_mapped_subnets(network: Network) -> tuple[Network, ...]:
-    """A mesh's network without its mapped subnets, whose hosts a rule for all members must not allow."""
-    if isinstance(network, IPv4Network) and network.prefixlen == ipv4.MESH_LENGTH:
-        return member_and_device_networks(network)
-    return (network,)
-
-
-def _prefixes_of_part(entity: Entity, part: Network) -> tuple[Network, ...]:
-    """A part of a subnet, under both its real and its mapped prefix."""
-    around = next(each for each in entity.networks if contains(each, part))
-    offset = int(part.network_address) - int(around.network_address)
-    return tuple(type(each)((int(each.network_address) + offset, part.prefixlen)) for each in entity.networks)
-
-
-def format_names(entities: Iterable[Entity], conjunction: str) -> str:
-    """The first few names, and how many more there are. There must be at least one."""
-    names = sorted({entity.name.removesuffix("/128" if ":" in entity.name else "/32") for entity in entities})
-    more = len(names) - MAX_SHOWN
-    *first, last = names if more <= 1 else [*names[:MAX_SHOWN], f"{more} others"]
-    return f"{', '.join(first)} {conjunction} {last}" if first else last
 
 
 def as_network(text: str) -> Network | None:

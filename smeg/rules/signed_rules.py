@@ -28,10 +28,11 @@ from smeg.model.settings.rules_value import MAX_UNPACKED, end_of_trial
 from smeg.public_addresses import has_public
 from smeg.replacing import replace
 from smeg.rules.access import Access, Names, indexes
-from smeg.rules.entities import Entity, Kind, Network, as_network, with_named_networks
+from smeg.rules.entities import Entity, Kind, Network, as_network
 from smeg.rules.hints import misleading_characters
 from smeg.rules.name_lookup import MAX_GUESSES, Diagnostics, NameLookup
 from smeg.rules.network_index import NetworkIndex
+from smeg.rules.ownership import with_named_networks
 from smeg.rules.parser import MAX_TEXT, VERSION, Rules, read
 from smeg.rules.rule_tests import run_tests
 from smeg.untrusted_json import parse_json

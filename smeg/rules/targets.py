@@ -15,7 +15,8 @@ from msgspec import Struct, field
 
 from smeg.documents.keys import NodeKey
 from smeg.rules.access import DNS, Access, Bitmap, group_by_service, indexes
-from smeg.rules.entities import Entity, Kind, Network, contains, without_mapped_subnets
+from smeg.rules.entities import Entity, Kind, Network, contains
+from smeg.rules.ownership import without_mapped_subnets
 from smeg.rules.services import Service, overlap
 
 Sources = frozenset[Network]

@@ -1,6 +1,6 @@
 """Gathers the facts for `smeg-cli doctor`: from the host, the daemon, and members that probe this host's ports.
 
-`smeg/answers/doctor/checks.py` turns them into findings for `run_checks`. The other functions give advice to `up`.
+`smeg/answers/doctor/checks.py` turns them into findings. `run_checks` runs all checks, and `up` runs two singly.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from typing import TypedDict
 from smeg.answers.doctor.checks import check_host
 from smeg.answers.doctor.findings import DaemonFacts, Facts, Finding, MeshPortTest, State
 from smeg.answers.doctor.lan_only_meshes import lan_only_warning
-from smeg.answers.doctor.port_check import HOW_TO_PERSIST, commands_to_open, own_ports, ports_found_closed
+from smeg.answers.doctor.port_check import commands_to_open, own_ports, ports_found_closed
 from smeg.commands.declaration import Ask
 from smeg.commands.members import MEMBERS, MemberList, MemberRow
 from smeg.commands.meshes import TEST_PORTS
@@ -47,6 +47,21 @@ class Checkup(TypedDict):
     checks: list[CheckRow]
 
 
+def run_checks(ask: Ask, config_file: Path | None) -> Checkup:
+    """The results of all checks, and whether none of them found an error."""
+    results: list[Finding] = []
+    try:
+        config = load_config(config_file)
+    except LocalError as error:
+        config, results = default_config(), [Finding("config", State.WRONG, error.problem.message, error.problem.hint)]
+    facts = _gather_facts(ask, config)
+    facts = replace(facts, tests=_run_port_tests(ask, facts.daemon))
+    results += check_host(_with_firewalls(facts, config), config)
+    healthy = not any(finding.state is State.WRONG for finding in results)
+    checks = [CheckRow(check=f.topic, state=f.state.value, message=f.message, hint=f.hint) for f in results]
+    return {"healthy": healthy, "checks": checks}
+
+
 def commands_to_open_ports(ask: Ask, invitation_port: int = 0) -> list[str]:
     """The commands that open the active firewall for other members, judged by its rules alone, because there may be no
     member yet to probe it. `invitation_port` is the TCP port that serves an invitation code, or 0."""
@@ -61,29 +76,6 @@ def lan_only_hint(ask: Ask, mesh: str, name: str, others_exist: bool) -> str:
     if others_exist and len(members) < 2:
         return ""
     return "; ".join(lan_only_warning(name, members, config_or_defaults()) or ())
-
-
-def firewall_of_commands(commands: list[str]) -> tuple[str, str]:
-    """The name of the firewall that these commands change, and advice on making the changes persistent."""
-    firewall_of = {"firewall-cmd": "firewalld", "nft": "nftables", "ip6tables": "iptables"}
-    programs = (command.partition(" ")[0].removesuffix("-legacy") for command in commands)
-    names = list(dict.fromkeys(firewall_of.get(program, program) for program in programs))
-    return " and ".join(names), "; ".join(HOW_TO_PERSIST[name] for name in names if name in HOW_TO_PERSIST)
-
-
-def run_checks(ask: Ask, config_file: Path | None) -> Checkup:
-    """The results of all checks, and whether none of them found an error."""
-    results: list[Finding] = []
-    try:
-        config = load_config(config_file)
-    except LocalError as error:
-        config, results = default_config(), [Finding("config", State.WRONG, error.problem.message, error.problem.hint)]
-    facts = _gather_facts(ask, config)
-    facts = replace(facts, tests=_run_port_tests(ask, facts.daemon))
-    results += check_host(_with_firewalls(facts, config), config)
-    healthy = not any(finding.state is State.WRONG for finding in results)
-    checks = [CheckRow(check=f.topic, state=f.state.value, message=f.message, hint=f.hint) for f in results]
-    return {"healthy": healthy, "checks": checks}
 
 
 def _gather_facts(ask: Ask, config: Config, invitation_port: int = 0) -> Facts:

@@ -6,8 +6,8 @@ import os
 
 import pytest
 
+from smeg.answers.doctor.port_check import firewall_of_commands
 from smeg.cli.sudo import with_sudo_in_text
-from smeg.steps.doctor import firewall_of_commands
 
 ROOT, USER = 0, 1000
 FIREWALL = "open it with `ufw allow 51800/tcp && ufw allow 51820/udp`"

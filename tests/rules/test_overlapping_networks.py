@@ -131,7 +131,7 @@ def listed_pairs(changes: Sequence[Change], gains: bool, entities: Sequence[Enti
 @pytest.mark.slow_variations
 @pytest.mark.parametrize("seed", [*range(3), *long_cases(*range(3, 60))])
 def test_the_preview_lists_what_changes_in_the_tables(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("smeg.rules.entities.MAX_SHOWN", 1000)
+    monkeypatch.setattr("smeg.rules.differences.MAX_SHOWN", 1000)
     random = Random(seed)
     entities = random_mesh(random)
     pool = [{**rule, "ports": ["22/tcp"]} for _ in range(8) for rule in random_rules(random, entities)]

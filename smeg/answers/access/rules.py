@@ -23,8 +23,8 @@ from smeg.membership.admins import is_founder
 from smeg.model.settings.enforced_rules import read_report
 from smeg.model.settings.merged_state import ChangeVersion
 from smeg.rules.access import Access, indexes
-from smeg.rules.differences import differences
-from smeg.rules.entities import Entity, Kind, format_names, known_entities
+from smeg.rules.differences import differences, format_names
+from smeg.rules.entities import Entity, Kind, known_entities
 from smeg.rules.lockout import Incoming, would_block
 from smeg.rules.name_lookup import Diagnostics
 from smeg.rules.older_members import FIXED_IN, wrongly_allowed

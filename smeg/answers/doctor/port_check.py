@@ -80,6 +80,14 @@ def commands_to_open(facts: Facts, config: Config) -> list[str]:
     return list(dict.fromkeys(command for each in blocking for port in ports for command in each.ports.get(port, ())))
 
 
+def firewall_of_commands(commands: list[str]) -> tuple[str, str]:
+    """The name of the firewall that these commands change, and advice on making the changes persistent."""
+    firewall_of = {"firewall-cmd": "firewalld", "nft": "nftables", "ip6tables": "iptables"}
+    programs = (command.partition(" ")[0].removesuffix("-legacy") for command in commands)
+    names = list(dict.fromkeys(firewall_of.get(program, program) for program in programs))
+    return " and ".join(names), "; ".join(HOW_TO_PERSIST[name] for name in names if name in HOW_TO_PERSIST)
+
+
 def _blocking_firewalls(facts: Facts) -> list[Firewall]:
     """The firewalls that drop by default. If no member responds, all firewalls are suspect."""
     return [firewall for firewall in facts.firewalls if firewall.drops_by_default or _no_member_responds(facts)]

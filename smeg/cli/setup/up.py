@@ -16,6 +16,7 @@ from typing import Any, Literal, NotRequired, cast
 
 import click
 
+from smeg.answers.doctor.port_check import firewall_of_commands
 from smeg.cli.daemon.config_update import update_config
 from smeg.cli.daemon.process import NO_AUTOSTART_HINT, check_may_start, daemon_answers, ensure_running, restart_daemon
 from smeg.cli.membership.join import read_invitation, report_other_tags
@@ -47,7 +48,7 @@ from smeg.errors import LocalError
 from smeg.problems.interfaces import no_ipv6_problem
 from smeg.public_addresses import is_public
 from smeg.steps.configuring import load_config
-from smeg.steps.doctor import commands_to_open_ports, firewall_of_commands, lan_only_hint
+from smeg.steps.doctor import commands_to_open_ports, lan_only_hint
 from smeg.steps.granting import hint_with_admins
 from smeg.steps.inviting import may_be_admin, new_code, private_address_note
 from smeg.steps.pings import MAX_PINGED, ping_all

@@ -12,13 +12,13 @@ from collections.abc import Set as AbstractSet
 from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.certificates import Role
-from smeg.documents.endpoints import Endpoint, is_private, may_be_public_ipv4
+from smeg.documents.endpoints import Endpoint, is_private, may_be_public_ipv4, on_local_networks
 from smeg.documents.keys import NodeKey
 from smeg.model.membership.members import Members
 from smeg.model.timeouts import TimeoutMargin
 from smeg.model.tunnels.interface import PeerStats
 from smeg.model.tunnels.path_state import LOCALHOST
-from smeg.paths.agreements.path_messages import on_local_networks
+from smeg.paths.agreements.path_messages import PathMessage
 from smeg.paths.evidence.endpoint_search import RETURN_GRACE
 from smeg.paths.evidence.path_mtu import MIN_MTU
 from smeg.paths.relays import ClientRelays, Relays
@@ -188,3 +188,9 @@ class PathContext(Reports):
             published += peer.record.wireguard
         own_ports = {endpoint.port for endpoint in self.own_endpoints}
         return any(may_be_public_ipv4(endpoint.host) and endpoint.port in own_ports for endpoint in published)
+
+
+def candidate_endpoints(message: PathMessage, own: tuple[Endpoint, ...]) -> tuple[Endpoint, ...]:
+    """The endpoints at which to probe the author of a message, best first: those in this node's LANs, those that
+    relays have observed, and the rest. `own` are this node's endpoints."""
+    return tuple(dict.fromkeys((*on_local_networks(message.endpoints, own), *message.observed, *message.endpoints)))

@@ -18,10 +18,10 @@ from smeg.core import Message
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.model.tunnels.path_state import AgreedPath, Agreement
-from smeg.paths.agreements.context import PathContext
+from smeg.paths.agreements.context import PathContext, candidate_endpoints
 from smeg.paths.agreements.message_router import MessageRouter
 from smeg.paths.agreements.negotiation import Event, State
-from smeg.paths.agreements.path_messages import Kind, PathMessage, candidate_endpoints
+from smeg.paths.agreements.path_messages import Kind, PathMessage
 from smeg.schedule import Schedule
 
 HIGHER_KEY_DELAY = 1.0

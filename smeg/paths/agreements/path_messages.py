@@ -1,4 +1,4 @@
-"""Encodes, signs and verifies the messages by which two members negotiate a path, and ranks the endpoints in them.
+"""Encodes, signs and verifies the messages by which two members negotiate a path.
 
 A message is signed by its author and addressed to one member. A member that forwards it may add the source of the
 author's WireGuard packets. So the addressee learns the public endpoint of an author behind NAT, as with STUN.
@@ -7,19 +7,16 @@ author's WireGuard packets. So the addressee learns the public endpoint of an au
 from __future__ import annotations
 
 import struct
-from collections.abc import Iterable
 from enum import Enum
-from ipaddress import IPv6Address
 
 from msgspec import Struct
 
-from smeg.documents.endpoints import Endpoint, parse_endpoint
+from smeg.documents.endpoints import MAX_ENDPOINTS, Endpoint, parse_endpoint
 from smeg.documents.keys import KEY_BYTES, SIGNATURE_BYTES, NodeKey, Secret, sign, verify
 from smeg.errors import RemoteError
 from smeg.replacing import replace
 from smeg.wire import PayloadKind, pack, unpack
 
-MAX_ENDPOINTS = 8
 MAX_HOPS = 3
 """A message is forwarded at most by the relays of its author and its addressee, and by a relay between these two."""
 _DOMAIN = b"smegmesh/1/path\0"
@@ -142,20 +139,3 @@ def _parse_endpoints(text: bytes) -> tuple[Endpoint, ...]:
     if len(words) > MAX_ENDPOINTS:
         raise RemoteError("malformed", f"the message names more than {MAX_ENDPOINTS} endpoints")
     return tuple(parse_endpoint(word) for word in words)
-
-
-def candidate_endpoints(message: PathMessage, own: tuple[Endpoint, ...]) -> tuple[Endpoint, ...]:
-    """The endpoints at which to probe the author of a message, best first: those in this node's LANs, those that
-    relays have observed, and the rest. `own` are this node's endpoints."""
-    return tuple(dict.fromkeys((*on_local_networks(message.endpoints, own), *message.observed, *message.endpoints)))
-
-
-def on_local_networks(endpoints: Iterable[Endpoint], own: Iterable[Endpoint]) -> list[Endpoint]:
-    """The endpoints that seem to be in a network of this node."""
-    local = {_network_prefix(endpoint.host) for endpoint in own}
-    return [endpoint for endpoint in endpoints if _network_prefix(endpoint.host) in local]
-
-
-def _network_prefix(host: str) -> str:
-    """The /24 or /48 of an address, as text. This is only a heuristic for being in the same LAN."""
-    return IPv6Address(host).packed[:6].hex(":") if ":" in host else ".".join(host.split(".")[:3])
