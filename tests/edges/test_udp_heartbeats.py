@@ -158,6 +158,19 @@ def test_the_endpoint_that_answers_is_used_whichever_it_is(pair: Pair) -> None:
     assert pair.heard()
 
 
+def test_the_last_batch_of_probes_stays_within_the_limit(pair: Pair) -> None:
+    (reachable,) = pair.endpoints
+    assert not pair.beat()
+    pair.endpoints = [Endpoint(HOST, free_port())]
+    for _ in range(MAX_ATTEMPTS - 1):
+        assert not pair.sender.send(RECEIVER, "home", BEAT, lambda: pair.endpoints, pair.now)
+    pair.endpoints = [reachable, reachable]
+    assert not pair.sender.send(RECEIVER, "home", BEAT, lambda: pair.endpoints, pair.now)
+    assert pair.heard()
+    assert pair.beat(), "the last probe is one that the receiver acknowledges"
+    assert pair.heard()
+
+
 def test_where_no_datagram_arrives_all_beats_go_by_the_connection(pair: Pair) -> None:
     pair.endpoints = [Endpoint(HOST, free_port())]
     sent = 0

@@ -225,7 +225,8 @@ class HeartbeatChannel:
         hashed_mesh = mesh_hash(mesh)
         if outbound.destination is None:
             if outbound.counter < MAX_ATTEMPTS:
-                self._probe(outbound, list(candidates())[:MAX_ENDPOINTS], [(hashed_mesh, beat)])
+                batch_size = min(MAX_ENDPOINTS, MAX_ATTEMPTS - outbound.counter)
+                self._probe(outbound, list(candidates())[:batch_size], [(hashed_mesh, beat)])
             return False
         was_piggybacked = outbound.was_piggybacked(hashed_mesh, beat, now)
         outbound.beats[hashed_mesh] = _Latest(beat, now)
