@@ -24,7 +24,7 @@ from smeg.edges.dns.short_names import Network
 from smeg.edges.netlink.host_routes import RoutedIpv4
 from smeg.errors import LocalError, Problem
 from smeg.model.settings.dns_records import DnsRecord
-from smeg.names.hosts_file import without_addresses_in, writable_addresses
+from smeg.names.hosts_file import writable_addresses, writable_entries
 from smeg.names.short_names import Assignment
 from smeg.names.zone import Zone
 from smeg.schedule import Schedule
@@ -153,7 +153,7 @@ class HostsActor(Actor):
         """One test name for each mesh. This node's own name is preferred, because a failed lookup may leak upstream."""
         zone, probes = self._zone, {}
         ids, apex = zone.mesh_ids_by_label(), ".".join(zone.apex)
-        for label, mesh_label, addresses in without_addresses_in(overlapping, zone.host_entries()):
+        for label, mesh_label, addresses in writable_entries(overlapping, zone.host_entries()):
             mesh, domain = zone.started[ids[mesh_label]], f"{mesh_label}.{apex}"
             if domain not in probes or str(addresses[0]) == mesh.own_address:
                 probes[domain] = Probe(mesh.networks, f"{label}.{domain}")
@@ -163,13 +163,13 @@ class HostsActor(Actor):
         """Report the conflicts of short names: those with foreign lines of the file, and those in `assignment`."""
         left_out = [name for label, name in assignment.assigned.items() if label not in self._file.short_names]
         found = {name.long: m.ShortNameClash(name.label, name.long, m.ShortNameOwner.HOSTS_FILE) for name in left_out}
-        clashes = [*found.values(), *(clash for clash in assignment.clashes if clash.long not in found)]
+        clashes = [*found.values(), *(clash for clash in assignment.clashes if clash.fqdn not in found)]
         return [*self._short_names.report(clashes), m.DomainsApplied(self.kind.value, self._zone.external.accepted)]
 
     def _write_names(self, assignment: Assignment, overlapping: list[Network], now: float) -> bool:
         zones, ids = self._zone.zones_by_network(), self._zone.mesh_ids_by_label()
         fqdns = [(name, writable_addresses(addresses, overlapping)) for name, addresses in self._zone.fqdn_entries()]
-        entries = without_addresses_in(overlapping, self._zone.host_entries())
+        entries = writable_entries(overlapping, self._zone.host_entries())
         owners = {(name.label, name.mesh) for name in assignment.assigned.values()}
         # The first entry with a host label gets it as its short name, so the owners come first.
         names = [(label, mesh, ips) for label, mesh, ips in entries if (label, ids[mesh]) in owners]

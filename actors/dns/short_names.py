@@ -60,7 +60,7 @@ class ShortNameManager:
         """The message for `status` and for the containers' DNS. Call this once the names resolve."""
         clashes = tuple(clashes)
         # In a clash, the label also means something else on this host. Its `owner` is the meaning that has won.
-        lost = {clash.long for clash in clashes if clash.owner is not m.ShortNameOwner.MEMBER}
+        lost = {clash.fqdn for clash in clashes if clash.owner is not m.ShortNameOwner.MEMBER}
         in_force = {label: name.mesh for label, name in self._assignment.assigned.items() if name.long not in lost}
         # A clash of this node's own name is harmless. Only the zone can tell which name that is just after a rename.
         meshes = self._zone.started.values()

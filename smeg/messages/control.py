@@ -80,7 +80,7 @@ class DnsRecordsApplied(Struct, frozen=True):
 
     source: str
     """The reporting actor: `hosts` or `dns`."""
-    given: frozenset[tuple[str, DnsRecord]]
+    records: frozenset[tuple[str, DnsRecord]]
     """Pairs of a mesh id and a record that the mesh's admins have defined."""
     undecided: frozenset[str]
     """The single-label records whose conflict check is still pending."""
@@ -103,8 +103,8 @@ class ShortNameClash(Struct, frozen=True):
     """A member's short name that also means something else on this host, or may do so."""
 
     label: str
-    long: str
-    """The member's FQDN, such as `web.home.smeg`, which always works."""
+    fqdn: str
+    """Such as `web.home.smeg`. It always leads to the member."""
     owner: ShortNameOwner
 
 

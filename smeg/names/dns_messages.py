@@ -177,7 +177,7 @@ class Responder:
     def _soa(self, apex: Name) -> dns.rrset.RRset:
         serial = self._zone.version & 0xFFFFFFFF
         # Nobody transfers the zone. So only the minimum matters: for how long negative answers may be cached.
-        server, contact = _name(self._zone.server), _name(CONTACT)
+        server, contact = _name(self._zone.nameserver_name), _name(CONTACT)
         soa = SOA(_IN, RdataType.SOA, server, contact, serial, refresh=3600, retry=600, expire=86400, minimum=TTL)
         return dns.rrset.from_rdata(_name(apex), TTL, soa)
 

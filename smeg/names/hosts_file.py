@@ -13,12 +13,13 @@ Releases 0.1 and 1.1 wrote their lines without `OWN_COMMENT`, between the commen
 
 from __future__ import annotations
 
-from collections.abc import Collection, Container, Iterable, Iterator, Mapping
+from collections.abc import Collection, Container, Iterable, Mapping
 from contextlib import suppress
 from io import BytesIO
-from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address
+from ipaddress import IPv4Address, IPv4Network, IPv6Address, ip_address
 
 from smeg.model.addressing.ipv4 import PRIVATE, is_private
+from smeg.prefixes import Network
 
 OWN_COMMENT = b"smeg-node"
 BEGIN = b"# Members of this machine's meshes, kept up to date by smeg-node. Do not change these lines."
@@ -27,13 +28,12 @@ _ADDRESS_PREFIXES = (b"fd", b"10.", b"172.", b"192.168.")
 """Every address in a mesh begins with one of these."""
 _RESERVED_NAMES = frozenset({"localhost", "ip6-localhost", "ip6-loopback", "broadcasthost"})
 Address = IPv4Address | IPv6Address
-Network = IPv4Network | IPv6Network
 HostEntry = tuple[str, str, tuple[Address, ...]]
 """A label, the label of its mesh, and its addresses."""
 FqdnEntry = tuple[str, tuple[Address, ...]]
 """An FQDN that has no single-label form, and its addresses."""
-WrittenLines = frozenset[tuple[bytes, bytes]]
-"""The address and the FQDN of each line that smeg-node has written."""
+OwnPairs = frozenset[tuple[bytes, bytes]]
+"""Pairs of an address and an FQDN that smeg-node has written."""
 MeshZones = Mapping[Network, tuple[str, ...]]
 """The networks of each mesh, and the zones of its names, such as `home.smeg`."""
 _ShortForms = dict[tuple[Address | None, bytes], set[bytes]]
@@ -48,7 +48,7 @@ def with_names(
     meshes: MeshZones | None = None,
     zone: str = "smeg",
     long_names: Iterable[FqdnEntry] = (),
-    written: WrittenLines = frozenset(),
+    written: OwnPairs = frozenset(),
 ) -> bytes:
     """The hosts file with lines for exactly these names of members. New lines are appended.
 
@@ -61,7 +61,11 @@ def with_names(
     foreign_parts = _foreign_parts(lines, meshes or {}, rewritten=written - own_pairs(file))
     foreign_names = (name.decode("latin-1") for line in foreign_parts for name in line.partition(b"#")[0].split()[1:])
     taken = {*_RESERVED_NAMES, hostname.partition(".")[0].lower(), *map(str.lower, foreign_names)}
-    wanted = list(_new_lines(names, taken, resolvable, zone))  # This adds the labels to `taken`.
+    wanted = []
+    for label, mesh, addresses in names:
+        short = "" if label in taken or label in resolvable else f" {label}"
+        taken.add(label)
+        wanted += [_line(address, f"{label}.{mesh}.{zone}{short}") for address in addresses]
     wanted += [_line(address, name) for name, addresses in long_names if name not in taken for address in addresses]
     return _merge(list(zip(lines, foreign_parts, strict=True)), wanted)
 
@@ -94,7 +98,8 @@ def short_names_in(file: bytes) -> frozenset[str]:
     return frozenset(short.decode("latin-1") for _address, _fqdn, short, _hash, _comment in marked)
 
 
-def own_pairs(file: bytes) -> WrittenLines:
+def own_pairs(file: bytes) -> OwnPairs:
+    """The address and the FQDN of each line that is marked as smeg-node's."""
     lines = (line.partition(b"#") for line in file.splitlines() if OWN_COMMENT in line)
     marked = (text.split() for text, _, comment in lines if comment.strip() == OWN_COMMENT)
     return frozenset((words[0], words[1]) for words in marked if _is_own_format(words))
@@ -109,25 +114,18 @@ def writable_addresses(addresses: Iterable[Address], clashing: Collection[Networ
     return tuple(each for each in addresses if may_be_written(each) and not any(each in net for net in clashing))
 
 
-def without_addresses_in(networks: Collection[Network], names: Iterable[HostEntry]) -> list[HostEntry]:
-    """The entries with only their private addresses outside `networks`, which clash with the host's own networks."""
+def writable_entries(networks: Collection[Network], names: Iterable[HostEntry]) -> list[HostEntry]:
+    """Keep the private addresses outside `networks`, which clash with the host's own. Drop entries left empty."""
     return [
         (label, mesh, kept) for label, mesh, addresses in names if (kept := writable_addresses(addresses, networks))
     ]
-
-
-def _new_lines(names: Iterable[HostEntry], taken: set[str], resolvable: Container[str], zone: str) -> Iterator[bytes]:
-    for label, mesh, addresses in names:
-        short = "" if label in taken or label in resolvable else f" {label}"
-        taken.add(label)
-        yield from (_line(address, f"{label}.{mesh}.{zone}{short}") for address in addresses)
 
 
 def _line(address: Address, names: str) -> bytes:
     return f"{address} {names} # ".encode() + OWN_COMMENT + b"\n"
 
 
-def _foreign_parts(lines: list[bytes], meshes: MeshZones, rewritten: WrittenLines) -> list[bytes]:
+def _foreign_parts(lines: list[bytes], meshes: MeshZones, rewritten: OwnPairs) -> list[bytes]:
     """The part of each line that other tools wrote: the whole line, some of its names, or nothing. `rewritten` are the
     lines of smeg-node that another tool has changed."""
     block = _legacy_block(lines)
@@ -157,7 +155,7 @@ def _short_forms(lines: Iterable[bytes], meshes: MeshZones) -> _ShortForms:
     return found
 
 
-def _foreign_part(line: bytes, in_block: bool, meshes: MeshZones, short: _ShortForms, rewritten: WrittenLines) -> bytes:
+def _foreign_part(line: bytes, in_block: bool, meshes: MeshZones, short: _ShortForms, rewritten: OwnPairs) -> bytes:
     """Drop a line that is marked as smeg-node's. From any other, drop only the names that smeg-node has written."""
     if not line.startswith(b"#") and not _may_have_mesh_address(line):
         return line

@@ -117,7 +117,7 @@ class Zone(ZoneMeshes):
     def _find_by_name(self, name: Name) -> LookupResult:
         match name:
             case ():
-                return LookupResult(self.apex, records={"NS": (Target(self.server),)})
+                return LookupResult(self.apex, records={"NS": (Target(self.nameserver_name),)})
             case ("ns",):
                 return LookupResult(self.apex, records=self._server_records)
             case (last,) if last == SHORT_LABEL:
@@ -211,7 +211,7 @@ class Zone(ZoneMeshes):
         if mesh is None:
             return None
         if len(name) == _PREFIX_LABELS:
-            return LookupResult(apex, records={"NS": (Target(self.server),)})
+            return LookupResult(apex, records={"NS": (Target(self.nameserver_name),)})
         if len(name) > _ADDRESS_LABELS or not all(len(label) == 1 and label in "0123456789abcdef" for label in name):
             return LookupResult(apex, exists=False)
         number = int("".join(reversed(name)), 16)
@@ -227,7 +227,7 @@ class Zone(ZoneMeshes):
         for mesh_id, network in self._routed_ipv4.items():
             if mesh_id in self.started and _reverse_ipv4_zone(network) == apex:
                 if name == apex:
-                    return LookupResult(apex, records={"NS": (Target(self.server),)})
+                    return LookupResult(apex, records={"NS": (Target(self.nameserver_name),)})
                 # A part of an address must not get NXDOMAIN, because there may be names below it (RFC 8020).
                 without_records = LookupResult(apex, exists=len(name) == len(apex) + 1)
                 return self._ipv4_ptr_record([self.started[mesh_id]], name, apex) or without_records

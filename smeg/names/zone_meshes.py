@@ -1,4 +1,4 @@
-"""Tracks the meshes of the DNS zone, and lists their names. The subclass in `zone.py` looks up the records."""
+"""Tracks the state of the DNS zone: its meshes, their names and networks. The subclass in `zone.py` answers queries."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ class ZoneMeshes:
         """Incremented when an answer changes. It is the SOA serial, and invalidates cached answers."""
 
     @property
-    def server(self) -> Name:
+    def nameserver_name(self) -> Name:
         return ("ns", *self.apex)
 
     def update(self, message: Message) -> None:
@@ -46,8 +46,8 @@ class ZoneMeshes:
         if self.external.update(message):
             self.version += 1
         match message:
-            case m.FactsChanged(mesh_id, members_and_settings):
-                changed = self._mesh(mesh_id).set_facts(members_and_settings)
+            case m.FactsChanged(mesh_id, facts):
+                changed = self._mesh(mesh_id).set_facts(facts)
             case m.RoutesChanged(mesh_id):
                 mesh = self._mesh(mesh_id)
                 changed = mesh.routing.shares != message.shares  # The subnets that this node shares.

@@ -15,7 +15,7 @@ from hypothesis import strategies as st
 
 from smeg.edges.dns.hosts_file import BUSY_TIMEOUT, HostsFile
 from smeg.errors import LocalError
-from smeg.names.hosts_file import BEGIN, END, HostEntry, with_names, without_addresses_in
+from smeg.names.hosts_file import BEGIN, END, HostEntry, with_names, writable_entries
 from tests.helpers.child_calls import call_on
 from tests.helpers.nodes import make_world
 from tests.names.failing_writes import write_problem
@@ -165,8 +165,8 @@ def test_a_short_name_is_nobody_elses() -> None:
 
 def test_addresses_of_a_mesh_that_lead_elsewhere_on_this_host_are_left_out() -> None:
     given: list[HostEntry] = [("web", "home", (ONE, FOUR))]
-    assert without_addresses_in([IPv4Network("10.98.0.0/16")], given) == [("web", "home", (ONE,))]
-    assert without_addresses_in([], given) == given
+    assert writable_entries([IPv4Network("10.98.0.0/16")], given) == [("web", "home", (ONE,))]
+    assert writable_entries([], given) == given
 
 
 def write(file: HostsFile, names: list[HostEntry], now: float = 0.0, force: bool = False) -> bool:

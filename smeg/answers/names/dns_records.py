@@ -166,7 +166,7 @@ class NamesReport:
         results = []
         for source, report in self._services.items():
             if source == "dns" or self._fits_hosts_file(record):
-                is_served = report is not None and (self._view.id, record) in report.given  # Its served records.
+                is_served = report is not None and (self._view.id, record) in report.records
                 domain = record.base if source == "dns" and record.is_external else self._zone
                 results.append(_domain_result(report, domain) if is_served else None)
         return _combine_results(results)

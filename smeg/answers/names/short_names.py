@@ -31,7 +31,7 @@ def clashes_of_others(decisions: ShortNamesDecided | None, own_name: str) -> lis
 
 
 def fqdn_only_names(clashes: Iterable[ShortNameClash]) -> list[str]:
-    return sorted(clash.long for clash in clashes if clash.owner is not ShortNameOwner.MEMBER)
+    return sorted(clash.fqdn for clash in clashes if clash.owner is not ShortNameOwner.MEMBER)
 
 
 def short_name_notes(decisions: ShortNamesDecided | None, own_name: str) -> list[Problem]:
@@ -59,7 +59,7 @@ def _clash_note(owner: ShortNameOwner, clashes: Collection[ShortNameClash]) -> P
     labels = {clash.label for clash in clashes}
     s, does, leads, it = ("s", "do", "lead", "them") if len(labels) > 1 else ("", "does", "leads", "it")
     subject = f"the short name{s} {first_few(labels)}"
-    fqdns = first_few(clash.long for clash in clashes)
+    fqdns = first_few(clash.fqdn for clash in clashes)
     if owner is ShortNameOwner.MEMBER:
         message = f"{subject} still {leads} to {fqdns}, although this host's resolver knows {it} now"
         return SHORT_NAME_HIDES.problem(message)

@@ -18,7 +18,7 @@ from typing import NamedTuple
 from smeg.edges.system import root_helper
 from smeg.edges.system.root_requests import WriteHosts
 from smeg.errors import LocalError
-from smeg.names.hosts_file import FqdnEntry, HostEntry, MeshZones, WrittenLines, own_pairs, short_names_in, with_names
+from smeg.names.hosts_file import FqdnEntry, HostEntry, MeshZones, OwnPairs, own_pairs, short_names_in, with_names
 from smeg.problems.kind import DEFAULT_REMEDY
 from smeg.problems.names import HOSTS_FILE_UNWRITABLE
 
@@ -45,7 +45,7 @@ class HostsFile:
         self._busy_since: float | None = None
         self._last_write: tuple[_Inputs, tuple[int, ...]] | None = None
         """The inputs of the last write and the file's fingerprint after it, for skipping redundant writes."""
-        self._own_lines: WrittenLines = frozenset()
+        self._own_lines: OwnPairs = frozenset()
         self.short_names: frozenset[str] = frozenset()
         """The members' single-label names in the file after the last write."""
 
