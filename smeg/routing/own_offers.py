@@ -65,7 +65,7 @@ class OwnOffers:
 
     def inherit(self, own: Mapping[str, Annex]) -> None:
         """Adopt the offers in this node's annexes, the signed documents that it published before its restart."""
-        ipv4_subnets = shares.read_body(own[shares.LABEL].body) if shares.LABEL in own else ()
+        ipv4_subnets = shares.read_annex(own[shares.LABEL].body) if shares.LABEL in own else ()
         published = frozenset((*advertised(own), *(ipv4.mapped(share.network) for share in ipv4_subnets)))
         self._ready_offers |= published - self._report.failed
 

@@ -175,7 +175,7 @@ class MeshWithLiar(World):
         proofs = {(self.mesh, liar.key): (self._admin.raw,)}
         admin = read_certificate(self._admin)
         return {
-            **device_list.bodies([device_list.Device("phone", phone, device_list.NEVER, details)]),
+            **device_list.encode_annexes([device_list.Device("phone", phone, device_list.NEVER, details)]),
             **advertisement_labels.annex_bodies(self.mesh, offers, proofs, liar.identity),
             device_sightings.LABEL: device_sightings.body(
                 {phone: device_sightings.HandshakeReport(1, WALL_START, True)}

@@ -12,7 +12,7 @@ from smeg.documents.addresses import node_id
 from smeg.documents.keys import Secret, x25519_public
 from smeg.model.devices import handshake_reports as device_sightings
 from smeg.model.devices.details import DeviceDetails
-from smeg.model.devices.device_list import NEVER, Device, bodies
+from smeg.model.devices.device_list import NEVER, Device, encode_annexes
 from smeg.model.devices.handshake_reports import MAX_EPOCH, HandshakeReport
 from smeg.model.devices.proofs import create_proof, device_key, is_proven
 from tests.helpers.builders import QUICK, WALL, MadeMesh, Node, NodeStore
@@ -27,7 +27,7 @@ PROOF = create_proof(SEED, MESH.id, node_id(FIRST.key))
 
 
 def listing(**details: bytes) -> dict[str, bytes]:
-    return bodies([Device("phone", KEY, NEVER, DeviceDetails(KEY, **details))])  # type: ignore[arg-type]
+    return encode_annexes([Device("phone", KEY, NEVER, DeviceDetails(KEY, **details))])  # type: ignore[arg-type]
 
 
 def turn(number: int) -> dict[str, bytes]:
@@ -45,7 +45,7 @@ def serving(*published: tuple[Node, Mapping[str, bytes]]) -> list[Node]:
 
 
 CLAIMS = [
-    bodies([Device("phone", KEY, NEVER)]),
+    encode_annexes([Device("phone", KEY, NEVER)]),
     listing(),
     listing(proof=PROOF),
     listing(proof=create_proof(Secret(b"r" * 32), MESH.id, node_id(RIVAL.key))),

@@ -18,7 +18,7 @@ from smeg.model.routes.shares import (
     choose_routers,
     range_holders,
     range_of,
-    read_body,
+    read_annex,
 )
 from smeg.replacing import replace
 from tests.helpers.builders import QUICK
@@ -61,7 +61,7 @@ def test_after_a_partition_each_location_has_a_range_of_its_own(wanted) -> None:
         if part is not None:
             assert part.prefixlen == share.network.prefixlen
             assert part.network_address.packed[2:] == bytes((share.range, share.network.network_address.packed[3]))
-    assert all(read_body(annex_body(shares)) == shares for shares in found.values())
+    assert all(read_annex(annex_body(shares)) == shares for shares in found.values())
 
 
 def test_a_chosen_range_stays_and_leads_to_the_site_with_the_lower_key() -> None:
@@ -70,7 +70,7 @@ def test_a_chosen_range_stays_and_leads_to_the_site_with_the_lower_key() -> None
     oslo, bern = Share(wide, "oslo", chosen), Share(wide, "bern", chosen)
     shared = {one: allocate_ranges([oslo], {}), other: allocate_ranges([bern], {chosen: oslo.location})}
     assert shared == {one: (oslo,), other: (bern,)}
-    assert read_body(annex_body([oslo])) == (oslo,)
+    assert read_annex(annex_body([oslo])) == (oslo,)
     assert choose_routers(MESH, own, shared, lambda node: True, {}) == {chosen: one, wide: other}
     assert allocate_ranges([replace(oslo, range=0)], range_holders(shared)) == (replace(oslo, range=0),)
 
@@ -91,8 +91,8 @@ def test_a_chosen_range_stays_and_leads_to_the_site_with_the_lower_key() -> None
 )
 def test_an_invalid_share_is_ignored(change: dict[str, object]) -> None:
     fields = Share(HOME, "oslo", FIRST_RANGE).fields()
-    assert read_body(orjson.dumps([fields]))
-    assert read_body(orjson.dumps([{**fields, **change}])) == ()
+    assert read_annex(orjson.dumps([fields]))
+    assert read_annex(orjson.dumps([{**fields, **change}])) == ()
 
 
 def test_two_sites_are_reached_at_once_and_nodes_replace_each_other() -> None:

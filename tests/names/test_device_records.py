@@ -10,7 +10,7 @@ from smeg import messages as m
 from smeg.documents.addresses import overlay_address
 from smeg.model.addressing import ipv4
 from smeg.model.devices.details import DeviceDetails
-from smeg.model.devices.device_list import NEVER, Device, bodies
+from smeg.model.devices.device_list import NEVER, Device, encode_annexes
 from smeg.model.devices.numbers import assignable_numbers
 from smeg.names.zone import Target
 from tests.helpers.builders import NodeStore
@@ -23,7 +23,9 @@ ADDRESS = NETWORK[min(assignable_numbers(PEER.key))]
 PHONE = Device("phone", b"p" * 32, NEVER, DeviceDetails(b"p" * 32, ipv4=str(ADDRESS)))
 
 
-@pytest.mark.parametrize("annexes", list(permutations(bodies([PHONE]).items())), ids=["details first", "list first"])
+@pytest.mark.parametrize(
+    "annexes", list(permutations(encode_annexes([PHONE]).items())), ids=["details first", "list first"]
+)
 def test_names_lead_to_the_ipv4_address_and_back(annexes: tuple[tuple[str, bytes], ...]) -> None:
     store = NodeStore(HOME.id)
     store.take([*PEER.documents(), PEER.annex(ipv4.LABEL, 2, ipv4.encode_number(7)).raw])

@@ -47,7 +47,7 @@ class DeviceCommands:
     def announce(self) -> list[Message]:
         """Publish the saved devices, and request tunnels for them."""
         devices = self._committer.stored.statics
-        wanted = device_list.bodies(devices)
+        wanted = device_list.encode_annexes(devices)
         for label in sorted(self._labels | wanted.keys()):
             self._context.publisher.annexes.set(label, wanted.get(label, b""))
         self._labels = frozenset(wanted)

@@ -96,6 +96,12 @@ def last_quarter(network: IPv4Network) -> IPv4Network:
     return list(network.subnets(2))[-1]
 
 
+def member_and_device_networks(mesh: IPv4Network) -> tuple[IPv4Network, IPv4Network]:
+    """The parts of a mesh's network that have the addresses of members, and of devices."""
+    lower_half, _ = mesh.subnets()
+    return lower_half, last_quarter(mesh)
+
+
 def exported_device_address(mesh: str, wireguard: bytes) -> IPv4Address:
     drawn = int.from_bytes(blake2b(wireguard, digest_size=4, person=b"smeg-ipv4-phone").digest(), "big")
     return exported_device_network(mesh)[1 + drawn % _DEVICE_ADDRESSES]
@@ -136,6 +142,12 @@ def published_numbers(annexes: Annexes) -> dict[NodeKey, int]:
 
 def encode_number(number: int) -> bytes:
     return str(number).encode()
+
+
+@reads_bytes(LABEL, otherwise=0, cached=_HOST_NUMBERS)
+def _read_number(text: bytes) -> int:
+    number = int(text) if text.isdigit() and len(text) <= 5 else 0
+    return number if number < _HOST_NUMBERS else 0
 
 
 def choose_number(node: NodeKey, previous: int, taken: Collection[int]) -> int:
@@ -191,9 +203,3 @@ def unmapped(network: IPv6Network) -> IPv4Network | IPv6Network:
     if network.prefixlen < 96 or packed[:12] != _MAPPED:
         return network
     return IPv4Network((packed[12:], network.prefixlen - 96))
-
-
-@reads_bytes(LABEL, otherwise=0, cached=_HOST_NUMBERS)
-def _read_number(text: bytes) -> int:
-    number = int(text) if text.isdigit() and len(text) <= 5 else 0
-    return number if number < _HOST_NUMBERS else 0

@@ -1,4 +1,4 @@
-"""Serialises and edits a peer's list of devices, a signed annex, and merges all peers' lists into the valid devices.
+"""Serialises and edits a peer's list of devices, the annex `LABEL`, and merges all peers' lists into the valid devices.
 
 A device ("static client" in errors) is a plain WireGuard client without a daemon, such as a phone. It connects to the
 peer that lists its key, or to a backup peer (`spare` in the JSON). It is not a member, and does not gossip. Its address
@@ -8,7 +8,6 @@ evicts it (`evictions.py`), or its primary peer removes it or stops being a memb
 
 from __future__ import annotations
 
-import re
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from ipaddress import IPv6Address
 from typing import Any
@@ -18,6 +17,7 @@ import orjson
 from msgspec import Struct
 
 from smeg.clock_check import check_clock
+from smeg.dns_labels import LABEL as DNS_LABEL
 from smeg.dns_labels import LABEL_RULE, did_you_mean, readable
 from smeg.documents.addresses import node_id, overlay_address
 from smeg.documents.annex_readers import reads_json
@@ -40,7 +40,6 @@ LIFETIME = 365 * 24 * 3600
 """Seconds for which a device is valid by default."""
 NEVER = 253_370_764_800
 """The expiry of a device that does not expire: the year 9999, which all software can still show as a date."""
-_NAME = re.compile(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?")
 
 
 class Device(Struct, frozen=True):
@@ -55,7 +54,7 @@ class Device(Struct, frozen=True):
     """For a device with a backup peer: the primary peer. This is neither stored nor published."""
 
     def __post_init__(self) -> None:
-        if not _NAME.fullmatch(self.name):
+        if not DNS_LABEL.fullmatch(self.name):
             raise ValueError(f"{self.name[:80]!r} is not {LABEL_RULE}{did_you_mean(self.name)}")
         if len(self.wireguard) != KEY_BYTES or self.wireguard == bytes(KEY_BYTES):
             raise ValueError("its WireGuard key is not valid")
@@ -112,7 +111,7 @@ def body(devices: Iterable[Device]) -> bytes:
     return orjson.dumps([replace(device, details=None).fields() for device in devices])
 
 
-def bodies(devices: Collection[Device]) -> dict[str, bytes]:
+def encode_annexes(devices: Collection[Device]) -> dict[str, bytes]:
     """Encode all annexes for a peer's devices, by label: the list, and the details of each device."""
     details = {device_details.label(each.name): device_details.body(each.details) for each in devices if each.details}
     return {**details, LABEL: body(devices)} if devices else {}
@@ -120,6 +119,7 @@ def bodies(devices: Collection[Device]) -> dict[str, bytes]:
 
 @reads_json(LABEL, list[_DeviceFields], otherwise=(), cached=1024)
 def read_body(listed: list[_DeviceFields]) -> tuple[Device, ...]:
+    """Callers pass the bytes of the annex, which the decorator decodes."""
     return _validated_devices(listed)
 
 
@@ -175,7 +175,7 @@ def backup_peer_of(device: Device, members: Members) -> NodeKey | None:
 
 
 def _serving_peer(primary: NodeKey, device: Device, members: Members, annexes: Annexes) -> NodeKey:
-    """The peer that reports the higher failover epoch for the device. The primary wins a tie."""
+    """The peer with the higher `epoch`, a counter that it raises to take the device over. The primary wins a tie."""
     backup, key = backup_peer_of(device, members), device.wireguard
     if backup is None or published_report(annexes, backup, key).epoch <= published_report(annexes, primary, key).epoch:
         return primary
@@ -205,7 +205,7 @@ def with_device(devices: tuple[Device, ...], name: str, wireguard: str, wall: in
     try:
         device = Device(name, from_wireguard_text(wireguard), expires)
     except ValueError as error:
-        hint = "make another key" if _NAME.fullmatch(name) else "choose another name"
+        hint = "make another key" if DNS_LABEL.fullmatch(name) else "choose another name"
         raise LocalError("bad-argument", f"cannot add the device: {error}", hint) from error
     if any(each.name == name for each in devices):
         hint = f"choose another name, or run `smeg-cli device renew {name}` or `smeg-cli device remove {name}`"

@@ -6,7 +6,7 @@ of the mesh's own IPv4 network. With the range 10.77.130.0/24, 10.77.130.20 stan
 The user can also choose the range, for a subnet of any size.
 
 A *site* names the location of a subnet. Members that share the same subnet at the same site have the same range, and
-fail over to each other. By default each member is a site of its own.
+fail over to each other. By default each member is a site of its own. Any such annex turns IPv4 on in the mesh.
 """
 
 from __future__ import annotations
@@ -87,7 +87,7 @@ class _ShareFields(Struct):
 
 
 @reads_json(LABEL, list[_ShareFields], otherwise=())
-def read_body(listed: list[_ShareFields]) -> tuple[Share, ...]:
+def read_annex(listed: list[_ShareFields]) -> tuple[Share, ...]:
     return _parse_shares(listed)
 
 
@@ -152,7 +152,7 @@ def allowed_shares(members: Members, annexes: Annexes) -> dict[NodeKey, tuple[Sh
     found: dict[NodeKey, tuple[Share, ...]] = {}
     for node in sorted(node for node in annexes_with_label(annexes, LABEL) if node in members):
         grant = members.table[node].certified.grant
-        allowed = tuple(each for each in read_body(annexes[node][LABEL].body) if may_share(grant, each))
+        allowed = tuple(each for each in read_annex(annexes[node][LABEL].body) if may_share(grant, each))
         if allowed and seniority.LABEL in annexes[node] and seniority.is_supported(members):
             seconds = (seniority.held_for(annexes[node], seniority.range_claim(each.range)) for each in allowed)
             allowed = tuple(replace(each, held_for=held) for each, held in zip(allowed, seconds, strict=True))
@@ -218,12 +218,6 @@ def range_of(mesh: IPv4Network, share: Share) -> IPv4Network | None:
         return None
     start = int(mesh.network_address) + (share.range << 8)
     return IPv4Network((start + (int(share.network.network_address) & 0xFF), share.network.prefixlen))
-
-
-def member_and_device_networks(mesh: IPv4Network) -> tuple[IPv4Network, IPv4Network]:
-    """The parts of a mesh's network that have the addresses of members, and of devices."""
-    lower_half, _ = mesh.subnets()
-    return lower_half, ipv4.last_quarter(mesh)
 
 
 def first_sites(shared: Mapping[NodeKey, Collection[Share]]) -> dict[IPv4Network, str]:
