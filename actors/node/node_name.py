@@ -7,16 +7,11 @@ from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
-from smeg.answers.queries import Query, precheck
-from smeg.answers.shared.mesh_view import MeshView
-from smeg.commands.node import RENAME, Renamed, RenameRequest
-from smeg.commands.values import SHORT_ID_LENGTH
+from smeg.answers.shared.lookup import node_label
+from smeg.commands.node import Renamed, RenameRequest
 from smeg.config.configuration import Config, defaults
-from smeg.dns_labels import LABEL_RULE, is_label, label
-from smeg.documents.addresses import node_id
-from smeg.documents.records import Member
+from smeg.dns_labels import is_label
 from smeg.edges.disk.keyfiles import PRIVATE_FILE, write_file
-from smeg.errors import LocalError
 from smeg.replacing import replace
 
 _OVERRIDE_FILE = "renamed"
@@ -28,46 +23,15 @@ class _Override(NamedTuple):
     configured_name: str
 
 
-@precheck(RENAME)
-def _refuse_taken_name(query: Query, arguments: RenameRequest) -> None:
-    """Runs in the Control actor, which knows all members, before the command is forwarded."""
-    name, own_key = _validated_label(arguments["name"]), query.cache.node
-    for view in query.cache.meshes.values():
-        if own_key in view.table and view.table[own_key].record.name == name:
-            continue
-        replicated_state = view.facts
-        replicated_state.settings.dns_records.check_is_free(name, view.name)
-        if any(device.name == name for _, device in replicated_state.at(query.wall).devices.values()):
-            raise LocalError("name-taken", f"in {view.name}, a device is called {name}", "choose another name")
-        for key, member in view.table.items():
-            if key != own_key and name in (member.record.name, member.record.profile.alias):
-                raise _taken_by_member(name, member, view)
-
-
-def _taken_by_member(name: str, holder: Member, view: MeshView) -> LocalError:
-    short_id, hint = node_id(holder.key)[:SHORT_ID_LENGTH], "choose another name"
-    if holder.key in view.pruned:
-        hint += f"; if that node is gone for good, run `smeg-cli evict {view.name} {short_id}` on an admin"
-    owner = f"name of {short_id}" if name == holder.record.name else f"alias of {holder.record.name}, {short_id}"
-    return LocalError("name-taken", f"in {view.name}, {name} is the {owner}", hint)
-
-
-def rename(config: Config, arguments: RenameRequest, wall: int) -> tuple[Config, Renamed]:
-    name, configured = _validated_label(arguments["name"]), _configured_name(config)
+def rename(in_force: Config, arguments: RenameRequest, wall: int) -> tuple[Config, Renamed]:
+    name, configured = node_label(arguments["name"]), _configured_name(in_force)
     replaces = "" if name == configured else configured
-    response = Renamed(name=name, former=config.name, replaces=replaces, changed=name != config.name)
-    return replace(config, name=name), response
+    response = Renamed(name=name, former=in_force.name, replaces=replaces, changed=name != in_force.name)
+    return replace(in_force, name=name), response
 
 
-def _validated_label(text: str) -> str:
-    try:
-        return label(text)
-    except ValueError as error:
-        raise LocalError("bad-name", f"the name {error}", f"a name is {LABEL_RULE}") from None
-
-
-def save_name(config: Config, name: str) -> None:
-    write_file(config.state_dir / _OVERRIDE_FILE, f"{name} {_configured_name(config)}\n".encode(), PRIVATE_FILE)
+def save_name(in_force: Config, name: str) -> None:
+    write_file(in_force.state_dir / _OVERRIDE_FILE, f"{name} {_configured_name(in_force)}\n".encode(), PRIVATE_FILE)
 
 
 def effective_name(config: Config) -> str:

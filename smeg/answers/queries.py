@@ -7,16 +7,17 @@ The cache holds snapshots: the newest state that each actor has reported, such a
 from __future__ import annotations
 
 from collections.abc import Callable
-from contextlib import suppress
 from typing import Any
 
 from msgspec import Struct
 
+from smeg.answers.access.rules import combine_verdicts, verdicts_of_meshes
 from smeg.answers.details import describe_host_or_record
 from smeg.answers.members.device_files import DeviceFiles
 from smeg.answers.members.rows import device_rows
 from smeg.answers.routes.exits import exit_list
 from smeg.answers.routes.shares import share_list
+from smeg.answers.shared.lookup import check_name_is_free, node_label
 from smeg.answers.status.convergence import check_convergence
 from smeg.answers.status_cache import StatusCache
 from smeg.commands import devices, exits, members, meshes, names, node, routes, rules, shares
@@ -26,7 +27,6 @@ from smeg.commands.values import InAnyMesh, InMesh, NoArguments
 from smeg.documents.addresses import node_id
 from smeg.errors import LocalError
 from smeg.rules.lockout import Incoming
-from smeg.rules.parser import INTERNET
 
 
 class Query(Struct, frozen=True):
@@ -156,45 +156,25 @@ def _check_rules(query: Query, arguments: rules.CheckRulesRequest) -> rules.Chec
 
 @handles(rules.ALLOWED)
 def _is_allowed(query: Query, arguments: rules.Connection) -> rules.Allowed:
-    """The first mesh's verdict, with a note for each mesh that decides otherwise: a bridge has an address in each."""
-    verdicts = _verdicts_by_name_or_address(query, arguments)
-    for view in query.cache.meshes.values():
-        if any(verdict["mesh"] == view.name for verdict in verdicts):
-            view.facts.settings.check_rules_known(view.name)
-    first, *others = verdicts
-    for other in others:
-        if other["allowed"] != first["allowed"] and other["to"] != INTERNET:
-            result = "allowed" if other["allowed"] else "refused"
-            first["notes"].append(f"this is about {first['mesh']}; at its address in {other['mesh']}, it is {result}")
-    return first
-
-
-def _verdicts_by_name_or_address(query: Query, connection: rules.Connection) -> list[rules.Allowed]:
-    """The verdict of each mesh that knows both ends. Meshes that the source is not in know it only by its address."""
-    cache, source = query.cache, connection.get("source") or node_id(query.cache.node)
+    cache, source = query.cache, arguments.get("source") or node_id(query.cache.node)
     reports = [cache.rules(view.id, query.wall) for view in sorted(cache.meshes.values(), key=lambda view: view.name)]
-    destination, port = connection["destination"], connection.get("port") or ""
     resolve = cache.lookup(query.wall).resolve_record
-    addresses = [address for report in reports if (address := report.address_of(source))]
-    by_name, by_address = [], []
-    last_error = LocalError("no-mesh", "this node is in no mesh", "join one with `smeg-cli up CODE`")
-    for report in reports:
-        try:
-            by_name.append(report.why(source, destination, port, resolve))
-        except LocalError as error:
-            last_error = error
-        if addresses and len(reports) > 1:
-            with suppress(LocalError):
-                by_address.append(report.why(addresses[0], destination, port, resolve))
-    if not by_name and not by_address:
-        raise last_error
-    answered = {verdict["mesh"] for verdict in by_name}
-    return by_name + [verdict | {"from": source} for verdict in by_address if verdict["mesh"] not in answered]
+    verdicts = verdicts_of_meshes(reports, source, arguments["destination"], arguments.get("port") or "", resolve)
+    return combine_verdicts(verdicts, cache.meshes.values())
+
+
+@precheck(node.RENAME)
+def _refuse_taken_name(query: Query, arguments: node.RenameRequest) -> None:
+    name = node_label(arguments["name"])
+    for view in query.cache.meshes.values():
+        check_name_is_free(name, view, query.cache.node, query.wall)
 
 
 def must_wait_for_snapshots(cache: StatusCache, command: Command[Any, Any], mesh: str) -> bool:
     """Whether a command should wait for snapshots that are about to arrive. Raises `LocalError`."""
-    lacks_interface = "interface" in command.requires and any(view.awaits_snapshots for view in cache.matching(mesh))
+    lacks_interface = "interface" in command.requires and any(
+        view.awaits_first_reports for view in cache.matching(mesh)
+    )
     return lacks_interface or lacks_members(cache, command, mesh)
 
 

@@ -14,14 +14,13 @@ from typing import cast
 from smeg import __version__
 from smeg import messages as m
 from smeg.answers.access.rules import RulesReport
-from smeg.answers.events.journal import MAX_EVENTS, Event, Journal
+from smeg.answers.events.journal import MAX_EVENTS, Event, Journal, affects_paths
 from smeg.answers.members.rows import device_rows, member_rows, mesh_row, own_advertisements
 from smeg.answers.metrics.families import EventCounters, ProcessUsage, QueueStats, Scrape, metrics_page
 from smeg.answers.names.dns_names import DnsNames, refresh_dns_names
 from smeg.answers.names.dns_records import NameServices, NamesReport
 from smeg.answers.names.short_names import clashes_of_others, fqdn_only_names, short_name_notes, unserved_short_names
 from smeg.answers.paths.isolation import isolation_problems, with_dialled_endpoints
-from smeg.answers.paths.path_reports import affects_paths
 from smeg.answers.paths.plan_reports import describe_interface, pending_operations
 from smeg.answers.routes.exits import exit_status
 from smeg.answers.routes.forecast import forecast_routes
@@ -300,12 +299,8 @@ class StatusCache:
 
     def _problems_and_notes(self, views: Collection[MeshView], now: float) -> tuple[list[Problem], list[Problem]]:
         """Problems make the daemon unhealthy. Notes do not."""
-        problems_of = self._journal.problems.of  # Always includes the problems of the daemon itself.
-        reported, daemon_wide = problems_of([view.id for view in views]), problems_of(meshes=[])
-        of_meshes = ((view, each) for view in views for each in problems_of([view.id]) if each not in daemon_wide)
-        # The hint of a mesh's problem names the admins of that mesh.
-        hinted = {problem: view.with_admin_hint(problem) for view, problem in of_meshes}
-        found = [with_withheld_reasons(hinted.get(each, each), views, self.node, self.policy) for each in reported]
+        reported = self._journal.problems.with_admin_hints(views)
+        found = [with_withheld_reasons(each, views, self.node, self.policy) for each in reported]
         for view in views:
             found += map(view.with_admin_hint, name_conflicts(view, self.node))
             found += self.names(view).notes()

@@ -10,7 +10,8 @@ import pytest
 from actors.runtimes.base import Actor
 from scenarios.simulated.wireguard import HandshakingInterface
 from smeg import messages as m
-from smeg.answers.paths.path_reports import MemberPaths, update_path_history
+from smeg.answers.events.journal import update_path_history
+from smeg.answers.paths.path_reports import MemberPaths
 from smeg.answers.shared.mesh_view import MeshView
 from tests.paths.random_networks import started_stage
 from tests.paths.talking import talk

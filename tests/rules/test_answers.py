@@ -56,7 +56,8 @@ def test_status_names_members_on_an_older_version(world: World) -> None:
     view = world.hosts[0].dashboard.find("demo")
     members = replace(view.members, members=older(view.table, [world.hosts[1].key]))
     found = RulesReport(replace(view, members=members), {}, world.hosts[0].runtime.wall()).show()
-    assert "from host2: relays decrypt" in found["unproven"][-1]
+    reason = "a relay decrypts such packets, because a member runs an older version or the relay lacks NET_RAW"
+    assert found["unproven"][-1].endswith(f"from host2: {reason}")
     assert [row["name"] for row in found["members"] if row["state"] == "cannot"] == ["host2"]
 
 

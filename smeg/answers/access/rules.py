@@ -6,7 +6,8 @@ Rules apply to entities: members, devices and networks. Signing binds each name 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from functools import cached_property, reduce
 from operator import or_
 
@@ -18,6 +19,7 @@ from smeg.commands.rules import Allowed, CheckedRules, EnforcingMember, LostRule
 from smeg.documents.addresses import node_id
 from smeg.documents.certificates import AdminCertificate
 from smeg.documents.keys import NodeKey
+from smeg.errors import LocalError
 from smeg.gossip_versions import Since
 from smeg.membership.admins import is_founder
 from smeg.model.settings.enforced_rules import read_report
@@ -28,7 +30,7 @@ from smeg.rules.entities import Entity, Kind, known_entities
 from smeg.rules.lockout import Incoming, would_block
 from smeg.rules.name_lookup import Diagnostics
 from smeg.rules.older_members import FIXED_IN, wrongly_allowed
-from smeg.rules.parser import read
+from smeg.rules.parser import INTERNET, read
 from smeg.rules.rebinding import stale_names
 from smeg.rules.signed_rules import SignedRules, check_proposal, rules_of
 from smeg.rules.version_check import base_version_conflict
@@ -37,10 +39,10 @@ _SPOOFING_REASONS = {
     Kind.DEVICE: "a device's peer can spoof its address",
     Kind.NETWORK: "a subnet router can spoof the addresses of its subnet",
     Kind.OUTSIDE: "any bridge between the meshes can spoof its address",  # A source in another mesh.
-    Kind.MEMBER: "relays decrypt such packets, because of an older version or a relay that cannot do without",
+    Kind.MEMBER: "a relay decrypts such packets, because a member runs an older version or the relay lacks NET_RAW",
 }
-"""Why a packet's source address may be spoofed, for each kind of source. A member's address can be spoofed only by a
-relay that decrypts. A relay decrypts for older versions, or if it lacks the capability NET_RAW."""
+"""Why a packet's source address may be spoofed, for each kind of source. Only a relay that decrypts can spoof a
+member's address. To forward packets without decrypting them, a relay needs the capability NET_RAW."""
 
 
 class RulesReport:
@@ -181,6 +183,40 @@ class RulesReport:
         """The address of a member or a device. Empty unless exactly one has this name."""
         found = find_hosts(self._entities, name)
         return str(found[0].networks[0].network_address) if len(found) == 1 else ""
+
+
+def verdicts_of_meshes(
+    reports: Sequence[RulesReport], source: str, destination: str, port: str, resolve: Callable[[str], str]
+) -> list[Allowed]:
+    """The verdict of each mesh that knows both ends. Meshes that the source is not in know it only by its address."""
+    addresses = [address for report in reports if (address := report.address_of(source))]
+    by_name, by_address = [], []
+    last_error = LocalError("no-mesh", "this node is in no mesh", "join one with `smeg-cli up CODE`")
+    for report in reports:
+        try:
+            by_name.append(report.why(source, destination, port, resolve))
+        except LocalError as error:
+            last_error = error
+        if addresses and len(reports) > 1:
+            with suppress(LocalError):
+                by_address.append(report.why(addresses[0], destination, port, resolve))
+    if not by_name and not by_address:
+        raise last_error
+    answered = {verdict["mesh"] for verdict in by_name}
+    return by_name + [verdict | {"from": source} for verdict in by_address if verdict["mesh"] not in answered]
+
+
+def combine_verdicts(verdicts: Sequence[Allowed], views: Iterable[MeshView]) -> Allowed:
+    """The first mesh's verdict, with a note for each mesh that decides otherwise: a bridge has an address in each."""
+    for view in views:
+        if any(verdict["mesh"] == view.name for verdict in verdicts):
+            view.facts.settings.check_rules_known(view.name)
+    first, *others = verdicts
+    for other in others:
+        if other["allowed"] != first["allowed"] and other["to"] != INTERNET:
+            result = "allowed" if other["allowed"] else "refused"
+            first["notes"].append(f"this is about {first['mesh']}; at its address in {other['mesh']}, it is {result}")
+    return first
 
 
 def _mistake_rows(diagnostics: Diagnostics) -> list[RulesMistake]:

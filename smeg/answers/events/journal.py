@@ -17,8 +17,9 @@ from msgspec.structs import asdict
 from smeg import messages as m
 from smeg.answers.events.device_events import device_changes
 from smeg.answers.paths.isolation import isolation_problems
-from smeg.answers.paths.path_reports import PathReport, update_path_history
+from smeg.answers.paths.path_reports import MemberPaths, PathReport
 from smeg.answers.shared.mesh_view import MeshView
+from smeg.answers.shared.path_history import changed_clients, reached_endpoints
 from smeg.answers.status.problems import ReportedProblems
 from smeg.commands.node import EventRow, Events
 from smeg.core import Message
@@ -223,3 +224,25 @@ def _next_hops_by_prefix(routes: Iterable[Route]) -> dict[IPv6Network, tuple[Nod
     for route in routes:
         found[route.prefix] = (*found.get(route.prefix, ()), route.via)
     return found
+
+
+def update_path_history(view: MeshView, report: MemberPaths, wall: int, now: float) -> list[NodeKey]:
+    """Store the current paths in the mesh's history, and return the members whose paths have changed."""
+    history, endpoints = view.history, reached_endpoints(view.peer_stats)
+    changed = None if history.inputs is None else changed_clients(*history.inputs, report.inputs, endpoints)
+    if changed is None:
+        paths = report.all()
+    else:
+        paths = {**history.paths, **{key: report.path(key) for key in changed if key in history.paths}}
+    history.inputs = report.inputs, endpoints
+    return history.record_paths(paths, wall, now)
+
+
+def affects_paths(message: Message, view: MeshView) -> bool:
+    """Whether this message may change the path to a member. `view` is the mesh before the message."""
+    if isinstance(message, m.PeerStatsRead):
+        return reached_endpoints(message.stats) != reached_endpoints(view.peer_stats)
+    if isinstance(message, m.LivenessChanged):
+        # The tunnel of a member that returns may work already, so that no other message follows.
+        return not view.pruned <= message.pruned
+    return isinstance(message, m.PathStates)

@@ -16,36 +16,33 @@ from smeg.answers.shared.mesh_view import MeshView
 from smeg.answers.shared.path_history import Path
 from smeg.commands.members import Condition, PathFields, PathKind
 from smeg.commands.routes import AttemptRow
-from smeg.core import Message
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
-from smeg.model.tracked_map import changed_keys
-from smeg.model.tunnels.interface import PeerStats
 from smeg.paths.choice import ChosenPath, PathType, Reason, choose_path
-from smeg.paths.view import View
+from smeg.paths.view import View as PathInputs
 
 KINDS: tuple[PathKind, ...] = ("direct", "relay", "tcp", "none")
 _KIND_BY_TYPE: Mapping[PathType, PathKind] = {
     PathType.PUBLISHED: "direct", PathType.THROUGH_NAT: "direct", PathType.RELAY: "relay",
     PathType.THIRD_PEER: "relay", PathType.TCP: "tcp",
 }  # fmt: skip
-_Endpoints = Mapping[bytes, Endpoint | None]
 STARTUP_GRACE_SECONDS = 10
 """For this long after a start, a missing handshake is not a fault. Other hosts may be booting too."""
 
 
 class MemberPaths:
+    """The paths from this node (`own`) to the other members, chosen again from the cached state of the mesh."""
+
     def __init__(self, view: MeshView, own: NodeKey) -> None:
         self._view = view
         self._own = own
         # Choosing a path needs no routes, port, MTU or keepalive.
-        self.inputs = View(
+        self.inputs = PathInputs(
             view.id, own, view.table, view.pruned, states=view.path_states, down=view.down,
             routes=(), listen_port=0, mtu=0, keepalive=0,
         )  # fmt: skip
 
     def all(self) -> dict[NodeKey, Path]:
-        """The paths from this node (`own`) to all other members."""
         return {key: self.path(key) for key in self._view.table.table if key != self._own}
 
     def chosen(self, member: NodeKey) -> ChosenPath:
@@ -89,8 +86,9 @@ class MemberPaths:
 
 
 class PathReport(MemberPaths):
+    """Adds the reasons and ages, which depend on the time. `now` is monotonic seconds, and `wall` is Unix time."""
+
     def __init__(self, view: MeshView, own: NodeKey, now: float = 0.0, wall: int = 0) -> None:
-        """Adds the reasons and ages, which depend on the time. `now` is monotonic seconds, and `wall` is Unix time."""
         super().__init__(view, own)
         self._now = now
         self._wall = wall
@@ -211,41 +209,6 @@ class PathReport(MemberPaths):
         for endpoint, attempt in view.history.gossip.get(member.certified.curve, {}).items():
             add(endpoint, "gossip", attempt.result, max(0, self._wall - attempt.at))
         return rows
-
-
-def update_path_history(view: MeshView, report: MemberPaths, wall: int, now: float) -> list[NodeKey]:
-    """Store the current paths in the mesh's history, and return the members whose paths have changed."""
-    history, endpoints = view.history, _reached_endpoints(view.peer_stats)
-    changed = None if history.inputs is None else _changed_clients(*history.inputs, report.inputs, endpoints)
-    if changed is None:
-        paths = report.all()
-    else:
-        paths = {**history.paths, **{key: report.path(key) for key in changed if key in history.paths}}
-    history.inputs = report.inputs, endpoints
-    return history.record_paths(paths, wall, now)
-
-
-def _changed_clients(old: View, old_endpoints: _Endpoints, new: View, endpoints: _Endpoints) -> list[NodeKey] | None:
-    """None if more than clients have changed. A client relays for nobody, so its change affects only its own path."""
-    if old.members is not new.members or (old.pruned, old.down) != (new.pruned, new.down):
-        return None
-    roamed = (new.members.with_wireguard(key) for key, _ in old_endpoints.items() ^ endpoints.items())
-    changed = changed_keys(old.states, new.states) | {member.key for member in roamed if member is not None}
-    return None if any(map(new.members.rings.is_peer, changed)) else list(changed)
-
-
-def affects_paths(message: Message, view: MeshView) -> bool:
-    """Whether this message may change the path to a member. `view` is the mesh before the message."""
-    if isinstance(message, m.PeerStatsRead):
-        return _reached_endpoints(message.stats) != _reached_endpoints(view.peer_stats)
-    if isinstance(message, m.LivenessChanged):
-        # The tunnel of a member that returns may work already, so that no other message follows.
-        return not view.pruned <= message.pruned
-    return isinstance(message, m.PathStates)
-
-
-def _reached_endpoints(peer_stats: Mapping[bytes, PeerStats]) -> dict[bytes, Endpoint | None]:
-    return {key: stats.endpoint for key, stats in peer_stats.items() if stats.age is not None}
 
 
 def pruned_reason(view: MeshView, key: NodeKey) -> str:

@@ -1,4 +1,4 @@
-"""Resolves a name on the command line to a mesh, a member, a device, or the target of an admin's DNS record.
+"""Resolves a name on the command line to a mesh, a member, a device, or a DNS record, or checks that it is free.
 
 The precedence is that of the DNS server: node id, exact record, member, device, and last a wildcard or split DNS
 domain. A record outside its mesh's zone resolves only if this host has accepted its domain (`smeg-cli name accept`).
@@ -15,7 +15,7 @@ from msgspec import Struct
 
 from smeg.answers.shared.mesh_view import MeshView
 from smeg.commands.values import SHORT_ID_LENGTH
-from smeg.dns_labels import label_or_text
+from smeg.dns_labels import LABEL_RULE, label, label_or_text
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
@@ -222,3 +222,30 @@ def _unknown_node_error(views: Views, members: Mapping[NodeKey, Member], text: s
     names = [name for member in members.values() for name in names_of(member)]
     names += [device.name for view in views.values() for _, device in view.facts.devices.values()]
     return unknown_node(text, names=names)
+
+
+def node_label(text: str) -> str:
+    try:
+        return label(text)
+    except ValueError as error:
+        raise LocalError("bad-name", f"the name {error}", f"a name is {LABEL_RULE}") from None
+
+
+def check_name_is_free(name: str, view: MeshView, own: NodeKey, wall: int) -> None:
+    """Raises `LocalError` if this node (`own`) cannot take a name, because it resolves to something else."""
+    if view.record_name(own) == name:
+        return
+    view.facts.settings.dns_records.check_is_free(name, view.name)
+    if any(device.name == name for _, device in view.facts.at(wall).devices.values()):
+        raise LocalError("name-taken", f"in {view.name}, a device is called {name}", "choose another name")
+    for key, member in view.table.items():
+        if key != own and name in (member.record.name, member.record.profile.alias):
+            raise _taken_by_member(name, member, view)
+
+
+def _taken_by_member(name: str, holder: Member, view: MeshView) -> LocalError:
+    short_id, hint = node_id(holder.key)[:SHORT_ID_LENGTH], "choose another name"
+    if holder.key in view.pruned:
+        hint += f"; if that node is gone for good, run `smeg-cli evict {view.name} {short_id}` on an admin"
+    owner = f"name of {short_id}" if name == holder.record.name else f"alias of {holder.record.name}, {short_id}"
+    return LocalError("name-taken", f"in {view.name}, {name} is the {owner}", hint)

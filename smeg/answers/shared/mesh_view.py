@@ -54,6 +54,7 @@ class MeshView(Struct):
     epoch: int = 0
     """The number of the leader's latest mesh-wide liveness round."""
     started: m.MeshStarted | None = None
+    """The Mesh actor's latest report of its start. Unlike the phase `started`, it is kept during a restart."""
     members: m.MembersChanged | None = None
     """The message from which `table` is read. None until the members are known."""
     admin_count: int = 1
@@ -182,7 +183,7 @@ class MeshView(Struct):
         """`joining`, `starting`, `restarting`, `paused` or `active`."""
         if self.phase != "started":
             return self.phase
-        return "starting" if self.awaits_snapshots else "active"
+        return "starting" if self.awaits_first_reports else "active"
 
     @property
     def is_loading(self) -> bool:
@@ -191,7 +192,7 @@ class MeshView(Struct):
         return self.phase != "paused" and not knows_members
 
     @property
-    def awaits_snapshots(self) -> bool:
+    def awaits_first_reports(self) -> bool:
         """Whether the mesh has started, but its other actors have not reported the members and the interface yet."""
         awaits_interface = self.is_member and not self.interface_reported
         return self.phase == "started" and (self.members is None or awaits_interface)

@@ -16,6 +16,8 @@ from smeg.commands.members import PathKind
 from smeg.core import Message
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
+from smeg.model.tracked_map import changed_keys
+from smeg.model.tunnels.interface import PeerStats
 from smeg.paths.view import View
 
 K = TypeVar("K")
@@ -42,6 +44,7 @@ class Attempt(Struct, frozen=True):
 
 
 Attempts = dict[Endpoint, Attempt]
+_Endpoints = Mapping[bytes, Endpoint | None]
 
 
 class PathHistory:
@@ -63,7 +66,7 @@ class PathHistory:
         self._tried: Mapping[NodeKey, Collection[Endpoint]] = {}
         """The endpoints that were tried for each tunnel that gets no response now."""
         self.paths: Mapping[NodeKey, Path] = {}
-        self.inputs: tuple[View, Mapping[bytes, Endpoint | None]] | None = None
+        self.inputs: tuple[View, _Endpoints] | None = None
         """The mesh state and the handshake endpoints from which `paths` was computed, for incremental updates."""
 
     def update(self, message: Message, wall: int, now: float = 0.0) -> None:
@@ -119,6 +122,19 @@ class PathHistory:
             if paths[key].kind != before[key].kind:
                 _set_newest(self._unchanged_since, key, now)
         return [key for key in changed if before[key].next_hop is not None and paths[key].next_hop is not None]
+
+
+def changed_clients(old: View, old_endpoints: _Endpoints, new: View, endpoints: _Endpoints) -> list[NodeKey] | None:
+    """None if more than clients have changed. A client relays for nobody, so its change affects only its own path."""
+    if old.members is not new.members or (old.pruned, old.down) != (new.pruned, new.down):
+        return None
+    roamed = (new.members.with_wireguard(key) for key, _ in old_endpoints.items() ^ endpoints.items())
+    changed = changed_keys(old.states, new.states) | {member.key for member in roamed if member is not None}
+    return None if any(map(new.members.rings.is_peer, changed)) else list(changed)
+
+
+def reached_endpoints(peer_stats: Mapping[bytes, PeerStats]) -> dict[bytes, Endpoint | None]:
+    return {key: stats.endpoint for key, stats in peer_stats.items() if stats.age is not None}
 
 
 def _record_attempt(known: dict[K, Attempts], key: K, endpoint: Endpoint, attempt: Attempt) -> None:
