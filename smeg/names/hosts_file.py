@@ -16,10 +16,10 @@ from __future__ import annotations
 from collections.abc import Collection, Container, Iterable, Mapping
 from contextlib import suppress
 from io import BytesIO
-from ipaddress import IPv4Address, IPv4Network, IPv6Address, ip_address
+from ipaddress import IPv4Network, ip_address
 
 from smeg.model.addressing.ipv4 import PRIVATE, is_private
-from smeg.prefixes import Network
+from smeg.model.host_setup.kernel_routing import Address, Network
 
 OWN_COMMENT = b"smeg-node"
 BEGIN = b"# Members of this machine's meshes, kept up to date by smeg-node. Do not change these lines."
@@ -27,7 +27,6 @@ END = b"# End of the lines of smeg-node."
 _ADDRESS_PREFIXES = (b"fd", b"10.", b"172.", b"192.168.")
 """Every address in a mesh begins with one of these."""
 _RESERVED_NAMES = frozenset({"localhost", "ip6-localhost", "ip6-loopback", "broadcasthost"})
-Address = IPv4Address | IPv6Address
 HostEntry = tuple[str, str, tuple[Address, ...]]
 """A label, the label of its mesh, and its addresses."""
 FqdnEntry = tuple[str, tuple[Address, ...]]
