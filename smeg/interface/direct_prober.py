@@ -39,7 +39,7 @@ class DirectProber:
         answer_only: tuple[Endpoint, ...] = ()
         targets = dict.fromkeys(tcp_initiators, answer_only)
         for key, wireguard in planner.wireguard_keys(self.awaiting_direct_path() | self._udp.answering_by_udp).items():
-            targets[wireguard] = planner.endpoints.all_resolved(planner.view.members[key], planner.view, now)
+            targets[wireguard] = planner.endpoints.resolved_candidates(planner.view.members[key], planner.view, now)
         self._probes.set_members(targets, now)
 
     def act(self, schedule: Schedule) -> None:

@@ -22,9 +22,9 @@ from smeg.paths.relays import Relays
 
 
 class DerivedPaths:
-    """`agreed`: member → the agreed next hop. `hole_punched`: members with which a direct path is being probed or used.
-    `silent`: on a client, the peers whose direct tunnels do not answer. `down`: members whose daemon is down while
-    their host is up."""
+    """The paths of the node `own`. `agreed`: member → the agreed next hop. `hole_punched`: members with which a direct
+    path is being probed or used. `silent`: on a client, the peers whose direct tunnels do not answer. `down`: members
+    whose daemon is down while their host is up."""
 
     def __init__(
         self,
@@ -43,14 +43,14 @@ class DerivedPaths:
         self._silent = silent
         self._hole_punched = {key for key in hole_punched if key in members}
         self._direct = {key for key, hop in agreed.items() if key == hop and key in members}
-        self._probed = self._hole_punched - self._direct
+        self._still_probing = self._hole_punched - self._direct
         self.relays = Relays(members, pruned, down)
         self.own_relays = self.relays.of(own) if own.role is Role.CLIENT else None
         """None on a peer, and while no peer is alive."""
         indirect = () if own.role is Role.CLIENT else ((key, hop) for key, hop in agreed.items() if key != hop)
         detours = {key: hop for key, hop in indirect if self._is_reachable(key) and self._is_reachable(hop)}
         self._decrypting_detours = {key: hop for key, hop in detours.items() if hop in members.decrypting_relays}
-        self._detours = {key: hop for key, hop in detours.items() if hop not in members.decrypting_relays}
+        self._encrypted_detours = {key: hop for key, hop in detours.items() if hop not in members.decrypting_relays}
         """On a peer: member → the peer that forwards its encrypted packets by agreement."""
 
     @property
@@ -70,11 +70,11 @@ class DerivedPaths:
         return with_older_members(hops, decrypted, self._own, self._members, self._pruned, self._agreed, kept_open)
 
     def hops_to(self, keys: Collection[NodeKey]) -> Hops:
-        """The paths to these nodes. Those to `relays.decrypted_members()` are wrong, and `hops` replaces them."""
+        """The paths to these nodes, ignoring that older relays decrypt. `hops` corrects that: see `needs_full_plan`."""
         next_hops = {key: self._decrypting_detours.get(key, key) for key in keys if self._is_reachable(key)}
         direct_clients, relayed_clients = self._paths_to_clients(keys)
         if self._own.role is not Role.CLIENT:
-            relayed = {key: hop for key, hop in self._detours.items() if key in next_hops} | relayed_clients
+            relayed = {key: hop for key, hop in self._encrypted_detours.items() if key in next_hops} | relayed_clients
         elif (own_relays := self.own_relays) is not None:
             without_relay = self._direct | (own_relays.all() - self._silent) | {own_relays.relay}
             relayed = {key: own_relays.relay for key in next_hops if key not in without_relay}
@@ -94,12 +94,12 @@ class DerivedPaths:
                 continue
             # If this standby relay needs a detour to the client's relay, it has lost UDP, and needs one to the client,
             # too. The client does not notice that, because it sends nothing to its standby relay.
-            has_lost_udp = relays.standby == own and relays.relay in self._detours
+            has_lost_udp = relays.standby == own and relays.relay in self._encrypted_detours
             # The client cannot dial this node, and uses its relay until the two have found a direct path.
-            is_probing = self._own.is_undiallable_peer and own != relays.relay and client.key in self._probed
+            is_probing = self._own.is_undiallable_peer and own != relays.relay and client.key in self._still_probing
             if own in relays.all() and not has_lost_udp and not is_probing:
                 # Even if the client is thought dead, because WireGuard learns its new address only from its packets.
                 direct_clients.add(client.key)
             elif self._is_reachable(client.key) and client.key not in self._direct:
-                relayed[client.key] = self._detours.get(relays.relay, relays.relay)
+                relayed[client.key] = self._encrypted_detours.get(relays.relay, relays.relay)
         return direct_clients, relayed

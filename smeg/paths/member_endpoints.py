@@ -1,4 +1,4 @@
-"""Picks one of a member's candidate UDP endpoints, and the next one when the member does not answer.
+"""Picks one of a member's candidate UDP endpoints, fails over to the next, and reports those that do not work.
 
 The candidates are the endpoints in the member's record, the one at which it answered a join by invitation code, and
 those that a relay has observed. First comes the one where WireGuard worked last, then one at a host that gossip has
@@ -77,7 +77,7 @@ class MemberEndpoints:
         """The addresses at which nodes were reached by gossip."""
         self._choices: dict[NodeKey, _Choice] = {}
         self._pinned_to_unpublished: set[NodeKey] = set()
-        self._moved: set[NodeKey] = set()
+        self._moved: set[NodeKey] = set()  # For `take_moved`. A first choice, or one for a new record, is no move.
         self._checked_members = Members()
         self._inside_overlay: set[NodeKey] = set()
         """The members of `_checked_members` that publish an endpoint inside the mesh."""
@@ -86,7 +86,7 @@ class MemberEndpoints:
         self._code_endpoints: Mapping[bytes, Endpoint] = {}
         """The endpoints at which members answered a join by invitation code, by CURVE key (ZeroMQ's transport key)."""
         self._direct_choices: dict[NodeKey, Endpoint] = {}
-        """The current candidate of each member with a hole-punched path."""
+        """The current candidate of each member with a hole-punched path. It takes precedence over `_choices`."""
 
     def adopt(self, endpoints: Mapping[bytes, Endpoint]) -> None:
         """Keep the endpoints at which these WireGuard peers answered the previous daemon, as long as they work."""
@@ -151,6 +151,7 @@ class MemberEndpoints:
         return moved | (view.direct_candidates.keys() - self._direct_choices.keys())
 
     def choose(self, members: Sequence[Member], view: View, now: float) -> list[Endpoint | None]:
+        """The current endpoint of each member. A member without one gets its best candidate."""
         return [self._ensure_choice(member, view, now) for member in members]
 
     def _ensure_choice(self, member: Member, view: View, now: float) -> Endpoint | None:
@@ -160,7 +161,7 @@ class MemberEndpoints:
             choice = self._new_choice(member, now)
             self._store_choice(key, choice)
         needs_direct_choice = key in view.direct_candidates and key not in self._direct_choices
-        if needs_direct_choice and (candidates := self.all_resolved(member, view, now)):
+        if needs_direct_choice and (candidates := self.resolved_candidates(member, view, now)):
             self._direct_choices[key] = candidates[0]
         return self._direct_choices.get(key, choice.endpoint)
 
@@ -186,7 +187,6 @@ class MemberEndpoints:
             before, choice = self._choices.get(key), chosen.get(key)
             has_new_endpoint |= choice is not None and (before is None or before.endpoint != choice.endpoint)
             if before is None:
-                # A first endpoint is no move, so `take_moved` does not report it.
                 self._store_choice(key, choice)
             else:
                 self._store_and_report_move(key, choice)
@@ -195,7 +195,7 @@ class MemberEndpoints:
     def resolved_published(self, member: Member, now: float) -> tuple[Endpoint, ...]:
         return self._resolver.candidates(outside_overlay(member.record.wireguard, self._overlay), now)
 
-    def all_resolved(self, member: Member, view: View, now: float) -> tuple[Endpoint, ...]:
+    def resolved_candidates(self, member: Member, view: View, now: float) -> tuple[Endpoint, ...]:
         return self._resolver.candidates(self._possible_endpoints(member, view, now), now)
 
     def _possible_endpoints(self, member: Member, view: View, now: float) -> tuple[Endpoint, ...]:
@@ -205,6 +205,7 @@ class MemberEndpoints:
         return outside_overlay((*known, *learned), self._overlay)
 
     def may_use(self, member: Member, endpoint: Endpoint, now: float) -> bool:
+        """Whether an endpoint is published, or else is not routed into a VPN."""
         return not self._resolver.may_be_overlay(endpoint, now) or endpoint in self.resolved_published(member, now)
 
     def with_keepalives(self, state: InterfaceState, view: View) -> InterfaceState:

@@ -56,13 +56,13 @@ IPV4_UNUSED = ProblemKind(
 MAPPED_SUBNET_CHANGED = ProblemKind(
     "range-changed",
     Severity.PROBLEM,
-    "A shared subnet has lost its mapped subnet (1:1 NAT) to another site.",
+    "A shared subnet has lost its mapped subnet (1:1 NAT) to a subnet at another location.",
     "`smeg-cli shares` shows the mapped subnets",
 )
 MAPPED_SUBNET_TAKEN = ProblemKind(
     "range-taken",
     Severity.PROBLEM,
-    "Another site has the mapped subnet that was chosen with `share --as`.",
+    "A subnet at another location has the mapped subnet that was chosen with `share --as`.",
     "choose another one: `smeg-cli share {network} --as RANGE`",
 )
 ADVERTISE_REFUSED = ProblemKind(

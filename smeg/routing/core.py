@@ -150,7 +150,7 @@ class RoutingTable(Scheduled):
         if not (self._policy.probed and policy.probed):
             self._health.uplink = True
         for routed in self._meshes.values():
-            routed.must_publish |= policy.ipv4_for_all != self._policy.ipv4_for_all
+            routed.must_publish |= policy.ipv4_for_all != self._policy.ipv4_for_all  # IPv4 for every member.
             if routed.own_table is not None:
                 routed.own_table.recompute_all()
         self._policy = policy
@@ -232,7 +232,7 @@ class RoutingTable(Scheduled):
         routed.received.find_loops(policy, self._policy.is_chained_exit)
         changed = routed.received.update(policy, self._mesh_prefixes, self._grant_in_own_mesh, self._wall(), now)
         routed.faulty_exits.update(routed.received, routed.ipv4.addresses())
-        self.path_vector.set_impaired_exits(mesh, frozenset(routed.faulty_exits.impaired))
+        self.path_vector.set_impaired_exits(mesh, frozenset(routed.faulty_exits.impaired))  # They work only in part.
         for node, advertisements in changed.items():
             self.path_vector.receive(mesh, node, advertisements)
             if routed.own_table is not None:
@@ -290,7 +290,7 @@ class RoutingTable(Scheduled):
         if not (ready or routed.must_publish) or not self._poll_may_publish(routed, schedule):
             return []
         advertisements = routed.publish(ready)
-        # The members keep their IPv4 addresses while a shared subnet is withheld.
+        # `ipv4_for_all` asks every member to have an IPv4 address. They keep theirs while a shared subnet is withheld.
         withholds_subnet = routed.ipv4.shares != routed.ipv4.offered
         message = m.AdvertisementsChanged(
             mesh=routed.id,

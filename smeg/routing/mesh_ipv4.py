@@ -22,7 +22,7 @@ from smeg.model.addressing import ipv4
 from smeg.model.addressing.seniority import number_claim, range_claim
 from smeg.model.membership.initial_sync import InitialSync
 from smeg.model.mesh_facts import MeshFacts
-from smeg.model.routes import shares
+from smeg.model.routes import shares as subnets
 from smeg.model.routes.route_policy import PrefixFilter
 from smeg.model.routes.shares import Location, Range, Share
 from smeg.model.tracked_map import TrackedMap, changed_keys
@@ -111,7 +111,7 @@ class MeshIpv4:
             self._numbers = {}
         if not self.initial_sync.is_awaited and (unmet := self.configured.problem(self.number, facts)):
             self._unmet_problems.append(unmet)
-        self._claims.set_claims(_claims(self.number, self.shares), self.initial_sync is InitialSync.COMPLETE, now)
+        self._claims.set_claims(_claim_names(self.number, self.shares), self.initial_sync is InitialSync.COMPLETE, now)
         self.seniority = self._claims.published_values()
         self._losses = [(loss, until) for loss, until in self._losses if until > now]
         self._choose_subnet_routers(facts, pruned, now)
@@ -120,14 +120,14 @@ class MeshIpv4:
 
     def _choose_subnet_routers(self, facts: MeshFacts, pruned: Collection[NodeKey], now: float) -> None:
         """Select the router for each shared subnet, and set `next_check`."""
-        shared = {**facts.shares, self._own: self._with_ages(self.shares, facts.shares)}
-        takeovers = {node: since + TAKEOVER_DELAY for node, since in self._down_since.items() if node in shared}
+        by_node = {**facts.shares, self._own: self._with_ages(self.shares, facts.shares)}
+        takeovers = {node: since + TAKEOVER_DELAY for node, since in self._down_since.items() if node in by_node}
         stopped = {node for node, at in takeovers.items() if at <= now}
         report_expiries = (until for _, until in self._losses)
         times = (*takeovers.values(), self._claims.next_check(), self.configured.retry_at, *report_expiries)
         self.next_check = min((at for at in times if at is not None and at > now), default=None)
-        found = shares.choose_routers(
-            self._network, self._own, shared, lambda node: node not in pruned, self._subnet_routers, stopped
+        found = subnets.choose_routers(
+            self._network, self._own, by_node, lambda node: node not in pruned, self._subnet_routers, stopped
         )
         self._subnet_routers = {network: node for network, node in found.items() if self._accepts(network)}
 
@@ -149,7 +149,7 @@ class MeshIpv4:
         """Adopt the number and the ranges in this node's published annexes, which may be from before a restart."""
         own_annexes = facts.annexes.get(self._own, {})
         number = ipv4.published_numbers({self._own: own_annexes}).get(self._own, 0)
-        claims = _claims(number, facts.shares.get(self._own, ()))
+        claims = _claim_names(number, facts.shares.get(self._own, ()))
         self._yielded &= claims
         for claim in claims - self._yielded:
             self._claims.inherit(claim, facts.members, own_annexes, wall, now)
@@ -168,7 +168,7 @@ class MeshIpv4:
     def _choose_ranges(self, facts: MeshFacts, wanted: Collection[Share], now: float) -> None:
         """Set `shares` to the `wanted` subnets that the certificate allows, each with a range if it can get one."""
         grant = facts.members.table[self._own].certified.grant
-        allowed = [share for share in wanted if shares.may_share(grant, share)]
+        allowed = [share for share in wanted if subnets.may_share(grant, share)]
         self.refused = frozenset(share.network for share in wanted) - {share.network for share in allowed}
         if not allowed:
             self.shares = ()
@@ -176,45 +176,44 @@ class MeshIpv4:
         kept, holders = self._defend_ranges(facts, now)
         if self.initial_sync.is_awaited:
             allowed = [share for share in allowed if share.location in kept.values()]
-        chosen = shares.allocate_ranges(allowed, holders, self._lost_ranges)
+        chosen = subnets.allocate_ranges(allowed, holders, self._lost_ranges)
         self.shares = tuple(self._drop_taken_range(share, holders) for share in chosen)
 
     def _defend_ranges(self, facts: MeshFacts, now: float) -> tuple[dict[Range, Location], dict[Range, Location]]:
         """Resolve the conflicts over this node's ranges. Returns the (site, subnet) of those it keeps, and of all."""
-        shared = facts.shares
-        inherited = (each for each in shared.get(self._own, ()) if range_claim(each.range) not in self._yielded)
+        inherited = (each for each in facts.shares.get(self._own, ()) if range_claim(each.range) not in self._yielded)
         held = [share for share in self.shares or inherited if share.range]
         kept = {share.range: share.location for share in held if self._try_keep_range(share, facts, now)}
         self._lost_ranges |= {share.range for share in held if isinstance(share.range, int)} - kept.keys()
-        others = {node: listed for node, listed in shared.items() if node != self._own}
+        others = {node: listed for node, listed in facts.shares.items() if node != self._own}
         # The key order matters: if the routers of one site have several ranges, all of them take the first.
-        in_agreed_order = shares.range_holders({**others, self._own: held})
-        # Of the ranges that others claim, this node holds only those that it has kept.
-        held_by_others = shares.range_holders(others)
+        in_agreed_order = subnets.range_holders({**others, self._own: held})
+        # Later operands override the holder: of the ranges that others claim, this node holds only those it has kept.
+        held_by_others = subnets.range_holders(others)
         return kept, in_agreed_order | held_by_others | kept
 
     def _try_keep_range(self, share: Share, facts: MeshFacts, now: float) -> bool:
-        members, annexes, shared = facts.members, facts.annexes, facts.shares
-        others = ((node, each) for node, listed in shared.items() if node != self._own for each in listed)
+        members, by_node = facts.members, facts.shares
+        others = ((node, each) for node, listed in by_node.items() if node != self._own for each in listed)
         same_range = ((node, each.location) for node, each in others if each.range == share.range)
         competitors = {node: location for node, location in same_range if location != share.location}
         claim = range_claim(share.range)
         # Another router of this site may hold the range for both.
-        if not competitors or shares.range_holders({**shared, self._own: ()})[share.range] == share.location:
-            return self._claims.try_keep(Conflict(claim, (), None), members, annexes, now)
-        if all(each.range != share.range for each in shared.get(self._own, ())):
+        if not competitors or subnets.range_holders({**by_node, self._own: ()})[share.range] == share.location:
+            return self._claims.try_keep(Conflict(claim, (), None), members, facts.annexes, now)
+        if all(each.range != share.range for each in by_node.get(self._own, ())):
             # This share is not published now, so the others do not know its range. It is lost once another takes it.
             return False
-        winning_location = shares.range_holders({**shared, self._own: self._with_ages((share,), shared)})[share.range]
-        holder = min((node for node, location in competitors.items() if location == winning_location), default=None)
-        mapped = shares.range_of(self._network, share)
+        winner = subnets.range_holders({**by_node, self._own: self._with_ages((share,), by_node)})[share.range]
+        holder = min((node for node, location in competitors.items() if location == winner), default=None)
+        mapped = subnets.range_of(self._network, share)
         assert mapped is not None, "only a share that has a range can lose it"
         loss = problems.mapped_subnet_lost(share.network, mapped, members[holder or min(competitors)].record.name)
         return self._defend(Conflict(claim, competitors, holder), facts, loss, now)
 
-    def _with_ages(self, own: Collection[Share], shared: Mapping[NodeKey, Collection[Share]]) -> tuple[Share, ...]:
+    def _with_ages(self, own: Collection[Share], by_node: Mapping[NodeKey, Collection[Share]]) -> tuple[Share, ...]:
         """These shares of this node, with the published age of their claims (`held_for`), as the others see it."""
-        seconds = {share.range: share.held_for for share in shared.get(self._own, ())}
+        seconds = {share.range: share.held_for for share in by_node.get(self._own, ())}
         return tuple(replace(share, held_for=seconds.get(share.range, 0)) for share in own)
 
     def _drop_taken_range(self, share: Share, ranges: Mapping[Range, Location]) -> Share:
@@ -292,6 +291,6 @@ class MeshIpv4:
         )
 
 
-def _claims(number: int, own: Collection[Share]) -> set[str]:
+def _claim_names(number: int, own: Collection[Share]) -> set[str]:
     ranges = {range_claim(share.range) for share in own if share.range}
     return ranges | {number_claim(number)} if number else ranges

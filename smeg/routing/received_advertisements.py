@@ -2,7 +2,8 @@
 
 Members publish advertisements and the certificates for their hops as annexes, which are signed, labelled documents.
 An advertisement counts if its author is a live member, every hop is signed by a certified member
-(`member_advertisements.py`), and the user's import filter accepts it. An exit node does not count if it uses this one.
+(`member_advertisements.py`), and the user's import filter accepts it. For default routes, the policy accepts only the
+configured exit node (`resolve_exit`), and no exit node that uses this one (`find_loops`).
 
 A node that recovers from a failure may still advertise stale routes through other bridges, which could now form a loop.
 So those routes count only after the node has had time to withdraw them.
@@ -40,7 +41,7 @@ and that update takes time to spread."""
 
 
 class ReceivedAdvertisements:
-    """The usable advertisements of all members but `own`. The caller sets `members` and `annexes`, then updates it."""
+    """What all but `own` advertise. Set `members` and `annexes`, then call `resolve_exit`, `find_loops`, `update`."""
 
     def __init__(self, mesh: str, own: NodeKey, verifier: Verifier) -> None:
         self._mesh = mesh
@@ -48,7 +49,6 @@ class ReceivedAdvertisements:
         self._verifier = verifier
         self.members = Members()
         self.pruned: frozenset[NodeKey] = frozenset()
-        """The members that count as dead."""
         self.annexes: Mapping[NodeKey, Mapping[str, Annex]] = {}
         self.chains: Mapping[NodeKey, ExitChain] = {}
         """The upstream exit nodes of each chained exit node. Empty unless this node is chained, too."""

@@ -51,7 +51,7 @@ class RoutedMesh:
         self._dns_fallback: NodeKey | None = None
         """The exit node for DNS queries while the daemon of the usual one is down."""
         self.policy = MeshPolicy()
-        self.started_at: float | None = None
+        self.started_at: float | None = None  # `RoutingTable` sets this and `name` at `MeshStarted`.
         self.name = ""
         self.position: int | None = None
         """The hash bucket of this node's address, for load balancing over bridges. None until the node routes."""
@@ -59,7 +59,7 @@ class RoutedMesh:
         """The table for packets from this node's address in this mesh. None if the node has no other address."""
 
         self.advertisements: dict[IPv6Network, Advertisement] = {}
-        self.own_certificates: tuple[bytes, ...] = ()
+        self.own_certificates: tuple[bytes, ...] = ()  # `RoutingTable` sets them from `OwnCertificates`.
         self.has_restored_distances = False
         """Whether `RoutingTable` has read back the route lengths that this node advertised before its restart."""
         self.published: dict[IPv6Network, Advertisement] = {}
@@ -83,8 +83,7 @@ class RoutedMesh:
         self.ipv4 = MeshIpv4(mesh, own)
         self._routes: Routes = {}
         self._own_table_routes: Routes = {}
-        self._routes_changed = True
-        """Whether any routes have changed since the last `RoutesChanged`."""
+        self._must_send_routes = True
         self.unsent_routes: set[IPv6Network] = set()
         """Prefixes whose routes for forwarded packets the interface has not got yet."""
         self._next_routes_at = 0.0
@@ -122,7 +121,7 @@ class RoutedMesh:
         device_ipv4 = {host_prefix(device): mapped_host(int(address)) for device, address in addresses.items()}
         if (routes, device_ipv4) != (self._device_routes, self._device_ipv4):
             self._device_routes, self._device_ipv4 = routes, device_ipv4
-            self._routes_changed = True
+            self._must_send_routes = True
 
     def update_ipv4(self, wanted: Collection[Share], needed: bool, wall: int, now: float) -> None:
         """Update the IPv4 addresses and the `wanted` shared subnets. `needed`: this node must have an IPv4 address."""
@@ -132,7 +131,7 @@ class RoutedMesh:
         if self._device_ipv4:
             routes_changed |= self._legacy.update(self.facts.members, self.ipv4.addresses(), self.ipv4.routes(()))
         self.must_publish |= own_changed
-        self._routes_changed |= own_changed or routes_changed
+        self._must_send_routes |= own_changed or routes_changed
 
     def used_exits(self) -> set[NodeKey]:
         """The exit nodes that get any part of this node's traffic."""
@@ -140,7 +139,7 @@ class RoutedMesh:
 
     def update_dns_fallback(self) -> None:
         before, self._dns_fallback = self._dns_fallback, self.faulty_exits.dns_fallback(self.used_exits())
-        self._routes_changed |= self._dns_fallback != before
+        self._must_send_routes |= self._dns_fallback != before
 
     def next_check(self) -> float | None:
         """When to update the advertisements and shared subnets again, even if nothing is received."""
@@ -151,7 +150,7 @@ class RoutedMesh:
         assert self.position is not None
         if not has_other_addresses:
             self.own_table = None
-            self._routes_changed |= bool(self._own_table_routes)
+            self._must_send_routes |= bool(self._own_table_routes)
             self._own_table_routes.clear()
             return
         is_new = self.own_table is None
@@ -163,7 +162,7 @@ class RoutedMesh:
 
     def set_routes(self, prefix: IPv6Network, chosen: tuple[Route, ...]) -> None:
         if _set_routes(self._routes, prefix, chosen):
-            self._routes_changed = True
+            self._must_send_routes = True
             self.unsent_routes.add(prefix)
 
     def update_own_routes(self, schedule: Schedule, shard_bits: int) -> None:
@@ -173,7 +172,7 @@ class RoutedMesh:
         for prefix in sorted(self.own_table.recompute(schedule)):
             next_hops = self.own_table.next_hops(prefix, shard_bits) if prefix != DEFAULT else []
             routes = tuple(route for _, route in next_hops if route.via != self._own)
-            self._routes_changed |= _set_routes(self._own_table_routes, prefix, routes)
+            self._must_send_routes |= _set_routes(self._own_table_routes, prefix, routes)
 
     def update_offers(
         self, policy: RoutePolicy, health: UplinkHealth, exit_failure: str, chain: ExitChain
@@ -181,7 +180,7 @@ class RoutedMesh:
         """Decide which offers to withhold. Returns the originated IPv6 prefixes (`policy.behind`) to advertise anew."""
         changed = self.offers.update(policy, health, exit_failure)
         forbidden = frozenset(each for each in policy.offers if not self.may_offer(each))
-        self._routes_changed |= forbidden != self._forbidden_offers
+        self._must_send_routes |= forbidden != self._forbidden_offers
         self._forbidden_offers = forbidden
         before = self.withheld, self.chain
         reasons = {**self.offers.impaired, **self.offers.failures}
@@ -245,11 +244,11 @@ class RoutedMesh:
                 self.must_publish = True
 
     def routes_due_at(self) -> float | None:
-        return self._next_routes_at if self.is_routing and self._routes_changed else None
+        return self._next_routes_at if self.is_routing and self._must_send_routes else None
 
     def take_routes_message(self, now: float) -> m.RoutesChanged:
         """The message with all routes of the interface. Marks them as sent."""
-        self._routes_changed = False
+        self._must_send_routes = False
         self._next_routes_at = now + ROUTES_INTERVAL
         self.unsent_routes.clear()
         own_only = {prefix: own for prefix, own in self._own_table_routes.items() if self._routes.get(prefix) != own}

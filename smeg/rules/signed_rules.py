@@ -116,6 +116,7 @@ def unpack(value: bytes) -> SignedRules:
 
 
 def rules_of(setting: Setting | None) -> SignedRules:
+    """The rules in a setting. An unreadable value denies everything, because it may have been meant to restrict."""
     try:
         return unpack(setting.value) if setting is not None else NO_RULES
     except ValueError:

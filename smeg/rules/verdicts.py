@@ -59,16 +59,15 @@ class _Prefix(Struct, frozen=True):
         return Side(self.entity, self.index, address)
 
 
-class _SideResolver:
-    """Resolves names and addresses to sides. If a tag, a site or a private network in `asked` belongs to nobody yet, it
-    gets a *placeholder* entity with only that attribute."""
+class Evaluator:
+    """Judges connections between the sides that names and addresses stand for. If a tag, a site or a private network in
+    `asked` belongs to nobody yet, it gets a *placeholder* entity with only that attribute."""
 
     def __init__(self, access: Access, asked: Iterable[str]) -> None:
         self._real_access = access
         """Without the placeholders, which `_access` appends."""
         placeholders = [each for name in dict.fromkeys(access.leaves(asked)) for each in self._placeholder(name)]
         self._access = access.with_entities(placeholders) if placeholders else access
-        self._entities = self._access.entities
 
     def _placeholder(self, name: str) -> Iterator[Entity]:
         kind, _, value = name.partition(":")
@@ -93,7 +92,7 @@ class _SideResolver:
         return list(dict.fromkeys(found))
 
     def side(self, index: int) -> Side:
-        return Side(self._entities[index], index)
+        return Side(self._access.entities[index], index)
 
     def is_placeholder(self, side: Side) -> bool:
         return side.index is not None and side.index >= len(self._real_access.entities)
@@ -111,7 +110,7 @@ class _SideResolver:
             internet = replace(self.side(self._access.internet_index), address=network)
             return found if is_source else [internet, *found]
         placeholders = filter(self.is_placeholder, map(self.side, indexes(self._access.bitmap(str(network)))))
-        return found or [each for each in placeholders if each.entity.networks == (network,)]
+        return found or [each for each in placeholders if each.entity.networks == (network,)]  # Nobody shares it yet.
 
     def _sides_in(self, network: Network) -> list[Side]:
         """The entity that contains a network, and the shared subnets in it."""
@@ -135,17 +134,15 @@ class _SideResolver:
 
     @cached_property
     def _prefixes(self) -> NetworkIndex[_Prefix]:
+        """Every prefix of every entity, as the packet filters match them."""
         entities = enumerate(self._real_access.entities)
         return NetworkIndex((each, _Prefix(entity, i, each)) for i, entity in entities for each in entity.networks)
 
     @cached_property
     def _routed(self) -> NetworkIndex[_Prefix]:
+        """Only the prefixes that the mesh routes: no outside networks, and no real prefixes of shadowed subnets."""
         in_mesh = ((i, each) for i, each in enumerate(self._real_access.entities) if each.kind is not Kind.OUTSIDE)
         return NetworkIndex((net, _Prefix(entity, i, net)) for i, entity in in_mesh for net in entity.routed_networks)
-
-
-class Evaluator(_SideResolver):
-    """Judges connections between sides."""
 
     def verdict(self, source: Side, destination: Side, services: Services) -> Verdict:
         """Whether the source reaches any of these services."""
@@ -224,7 +221,7 @@ class Evaluator(_SideResolver):
     @cached_property
     def _batchable(self) -> Bitmap:
         """The members that share no shadowed subnet."""
-        at_shadowed_sites = {key for entity in self._entities if entity.is_shadowed for key in entity.via}
+        at_shadowed_sites = {key for entity in self._access.entities if entity.is_shadowed for key in entity.via}
         return self._access.where(lambda entity: entity.kind is Kind.MEMBER and not entity.via & at_shadowed_sites)
 
 

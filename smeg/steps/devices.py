@@ -1,7 +1,7 @@
 """Adds, renews and removes devices (plain WireGuard clients, such as phones), and builds their wg-quick config files.
 
 A device connects to the peer that added it, and can have a second file for a backup peer (`spare` in the JSON).
-Older names in the JSON call a device a "static" or a "client".
+Older names in the JSON call a device a "static" or a "client". The older command `export --static` comes last.
 """
 
 from __future__ import annotations
@@ -57,46 +57,6 @@ class NewDeviceFields(Changed):
     expires: int
 
 
-@contextmanager
-def new_static_device(
-    ask: Ask, mesh: str, name: str, expires: int | None, dns: Sequence[str]
-) -> Iterator[tuple[NewDeviceFields, str]]:
-    """Add a device for the older command `export --static`. Yields its name, address and expiry, and its config file.
-    That holds the only copy of the private key, so the device is removed again if the `with` block raises."""
-    key = new_secret(os.urandom)
-    # The daemon gets only the public key.
-    public = wireguard_text(x25519_public(key))
-    plan = ask(PLAN({"mesh": mesh}))
-    zone = DEFAULT_ZONE
-    with suppress(LocalError):  # This user may be unable to read the configuration.
-        zone = load_config(None).dns_zone if dns else ""
-    added = ask(ADD_STATIC({"mesh": mesh, "name": label_or_text(name), "wireguard": public, "expires": expires}))
-    try:
-        endpoint_in_file = next(iter(added.get("endpoints") or ()), "")
-        shared = _shared_networks(ask, plan, endpoint_in_file) if plan.get("ipv4") else []
-        plan["routes"] = [*plan.get("routes", ()), *shared]
-        device = NewDeviceFields(name=added["name"], address=added["address"], expires=added["expires"], changed=True)
-        yield device, single_peer_config(added, plan, wireguard_text(key.reveal()), dns, zone)
-    except BaseException:
-        _undo_add(ask, mesh, added["name"], public)
-        raise
-
-
-def _undo_add(ask: Ask, mesh: str, name: str, public_key: str) -> None:
-    with suppress_codes("unknown-static", "device-changed"):  # Somebody has removed or renewed it meanwhile.
-        ask(DELETE_DEVICE({"mesh": mesh, "name": name, "wireguard": public_key}))
-
-
-def _shared_networks(ask: Ask, plan: InterfacePlan, endpoint: str) -> list[str]:
-    """The shared IPv4 subnets for a device's AllowedIPs. A mapped subnet (1:1 NAT) replaces the real one. Subnets that
-    overlap the mesh's network are left out, and so are those that contain `endpoint`, to avoid a routing loop."""
-    rows = [row for row in ask(SHARES({}))["shares"] if row["mesh"] == plan["mesh"]["name"]]
-    networks = {ip_network(row["range"] or row["network"]) for row in rows}
-    endpoint_host, _, _ = endpoint.rpartition(":")
-    ipv4 = sorted(network for network in networks if isinstance(network, IPv4Network))
-    return list(map(str, disjoint_from(ipv4, parse_networks((plan["ipv4"], endpoint_host)))))
-
-
 class NewFiles(NewDeviceFields):
     ipv4: str
     via: str
@@ -119,6 +79,15 @@ class NewFiles(NewDeviceFields):
     file_name: str
     """A name for the file that wg-quick and the apps accept."""
     spare_file_name: NotRequired[str]
+
+
+class RemovedDevice(DeletedDevice):
+    evicted: bool
+    """Whether the device belonged to another peer. Then its key is revoked for good."""
+    address: NotRequired[str]
+    """The IPv6 address of an evicted device."""
+    peer: NotRequired[str]
+    """The name of the peer that had added an evicted device."""
 
 
 @contextmanager
@@ -164,6 +133,11 @@ def new_device(
             message = f"the old key of {added['name']} is revoked, but its new file could not be delivered: {error}"
             raise LocalError("file-failed", message, "run `smeg-cli device renew` again") from error
         raise
+
+
+def _undo_add(ask: Ask, mesh: str, name: str, public_key: str) -> None:
+    with suppress_codes("unknown-static", "device-changed"):  # Somebody has removed or renewed it meanwhile.
+        ask(DELETE_DEVICE({"mesh": mesh, "name": name, "wireguard": public_key}))
 
 
 def _resolve(host: str) -> list[str]:
@@ -252,15 +226,6 @@ def _build_files(plan: FilePlan, added: AddedDevice, private_key: str | None) ->
     return files
 
 
-class RemovedDevice(DeletedDevice):
-    evicted: bool
-    """Whether the device belonged to another peer. Then its key is revoked for good."""
-    address: NotRequired[str]
-    """The IPv6 address of an evicted device."""
-    peer: NotRequired[str]
-    """The name of the peer that had added an evicted device."""
-
-
 def remove_device(ask: Ask, mesh: str, text: str) -> RemovedDevice:
     """Remove a device of this node, or else evict that of another peer. `text`: name, `NAME.PEER`, FQDN or address."""
     name = _canonical_identifier(ask, mesh, text)
@@ -323,3 +288,38 @@ def _identifiers(row: DeviceRow) -> tuple[str | None, ...]:
 
 def _qualified_name(row: DeviceRow) -> str:
     return f"{row['name']}.{row['first_peer']}"
+
+
+@contextmanager
+def new_static_device(
+    ask: Ask, mesh: str, name: str, expires: int | None, dns: Sequence[str]
+) -> Iterator[tuple[NewDeviceFields, str]]:
+    """Add a device for the older command `export --static`. Yields its name, address and expiry, and its config file.
+    That holds the only copy of the private key, so the device is removed again if the `with` block raises."""
+    key = new_secret(os.urandom)
+    # The daemon gets only the public key.
+    public = wireguard_text(x25519_public(key))
+    plan = ask(PLAN({"mesh": mesh}))
+    zone = DEFAULT_ZONE
+    with suppress(LocalError):  # This user may be unable to read the configuration.
+        zone = load_config(None).dns_zone if dns else ""
+    added = ask(ADD_STATIC({"mesh": mesh, "name": label_or_text(name), "wireguard": public, "expires": expires}))
+    try:
+        endpoint_in_file = next(iter(added.get("endpoints") or ()), "")
+        shared = _shared_networks(ask, plan, endpoint_in_file) if plan.get("ipv4") else []
+        plan["routes"] = [*plan.get("routes", ()), *shared]
+        device = NewDeviceFields(name=added["name"], address=added["address"], expires=added["expires"], changed=True)
+        yield device, single_peer_config(added, plan, wireguard_text(key.reveal()), dns, zone)
+    except BaseException:
+        _undo_add(ask, mesh, added["name"], public)
+        raise
+
+
+def _shared_networks(ask: Ask, plan: InterfacePlan, endpoint: str) -> list[str]:
+    """The shared IPv4 subnets for a device's AllowedIPs. A mapped subnet (1:1 NAT) replaces the real one. Subnets that
+    overlap the mesh's network are left out, and so are those that contain `endpoint`, to avoid a routing loop."""
+    rows = [row for row in ask(SHARES({}))["shares"] if row["mesh"] == plan["mesh"]["name"]]
+    networks = {ip_network(row["range"] or row["network"]) for row in rows}
+    endpoint_host, _, _ = endpoint.rpartition(":")
+    ipv4 = sorted(network for network in networks if isinstance(network, IPv4Network))
+    return list(map(str, disjoint_from(ipv4, parse_networks((plan["ipv4"], endpoint_host)))))

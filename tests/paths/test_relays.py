@@ -15,10 +15,11 @@ from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import MAX_VIA_PEERS, Member, Route
 from smeg.interface.desired_state import desired_state
+from smeg.local.connectivity.own_relay import RELAY_TIMEOUT, RETURN_AFTER, RelayChoice
 from smeg.model.membership.members import Members
 from smeg.model.membership.rings import Rings
 from smeg.model.tunnels.interface import InterfaceState
-from smeg.paths.relays import RELAY_TIMEOUT, RETURN_AFTER, RelayChoice, Relays, relays_of
+from smeg.paths.relays import Relays, relays_of
 from smeg.paths.view import View
 from smeg.replacing import replace
 from smeg.schedule import Schedule

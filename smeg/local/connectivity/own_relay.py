@@ -2,39 +2,50 @@
 are published in the field `via` of its record.
 
 Each client picks its own bridge or exit node, and needs a direct tunnel to it. The relay might pick another one, and
-the replies would then take a different route.
+the replies would then take a different route. A client also leaves a live relay whose tunnel does not answer. If it
+sends nothing itself, it learns that from the other members (`smeg/paths/agreements/silent_members.py`).
 """
 
 from __future__ import annotations
+
+from collections.abc import Iterable
 
 from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey
+from smeg.documents.records import MAX_VIA_PEERS
 from smeg.local.record import OwnRecordWriter
 from smeg.model.membership.members import Members
-from smeg.paths.relays import RelayChoice, Relays, direct_peers
+from smeg.model.timeouts import relay_move_delay
+from smeg.paths.relays import Relays, direct_peers
 from smeg.schedule import Schedule
+
+RETURN_AFTER = 60.0
+"""Seconds for which a better peer has to be alive before a client leaves a relay that works."""
+RELAY_TIMEOUT = 5.0
+"""Seconds that a relay has to answer before another is tried."""
+MAX_TRIED = 8
+SEARCH_PAUSE = 600.0
+"""Seconds between two searches for a relay that answers."""
+_Keys = frozenset[NodeKey]
 
 
 class OwnRelay:
-    """Gathers the inputs of `RelayChoice` from state updates. `own` is the key of this node."""
+    """Gathers the arguments of `RelayChoice.update`, which describes them. `own` is the key of this node."""
 
     def __init__(self, own: NodeKey) -> None:
         self._own = own
         self._members = Members()
-        self._pruned: frozenset[NodeKey] = frozenset()
-        self._down: frozenset[NodeKey] = frozenset()
+        self._pruned: _Keys = frozenset()
+        self._down: _Keys = frozenset()
         """Members whose daemon is down, or from which this client gets no heartbeats."""
-        self._silent: frozenset[NodeKey] = frozenset()
-        """Members whose direct tunnel does not respond."""
-        self._unfit: frozenset[NodeKey] = frozenset()
-        """Peers that do not work as a relay between this node and some member."""
+        self._silent: _Keys = frozenset()
+        self._unfit: _Keys = frozenset()
         self._lag = 0.0
-        """The seconds by which overloaded peers are behind with their work."""
-        self._next_hops: frozenset[NodeKey] | None = None
+        self._next_hops: _Keys | None = None
         """The next hops of this node's routes. None until the routes are known."""
-        self._direct_peers: frozenset[NodeKey] | None = None
+        self._direct_peers: _Keys | None = None
         """The peers with a negotiated direct path. None until the tunnels of the previous daemon are known."""
         self._choice: RelayChoice | None = None
 
@@ -77,3 +88,102 @@ class OwnRelay:
         if is_starting:
             direct.update(published[1:])  # Keep the peers that follow the relay.
         return [key for key in direct if self._members.rings.is_peer(key)]
+
+
+class RelayChoice:
+    """Chooses the relay that a client publishes: the current one while it is alive and its tunnel answers, unless a
+    more preferred peer has been alive for `RETURN_AFTER`."""
+
+    def __init__(self, own: NodeKey, relay: NodeKey | None = None) -> None:
+        """`relay` is the one that the last record listed."""
+        self._own = own
+        self.relay = relay
+        self._better_peer: NodeKey | None = None
+        self._move_to_better_at = 0.0
+        self._tried: _Keys = frozenset()
+        """Relays whose tunnels did not answer during the present search."""
+        self._next_try_at: float | None = None
+        self._last_relay: NodeKey | None = None
+        self._last_relay_since = 0.0
+
+    def update(
+        self,
+        members: Members,
+        pruned: _Keys,
+        schedule: Schedule,
+        down: _Keys = frozenset(),
+        silent: _Keys = frozenset(),
+        unfit: _Keys = frozenset(),
+        lag: float = 0.0,
+    ) -> None:
+        """Update `relay`. If no peer is alive, it stays the same.
+
+        `down`: peers whose daemon is down while their host is up. Clients keep them listed, and use the standby relay.
+        `silent`: peers whose tunnels do not answer. `unfit`: peers that another member asked this client to avoid.
+        `lag`: the seconds by which the client's overloaded peers are behind with their work.
+        """
+        best = next(iter(members.rings.preferred_peers(self._own, Relays(members, pruned, down).avoided)), None)
+        if best is None:
+            self._better_peer = None
+            self._end_search()
+            return
+        if self.relay is None or self.relay in pruned or not members.rings.is_peer(self.relay):
+            self.relay = best
+        if self._last_relay != self.relay:
+            self._last_relay, self._last_relay_since = self.relay, schedule.now
+        if self.relay in silent | unfit:
+            self._better_peer = None
+            if lag and not schedule.is_due(self._last_relay_since + relay_move_delay(lag)):
+                return
+            self.relay = _replacement(self.relay, self._peers_with_tunnel(members, pruned), silent, unfit)
+        if self.relay in silent:
+            self._search(members, pruned | down, silent, schedule)
+            return
+        self._end_search()
+        if best == self.relay or best in silent | unfit:
+            self._better_peer = None
+        else:
+            self._return_to(best, schedule)
+
+    def _return_to(self, best: NodeKey, schedule: Schedule) -> None:
+        if self._better_peer != best:
+            self._better_peer, self._move_to_better_at = best, schedule.now + RETURN_AFTER
+        if schedule.is_due(self._move_to_better_at):
+            self.relay, self._better_peer = best, None
+
+    def _peers_with_tunnel(self, members: Members, pruned: _Keys) -> _Keys:
+        own = members.get(self._own)
+        own_relays = Relays(members, pruned).of(own) if own is not None else None
+        return own_relays.all() if own_relays is not None else frozenset()
+
+    def _search(self, members: Members, offline: _Keys, silent: _Keys, schedule: Schedule) -> None:
+        """No tunnel answers, including that with the relay: try some other peers, each for a while."""
+        if self._next_try_at is None:
+            self._next_try_at = schedule.now + RELAY_TIMEOUT
+        if not schedule.is_due(self._next_try_at):
+            return
+        self._tried |= silent
+        untried = members.rings.preferred_peers(self._own, offline | self._tried)
+        if untried and len(self._tried) < MAX_TRIED:
+            self.relay = untried[0]
+            self._next_try_at = schedule.now + RELAY_TIMEOUT
+        else:
+            self._tried = frozenset()
+            self._next_try_at = schedule.now + SEARCH_PAUSE
+
+    def _end_search(self) -> None:
+        self._tried = frozenset()
+        self._next_try_at = None
+
+    def via(self, route_hops: Iterable[NodeKey]) -> tuple[NodeKey, ...]:
+        """The peers that the record should list: the relay, then the next hops of the routes in use."""
+        if self.relay is None:
+            return ()
+        return (self.relay, *sorted({*route_hops} - {self.relay, self._own}))[:MAX_VIA_PEERS]
+
+
+def _replacement(relay: NodeKey, peers: _Keys, silent: _Keys, unfit: _Keys) -> NodeKey:
+    """The peer that replaces a silent or unfit relay, or else that relay. An unfit peer is better than a silent one."""
+    answering = peers - silent
+    fallback = min(answering, default=relay) if relay in silent else relay
+    return min(answering - unfit, default=fallback)

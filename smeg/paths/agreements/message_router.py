@@ -44,8 +44,7 @@ class MessageRouter:
         - A client sends it to its own relay, which observes the client's public endpoint, and also straight to an
           addressee on the same LAN. While it hears no member, it skips the relay, where stale retries would pile up.
         - A peer sends a message for another peer to that peer, or to the relay between the two.
-        - A peer sends a message for a client to all peers to which the client may be connected. If the client has just
-          sent a message through its relay, that relay is enough for replies.
+        - A peer sends a message for a client to the client's peers: see `_hops_to_client`.
         """
         context, addressee = self._context, message.to
         if context.own not in context.members:
@@ -62,18 +61,18 @@ class MessageRouter:
         return self._hops_to_client(message, their_relays.relay)
 
     def _hops_to_client(self, message: PathMessage, relay: NodeKey) -> list[NodeKey]:
+        """The first peer that has the message sends a copy to each peer to which the client may be connected."""
         context, addressee = self._context, message.to
         its_peers = {relay, *context.members.rings.upstream(addressee, context.pruned)}  # Its gossip peers.
         is_own_message = message.author == context.own
         if is_own_message and context.members[context.own].is_undiallable_peer and len(its_peers) > 1:
             # Only another peer can tell the client where this node's packets come from.
             its_peers.discard(context.own)
-        is_straight_from_client = message.hops == 0 and not context.members.rings.is_peer(message.author)
-        if context.own in its_peers and not is_own_message and not is_straight_from_client:
-            # The client's other peers have already got their own copies.
+        is_first_peer = is_own_message or (message.hops == 0 and not context.members.rings.is_peer(message.author))
+        if context.own in its_peers and not is_first_peer:
             return [addressee]
         if message.kind in FOLLOW_UPS and relay in its_peers and addressee in self._connected_to_relay:
-            its_peers = {relay}
+            its_peers = {relay}  # The client has just used its relay, so the other copies are not needed.
         return [addressee if peer == context.own else context.detours.get(peer, peer) for peer in sorted(its_peers)]
 
     def awaits_endpoint(self, message: PathMessage) -> bool:
@@ -90,7 +89,7 @@ class MessageRouter:
         return context.endpoint_of(author.key) is None
 
     def new_message(self, kind: Kind, to: NodeKey, body: bytes = b"") -> PathMessage:
-        """Build a message, which takes the next sequence number."""
+        """Build a message, which takes the next sequence number. One with a body offers no path, so no endpoints."""
         endpoints = () if body else self._context.own_endpoints
         return PathMessage(kind, self._context.own, to, self.numbers.next_for(to), endpoints, body=body)
 
@@ -103,5 +102,5 @@ class MessageRouter:
         return m.SendMember(mesh, m.Channel.PATHS, hop, write(mesh, message, self._signing_key))
 
     def send_via_relays(self, message: PathMessage) -> list[Message]:
-        """The same for all `next_hops`, which do not depend on the tunnel between the two ends."""
+        """The commands that send the message to all its `next_hops`. These work even if the direct tunnel does not."""
         return [self.send_via(hop, message) for hop in self.next_hops(message)]

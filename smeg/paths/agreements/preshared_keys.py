@@ -94,8 +94,7 @@ class KeyNegotiator:
             self._wanted = m.PresharedWanted(message.mesh, message.wanted, message.keys)
         self._applied = message
 
-    def _is_applied(self) -> bool:
-        """Whether the interface has the keys that it should have."""
+    def _are_keys_applied(self) -> bool:
         return self._applied is not None and self._applied.wanted == self._wanted.version
 
     def stats_changed(self, now: float) -> None:
@@ -152,7 +151,7 @@ class KeyNegotiator:
         out = [each for node in deferred if node in context.members for each in self.receive(*deferred[node], now)]
         self._track_failing_tunnels(now)
         self._drop_obsolete_states(now)
-        out += self._publish_wanted_keys()
+        out += self._publish_wanted_keys()  # First, so that `_are_keys_applied` accounts for changed keys.
         for node, state in sorted(self._states.items()):
             if node in context.pruned or node in context.daemon_down:
                 # A member that returns may have lost its preshared key.
@@ -161,9 +160,9 @@ class KeyNegotiator:
                 state.reset_pause()
             else:
                 out += [*self._confirm(node, state), *self._advance(node, state, now)]
-                retry_at = state.paused_until if state.needs_sync and self._is_applied() else None
+                retry_at = state.paused_until if state.needs_sync and self._are_keys_applied() else None
                 schedule.wake_at(retry_at if state.pending is None else state.pending.until)
-        return [*out, *self._publish_wanted_keys(), *self._report()]
+        return [*out, *self._publish_wanted_keys(), *self._report()]  # `_advance` may have dropped a key.
 
     def _track_failing_tunnels(self, now: float) -> None:
         context = self._context
@@ -184,7 +183,7 @@ class KeyNegotiator:
         assert self._applied is not None
         last = max(state.last_used_at, state.received_at, state.compared_at)
         idle = state.pending is None and node not in self._failing_since and now >= last + FORGET_AFTER
-        return idle and (state.key is None or (self._is_applied() and state.wireguard not in self._applied.keys))
+        return idle and (state.key is None or (self._are_keys_applied() and state.wireguard not in self._applied.keys))
 
     def _advance(self, node: NodeKey, state: KeyState, now: float) -> list[Message]:
         """Unless a request is pending or paused, propose the key that both ends should use, and send the next step."""
@@ -207,9 +206,9 @@ class KeyNegotiator:
             state.propose(None)
         elif is_sync_due or (is_coordinator and state.next_key is not None and self._has_fresh_session(state, now)):
             state.propose(state.next_key or state.key)
-        return self._send_offer_or_sync(node, state, is_coordinator, now)
+        return self._send_next_request(node, state, is_coordinator, now)
 
-    def _send_offer_or_sync(self, node: NodeKey, state: KeyState, is_coordinator: bool, now: float) -> list[Message]:
+    def _send_next_request(self, node: NodeKey, state: KeyState, is_coordinator: bool, now: float) -> list[Message]:
         may_offer = now < state.last_used_at + USED_FOR and now >= state.next_offer_at and self._no_key_reason is None
         # `margin` has the extra seconds for slow links and overloaded peers. Under load, short flows get no key.
         since_first_offer_due = now - state.first_used_at - self._context.margin.key_delay
@@ -220,7 +219,7 @@ class KeyNegotiator:
         if state.needs_sync:
             # This end's interface has to have the key before the other end is told to rely on it.
             body = KeyMessage(Step.SWITCH, fingerprint(state.proposed), refusal=self._no_key_reason)
-            return self._ask(node, state, body, now) if self._is_applied() else []
+            return self._ask(node, state, body, now) if self._are_keys_applied() else []
         is_offer_due = since_first_offer_due >= 0 if state.agreed_at is None else now >= state.agreed_at + RENEW_AFTER
         if self._ml_kem is None or not may_offer or not is_offer_due or state.next_key is not None:
             return []
@@ -340,7 +339,7 @@ class KeyNegotiator:
 
     def _confirm(self, node: NodeKey, state: KeyState) -> list[Message]:
         """Once the interface has the key, confirm it to the other end, and start a handshake if one is needed."""
-        if not self._is_applied():
+        if not self._are_keys_applied():
             return []
         out: list[Message] = []
         if state.pending_reply is not None:

@@ -165,8 +165,11 @@ class EndpointSearches:
                 timeout = ATTEMPT_TIMEOUT + self._stagger(key)
             else:
                 timeout = 0.0 if key in unreachable else FIRST_TIMEOUT + self._stagger(key)
-            if key not in self.pending:
-                self.pending[key] = Search(now, now + timeout, tried={endpoint: now}, has_higher_key=self._own > key)
+            self._ensure_search(key, Search(since=now, next_attempt_at=now + timeout, tried={endpoint: now}))
+
+    def _ensure_search(self, key: bytes, search: Search) -> Search:
+        search.has_higher_key = self._own > key
+        return self.pending.setdefault(key, search)
 
     def _stagger(self, key: bytes) -> float:
         return STAGGER if self._own > key else 0.0
@@ -174,7 +177,7 @@ class EndpointSearches:
     def restart(self, peers: Mapping[bytes, Endpoint], now: float) -> None:
         """Begin the searches anew for tunnels that were restarted at these endpoints."""
         for key, endpoint in peers.items():
-            search = self.pending.setdefault(key, Search(now, next_attempt_at=now, has_higher_key=self._own > key))
+            search = self._ensure_search(key, Search(since=now, next_attempt_at=now))
             search.next_attempt_at = now + FIRST_TIMEOUT
             search.tried = {endpoint: now}
             search.unconfirmed = False
@@ -183,7 +186,7 @@ class EndpointSearches:
     def suspect(self, keys: Iterable[bytes], now: float) -> None:
         """Test these tunnels at once, because there is other evidence that they are broken."""
         for key in keys:
-            self.pending.setdefault(key, Search(now, now, suspected_at=now, has_higher_key=self._own > key))
+            self._ensure_search(key, Search(since=now, next_attempt_at=now, suspected_at=now))
 
     def mark_all_silent(self) -> None:
         """No peer answers by UDP. Count the tunnels as silent without waiting for the first attempt of each."""
@@ -283,7 +286,7 @@ class EndpointSearches:
         if search is None and is_used and not has_session(tunnel):
             # A packet has started a handshake. If the other end has started one too, both fail.
             retry_at = now + ATTEMPT_TIMEOUT - WAKE_DELAY + self._stagger(key)
-            self.pending[key] = Search(now, retry_at, suspected_at=now, has_higher_key=self._own > key)
+            self._ensure_search(key, Search(since=now, next_attempt_at=retry_at, suspected_at=now))
 
     def _ping_or_suspect_unanswered(self, now: float) -> None:
         self.to_ping = []
@@ -295,9 +298,10 @@ class EndpointSearches:
             due = since + timeout + self._margin_of(key)
             can_ping = has_session(self._last_stats.get(key))
             if now >= due:
-                search = Search(since, now, suspected_at=now, has_higher_key=self._own > key, unconfirmed=True)
+                search = self._ensure_search(
+                    key, Search(since, next_attempt_at=now, suspected_at=now, unconfirmed=True)
+                )
                 search.extra_handshakes = CAUTIOUS_HANDSHAKES - 1 if self._margin_of(key) or not can_ping else 0
-                self.pending[key] = search
                 continue
             self._busy_poll_at = min(self._busy_poll_at, due)
             is_first_ping = now == since

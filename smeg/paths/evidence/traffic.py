@@ -1,7 +1,4 @@
-"""Finds the members with which this host exchanges packets, by longest-prefix matching of sampled addresses.
-
-IPv4 addresses are IPv4-mapped IPv6 addresses here, within `ALL_IPV4`.
-"""
+"""Finds the members with which this host exchanges packets, by longest-prefix matching of sampled addresses."""
 
 from __future__ import annotations
 
@@ -17,7 +14,7 @@ from smeg.paths.view import View
 
 
 def members_at(addresses: Collection[IPv6Address], view: View) -> frozenset[NodeKey]:
-    """The other members that have these addresses, or route the IPv4 subnets that contain them."""
+    """The other members that have these addresses, or route the IPv4 subnets that contain them (IPv4-mapped)."""
     owners = {key for address in addresses if (key := view.members.at(address)) is not None}
     ipv4 = [address for address in addresses if address in ALL_IPV4]
     subnet_routes = (route for route in view.ipv4 if route.prefix.prefixlen > ALL_IPV4.prefixlen)

@@ -1,6 +1,6 @@
 """Delivers a build of smegmesh to another machine: copies a self-contained build, or builds the sources there.
 
-The build is only staged: the installation and the service stay, so a long build does not run down the rollback timer.
+The build is only staged: the installed version keeps running, however long the build takes.
 """
 
 from __future__ import annotations

@@ -8,9 +8,8 @@ from smeg import messages as m
 from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import OwnRecord, Route
-from smeg.local.connectivity.own_relay import OwnRelay
+from smeg.local.connectivity.own_relay import RETURN_AFTER, OwnRelay
 from smeg.local.record import OwnRecordWriter
-from smeg.paths.relays import RETURN_AFTER
 from smeg.schedule import Schedule
 from tests.helpers.builders import MadeMesh, Node, NodeStore, grant, older, record_of
 from tests.paths.agreements import agreed
