@@ -115,7 +115,11 @@ class HostActor(Actor):
             interval = interval_after(outcome, self._acls.has_owned_table())
             self._times.record_check(schedule.now, self.runtime.now(), interval)
         if self._outcome is not None:
-            self._verify_setup(self._outcome.layout, schedule)
+            self._route_check.act(self._outcome.layout, self._tunnel_packets, schedule)
+            if (reconcile_at := self._route_check.needs_layout_at) is not None:
+                self._times.check_after_pause(reconcile_at)
+            schedule.wake_at(self._times.next_at)
+            self._counters.act(schedule)
         self._update_watched_descriptors(schedule)
         yield from self._state_messages()
         self._update_problems(schedule)
@@ -139,13 +143,6 @@ class HostActor(Actor):
         self._host_watch.close()
         self._route_changes.close()
         self._reconciler.close()
-
-    def _verify_setup(self, layout: Layout, schedule: Schedule) -> None:
-        self._route_check.act(layout, self._tunnel_packets, schedule)
-        if (reconcile_at := self._route_check.needs_layout_at) is not None:
-            self._times.check_after_pause(reconcile_at)
-        schedule.wake_at(self._times.next_at)
-        self._counters.act(schedule)
 
     def _update_watched_descriptors(self, schedule: Schedule) -> None:
         descriptors = (*self._host_watch.descriptors, *self._route_changes.descriptors(schedule))

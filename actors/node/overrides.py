@@ -26,8 +26,6 @@ Handler = Callable[[Config, A, int], tuple[Config, R]]
 
 
 def _replying_changed(change: Callable[[Config, A, int], Config]) -> Handler[A, Changed]:
-    """Wrap `change` in a handler that replies whether the configuration has changed."""
-
     def handle(config: Config, arguments: A, wall: int) -> tuple[Config, Changed]:
         after = change(config, arguments, wall)
         return after, {"changed": after != config}

@@ -123,7 +123,6 @@ class MeshFacts(Struct, frozen=True, eq=False, dict=True):
 
     @cached_property
     def device_ipv4(self) -> Mapping[IPv6Address, IPv4Address]:
-        """The IPv4 addresses of the `devices` that have one."""
         return device_addresses(self.network, self.devices)
 
     @cached_property

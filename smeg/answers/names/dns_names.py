@@ -33,8 +33,7 @@ NO_NAMES = DnsNames({})
 
 
 def refresh_dns_names(views: Collection[MeshView], suffix: str, services: NameServices) -> DnsNames:
-    """Find the meshes whose zones resolve on this host, and update their `name_index`. `suffix` is `dnsZone`.
-    `services` has the reports of the actors that serve names: by DNS, and in the hosts file."""
+    """Update the `name_index` of each mesh whose zone (MESH.`suffix`) resolves by DNS or hosts file (`services`)."""
     names = [view.name for view in views]
     # A zone name that two meshes share resolves to neither.
     zones = {f"{view.name}.{suffix}": view for view in views if names.count(view.name) == 1}

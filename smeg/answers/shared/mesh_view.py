@@ -100,8 +100,7 @@ class MeshView(Struct):
     """A cache of the DNS labels, which `smeg/answers/names/dns_names.py` refreshes on demand."""
 
     def update(self, message: Message, node: NodeKey, wall: int = 0, now: float = 0.0) -> None:
-        """Store a message about this mesh. `node` is this node. `wall` is Unix time, and `now` is monotonic seconds.
-        Only the messages about members, liveness, paths and connectivity need these times."""
+        """Store a message about this mesh. `node` is this node, `wall` Unix time, and `now` monotonic seconds."""
         self.history.update(message, wall, now)
         match message:
             case m.MeshAnnounced():

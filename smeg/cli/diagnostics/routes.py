@@ -146,15 +146,11 @@ def show_path(result: Trace) -> None:
         print_labelled("note", note, "cyan")
     if result.get("path"):
         click.echo()
-        _show_path_details(result)
-
-
-def _show_path_details(result: Trace) -> None:
-    show_fields([(name, value) for name, value in path_fields(result).items() if value])
-    if rows := result.get("endpoints", []):
-        click.echo()
-        columns = {"ENDPOINT": "endpoint", "TRIED BY": "by", "RESULT": "result"}
-        show_rows(rows, {**columns, "WHEN": lambda row: ago(row.get("age"))})
+        show_fields([(name, value) for name, value in path_fields(result).items() if value])
+        if rows := result.get("endpoints", []):
+            click.echo()
+            columns = {"ENDPOINT": "endpoint", "TRIED BY": "by", "RESULT": "result"}
+            show_rows(rows, {**columns, "WHEN": lambda row: ago(row.get("age"))})
 
 
 def show_allowed(result: Allowed) -> None:

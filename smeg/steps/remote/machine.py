@@ -244,7 +244,6 @@ class RemoteMachine:
         self._after_installer(output)
 
     def run_installer(self, command: str) -> None:
-        """Run the installer that is part of the installation."""
         self._after_installer(self._run(["sh", f"{self.info.prefix}/install", command], seconds=_INSTALL_SECONDS))
 
     def _after_installer(self, output: Output) -> None:
