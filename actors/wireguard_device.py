@@ -102,7 +102,7 @@ class WireGuardDeviceActor(Actor):
         self._is_stop_postponed = False
 
     def begin(self, now: float) -> Iterable[Message]:
-        self._underlay.listen(lambda: self.address.tell(m.HostnameResolved()))
+        self._underlay.on_resolved(lambda: self.address.tell(m.HostnameResolved()))
         return self._controller.open(now) if self._is_cleanup_only else self._bring_up(now)
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:

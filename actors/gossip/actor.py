@@ -98,7 +98,7 @@ class GossipActor(Actor):
         transport.answer_key_queries(self._address_book.meshes)
         transport.dial_only(self._address_book.may_dial)
         self._outbox = Outbox(transport, self._address_book, self._resolver, self._heartbeats)
-        self._resolver.listen(lambda: self.address.tell(m.HostnameResolved()))
+        self._resolver.on_resolved(lambda: self.address.tell(m.HostnameResolved()))
         self._update_watched_descriptors()
         self._next_report_at = now + REPORT_INTERVAL
         return [m.GossipReady(transport.port, self._addresses.local)]

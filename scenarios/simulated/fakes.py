@@ -252,7 +252,7 @@ class LiteralUnderlay:
     def open_port(self, port: int) -> WireGuardPort:
         return NullPort()
 
-    def listen(self, resolved: Callable[[], None]) -> None:
+    def on_resolved(self, resolved: Callable[[], None]) -> None:
         pass
 
     def close(self) -> None:

@@ -50,5 +50,5 @@ def interval_after(outcome: Outcome, has_rules: bool) -> float:
         return RETRY_AFTER
     plan = outcome.plan
     has_routing = bool(plan.routes) or any(rule.priority != OWN_ADDRESS_RULE for rule in plan.rules)
-    has_firewall_rules = plan.has_kill_switch or has_rules or bool(plan.openings)
+    has_firewall_rules = plan.has_kill_switch or has_rules or bool(plan.openings)  # Accept rules in other firewalls.
     return CHECK_EVERY if has_routing or has_firewall_rules or plan.sysctls else TUNNELS_ONLY_CHECK_EVERY

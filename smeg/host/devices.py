@@ -19,6 +19,7 @@ from smeg.documents.addresses import host_prefix, overlay_address
 from smeg.errors import Problem
 from smeg.host.forwarding import forwards
 from smeg.host.layout import Layout
+from smeg.model.addressing.ipv4 import exported_device_network, last_quarter, unmapped
 from smeg.model.devices.device_list import Device
 from smeg.model.devices.numbers import address_in_file
 from smeg.model.host_setup.forwarding import Mode
@@ -50,6 +51,21 @@ def with_devices(mesh: MeshOnHost, devices: Collection[Device]) -> MeshOnHost:
         exit_devices=tuple(each for device in with_exit for each in addresses(device)),
         foreign_devices=tuple(each for device in served_as_backup for each in addresses(device)),
     )
+
+
+def with_ipv4_numbering(mesh: MeshOnHost, devices: Collection[Device], routing: m.RoutesChanged | None) -> MeshOnHost:
+    """Devices are numbered from the last quarter of the mesh's IPv4 network; those from `export --static` have a
+    network of their own. They need NAT towards members that are too old to route their addresses (`legacy_ipv4`)."""
+    if not devices:
+        return replace(mesh, device_network=None, routed_devices=(), needs_nat=())
+    has_static_export = any(device.details is None for device in devices)
+    address = None if has_static_export else mesh.address
+    network = exported_device_network(mesh.id) if address is None else last_quarter(address.network)
+    mesh = replace(mesh, device_network=network)
+    if routing is None:
+        return mesh
+    routed_devices = map(unmapped, sorted(routing.device_ipv4.values()))
+    return replace(mesh, routed_devices=tuple(routed_devices), needs_nat=routing.legacy_ipv4)
 
 
 def may_use_other_mesh_exit(layout: Layout, mesh: MeshOnHost) -> bool:

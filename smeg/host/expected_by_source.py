@@ -24,7 +24,7 @@ MAX_SOURCES = 32
 
 
 def expected_by_source(layout: Layout, working: Collection[ExpectedRoute]) -> Iterator[ExpectedRoute]:
-    """`working` are the samples from `expected_routes` that the kernel routes correctly."""
+    """`layout` classifies the host's networks. `working` are the sourceless samples that are routed correctly."""
     into_meshes = [each for each in working if each.goal is not Goal.THIS_HOST]
     yield from _from_mesh_addresses(layout, into_meshes)
     yield from _from_members(layout)

@@ -47,6 +47,7 @@ class ForwardingPlan(Struct, frozen=True):
         return self.layout.facts.sysctls
 
     def between_members(self, mesh: MeshOnHost, family: int) -> bool:
+        """Whether packets from this mesh are forwarded back into a mesh. With IPv4, only devices need that."""
         if family == 6:
             return mesh.forwards_between_members
         return mesh.device_network is not None and self.is_filtered and self.layout.settings.forwarding is not Mode.NONE
@@ -107,6 +108,7 @@ class ForwardingPlan(Struct, frozen=True):
 
     @property
     def _keeps_global_ipv6_on(self) -> bool:
+        """Whether global IPv6 forwarding is turned on for good, so that it outlasts the daemon."""
         meshes = self.layout.meshes
         between = any(mesh.forwards_between_members for mesh in meshes) and self._lacks_per_link_ipv6
         is_needed = bool(meshes) and (between or self._is_ipv6_router_by_config)

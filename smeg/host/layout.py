@@ -1,4 +1,4 @@
-"""Classifies a host's networks and interfaces for routing and nftables, and leaves out overlapping IPv4 networks."""
+"""Classifies a host's networks and interfaces by their role in routing and nftables."""
 
 from __future__ import annotations
 
@@ -8,14 +8,11 @@ from ipaddress import IPv4Address, IPv4Network, ip_network
 
 from msgspec import Struct
 
-from smeg.errors import Problem
-from smeg.model.addressing.ipv4 import is_private, last_quarter
+from smeg.model.addressing.ipv4 import is_private
 from smeg.model.host_setup.host_plan import Address, HostFacts, HostLink, HostSettings, MeshOnHost
 from smeg.model.host_setup.kernel_routing import Network
 from smeg.model.routes.load_balancing import DEFAULT
 from smeg.model.routes.shares import Share, range_of
-from smeg.replacing import replace
-from smeg.routing.problems import ipv4_clash
 
 _NOT_INTERNET = ("10.0.0.0/8", "100.64.0.0/10", "127.0.0.0/8", "169.254.0.0/16", "172.16.0.0/12", "192.168.0.0/16",
                  "224.0.0.0/4", "255.255.255.255", "::1", "fc00::/7", "fe80::/10", "ff00::/8")  # fmt: skip
@@ -25,11 +22,9 @@ GLOBAL_FORWARDING = {4: "ipv4/conf/all/forwarding", 6: "ipv6/conf/all/forwarding
 
 
 class Layout(Struct, frozen=True, dict=True):
-    """Derives from a host's settings, meshes and kernel state (`facts`) which role each of its networks has."""
-
     settings: HostSettings
-    meshes: tuple[MeshOnHost, ...]  # As `without_clashes` returns them.
-    facts: HostFacts
+    meshes: tuple[MeshOnHost, ...]  # IPv4 is off in those whose network clashes with one of the host.
+    facts: HostFacts  # A snapshot of the kernel's network state.
     has_kill_switch: bool  # Whether internet traffic has to use an exit node.
 
     # Using an exit node.
@@ -144,6 +139,7 @@ class Layout(Struct, frozen=True, dict=True):
 
     @cached_property
     def own_meshes(self) -> list[Network]:
+        """The networks of the meshes in which this host is a member, and of its devices."""
         ipv4 = (mesh.address.network for mesh in self.meshes if mesh.address is not None)
         return [*(mesh.overlay for mesh in self.meshes), *ipv4, *self.device_networks]
 
@@ -157,6 +153,7 @@ class Layout(Struct, frozen=True, dict=True):
 
     @cached_property
     def device_networks(self) -> list[Network]:
+        """The IPv4 networks from which the devices get their addresses."""
         return [mesh.device_network for mesh in self.meshes if mesh.device_network is not None]
 
     @cached_property
@@ -170,6 +167,7 @@ class Layout(Struct, frozen=True, dict=True):
 
     @cached_property
     def remote_subnets(self) -> list[Network]:
+        """The subnets that other members share."""
         return [network for mesh in self.meshes for network in mesh.shared]
 
     @cached_property
@@ -183,8 +181,8 @@ class Layout(Struct, frozen=True, dict=True):
         return [network for network in _networks(self.facts.links) if not _within(network, self.exit_exempt)]
 
     def networks(self) -> Mapping[str, Collection[Network]]:
-        """The elements of the nftables address sets, by set name. `foreign_devices` send their internet traffic through
-        another peer, and can fail over to this host."""
+        """The elements of the nftables address sets, by the name that `nft list` shows. `foreign_devices` send their
+        internet traffic through another peer, and can fail over to this host."""
         own: list[Address] = [*self.facts.mesh_addresses, *(address for _, address in self.own_mapped_addresses())]
         own += [mesh.address.ip for mesh in self.meshes if mesh.address is not None]
         return {
@@ -206,37 +204,6 @@ class Layout(Struct, frozen=True, dict=True):
             "translated": self.masqueraded,
             "closed_to_users": self.denied_to_exit_users,
         }
-
-
-def without_clashes(meshes: Iterable[MeshOnHost], facts: HostFacts) -> tuple[list[MeshOnHost], dict[str, Problem]]:
-    """Turn off IPv4 in each mesh whose network would shadow another network of the host. Returns all meshes, and the
-    problems by interface. A wider route is no clash (longest prefix match). A mesh with an exit node has priority."""
-    addresses = (IPv4Network(each.ip) for link in facts.links for each in link.addresses if each.version == 4)
-    taken = [*facts.ipv4_routes, *addresses]
-    result, clashes = [], {}
-    for mesh in sorted(meshes, key=lambda mesh: (not mesh.has_ipv4_exit, mesh.id)):
-        if mesh.address is None:
-            result.append(_without_ipv4(mesh))
-        elif _contains_any(network := mesh.address.network, taken):
-            shadowed = [each for each in taken if each.prefixlen >= network.prefixlen]
-            clashes[mesh.interface] = ipv4_clash(network, shadowed)
-            result.append(_without_ipv4(mesh))
-        else:
-            if mesh.device_network is not None and _contains_any(mesh.device_network, taken):
-                # Only the devices' separate network clashes. Keep those in the top quarter of the mesh's own network.
-                mesh = replace(mesh, device_network=last_quarter(network) if mesh.routed_devices else None)
-            taken.append(network)
-            result.append(mesh)
-    return result, clashes
-
-
-def _without_ipv4(mesh: MeshOnHost) -> MeshOnHost:
-    remote_ipv6 = tuple(each for each in mesh.shared if each.version == 6)
-    return replace(mesh, address=None, has_ipv4_exit=False, shared=remote_ipv6, shares=(), device_network=None)
-
-
-def _contains_any(network: IPv4Network, others: Iterable[IPv4Network]) -> bool:
-    return any(each.subnet_of(network) for each in others)
 
 
 def _within(network: Network, others: Iterable[Network]) -> bool:

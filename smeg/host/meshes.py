@@ -19,7 +19,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
 from smeg.gossip_versions import Since
-from smeg.host.devices import with_devices
+from smeg.host.devices import with_devices, with_ipv4_numbering
 from smeg.host.misrouting import TunnelPackets
 from smeg.host.nft_text import collapsed
 from smeg.model.addressing import ipv4
@@ -55,13 +55,22 @@ class _Mesh(Struct):
         protocols = (self.members[key].record.protocol for key in self.used_exits if key in self.members)
         return bool(self.on_host.exit_devices) and any(each < Since.DEVICE_NUMBERS for each in protocols)
 
-    def update_devices(self) -> None:
-        self.on_host = with_devices(_with_device_networks(self.on_host, self.devices, self.routes), self.devices)
+    def set_routes(self, routes: m.RoutesChanged) -> None:
+        self.missing_inputs -= {m.RoutesChanged}
+        self.routes = routes
+        numbered = with_ipv4_numbering(_with_routes(self.on_host, routes), self.devices, routes)
+        self.on_host = with_devices(numbered, self.devices)
+        self.used_exits = tuple(route.via for route in routes.routes if route.prefix == DEFAULT)
+
+    def set_devices(self, devices: tuple[Device, ...], served_elsewhere: Collection[bytes]) -> None:
+        self.missing_inputs -= {m.DevicesServed}
+        self.devices = devices
+        standby = frozenset(host_prefix(overlay_address(self.on_host.id, key)) for key in served_elsewhere)
+        numbered = with_ipv4_numbering(replace(self.on_host, standby=standby), devices, self.routes)
+        self.on_host = with_devices(numbered, devices)
 
 
 class HostMeshes:
-    """Tracks each mesh's interface, routes and devices, and decides whether the kill switch is on."""
-
     def __init__(self, settings: HostSettings, had_kill_switch: bool) -> None:
         self.settings = settings
         self.has_kill_switch = had_kill_switch  # As the previous daemon left it.
@@ -99,37 +108,26 @@ class HostMeshes:
             case m.Ipv4MtusChanged():
                 mesh = self._mesh(message.mesh)
                 mesh.on_host = replace(mesh.on_host, mtus=message.mtus)
+            case m.InterfaceReady():
+                mesh = self._mesh(message.mesh)
+                mesh.on_host = replace(mesh.on_host, interface=message.interface)
+                self.interfaces |= {message.interface, message.former_interface} - {""}
             case m.FilterWanted() if message.filter is not None:  # Only its arrival matters here.
-                self._update(self._mesh(message.mesh), message)
-            case m.InterfaceReady() | m.RoutesChanged() | m.DevicesServed() | m.ForwardingNeeded():
-                self._update(self._mesh(message.mesh), message)
+                self._mesh(message.mesh).missing_inputs -= {m.FilterWanted}
+            case m.RoutesChanged():
+                self._mesh(message.mesh).set_routes(message)
+            case m.DevicesServed(clients=devices):
+                self._mesh(message.mesh).set_devices(devices, message.standby)
+            case m.ForwardingNeeded(between_members=forwards, bridges=bridges):
+                mesh = self._mesh(message.mesh)
+                mesh.missing_inputs -= {m.ForwardingNeeded}
+                mesh.on_host = replace(mesh.on_host, forwards_between_members=forwards, is_bridged=bridges)
         self._update_kill_switch()
 
     def _mesh(self, mesh: str) -> _Mesh:
         if mesh not in self._meshes:
             self._meshes[mesh] = _Mesh(MeshOnHost(mesh, "", overlay_prefix(mesh)), Members())
         return self._meshes[mesh]
-
-    def _update(self, mesh: _Mesh, message: Message) -> None:
-        mesh.missing_inputs -= {type(message)}
-        match message:
-            case m.InterfaceReady():
-                mesh.on_host = replace(mesh.on_host, interface=message.interface)
-                self.interfaces |= {message.interface, message.former_interface} - {""}
-            case m.RoutesChanged():
-                mesh.routes = message
-                mesh.on_host = _with_routes(mesh.on_host, message)
-                mesh.update_devices()
-                mesh.used_exits = tuple(route.via for route in message.routes if route.prefix == DEFAULT)
-            case m.DevicesServed():
-                mesh.devices = message.clients  # Plain WireGuard clients, not members.
-                # The devices that their other (primary or backup) peer serves now.
-                standby = (host_prefix(overlay_address(message.mesh, key)) for key in message.standby)
-                mesh.on_host = replace(mesh.on_host, standby=frozenset(standby))
-                mesh.update_devices()
-            case m.ForwardingNeeded():
-                forwards, bridges = message.between_members, message.bridges
-                mesh.on_host = replace(mesh.on_host, forwards_between_members=forwards, is_bridged=bridges)
 
     def _update_kill_switch(self) -> None:
         """The kill switch latches: once on, it stays on for as long as the settings allow an exit node."""
@@ -197,7 +195,7 @@ def _packets_to(endpoints: Collection[Endpoint]) -> list[Packet]:
 
 def _with_routes(mesh: MeshOnHost, routing: m.RoutesChanged) -> MeshOnHost:
     subnets = {route.prefix for route in routing.routes if not route.overlay and not is_part_of_default(route.prefix)}
-    fallback_dns = host_prefix(EXIT_DNS_IPS[1])  # The IPv6 address at which an exit node answers DNS queries.
+    fallback_dns = next(host_prefix(each) for each in EXIT_DNS_IPS if each.version == 6)  # An exit node's DNS server.
     parts_of_meshes = (route.prefix for route in routing.routes if route.overlay)  # Reached through bridges.
     bridged = {part.supernet(new_prefix=min(OVERLAY_BITS, part.prefixlen)) for part in parts_of_meshes} - {mesh.overlay}
     return replace(
@@ -210,18 +208,3 @@ def _with_routes(mesh: MeshOnHost, routing: m.RoutesChanged) -> MeshOnHost:
         shares=routing.shares,  # This host's own IPv4 subnets.
         forbidden=tuple(map(ipv4.unmapped, sorted(routing.forbidden))),  # What it may not advertise in this mesh.
     )
-
-
-def _with_device_networks(mesh: MeshOnHost, devices: Collection[Device], routing: m.RoutesChanged | None) -> MeshOnHost:
-    """Devices are numbered from the last quarter of the mesh's IPv4 network; those from `export --static` have a
-    network of their own. They need NAT towards members that are too old to route their addresses (`legacy_ipv4`)."""
-    if not devices:
-        return replace(mesh, device_network=None, routed_devices=(), needs_nat=())
-    has_static_export = any(device.details is None for device in devices)
-    address = None if has_static_export else mesh.address
-    network = ipv4.exported_device_network(mesh.id) if address is None else ipv4.last_quarter(address.network)
-    mesh = replace(mesh, device_network=network)
-    if routing is None:
-        return mesh
-    routed_devices = map(ipv4.unmapped, sorted(routing.device_ipv4.values()))
-    return replace(mesh, routed_devices=tuple(routed_devices), needs_nat=routing.legacy_ipv4)

@@ -60,8 +60,6 @@ class ApplyResult(Struct, frozen=True):
 
 
 class Outcome(Struct, frozen=True, dict=True):
-    """Derives problems, and the reports for other actors, from a plan and the result of applying it."""
-
     layout: Layout
     plan: HostPlan
     applied: ApplyResult
@@ -174,20 +172,22 @@ class Outcome(Struct, frozen=True, dict=True):
         return found
 
     def _check_offers(self, mesh: MeshOnHost) -> Iterator[tuple[IPv6Network, Problem | None]]:
-        """Each offer with its problem, if any. Skips offers that wait for the mesh's IPv4 address or the DNS server."""
+        """Each offer with its problem, or None if it works. Skips those that await an IPv4 address or a DNS server."""
         layout, error = self.layout, self.applied.table_error
         nat_problem = _nat_problem(error) if error else None
         ipv6_problem = self._forwarding_problem(mesh, 6)
         ipv4_problem = nat_problem or self.plan.clashes.get(mesh.interface) or self._forwarding_problem(mesh, 4)
         for network in layout.settings.routes.behind - {DEFAULT}:  # The IPv6 subnets behind this subnet router.
-            yield network, nat_problem if error and network in layout.own_subnets else ipv6_problem
+            lacks_nat = bool(error) and network in layout.own_subnets
+            yield network, (nat_problem if lacks_nat else ipv6_problem)
         published = {share.network for share in mesh.shares}
         for share in layout.settings.shared.ipv4:
             if ipv4_problem is not None or share.network in published:
                 yield mapped(share.network), ipv4_problem  # Offers name IPv4 subnets as IPv4-mapped prefixes.
         if layout.is_exit:
             problem = ipv4_problem or self._exit_offer_problem(mesh)
-            if problem is not None or (mesh.address is not None and mesh.answers_dns):
+            is_ready = mesh.address is not None and mesh.answers_dns
+            if problem is not None or is_ready:
                 yield DEFAULT, problem
         elif layout.advertises_default:
             yield DEFAULT, ipv6_problem

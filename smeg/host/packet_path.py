@@ -7,7 +7,7 @@
 | 3. translate | 1:1 NAT from *mapped subnets* to shared ones; `_redirect_*` for DNS | the same, after step 4 |
 | 4. mark | `_mark_arriving` | `_mark_own` |
 | 5. route | `routing_rules.py` | the same, before step 4, and again for a new mark |
-| 6. filter | `_filter`: what may be forwarded. Then `rules_filter.py`: each mesh's access rules. | the same |
+| 6. filter | `_filter_for_exit`, `_filter`, `_count_traffic`; access rules (`rules_filter.py`) | the same |
 | 7. translate | `_translate_sources` | the same |
 | 8. kill switch | `_kill_switch`: nothing bypasses the exit node. | the same, and `loops.py` against tunnel loops |
 
@@ -199,22 +199,23 @@ def _redirect_containers(layout: Layout) -> Chains:
 def _mark_arriving(layout: Layout) -> Chains:
     """Mark arriving packets. An unmarked one uses the exit node, if any, and never a route to a shared IPv4 subnet."""
     rules = [
-        f"daddr @shared {_REPLY_DIRECTLY}",
+        f"daddr @shared {_REPLY_DIRECTLY}",  # A reply leaves the way its request came.
         f"daddr @shared {_REPLY} ct mark {_EXIT} meta mark set {_SHARED}",
-        f"daddr @shared daddr != @local {_REQUEST} meta mark set {_SHARED}",
+        f"daddr @shared daddr != @local {_REQUEST} meta mark set {_SHARED}",  # A local network wins over a shared one.
     ]
     yield "arriving", "filter hook prerouting priority dstnat + 30", rules
     rules = [
         _REPLY_DIRECTLY,
-        f"daddr @offered {_FROM_MESH} {_REQUEST} {_GO_DIRECT}",
+        f"daddr @offered {_FROM_MESH} {_REQUEST} {_GO_DIRECT}",  # Members reach this host's subnets without its exit.
         f"daddr @direct_dns {_FROM_OUTSIDE} {_QUERY} {_GO_DIRECT}",
-        f"daddr @public_links {_FROM_MESH} {_REPLY} {_GO_DIRECT}",
+        f"daddr @public_links {_FROM_MESH} {_REPLY} {_GO_DIRECT}",  # Replies return to a LAN with public addresses.
         f"{only_ipv(4)} daddr @near {_FROM_OUTSIDE} {_REPLY} {_GO_DIRECT}",
     ]
     yield "exit_arriving", "filter hook prerouting priority dstnat + 20", rules
 
 
 def _mark_own(layout: Layout) -> Chains:
+    """Mark the packets of local processes. All use the exit node, except replies, local traffic and the underlay's."""
     reply_through_mesh = f"daddr @shared {_REPLY} ct mark {_EXIT} meta mark 0 meta mark set {_SHARED}"
     yield "own", "route hook output priority mangle + 1", [f"daddr @shared {_REPLY_DIRECTLY}", reply_through_mesh]
     gossip = f"dscp {GOSSIP_DSCP} meta skuid {layout.facts.user}"
@@ -243,10 +244,10 @@ def _mark_own(layout: Layout) -> Chains:
 def _filter_for_exit(layout: Layout) -> Chains:
     """Mark the forwarded packets that were routed towards the exit node, and reject those that cannot use it."""
     rules = [
-        f"{_FROM_MESH} oifname != {MESHES} {_REPLY} {_GO_DIRECT}",
+        f"{_FROM_MESH} oifname != {MESHES} {_REPLY} {_GO_DIRECT}",  # Lets the packet pass the kill switch.
         f"{_FROM_MESH} oifname != {MESHES} ct status dnat {_GO_DIRECT}",
         f"saddr @exit_devices daddr != @near daddr != @meshes daddr != @shared {_TO_MESH} {_REQUEST} {_USE_EXIT}",
-        f"daddr @exit_devices {_CLAMP_MSS}",
+        f"daddr @exit_devices {_CLAMP_MSS}",  # Their TCP segments have to fit into the tunnel.
         "" if layout.advertises_default else f"{_FROM_MESH} accept",  # Unless this host advertises `::/0` itself.
         f"oifname != {MESHES} accept",
         "daddr @meshes accept",
@@ -268,6 +269,7 @@ def _filter_for_exit(layout: Layout) -> Chains:
 
 
 def _filter(layout: Layout) -> Chains:
+    """Forward only what this host offers, and let only redirected queries reach the daemon's DNS port."""
     if layout.is_exit or layout.devices:
         asked_directly = f"{_FROM_MESH} {_TCP_OR_UDP} th dport {DNS_PORT} {_REQUEST} ct status & dnat == 0"
         yield "to_daemon", "filter hook input priority filter - 10", [f"{asked_directly} reject"]
@@ -296,9 +298,9 @@ def _filter(layout: Layout) -> Chains:
         _CLAMP_MSS,
         f"{_REPLY} accept",
         "saddr @invited accept",
-        f"saddr @offered meta mark {_EXIT} accept",
+        f"saddr @offered meta mark {_EXIT} accept",  # Even a one-way subnet may use the exit node.
         f'saddr @offered {_REQUEST} reject comment "shared one way"',
-        "iifname @opened saddr != @offered drop",
+        "iifname @opened saddr != @offered drop",  # Other neighbours may not use this host as a way into the mesh.
     ]
     if layout.is_exit:
         # The users of an exit node accept packets with any source address from it.
@@ -362,7 +364,7 @@ def _skip_device_nat(mesh: MeshOnHost) -> str:
 
 
 def _masquerade_devices(mesh: MeshOnHost) -> Iterator[str]:
-    """Masquerade devices only towards nodes of release 1.2, and clients from `export --static` always."""
+    """Masquerade devices only towards nodes of release 1.2, but those from `export --static` always."""
     within_mesh = f'iifname "{mesh.interface}" oifname "{mesh.interface}"'
     routed_devices = ", ".join(map(str, collapsed(mesh.routed_devices, 4)))
     needs_nat = ", ".join(map(str, collapsed(mesh.needs_nat, 4)))
@@ -394,7 +396,7 @@ def _kill_switch(layout: Layout) -> Chains:
 def _count_traffic(layout: Layout) -> Chains:
     for hook in ("input", "output") if layout.meshes else ():
         yield from dropped_packets.counting_chains(hook)
-    if any(ForwardingPlan(layout, is_filtered=True).openings()):
+    if any(ForwardingPlan(layout, is_filtered=True).openings()):  # Accept rules that foreign firewalls need.
         yield from dropped_packets.counting_chains("forward")
     if layout.is_exit:
         yield from uplink_monitor.counting_chains()

@@ -8,10 +8,12 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from ipaddress import IPv4Network, IPv6Network
 
+from smeg.errors import Problem
 from smeg.host.forwarding import ForwardingPlan
-from smeg.host.layout import Layout, without_clashes
+from smeg.host.layout import Layout
 from smeg.host.packet_path import packet_path
 from smeg.host.routing_rules import routing_rules
+from smeg.model.addressing.ipv4 import last_quarter
 from smeg.model.host_setup.firewall_openings import FOR_CONTAINERS
 from smeg.model.host_setup.host_plan import Filter, HostFacts, HostPlan, HostRoute, HostSettings, MeshOnHost
 from smeg.model.host_setup.kernel_routing import (
@@ -25,6 +27,7 @@ from smeg.model.host_setup.kernel_routing import (
     Network,
 )
 from smeg.replacing import replace
+from smeg.routing.problems import ipv4_clash
 
 _EVERYTHING: dict[int, Network] = {4: IPv4Network("0.0.0.0/0"), 6: IPv6Network("::/0")}
 _UNREACHABLE_METRIC = 4_200_000_000
@@ -59,6 +62,37 @@ def plan_host(
         openings=(*forwarding.openings(), *([FOR_CONTAINERS] if settings.answers_containers and is_filtered else [])),
         clashes=clashes,
     )
+
+
+def without_clashes(meshes: Iterable[MeshOnHost], facts: HostFacts) -> tuple[list[MeshOnHost], dict[str, Problem]]:
+    """Turn off IPv4 in each mesh whose network would shadow another network of the host. Returns all meshes, and the
+    problems by interface. A wider route is no clash (longest prefix match). A mesh with an exit node has priority."""
+    addresses = (IPv4Network(each.ip) for link in facts.links for each in link.addresses if each.version == 4)
+    taken = [*facts.ipv4_routes, *addresses]
+    result, clashes = [], {}
+    for mesh in sorted(meshes, key=lambda mesh: (not mesh.has_ipv4_exit, mesh.id)):
+        if mesh.address is None:
+            result.append(_without_ipv4(mesh))
+        elif _contains_any(network := mesh.address.network, taken):
+            shadowed = [each for each in taken if each.prefixlen >= network.prefixlen]
+            clashes[mesh.interface] = ipv4_clash(network, shadowed)
+            result.append(_without_ipv4(mesh))
+        else:
+            if mesh.device_network is not None and _contains_any(mesh.device_network, taken):
+                # Only the extra network of `export --static` clashes. Other devices have addresses in the mesh's.
+                mesh = replace(mesh, device_network=last_quarter(network) if mesh.routed_devices else None)
+            taken.append(network)
+            result.append(mesh)
+    return result, clashes
+
+
+def _without_ipv4(mesh: MeshOnHost) -> MeshOnHost:
+    remote_ipv6 = tuple(each for each in mesh.shared if each.version == 6)
+    return replace(mesh, address=None, has_ipv4_exit=False, shared=remote_ipv6, shares=(), device_network=None)
+
+
+def _contains_any(network: IPv4Network, others: Iterable[IPv4Network]) -> bool:
+    return any(each.subnet_of(network) for each in others)
 
 
 def _boot_table(layout: Layout) -> Filter | None:

@@ -42,9 +42,12 @@ from smeg.model.tunnels.interface import DIRECT_MARK, EXIT_MARK, SHARED_MARK
 from smeg.replacing import replace
 
 EXIT_RULES = range(79, 90)
-"""The priorities of the rules that exist while an exit node is used."""
-_LOCAL, _MARKED, _EXEMPT, _DESPITE_LAN, _LAN, _INTERNET, _BOUND_DNS, _REFUSED = EXIT_RULES[:8]
-_END = EXIT_RULES[-1]
+_LOCAL, _MARKED = EXIT_RULES[0:2]  # The host's own addresses stay local; then `EXIT_MARK` selects the exit node.
+_EXEMPT = EXIT_RULES[2]  # WireGuard, DHCP, gossip, the meshes and some DNS servers bypass the exit node.
+_DESPITE_LAN, _LAN = EXIT_RULES[3:5]  # Some packets to the LAN use the exit node; then the others bypass it.
+_INTERNET = EXIT_RULES[5]  # Everything else uses the exit node.
+_BOUND_DNS, _REFUSED = EXIT_RULES[6:8]  # Sockets that are bound to an interface may send DNS queries, and no more.
+_END = EXIT_RULES[-1]  # Does nothing. A packet bypasses the exit node by jumping here.
 _NEVER_SHARED, _OWN_ROUTES, _SHARED = range(21240, 21243)  # Exceptions, the host's own routes, shared subnets.
 PREEMPTING_PRIORITIES = 3
 """How many priorities `_preempting_rules` needs before the foreign rule."""
@@ -104,7 +107,8 @@ def _exit_rules(layout: Layout, family: int, gossip_ports: Collection[int]) -> I
             for protocol in (TCP, UDP, _ICMP):  # No rule can name ARP, so the other protocols are named.
                 yield RoutingRule(_DESPITE_LAN, UNMARKED_TABLE, destination=link, protocol=protocol)
             yield RoutingRule(_LAN, goto=_END, destination=link)
-    yield from (RoutingRule(_LAN, goto=_END, destination=str(each)) for each in collapsed(layout.exit_exempt, family))
+    for lan in collapsed(layout.exit_exempt, family):  # Private networks, own subnets and those of containers.
+        yield RoutingRule(_LAN, goto=_END, destination=str(lan))
 
     yield RoutingRule(_INTERNET, UNMARKED_TABLE)
     if family == 6 and not layout.settings.exit.or_direct:

@@ -76,10 +76,11 @@ class InterfacePlanner:
         view = self.view
         match message:
             case m.MembersChanged(members=members):
-                self._set_view(replace(view, members=members, rekeyed=with_valid_former_key(members, self._wall())))
+                rekeyed = with_valid_former_key(members, self._wall())  # Their key from before a rotation still works.
+                self._replan_with(replace(view, members=members, rekeyed=rekeyed))
                 self._forget_relayed({key for key in members.changed_since(view.members) if key not in members}, view)
             case m.LivenessChanged():
-                self._set_view(replace(view, pruned=message.pruned, down=message.down))
+                self._replan_with(replace(view, pruned=message.pruned, down=message.down))
             case m.PathsChanged():
                 self._paths, self.is_outdated = message, True
                 self._update_states()
@@ -97,11 +98,11 @@ class InterfacePlanner:
                 self.is_outdated |= self.endpoints.set_code_endpoints(message.endpoints, view.members)
             case m.RoutesChanged():
                 view = replace(view, routes=message.routes, own_routes=message.own_routes, ipv4=message.ipv4)
-                self._set_view(replace(view, ipv4_addresses=message.ipv4_addresses, device_ipv4=message.device_ipv4))
+                self._replan_with(replace(view, ipv4_addresses=message.ipv4_addresses, device_ipv4=message.device_ipv4))
             case m.InterfaceConfigured():
-                self._set_view(replace(view, mtu=message.mtu, keepalive=message.keepalive))
+                self._replan_with(replace(view, mtu=message.mtu, keepalive=message.keepalive))
             case m.DialBacksExpected():
-                self._set_view(replace(view, dial_back_keys=message.keys))
+                self._replan_with(replace(view, dial_back_keys=message.keys))
             case m.PresharedWanted():
                 self._preshared = message
                 self.is_outdated = True
@@ -109,7 +110,7 @@ class InterfacePlanner:
                 self._devices, self._standby = message.clients, message.standby
                 self.drop_expired()
 
-    def _set_view(self, view: View) -> None:
+    def _replan_with(self, view: View) -> None:
         self.view = view
         self.is_outdated = True
 
@@ -129,13 +130,13 @@ class InterfacePlanner:
         self.is_outdated |= before.roamed_relays != after.roamed_relays
 
     def drop_expired(self) -> None:
-        """Set the view's devices (`static_clients`) and members' former keys to those that have not expired."""
+        """Drop what has expired: devices (`static_clients`), and the keys that members had before a key rotation."""
         valid, view = still_valid(self._devices, self._wall()), self.view
         served_devices = tuple(device for device in valid if device.wireguard not in self._standby)
         standby = tuple(device.wireguard for device in valid if device.wireguard in self._standby)
         rekeyed = with_valid_former_key(self.view.members, self._wall())
         if (served_devices, standby, rekeyed) != (view.static_clients, view.standby_keys, view.rekeyed):
-            self._set_view(replace(view, static_clients=served_devices, standby_keys=standby, rekeyed=rekeyed))
+            self._replan_with(replace(view, static_clients=served_devices, standby_keys=standby, rekeyed=rekeyed))
 
     def choose_endpoints_again(self, peers: Container[bytes], now: float) -> None:
         """Choose these peers' endpoints again, because names or routes of the underlay may have changed."""

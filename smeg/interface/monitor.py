@@ -73,12 +73,12 @@ class TunnelMonitor:
         self._underlay = underlay
         self._margin = TimeoutMargin[bytes]()  # Extends timeouts by the RTT to a member.
         self._searches = EndpointSearches(interface.public_key, self._margin)
-        self._udp_evidence = UdpTests(interface.private_key, entropy, wall, self._margin)
-        self._punches = PathProbes(interface.private_key, entropy, lambda key, at: planner.may_use(key, at, clock()))
-        self.port = SharedPort(interface.public_key, self._punches, descriptors.part(), interface.read_stats, clock)
+        self._udp_tests = UdpTests(interface.private_key, entropy, wall, self._margin)
+        self._probes = PathProbes(interface.private_key, entropy, lambda key, at: planner.may_use(key, at, clock()))
+        self.port = SharedPort(interface.public_key, self._probes, descriptors.part(), interface.read_stats, clock)
         self.handshakes = HandshakeStarter(interface, planner, self._searches, self._margin)
-        self._udp_tester = UdpTester(self._udp_evidence, interface, planner, underlay, self.port, self._searches)
-        self._puncher = DirectProber(self._punches, interface, planner, self.port, self._udp_evidence)
+        self._udp_tester = UdpTester(self._udp_tests, interface, planner, underlay, self.port, self._searches)
+        self._prober = DirectProber(self._probes, interface, planner, self.port, self._udp_tests)
         self._diagnoser = Diagnoser(
             interface, planner, self.port, self._udp_tester, self._searches, self._margin, entropy, wall
         )
@@ -105,7 +105,7 @@ class TunnelMonitor:
     def opened(self, now: float) -> None:
         """Start monitoring the new interface, and share its UDP port for relayed packets and probes."""
         self.port.opened(self._underlay.open_port(self._planner.view.listen_port))
-        self._udp_evidence.opened(now)
+        self._udp_tests.opened(now)
         self._meter.opened()
         if self._interval:
             self._poll_at = now + self._interval
@@ -113,11 +113,11 @@ class TunnelMonitor:
     def handle(self, message: Message, now: float) -> None:
         # Earlier failures say nothing about a member once either end has a new address.
         if outdated := self._outdated.apply(message):
-            self._udp_evidence.forget_failures(outdated, now)
+            self._udp_tests.forget_failures(outdated, now)
             self._searches.forget_failures(self._planner.wireguard_keys(outdated).values(), now)
             self._meter.restart(outdated)
             if any(key in outdated for key in self._planner.view.by_tcp):
-                self._puncher.update(now)
+                self._prober.update(now)
             self._diagnoser.initiator.forget(outdated)
         match message:
             case m.PathsChanged():
@@ -177,43 +177,14 @@ class TunnelMonitor:
         stats = self._interface.read_stats() if relayed else {}
         return sorted(key for key in self._interface.planned if key not in relayed or has_session(stats.get(key)))
 
-    def _paths_changed(self, now: float) -> None:
-        planner, by_tcp = self._planner, self._planner.view.by_tcp
-        self._meter.paths_changed()
-        self._udp_evidence.set_tcp_members(by_tcp, now)
-        self._udp_restored &= by_tcp.keys()
-        # The other end may have asked for a relay, although the direct tunnel seems to work from here. So test it.
-        detoured = {key for key, hop in planner.view.agreed_hops.items() if key != hop}
-        untested = self._those_with_older_version(detoured - self._detoured - by_tcp.keys())
-        self._detoured = detoured
-        self._searches.suspect(self._interface.peers.keys() & planner.wireguard_keys(untested).values(), now)
-        new_by_tcp = planner.wireguard_keys(by_tcp.keys() - self._tcp_in_last_plan.keys())
-        self._interface.reset_peers(new_by_tcp.values())
-        self._searches.restart({wireguard: by_tcp[key] for key, wireguard in new_by_tcp.items()}, now)
-        # A client's idle tunnel with its standby relay needs a new handshake before it can become a direct path.
-        self._puncher.restart_standby_tunnel()
-
-    def _leave_closed_ports(self, tcp: m.TcpTunnels) -> None:
-        """Move the tunnels back to UDP that still send to the local port of a closed tunnel over TCP."""
-        interface, still_open = self._interface, tcp.all()
-        closed = {key: port for key, port in self._accepted_tcp_ports.items() if key not in still_open}
-        self._accepted_tcp_ports = tcp.accepted
-        if closed:
-            view, stats = self._planner.view, interface.read_stats()
-            interface.send_keepalives(drift.stuck_on_closed_tcp(view, closed, stats, interface.planned))
-
-    def _those_with_older_version(self, keys: Iterable[NodeKey]) -> set[NodeKey]:
-        """The members among these for which an older version is in use, so that a relay has to decrypt."""
-        return set(filter(Relays(self._planner.view.members, self._planner.view.pruned).relays_decrypt, keys))
-
     def plan_applied(self, added: list[bytes], now: float) -> None:
         """Call this after each update of the interface. `added`: the WireGuard peers that are new."""
         planner = self._planner
         relayed = planner.relayed_keys()
-        interface_is_new = self._udp_evidence.is_new(now)
+        interface_is_new = self._udp_tests.is_new(now)
         self._searches.set_peers(self._interface.planned, relayed)
         self.port.set_relayed(relayed)
-        self._puncher.update(now)
+        self._prober.update(now)
         if interface_is_new or (not self._reports.has_reported_traffic and planner.view.is_client):
             # Members that want a tunnel with a client have to know its addresses. A new peer may have to find clients.
             self._poll_by(now + WAKE_DELAY)
@@ -232,7 +203,7 @@ class TunnelMonitor:
         planned = self._interface.planned
         endpoints = {key: at for key in keys if key in planned and (at := planned[key].endpoint) is not None}
         if endpoints:
-            self._udp_evidence.handshake_started(now)
+            self._udp_tests.handshake_started(now)
             missing = self._udp_tester.in_missing_family(endpoints.values())
             self._searches.begin(endpoints, now, unreachable=[key for key, at in endpoints.items() if at in missing])
 
@@ -248,7 +219,7 @@ class TunnelMonitor:
         """Both ends wait for the handshake of a new path, which takes only a round trip."""
         report, by_tcp = self._reports.last_report, self._planner.view.by_tcp
         has_left_relay = self.handshakes.former_relays.is_monitored
-        is_moving = self._puncher.may_prove_direct_path(report.direct_works) or (has_left_relay and not self._is_idle)
+        is_moving = self._prober.may_prove_direct_path(report.direct_works) or (has_left_relay and not self._is_idle)
         expects_handshake = now < self._restarted_member_until or self._devices.is_connecting(now)
         awaits_tcp = any(key in report.silent for key in by_tcp) if by_tcp else report.udp_blocked
         if is_moving or expects_handshake or awaits_tcp:
@@ -268,9 +239,9 @@ class TunnelMonitor:
         self.port.act(schedule)
         out: list[Message] = []
         if self._poll_at is not None:
-            self._puncher.act(schedule)
+            self._prober.act(schedule)
             # These parts can act only on fresh counters of WireGuard, so each of their timeouts causes a poll.
-            parts = self._searches, self._udp_evidence, self._diagnoser.initiator
+            parts = self._searches, self._udp_tests, self._diagnoser.initiator
             poll_at = min(self._poll_at, *(part.next_poll() for part in parts))
             if schedule.is_due(max(poll_at, self._retry_read_at)):
                 out = self._poll(schedule.now)
@@ -296,9 +267,9 @@ class TunnelMonitor:
             self._set_idle(wake_on=None)
         elif not self._searches.is_busy:
             self._set_idle(wake_on=self._underlay.traffic_descriptor())
-        polled = self._reports.evaluate(stats, interface.planned, self._puncher.use_answers(), now)
+        polled = self._reports.evaluate(stats, interface.planned, self._prober.use_answers(), now)
         test_steps = self._diagnoser.poll(stats, polled, in_use, now)
-        udp_blocked, diagnoses = self._udp_evidence.udp_blocked, self._diagnoses()
+        udp_blocked, diagnoses = self._udp_tests.udp_blocked, self._diagnoses()
         polled = replace(polled, udp_restored=self._udp_restored, udp_blocked=udp_blocked, diagnoses=diagnoses)
         out = [m.PeerStatsRead(self._mesh, stats), *self._reports.publish(polled), *test_steps, *devices]
         out += self._reports.publish_traffic(active)
@@ -315,7 +286,7 @@ class TunnelMonitor:
         keepalives = self._interface.take_keepalive_counts()
         answered = searches.update(stats, now, planner.tunnels_to(active), keepalives, is_quiet)
         if searches.pending:
-            needed = planner.tunnels_to(in_use | self._puncher.awaiting_direct_path())
+            needed = planner.tunnels_to(in_use | self._prober.awaiting_direct_path())
             # Without a reset, WireGuard would go on repeating its handshake.
             self._interface.reset_peers(searches.end_unused(needed, now))
         if answered and searches.pending:
@@ -334,14 +305,6 @@ class TunnelMonitor:
         # Only a handshake makes the other end accept packets over TCP again.
         self._interface.send_keepalives(drift.drifted_from_tcp(view, stats), restart=True)
 
-    def _diagnoses(self) -> Mapping[NodeKey, Diagnosis]:
-        """The diagnoses to report. If a tunnel on TCP answers a test by UDP, that suggests an MTU problem. But UDP may
-        just have come back, so this counts only once full-size probes are being sent."""
-        without_large_probes = self._planner.view.by_tcp.keys() - self._udp_evidence.answering_by_udp
-        found = self._diagnoser.initiator.diagnoses
-        premature = {key for key in found.keys() & without_large_probes if found[key].cause is Cause.ANSWERED}
-        return {key: diagnosis for key, diagnosis in found.items() if key not in premature}
-
     def _retry_handshakes(self, searches: Mapping[bytes, Search], now: float) -> None:
         """Restart these tunnels. If a relayed one keeps failing, the idle tunnel with its relay may be the cause. So
         ping the relay: that tells it this node's endpoint, and without a reply its tunnel is suspected."""
@@ -351,8 +314,45 @@ class TunnelMonitor:
         for relay in sorted({planner.relayed[each.key] for each in failing if each and each.key in planner.relayed}):
             self._meter.ping_host(relay, now)
 
+    def _paths_changed(self, now: float) -> None:
+        planner, by_tcp = self._planner, self._planner.view.by_tcp
+        self._meter.paths_changed()
+        self._udp_tests.set_tcp_members(by_tcp, now)
+        self._udp_restored &= by_tcp.keys()
+        # The other end may have asked for a relay, although the direct tunnel seems to work from here. So test it.
+        detoured = {key for key, hop in planner.view.agreed_hops.items() if key != hop}
+        untested = self._those_with_older_version(detoured - self._detoured - by_tcp.keys())
+        self._detoured = detoured
+        self._searches.suspect(self._interface.peers.keys() & planner.wireguard_keys(untested).values(), now)
+        new_by_tcp = planner.wireguard_keys(by_tcp.keys() - self._tcp_in_last_plan.keys())
+        self._interface.reset_peers(new_by_tcp.values())
+        self._searches.restart({wireguard: by_tcp[key] for key, wireguard in new_by_tcp.items()}, now)
+        # A client's idle tunnel with its standby relay needs a new handshake before it can become a direct path.
+        self._prober.restart_standby_tunnel()
+
+    def _leave_closed_ports(self, tcp: m.TcpTunnels) -> None:
+        """Move the tunnels back to UDP that still send to the local port of a closed tunnel over TCP."""
+        interface, still_open = self._interface, tcp.all()
+        closed = {key: port for key, port in self._accepted_tcp_ports.items() if key not in still_open}
+        self._accepted_tcp_ports = tcp.accepted
+        if closed:
+            view, stats = self._planner.view, interface.read_stats()
+            interface.send_keepalives(drift.stuck_on_closed_tcp(view, closed, stats, interface.planned))
+
+    def _those_with_older_version(self, keys: Iterable[NodeKey]) -> set[NodeKey]:
+        """The members among these for which an older version is in use, so that a relay has to decrypt."""
+        return set(filter(Relays(self._planner.view.members, self._planner.view.pruned).relays_decrypt, keys))
+
+    def _diagnoses(self) -> Mapping[NodeKey, Diagnosis]:
+        """The diagnoses to report. If a tunnel on TCP answers a test by UDP, that suggests an MTU problem. But UDP may
+        just have come back, so this counts only once full-size probes are being sent."""
+        without_large_probes = self._planner.view.by_tcp.keys() - self._udp_tests.answering_by_udp
+        found = self._diagnoser.initiator.diagnoses
+        premature = {key for key in found.keys() & without_large_probes if found[key].cause is Cause.ANSWERED}
+        return {key: diagnosis for key, diagnosis in found.items() if key not in premature}
+
     def _retry_and_test_udp(self, stats: Stats, now: float) -> None:
-        answering_before = self._udp_evidence.answering_by_udp
+        answering_before = self._udp_tests.answering_by_udp
         answers = self._udp_tester.take_own_responses()
         for _, packet in answers:
             self._diagnoser.initiator.receive_packet(packet)
@@ -360,24 +360,24 @@ class TunnelMonitor:
         self._update_udp_restored(now)
         self._retry_handshakes(self._searches.due(now), now)
         self._udp_tester.send_due(stats, now)
-        for key in self._udp_evidence.answering_by_udp - answering_before:
+        for key in self._udp_tests.answering_by_udp - answering_before:
             self._begin_large_probes(key, now)
 
     def _begin_large_probes(self, key: NodeKey, now: float) -> None:
         """Send full-size probes to a member on TCP that now answers small UDP packets."""
         view = self._planner.view
         self._diagnoser.initiator.reset(key)
-        self._puncher.update(now)
+        self._prober.update(now)
         has_moved = self._moved_at is not None and now < self._moved_at + RECENT_MOVE
         if has_moved and key in view.members and not view.state_of(key).agreement.is_udp_mtu_low:
-            self._punches.suspect_stale_mapping(view.members[key].certified.wireguard, now)
+            self._probes.suspect_stale_mapping(view.members[key].certified.wireguard, now)
 
     def _update_udp_restored(self, now: float) -> None:
-        restored = self._planner.wireguard_keys(self._udp_evidence.answering_by_udp - self._udp_restored)
+        restored = self._planner.wireguard_keys(self._udp_tests.answering_by_udp - self._udp_restored)
         if restored and self.port.is_usable:
             # Large packets have to get through, too. Members of an older version do not answer probes.
             older = self._those_with_older_version(restored)
-            restored = {key: wg for key, wg in restored.items() if wg in self._punches.answered or key in older}
+            restored = {key: wg for key, wg in restored.items() if wg in self._probes.answered or key in older}
         if restored:
             self._udp_restored |= restored.keys()
             self._searches.retry_by(self._searches.pending, now)

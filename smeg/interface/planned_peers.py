@@ -7,9 +7,9 @@ The result is always equal to that of `desired_state.py`. *Neighbours* are the m
 - on a peer: the clients whose relay or standby relay is one of these. A peer that joins or returns may also displace
   this node as a client's standby relay, or become the relay of a client whose record lists no live one.
 
-All members are recomputed if this node itself changes, or if a client's own relays do. They are also recomputed on
-every change while relays of older versions decrypt packets, or two members claim one key or address.
-The peers, which can be relays, are those on the consistent hash ring (`rings`).
+The cache is rebuilt for all members if this node itself changes, or if a client's own relays do. No cache is kept
+(`_plan_without_cache`) while relays of older versions decrypt packets, or two members claim one key or address.
+A *peer* is a member on the consistent hash ring (`rings`), which can be a relay. WireGuard's entries are `wg_peers`.
 """
 
 from __future__ import annotations
@@ -31,6 +31,8 @@ from smeg.paths.hops import Hops
 from smeg.paths.recursive_routes import sorted_ipv6_ints
 from smeg.paths.view import View
 
+_ANY_PEER = None
+
 
 class PlannedPeers:
     def __init__(self) -> None:
@@ -42,7 +44,7 @@ class PlannedPeers:
         self._neighbours: dict[NodeKey, Member] = {}
         self._next_hops: dict[NodeKey, NodeKey] = {}
         self._relayed: TrackedMap[NodeKey, NodeKey] = TrackedMap()
-        self._peers: TrackedMap[bytes, WgPeer] = TrackedMap()
+        self._wg_peers: TrackedMap[bytes, WgPeer] = TrackedMap()
         self._routed_prefixes: Mapping[NodeKey, list[IPv6Network]] = {}
         self._underlay_addresses: list[int] = []
         """The `sorted_ipv6_ints` of the endpoints that the neighbours publish."""
@@ -58,26 +60,26 @@ class PlannedPeers:
             self._view = None
             return None
         if view.members.has_key_collisions or view.paths.needs_full_plan:
-            return self._plan_from_scratch(view, choose)
+            return self._plan_without_cache(view, choose)
         affected = self._affected(view, moved)
         if affected is None:
             self._clear()
             affected = set(view.members.table)
         if view.members.decrypting_relays and any(map(view.paths.relays.relays_decrypt, affected)):
-            return self._plan_from_scratch(view, choose)
+            return self._plan_without_cache(view, choose)
         self._view = view
         old_wireguard_keys = self._update_hops(view, affected)
-        tables, routed = routes_of(view, self.hops, self._neighbours, self._underlay_addresses)
-        affected |= changed_keys(self._routed_prefixes, routed)
-        self._routed_prefixes = routed
+        tables, routed_prefixes = routes_of(view, self.hops, self._neighbours, self._underlay_addresses)
+        affected |= changed_keys(self._routed_prefixes, routed_prefixes)
+        self._routed_prefixes = routed_prefixes
         neighbours = [self._neighbours[key] for key in sorted(affected) if key in self._neighbours]
         addresses = {each.key: [host_prefix(each.address)] for each in neighbours if each.key in self._next_hops}
-        wg_peers = member_peers(view, self.hops, neighbours, (addresses, routed), choose)
+        wg_peers = member_peers(view, self.hops, neighbours, (addresses, routed_prefixes), choose)
         deletions = dict.fromkeys(old_wireguard_keys, None)
-        self._peers = self._peers.change({**deletions, **wg_peers})
-        return with_other_peers(view, self.hops, self._peers, tables)
+        self._wg_peers = self._wg_peers.change({**deletions, **wg_peers})
+        return with_other_peers(view, self.hops, self._wg_peers, tables)
 
-    def _plan_from_scratch(self, view: View, choose: ChooseEndpoints) -> InterfaceState | None:
+    def _plan_without_cache(self, view: View, choose: ChooseEndpoints) -> InterfaceState | None:
         self._clear()
         self.hops = view.hops
         self.relayed_keys = {view.members[key].certified.wireguard for key in view.hops.relayed}
@@ -106,7 +108,7 @@ class PlannedPeers:
         if any(key in view.members.decrypting_relays and view.members.rings.is_peer(key) for key in peers):
             # Any client may use this peer as its relay, and then its packets are decrypted.
             return None
-        clients = self._dependencies.clients_of([*peers, view.own] if peers else ())
+        clients = self._dependencies.clients_of([*peers, _ANY_PEER] if peers else ())
         return changed | clients | changed_keys(last.ipv4_addresses, view.ipv4_addresses)
 
     def _update_hops(self, view: View, affected: Collection[NodeKey]) -> list[bytes]:
@@ -139,8 +141,8 @@ class PlannedPeers:
         return member.certified.wireguard
 
 
-def _deciding_peers(view: View, key: NodeKey, gets_packets: bool) -> tuple[NodeKey, ...]:
-    """On a peer: the peers whose changes may give this client another path. This node's own key stands for any peer.
+def _deciding_peers(view: View, key: NodeKey, gets_packets: bool) -> tuple[NodeKey | None, ...]:
+    """On a peer: the peers whose changes may give this client another path.
 
     If another peer is the standby relay, a joining peer may take that role from it. That needs no update: this node
     ranks behind that other peer, and so cannot become the standby relay while it lives."""
@@ -149,19 +151,19 @@ def _deciding_peers(view: View, key: NodeKey, gets_packets: bool) -> tuple[NodeK
         return ()
     relays = view.paths.relays.of(client)
     if relays is None:
-        return (view.own,)
+        return (_ANY_PEER,)
     uses_first_choice = client.record.via[:1] == (relays.relay,)
-    return (*relays.all(), view.own) if gets_packets and not uses_first_choice else tuple(relays.all())
+    return (*relays.all(), _ANY_PEER) if gets_packets and not uses_first_choice else tuple(relays.all())
 
 
 class _Dependencies:
     """The peers on which the path to each client depends."""
 
     def __init__(self) -> None:
-        self._peers: dict[NodeKey, tuple[NodeKey, ...]] = {}
-        self._clients: defaultdict[NodeKey, set[NodeKey]] = defaultdict(set)
+        self._peers: dict[NodeKey, tuple[NodeKey | None, ...]] = {}
+        self._clients: defaultdict[NodeKey | None, set[NodeKey]] = defaultdict(set)
 
-    def replace(self, client: NodeKey, peers: tuple[NodeKey, ...]) -> None:
+    def replace(self, client: NodeKey, peers: tuple[NodeKey | None, ...]) -> None:
         for peer in self._peers.pop(client, ()):
             self._clients[peer].discard(client)
             if not self._clients[peer]:
@@ -171,5 +173,5 @@ class _Dependencies:
         for peer in peers:
             self._clients[peer].add(client)
 
-    def clients_of(self, peers: Collection[NodeKey]) -> frozenset[NodeKey]:
+    def clients_of(self, peers: Collection[NodeKey | None]) -> frozenset[NodeKey]:
         return frozenset(client for peer in peers for client in self._clients.get(peer, ()))

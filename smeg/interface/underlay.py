@@ -40,7 +40,7 @@ class Underlay(Resolver, Protocol):
     def open_port(self, port: int) -> WireGuardPort:
         """Open WireGuard's own UDP port for relayed packets and probes, which WireGuard itself does not handle."""
 
-    def listen(self, resolved: Callable[[], None]) -> None:
+    def on_resolved(self, resolved: Callable[[], None]) -> None:
         """Register a callback. `resolved` is called, from any thread, whenever a DNS name has been resolved."""
 
     def close(self) -> None: ...

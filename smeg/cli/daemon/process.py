@@ -90,4 +90,4 @@ def _await_daemon(ask: Ask, manager: Service) -> None:
         if problem := manager.startup_failure():
             raise LocalError(problem.code, problem.message, problem.hint)
     message = f"smeg-node did not answer within {_START_TIMEOUT_SECONDS:g} s"
-    raise LocalError("start-failed", message, f"see `{manager.log}`")
+    raise LocalError("start-failed", message, f"see `{manager.log_hint}`")

@@ -14,8 +14,9 @@ from smeg.cli.program import report, show_done, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.commands.web import API_PORT
 from smeg.edges.serving.control_group import VIEWERS, is_listed
+from smeg.edges.system.daemon_user import add_to_group
 from smeg.edges.system.down_marker import is_down
-from smeg.edges.system.service import API_TOKEN_FILE, add_to_group, api_service, make_api_user
+from smeg.edges.system.service import API_TOKEN_FILE, api_service, make_api_user
 from smeg.errors import LocalError
 
 

@@ -37,7 +37,7 @@ def sign(release: Path, key: Path) -> None:
 
 @contextmanager
 def _gpg_with(key: Path) -> Iterator[list[str]]:
-    """Yield a gpg command whose temporary keyring has only this key. The passphrase is in nfpm's variable."""
+    """Yield a gpg command whose temporary keyring has only this key. `NFPM_PASSPHRASE` has its passphrase."""
     with TemporaryDirectory() as home:
         passphrase = Path(home, "passphrase")
         passphrase.write_text(os.environ.get("NFPM_PASSPHRASE", ""))

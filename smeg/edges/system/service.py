@@ -1,25 +1,22 @@
 """Starts and stops smeg-node as a systemd service, or as a background process on a machine without systemd.
 
 A background process survives a logout, but not a reboot. `smeg-api` runs only under systemd.
-This module also installs what a service needs first: its unit files, users and groups.
 """
 
 from __future__ import annotations
 
-import grp
 import os
-import pwd
 import re
 import shutil
 import signal
 import subprocess
 import sys
 from collections.abc import Sequence
-from contextlib import suppress
 from importlib import resources
 from pathlib import Path
 
 from smeg.edges.system.commands import run
+from smeg.edges.system.daemon_user import make_user
 from smeg.edges.system.delayed_cleanup import MAX_SHUTDOWN_SECONDS
 from smeg.edges.system.installation import programs_folder
 from smeg.edges.system.listeners import listener_at
@@ -78,7 +75,7 @@ class Systemd:
         self._unit = f"{name}.service"
         self._companions = _COMPANIONS.get(name, ())
         self._drop_ins = _DROP_INS.get(name, {})
-        self.log = f"journalctl --unit {name}"
+        self.log_hint = f"journalctl --unit {name}"
         """The shell command that shows why the service did not start."""
 
     @property
@@ -153,10 +150,9 @@ class Systemd:
         return _systemctl_output("show", f"--property={name}", "--value", self._unit)
 
     def _install(self) -> None:
-        """Create the daemon's user, and write the unit files."""
         # Where /etc is read-only, no user can be added, and the daemon stays root.
         if self._name == NAME and can_write(Path("/etc/passwd")):
-            _make_user(NAME, "/var/lib/smegmesh")
+            make_user(NAME, "/var/lib/smegmesh")
         # Files in /run are lost at a reboot, so they are the second choice.
         folder = UNITS if can_write(UNITS) else _RUNTIME_UNITS
         # Never replace a unit that an administrator or a package has installed elsewhere.
@@ -183,7 +179,7 @@ class Systemd:
         # The journal may not have read the service's last lines yet.
         _run_systemd_tool(("journalctl", "--sync"))
         output = _run_systemd_tool(("journalctl", "--output=cat", f"_SYSTEMD_INVOCATION_ID={invocation}")).stdout
-        return parse_startup_error(output, f"systemd reports that {self._name} has failed", self.log, self._name)
+        return parse_startup_error(output, f"systemd reports that {self._name} has failed", self.log_hint, self._name)
 
     def log_command(self, lines: int) -> list[str]:
         return ["journalctl", "--no-pager", f"--unit={self._name}", f"--lines={lines}"]
@@ -197,8 +193,7 @@ class Background:
     def __init__(self, control: Path, log: Path) -> None:
         self._control = control
         self._file = log
-        self.log = f"tail {log}"
-        """The shell command that shows why the daemon did not start."""
+        self.log_hint = f"tail {log}"
         self._log_size_at_start = 0
         self._process: subprocess.Popen[bytes] | None = None
 
@@ -260,7 +255,7 @@ class Background:
         if self._process is None or self._process.poll() is None:
             return None
         output = self._file.read_bytes()[self._log_size_at_start :].decode(errors="replace")
-        return parse_startup_error(output, f"{NAME} stopped immediately", self.log)
+        return parse_startup_error(output, f"{NAME} stopped immediately", self.log_hint)
 
 
 def hidden_from_service(name: str, files: Sequence[Path]) -> Problem | None:
@@ -297,39 +292,7 @@ def api_service() -> Systemd | None:
 
 def make_api_user() -> bool:
     """Create smeg-api's user and group. Returns False if the user exists. Raises `LocalError` (`user-failed`)."""
-    return _make_user(API, f"/var/lib/{API}")
-
-
-def _make_user(name: str, home: str) -> bool:
-    with suppress(KeyError):
-        pwd.getpwnam(name)
-        return False
-    # A group that has other members stays when its user is deleted.
-    try:
-        group = f"--gid={grp.getgrnam(name).gr_gid}"
-    except KeyError:
-        group = "--user-group"
-    options = ["--system", group, "--home-dir", home, "--shell", "/usr/sbin/nologin"]
-    if error := run(["useradd", *options, name], timeout=_TIMEOUT).error:
-        hint = "create a system user and a group of this name"
-        raise LocalError("user-failed", f"cannot create the user {name}: {error}", hint)
-    return True
-
-
-def add_to_group(user: str, group: str) -> bool:
-    """Add a user of this machine to a group. Returns whether the group had to be created. Raises `LocalError`
-    (`no-such-user`, `user-failed`)."""
-    try:
-        pwd.getpwnam(user)
-    except KeyError:
-        raise LocalError("no-such-user", f"this machine has no user {user}", "give the name of a user") from None
-    is_new_group = all(each.gr_name != group for each in grp.getgrall())
-    create, add = ["groupadd", "--system", group], ["usermod", "--append", "--groups", group, user]
-    for command in [create, add] if is_new_group else [add]:
-        if error := run(command, timeout=_TIMEOUT).error:
-            hint = f"create a group {group} with this user in it, then run `smeg-cli service restart`"
-            raise LocalError("user-failed", f"cannot add {user} to the group {group}: {error}", hint)
-    return is_new_group
+    return make_user(API, f"/var/lib/{API}")
 
 
 def _write(path: Path, text: str) -> None:

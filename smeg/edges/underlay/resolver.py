@@ -36,11 +36,11 @@ _ANY_IPV4_HOST = Endpoint("192.0.2.1", 9)
 """A documentation address (RFC 5737), used only to look up whether there is an IPv4 default route."""
 
 
-class _NameCache:
-    """Caches name lookups, which run on worker threads. Times are monotonic seconds. For use from one thread."""
+class Resolver:
+    """Turns published endpoints into literal ones. Times are monotonic seconds. For use from one thread."""
 
     def __init__(self) -> None:
-        self._lock = threading.Lock()
+        self._lock = threading.Lock()  # Guards the name cache, which the worker threads write.
         self._name_cache: OrderedDict[str, tuple[float, tuple[str, ...]]] = OrderedDict()
         """The lookup time and the addresses, by host name."""
         self._pending: set[str] = set()
@@ -49,13 +49,18 @@ class _NameCache:
         self._notify: Callable[[], None] = lambda: None
         self._pool: ThreadPoolExecutor | None = None
         self._closed = False
+        self._route_cache: OrderedDict[Endpoint, tuple[float, bool]] = OrderedDict()
+        self._networks = LocalNetworks(frozenset(), ())
+        self._networks_read_at = _EXPIRED
 
-    def listen(self, resolved: Callable[[], None]) -> None:
+    def on_resolved(self, resolved: Callable[[], None]) -> None:
         """Call `resolved` from a worker thread when a name has new addresses, or its first lookup has failed."""
         self._notify = resolved
 
     def network_changed(self) -> None:
-        """Look each name up again when it is next needed."""
+        """Forget the routes and links of this host, and look each name up again when it is next needed."""
+        self._route_cache.clear()
+        self._networks_read_at = _EXPIRED
         with self._lock:
             self._name_cache.update({host: (_EXPIRED, addresses) for host, (_, addresses) in self._name_cache.items()})
 
@@ -67,13 +72,16 @@ class _NameCache:
         for host in names:
             self._cached_addresses(host, now)
 
-    def _expire_unresponsive(self, hosts: set[str], now: float) -> None:
+    def resolve_again(self, endpoints: tuple[Endpoint, ...], now: float) -> None:
+        """Re-resolve these names early, because their member does not respond and may have moved."""
+        hosts = {nat64.DISCOVERY_NAME, *(endpoint.host for endpoint in endpoints)}
         with self._lock:
             for host in hosts & self._name_cache.keys():
                 resolved_at, addresses = self._name_cache[host]
                 if now - resolved_at >= MIN_REFRESH_INTERVAL:
                     self._name_cache[host] = (_EXPIRED, addresses)
                     self._unresponsive.add(host)
+        self.endpoints(endpoints, now)
 
     def unresolved(self, endpoints: tuple[Endpoint, ...]) -> tuple[Endpoint, ...]:
         """The endpoints whose names were looked up and have no address."""
@@ -114,49 +122,6 @@ class _NameCache:
         if (is_first_result or has_new_addresses) and not self._closed:
             self._notify()
 
-
-class Resolver(_NameCache):
-    """Turns published endpoints into literal ones, and ranks them by this host's cached routes and links."""
-
-    def __init__(self) -> None:
-        super().__init__()
-        self._route_cache: OrderedDict[Endpoint, tuple[float, bool]] = OrderedDict()
-        self._networks = LocalNetworks(frozenset(), ())
-        self._networks_read_at = _EXPIRED
-
-    def candidates(self, endpoints: tuple[Endpoint, ...], now: float) -> tuple[Endpoint, ...]:
-        """All literal endpoints that may lead to another host, the most promising first: those on a link of this host,
-        then those to which the kernel has a route."""
-        networks = self._local_networks(now)
-        known = tuple(each for each in self.endpoints(endpoints, now) if not networks.is_own(each.host))
-        if len(known) < 2:
-            return known
-        ranked = sorted(known, key=lambda each: (not networks.is_on_link(each.host), not self._has_route(each, now)))
-        return tuple(ranked)
-
-    def is_own(self, host: str, now: float) -> bool:
-        return self._local_networks(now).is_own(host)
-
-    def _local_networks(self, now: float) -> LocalNetworks:
-        if now - self._networks_read_at >= ROUTE_CACHE_TIME:
-            self._networks = read_local_networks()
-            self._networks_read_at = now
-        return self._networks
-
-    def own_endpoints(self, port: int) -> tuple[Endpoint, ...]:
-        return tuple(Endpoint(host, port) for host in sorted(read_local_networks().own))
-
-    def network_changed(self) -> None:
-        """Forget the routes and links of this host, and look each name up again when it is next needed."""
-        self._route_cache.clear()
-        self._networks_read_at = _EXPIRED
-        super().network_changed()
-
-    def resolve_again(self, endpoints: tuple[Endpoint, ...], now: float) -> None:
-        """Re-resolve these names early, because their member does not respond and may have moved."""
-        self._expire_unresponsive({nat64.DISCOVERY_NAME, *(endpoint.host for endpoint in endpoints)}, now)
-        self.endpoints(endpoints, now)
-
     def endpoints(self, endpoints: tuple[Endpoint, ...], now: float) -> tuple[Endpoint, ...]:
         """Replace host names by their cached addresses, and start lookups for missing or expired ones. On a host
         without an IPv4 route, IPv4 addresses are translated for NAT64."""
@@ -174,14 +139,25 @@ class Resolver(_NameCache):
     def _through_nat64(self, known: list[Endpoint], now: float) -> tuple[Endpoint, ...]:
         """Replace each unroutable IPv4 endpoint by its NAT64 addresses, if there are any."""
         translators = nat64.prefixes(self._cached_addresses(nat64.DISCOVERY_NAME, now))
-        if nat64.DISCOVERY_NAME not in self._name_cache and not any(self._has_route(each, now) for each in known):
-            # NAT64 discovery is still running. Connecting to these addresses now would only fail.
-            return ()
+        with self._lock:
+            is_discovering = nat64.DISCOVERY_NAME not in self._name_cache
+        if is_discovering and not any(self._has_route(each, now) for each in known):
+            return ()  # Connecting to these addresses now would only fail.
         found: list[Endpoint] = []
         for each in known:
             hosts = () if self._has_route(each, now) else tuple(nat64.synthesise(each.host, translators))
             found += [Endpoint(host, each.port) for host in hosts] or [each]
         return tuple(dict.fromkeys(found))
+
+    def candidates(self, endpoints: tuple[Endpoint, ...], now: float) -> tuple[Endpoint, ...]:
+        """Like `endpoints`, but without this host's own addresses, and ranked: first those on a link of this host,
+        then those to which the kernel has a route."""
+        networks = self._local_networks(now)
+        known = tuple(each for each in self.endpoints(endpoints, now) if not networks.is_own(each.host))
+        if len(known) < 2:
+            return known
+        ranked = sorted(known, key=lambda each: (not networks.is_on_link(each.host), not self._has_route(each, now)))
+        return tuple(ranked)
 
     def routable_first(self, endpoints: tuple[Endpoint, ...], now: float) -> tuple[Endpoint, ...]:
         """Like `endpoints`, but routable endpoints come first, because connecting to the others fails silently.
@@ -195,6 +171,18 @@ class Resolver(_NameCache):
         is_dual_stack = len({":" in each.host for each in known}) > 1
         ranked = sorted(known, key=lambda each: (not self._has_route(each, now), is_dual_stack and is_behind_nat(each)))
         return tuple(ranked)
+
+    def is_own(self, host: str, now: float) -> bool:
+        return self._local_networks(now).is_own(host)
+
+    def _local_networks(self, now: float) -> LocalNetworks:
+        if now - self._networks_read_at >= ROUTE_CACHE_TIME:
+            self._networks = read_local_networks()
+            self._networks_read_at = now
+        return self._networks
+
+    def own_endpoints(self, port: int) -> tuple[Endpoint, ...]:
+        return tuple(Endpoint(host, port) for host in sorted(read_local_networks().own))
 
     def _has_route(self, endpoint: Endpoint, now: float) -> bool:
         checked_at, found = self._route_cache.get(endpoint, (_EXPIRED, False))

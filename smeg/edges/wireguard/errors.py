@@ -1,4 +1,4 @@
-"""Translates errno values into the WireGuard backends' user-facing errors, and validates interface names and MTUs."""
+"""Builds the errors that all WireGuard backends share: for an errno value, or for a name or MTU that Linux rejects."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ def error_for_errno(error_number: int, action: str, subject: str, codes: dict[in
     """Build the error "`subject`: cannot `action`". `codes` overrides the problem code for some errno values."""
     message = f"{subject}: cannot {action}: {os.strerror(error_number) if error_number else 'no reason was given'}"
     code = (codes or {}).get(error_number)
-    if code == "ipv6-disabled":
+    if code == IPV6_DISABLED.code:
         return ipv6_disabled(subject)
     if code is not None:
         return LocalError(code, message)

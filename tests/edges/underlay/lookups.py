@@ -20,7 +20,7 @@ def dialling_order(*endpoints: str) -> list[str]:
 def endpoints_after_a_refresh() -> list[str]:
     """Resolves a name, changes its address to 10.77.0.9 in /etc/hosts, and refreshes the resolver."""
     resolver, updates, name = Resolver(), queue.SimpleQueue(), (Endpoint("home.test", 1),)
-    resolver.listen(lambda: updates.put(None))
+    resolver.on_resolved(lambda: updates.put(None))
     hosts = pathlib.Path("/etc/hosts")
     hosts.write_text("10.77.0.8 home.test")
     resolver.endpoints(name, time.monotonic())
@@ -35,7 +35,7 @@ def orders_with_two_nat64_prefixes(endpoint: str, wait_seconds: float) -> list[l
     """The dialling order while `ipv4only.arpa` shows the prefix 2001:db8:64::, and then 2001:db8:65::."""
     endpoints, later, orders = (parse_endpoint(endpoint),), 0.0, []
     resolver, known = Resolver(), threading.Event()
-    resolver.listen(known.set)
+    resolver.on_resolved(known.set)
     for prefix in ("2001:db8:64::", "2001:db8:65::"):
         pathlib.Path("/etc/hosts").write_text(f"{prefix}192.0.0.170 ipv4only.arpa\n")
         resolver.routable_first(endpoints, time.monotonic() + later)

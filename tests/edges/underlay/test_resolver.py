@@ -43,7 +43,7 @@ def test_after_a_move_names_are_looked_up_before_they_are_needed() -> None:
 
 def endpoints_after_resolving_again() -> list[str]:
     resolver, updates, name = Resolver(), queue.SimpleQueue(), (Endpoint("home.test", 1),)
-    resolver.listen(lambda: updates.put(None))
+    resolver.on_resolved(lambda: updates.put(None))
     for address, look_up in (("10.77.0.8", resolver.endpoints), ("10.77.0.9", resolver.resolve_again)):
         Path("/etc/hosts").write_text(f"{address} home.test")
         look_up(name, math.ceil(time.monotonic()) + MIN_REFRESH_INTERVAL)
