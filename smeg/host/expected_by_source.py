@@ -46,7 +46,7 @@ def _from_lans(layout: Layout, into_meshes: Collection[ExpectedRoute]) -> Iterat
 def _from_mesh_addresses(layout: Layout, into_meshes: Collection[ExpectedRoute]) -> Iterator[ExpectedRoute]:
     for mesh, expected in product(layout.meshes, into_meshes):
         networks = list(_mesh_networks(mesh).values())
-        if expected.network in (*networks, *mesh.bridged, *mesh.shared):
+        if expected.network in (*networks, *mesh.bridged, *mesh.remote_subnets):
             own = (each for each in layout.facts.mesh_addresses if _is_in(each, networks))
             for address in (each for each in own if each.version == expected.packet.destination.version):
                 yield replace(expected, packet=replace(expected.packet, source=address))

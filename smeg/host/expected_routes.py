@@ -61,7 +61,7 @@ def monitored_networks(meshes: Iterable[MeshOnHost]) -> Iterator[Network]:
     """The networks whose routes affect the host's desired state or these samples."""
     yield from ALWAYS_CHECKED
     for mesh in meshes:
-        yield from (*_member_networks(mesh), *mesh.shared[:MAX_NETWORKS])
+        yield from (*_member_networks(mesh), *mesh.remote_subnets[:MAX_NETWORKS])
 
 
 def _member_networks(mesh: MeshOnHost) -> list[Network]:
@@ -81,7 +81,7 @@ def _into_mesh(mesh: MeshOnHost, facts: HostFacts) -> Iterator[ExpectedRoute]:
     for network in _member_networks(mesh):
         for address in _samples(network, facts):
             yield ExpectedRoute(f"members, such as {address},", Packet(address, SAMPLE_PORT), Goal.MESH, network)
-    for network in mesh.shared[:MAX_NETWORKS]:
+    for network in mesh.remote_subnets[:MAX_NETWORKS]:
         for address in _samples(network, facts):
             if address not in facts.servers:  # The host's own gateways and DNS servers are never routed into a mesh.
                 packet = Packet(address, SAMPLE_PORT)

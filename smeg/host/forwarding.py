@@ -142,7 +142,7 @@ class ForwardingPlan(Struct, frozen=True):
     def _rp_filter_sysctls(self) -> Iterator[tuple[str, str]]:
         """Adapt a strict `rp_filter`, which drops a packet unless the route back leaves by the same interface."""
         for mesh in self.layout.meshes:
-            has_foreign_sources = mesh.shared or self.layout.has_kill_switch
+            has_foreign_sources = mesh.remote_subnets or self.layout.has_kill_switch
             if mesh.address is not None and has_foreign_sources and self._is_strict(mesh.interface):
                 # WireGuard has checked the sender already.
                 yield f"ipv4/conf/{mesh.interface}/rp_filter", str(_RP_FILTER_LOOSE)
@@ -178,7 +178,9 @@ class ForwardingPlan(Struct, frozen=True):
             between_members=between,
             beyond=to_other_networks,  # From members to networks outside the meshes, and the replies.
             behind=_of_family(family, subnets_that_may_connect),  # Their hosts may open connections to members.
-            routed=_of_family(family, (mesh.overlay, ipv4_network, mesh.device_network, *mesh.bridged, *mesh.shared)),
+            routed=_of_family(
+                family, (mesh.overlay, ipv4_network, mesh.device_network, *mesh.bridged, *mesh.remote_subnets)
+            ),
             dns_port=DNS_PORT if serves_dns else 0,
             untracked=_of_family(family, layout.routed_subnets) if routes_only_subnets else (),
         )

@@ -124,7 +124,7 @@ class Layout(Struct, frozen=True, dict=True):
     def mapped_subnets(self) -> Iterator[tuple[MeshOnHost, Share, IPv4Network]]:
         """Each shared subnet of this host that has a mapped subnet (1:1 NAT), with the mesh and the mapped prefix."""
         for mesh in self.meshes:
-            for share in mesh.shares:
+            for share in mesh.local_subnets:
                 if mesh.address is not None and (mapped := range_of(mesh.address.network, share)):
                     yield mesh, share, mapped
 
@@ -168,7 +168,7 @@ class Layout(Struct, frozen=True, dict=True):
     @cached_property
     def remote_subnets(self) -> list[Network]:
         """The subnets that other members share."""
-        return [network for mesh in self.meshes for network in mesh.shared]
+        return [network for mesh in self.meshes for network in mesh.remote_subnets]
 
     @cached_property
     def shadowed_servers(self) -> list[Network]:

@@ -202,9 +202,9 @@ def _with_routes(mesh: MeshOnHost, routing: m.RoutesChanged) -> MeshOnHost:
         mesh,
         address=routing.address,
         has_ipv4_exit=any(route.prefix == ipv4.ALL_IPV4 for route in routing.ipv4),
-        shared=(*routing.beyond, *collapsed(subnets - {fallback_dns}, 6)),  # Others' subnets: IPv4 (`beyond`), IPv6.
+        remote_subnets=(*routing.beyond, *collapsed(subnets - {fallback_dns}, 6)),  # `beyond` is IPv4.
         has_dns_fallback=fallback_dns in subnets,
         bridged=tuple(sorted(bridged)),
-        shares=routing.shares,  # This host's own IPv4 subnets.
+        local_subnets=routing.shares,
         forbidden=tuple(map(ipv4.unmapped, sorted(routing.forbidden))),  # What it may not advertise in this mesh.
     )

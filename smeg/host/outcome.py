@@ -180,7 +180,7 @@ class Outcome(Struct, frozen=True, dict=True):
         for network in layout.settings.routes.behind - {DEFAULT}:  # The IPv6 subnets behind this subnet router.
             lacks_nat = bool(error) and network in layout.own_subnets
             yield network, (nat_problem if lacks_nat else ipv6_problem)
-        published = {share.network for share in mesh.shares}
+        published = {share.network for share in mesh.local_subnets}
         for share in layout.settings.shared.ipv4:
             if ipv4_problem is not None or share.network in published:
                 yield mapped(share.network), ipv4_problem  # Offers name IPv4 subnets as IPv4-mapped prefixes.

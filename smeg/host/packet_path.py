@@ -367,7 +367,7 @@ def _masquerade_devices(mesh: MeshOnHost) -> Iterator[str]:
     """Masquerade devices only towards nodes of release 1.2, but those from `export --static` always."""
     within_mesh = f'iifname "{mesh.interface}" oifname "{mesh.interface}"'
     routed_devices = ", ".join(map(str, collapsed(mesh.routed_devices, 4)))
-    needs_nat = ", ".join(map(str, collapsed(mesh.needs_nat, 4)))
+    needs_nat = ", ".join(map(str, collapsed(mesh.device_nat_destinations, 4)))
     if routed_devices and needs_nat:
         yield f"ip saddr {{ {routed_devices} }} ip daddr {{ {needs_nat} }} {within_mesh} masquerade"
     if routed_devices:

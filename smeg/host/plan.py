@@ -87,8 +87,10 @@ def without_clashes(meshes: Iterable[MeshOnHost], facts: HostFacts) -> tuple[lis
 
 
 def _without_ipv4(mesh: MeshOnHost) -> MeshOnHost:
-    remote_ipv6 = tuple(each for each in mesh.shared if each.version == 6)
-    return replace(mesh, address=None, has_ipv4_exit=False, shared=remote_ipv6, shares=(), device_network=None)
+    remote_ipv6 = tuple(each for each in mesh.remote_subnets if each.version == 6)
+    return replace(
+        mesh, address=None, has_ipv4_exit=False, remote_subnets=remote_ipv6, local_subnets=(), device_network=None
+    )
 
 
 def _contains_any(network: IPv4Network, others: Iterable[IPv4Network]) -> bool:
@@ -119,7 +121,7 @@ def _interface_by_remote_network(layout: Layout) -> dict[Network, str]:
     """The mesh interface of each shared IPv4 subnet and of the default route. Among several meshes, the first wins."""
     interface_of: dict[Network, str] = {}
     for mesh in reversed(layout.meshes):
-        interface_of |= {each: mesh.interface for each in mesh.shared if each.version == 4}
+        interface_of |= {each: mesh.interface for each in mesh.remote_subnets if each.version == 4}
         if mesh.has_ipv4_exit and layout.ipv4_uses_exit:
             interface_of[_EVERYTHING[4]] = mesh.interface
     return interface_of

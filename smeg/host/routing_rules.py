@@ -126,7 +126,7 @@ def _device_rules(layout: Layout) -> Iterator[RoutingRule]:
     for mesh in layout.meshes:
         index = layout.facts.mesh_indexes.get(mesh.interface)
         if index and len(layout.meshes) > 1:
-            addresses = (str(each) for each in mesh.devices if each.version == 6 and each not in mesh.standby)
+            addresses = (str(each) for each in mesh.devices if each.version == 6 and each not in mesh.standby_devices)
             yield from (RoutingRule(DEVICE_RULE, own_table(index), source=each) for each in addresses)
 
 

@@ -54,7 +54,7 @@ SERVING = replace(
 EVERYTHING = Case(
     ExitOverride(use=True, offer=True),
     LocalShares((Share(LAN, "oslo"),), {LAN_6: True}, both_ways=frozenset({LAN, LAN_6})),
-    meshes=(replace(SERVING, has_ipv4_exit=True, shared=(FAR_LAN, FAR_LAN_6)), WORK),
+    meshes=(replace(SERVING, has_ipv4_exit=True, remote_subnets=(FAR_LAN, FAR_LAN_6)), WORK),
     answers_containers=True,
 )
 NOTHING = Case(meshes=())
@@ -269,7 +269,7 @@ def a_share_is_set_up_on_a_full_disk_and_the_next_daemon_turns_its_forwarding_of
 
 def the_sysctl_that_a_container_is_told_to_set_is_enough(folder: Path) -> None:
     sh(NETWORKS + "mount --bind /proc/sys /proc/sys; mount -o remount,bind,ro /proc/sys")
-    using = Case(ExitOverride(use=True), meshes=(replace(HOME, has_ipv4_exit=True, shared=(FAR_LAN,)),))
+    using = Case(ExitOverride(use=True), meshes=(replace(HOME, has_ipv4_exit=True, remote_subnets=(FAR_LAN,)),))
     with closing(Keeper(folder)) as keeper:
         problem = SysctlManager(folder, print).ensure(replace(using, facts=keeper.refresh_facts()).plan().sysctls, ())
         setting = problem.hint.partition("--sysctl ")[2].strip("`")

@@ -28,7 +28,7 @@ from smeg.schedule import Schedule
 from tests.edges.keeper_checks import NETWORKS, Keeper, sh
 from tests.host.hosts import FAR_LAN, FAR_LAN_6, HOME, LAN, Case
 
-USER = Case(ExitOverride(use=True), meshes=(replace(HOME, has_ipv4_exit=True, shared=(FAR_LAN, LAN)),))
+USER = Case(ExitOverride(use=True), meshes=(replace(HOME, has_ipv4_exit=True, remote_subnets=(FAR_LAN, LAN)),))
 OTHER_TABLE = "ip route add default dev lan table 7; ip -6 route add default dev lan table 7"
 HARMLESS = """
 ip rule add priority 5 fwmark 9 table 7; ip rule add priority 5 iif lan table 7
@@ -72,7 +72,7 @@ def only_harmful_rules_and_routes_are_named_and_the_printed_command_removes_them
         assert problems(keeper) == []
 
 
-ROUTER = Case(meshes=(replace(HOME, shared=(FAR_LAN, FAR_LAN_6)),))
+ROUTER = Case(meshes=(replace(HOME, remote_subnets=(FAR_LAN, FAR_LAN_6)),))
 SECOND_UPLINK = """
 ip link set lo up; sysctl -qw net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1
 ip link add wan2 up type bridge; ip address add 192.168.8.5/24 dev wan2; ip address add fd08::5/64 dev wan2 nodad

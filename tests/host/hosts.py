@@ -67,7 +67,7 @@ class Case:
 
     def planned(self, is_filtered: bool = True) -> tuple[Layout, HostPlan]:
         shares = tuple(replace(each, range=each.range or 130 + at) for at, each in enumerate(self.shared.ipv4))
-        meshes = [replace(mesh, shares=shares) for mesh in self.meshes]
+        meshes = [replace(mesh, local_subnets=shares) for mesh in self.meshes]
         has_kill_switch = bool(self.exit.use_now or self.accepts_defaults)
         return plan_host(self.settings, meshes, self.facts, has_kill_switch, False, [51800], is_filtered)
 
@@ -92,7 +92,7 @@ def random_case(random: Random) -> Case:
             mesh,
             address=mesh.address if random.random() < 0.8 else None,
             has_ipv4_exit=maybe(),
-            shared=some(FAR_LAN, LAN, PUBLIC, IPv4Network("192.168.0.0/16"), FAR_LAN_6, LAN_6),
+            remote_subnets=some(FAR_LAN, LAN, PUBLIC, IPv4Network("192.168.0.0/16"), FAR_LAN_6, LAN_6),
             bridged=some(IPv6Network("fd0c::/64")),
             device_network=IPv4Network((mesh.address.network[0xC000], 18)) if maybe() else None,
             **(

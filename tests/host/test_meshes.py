@@ -83,7 +83,7 @@ def test_routes_are_sorted_into_shared_networks_and_other_meshes() -> None:
     meshes.handle(READY)
     meshes.handle(m.RoutesChanged(HOME, routes, address=ADDRESS, beyond=(IPv4Network("192.168.1.0/24"),)))
     (mesh,) = meshes.on_host()
-    assert list(map(str, (*mesh.shared, *mesh.bridged))) == ["192.168.1.0/24", "2001:db8::/48", "fd0c::/64"]
+    assert list(map(str, (*mesh.remote_subnets, *mesh.bridged))) == ["192.168.1.0/24", "2001:db8::/48", "fd0c::/64"]
 
 
 @pytest.mark.parametrize(("accepting_in", "is_blocked"), [("demo", True), ("work", False)])

@@ -81,7 +81,7 @@ def test_of_two_meshes_with_one_network_the_one_with_an_exit_has_ipv4() -> None:
 
 
 def test_a_share_does_not_capture_the_gateway_or_the_dns_server() -> None:
-    case = Case(meshes=(replace(HOME, shared=(FAR_LAN,)),))
+    case = Case(meshes=(replace(HOME, remote_subnets=(FAR_LAN,)),))
     rules = case.with_facts(servers=(ip_address("192.168.7.1"), ip_address("9.9.9.9"))).plan().rules
     first = min(rule for rule in rules if rule.destination)
     assert (first.destination, first.table) == ("192.168.7.1/32", MAIN_TABLE)

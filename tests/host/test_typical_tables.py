@@ -16,7 +16,7 @@ from smeg.replacing import replace
 from tests.host.hosts import FAR_LAN, HOME, LAN, UPLINK, Case
 
 FOLDER = Path(__file__).with_name("tables")
-WITH_EXIT = replace(HOME, has_ipv4_exit=True, shared=(FAR_LAN,))
+WITH_EXIT = replace(HOME, has_ipv4_exit=True, remote_subnets=(FAR_LAN,))
 HOSTS = {
     "member.nft": Case().with_facts(links=(UPLINK,)),
     "user-of-exit-and-share.nft": Case(ExitOverride(use=True), meshes=(WITH_EXIT,)).with_facts(links=(UPLINK,)),

@@ -45,23 +45,23 @@ class MeshOnHost(Struct, frozen=True):
     """This host's IPv4 address, and the IPv4 network of the mesh."""
     has_ipv4_exit: bool = False
     """Whether an exit of this mesh carries this host's IPv4 traffic now."""
-    shared: tuple[Network, ...] = ()
-    """Remote subnets: those that other members share, except 1:1 NAT prefixes within the mesh's own network."""
+    remote_subnets: tuple[Network, ...] = ()
+    """The subnets that other members share, except 1:1 NAT prefixes within the mesh's own network."""
     bridged: tuple[IPv6Network, ...] = ()
     """The other meshes that are reached through this one."""
-    shares: tuple[Share, ...] = ()
-    """Local subnets: the IPv4 subnets that this host shares in this mesh."""
+    local_subnets: tuple[Share, ...] = ()
+    """The IPv4 subnets that this host shares in this mesh."""
     forbidden: tuple[Network, ...] = ()
     """The prefixes that this host is configured to advertise, but may not in this mesh. `::/0` stands for the exit."""
     device_network: IPv4Network | None = None
     """The IPv4 network of the devices that connect to this host; None if there are none."""
     routed_devices: tuple[Network, ...] = ()
     """The IPv4 addresses of all devices that are routed without NAT. Empty if no device connects to this host."""
-    needs_nat: tuple[IPv4Network, ...] = ()
+    device_nat_destinations: tuple[IPv4Network, ...] = ()
     """The destinations that run a release without routes to `routed_devices`, so that NAT is still needed for them."""
     devices: tuple[Network, ...] = ()
     """The addresses of the devices from `device add` that may connect to this host. They use it as their DNS server."""
-    standby: frozenset[Network] = frozenset()
+    standby_devices: frozenset[Network] = frozenset()
     """The IPv6 addresses of the `devices` that their other (primary or backup) peer serves now."""
     exit_devices: tuple[Network, ...] = ()
     """The addresses of the `devices` that send all their traffic here."""
