@@ -17,7 +17,7 @@ from smeg.api.main import main as api
 from smeg.cli.main import COMMANDS
 from smeg.cli.main import main as cli
 from smeg.cli.sections import first_sentence, subcommands
-from smeg.config import configuration
+from smeg.config import configuration, writing
 from smeg.problems.catalogue import BY_SUBJECT
 
 FOLDER = Path(__file__).parents[1] / "docs/reference"
@@ -57,7 +57,7 @@ def _problems() -> str:
 
 def _keys() -> str:
     names = ", ".join(f"`{key.name}`" for key in configuration.KEYS if key.restart)
-    return f"{configuration.markdown_table()}\n{textwrap.fill(f'These keys need a restart: {names}.', 120)}\n"
+    return f"{writing.markdown_table()}\n{textwrap.fill(f'These keys need a restart: {names}.', 120)}\n"
 
 
 def _section(title: str, columns: tuple[str, ...], rows: Iterable[Iterable[str]]) -> str:

@@ -16,7 +16,7 @@ from smeg.api.schemas import body_model
 from smeg.cli import parameters
 from smeg.commands.invitations import InviteRequest
 from smeg.config.configuration import parse
-from smeg.config.values import address, endpoint, listening_endpoint, prefix, read_prefix_rule
+from smeg.config.values import endpoint, listening_endpoint, parse_address, parse_prefix, prefix_rule
 from smeg.dns_labels import label
 from smeg.edges.system import argument_types
 from smeg.notation import (
@@ -122,8 +122,8 @@ TABLES: tuple[tuple[Callable[[str], object], dict[str, object]], ...] = (
     (read_boolean, dict(TRUTH)),
     (lambda text: str(endpoint(text)), dict(ENDPOINTS)),
     (lambda text: str(listening_endpoint(text)), dict(LISTENING)),
-    (lambda text: str(prefix(text)), dict(PREFIXES)),
-    (lambda text: str(read_prefix_rule(text)), dict(RULES)),
+    (lambda text: str(parse_prefix(text)), dict(PREFIXES)),
+    (lambda text: str(prefix_rule(text)), dict(RULES)),
     (label, dict(NAMES)),
     (share, dict(SHARES)),
     (offset, dict(OFFSETS)),
@@ -155,7 +155,7 @@ REFUSED: tuple[tuple[Callable[[str], object], str, str], ...] = (
     (read_boolean, "1", "did you mean true?"),
     (read_boolean, "disabled", "did you mean false?"),
     (read_boolean, "perhaps", "neither true nor false"),
-    (address, "2001:db8::1:51800", "did you mean [2001:db8::1]:51800?"),
+    (parse_address, "2001:db8::1:51800", "did you mean [2001:db8::1]:51800?"),
 )
 
 
@@ -179,7 +179,7 @@ def test_an_ambiguous_value_is_refused_with_a_suggestion(
 @pytest.mark.parametrize("written", ["51800", "192.0.2.1:51800", "[::1]:51800"])
 def test_brackets_are_suggested_only_around_an_ipv6_address(written: str) -> None:
     with pytest.raises(ValueError, match=r"is not an IP address$"):
-        address(written)
+        parse_address(written)
 
 
 @QUICK

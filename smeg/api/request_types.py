@@ -20,7 +20,7 @@ from pydantic_core import CoreSchema, core_schema
 from smeg import notation
 from smeg.commands.checking import range_error
 from smeg.commands.values import Constraints, ValueFormat
-from smeg.config.values import granted_prefix, label, normalised_text, tag
+from smeg.config.values import label, normalised_text, parse_granted_prefix, parse_tag
 from smeg.dns_labels import LABEL_RULE
 from smeg.documents.pasted_tokens import extract_token
 from smeg.documents.profile import MAX_ATTRIBUTE_BYTES, MAX_ATTRIBUTES, MAX_DESCRIPTION_BYTES
@@ -107,7 +107,7 @@ def _ipv4_network(text: str) -> str:
 
 
 def _prefix(text: str) -> str:
-    return str(granted_prefix(notation.single_spaced(text)))
+    return str(parse_granted_prefix(notation.single_spaced(text)))
 
 
 def _token_or_code(text: str) -> str:
@@ -138,7 +138,7 @@ _TYPE_BY_FORMAT: Mapping[ValueFormat, Any] = {
     "txt attributes": Annotated[
         list[Annotated[str, Field(max_length=MAX_ATTRIBUTE_BYTES)]], Field(max_length=MAX_ATTRIBUTES)
     ],
-    "tags": Annotated[list[Annotated[str, FromText(partial(_dns_label, parse=tag))]], Field(max_length=MAX_TAGS)],
+    "tags": Annotated[list[Annotated[str, FromText(partial(_dns_label, parse=parse_tag))]], Field(max_length=MAX_TAGS)],
     "prefixes": Annotated[list[Annotated[str, AfterValidator(_prefix)]], Field(max_length=MAX_PREFIXES)],
     "subnet": Annotated[str, AfterValidator(_subnet)],
     "ipv4 network": Annotated[str, AfterValidator(_ipv4_network)],

@@ -90,7 +90,7 @@ COMMANDS = {
     ),
     "Configuration and backup": (
         CommandEntry("config", "daemon.config", "Create or check the configuration file of smeg-node."),
-        CommandEntry("reload", "monitoring.status", "Apply a changed configuration without dropping tunnels."),
+        CommandEntry("reload", "daemon.config", "Apply a changed configuration without dropping tunnels."),
         CommandEntry("upgrade", "over_ssh.upgrade", "Upgrade other members to this machine's version, over ssh."),
         CommandEntry("backup", "daemon.backups", "Save the keys and meshes of this node in an encrypted file."),
         CommandEntry("restore", "daemon.backups", "Restore the keys and meshes from a backup."),

@@ -19,7 +19,7 @@ from smeg.model.routes.local_shares import read_network
 def prefix(text: str) -> str:
     """An IPv4 or IPv6 prefix that a node may advertise, in canonical form. Host bits must be zero."""
     try:
-        return str(values.granted_prefix(notation.single_spaced(text)))
+        return str(values.parse_granted_prefix(notation.single_spaced(text)))
     except ValueError as error:
         raise click.BadParameter(f"it {error}; a prefix is needed, such as 2001:db8::/32 or 192.168.1.0/24") from None
 
@@ -35,14 +35,14 @@ def network(text: str) -> str:
 def tag(text: str) -> str:
     """A tag as a DNS label."""
     try:
-        return values.tag(text)
+        return values.parse_tag(text)
     except ValueError as error:
         raise click.BadParameter(f"it {error}; a tag is {LABEL_RULE}") from None
 
 
 def address(text: str) -> str:
     """An IP address without a zone, in canonical form."""
-    return str(parse_argument(values.address, notation.single_spaced(text)))
+    return str(parse_argument(values.parse_address, notation.single_spaced(text)))
 
 
 def member_ipv4(text: str) -> str:

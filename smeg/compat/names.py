@@ -28,6 +28,7 @@ if TYPE_CHECKING:
     from smeg.model.host_setup.forwarding import ForwardingScope
     from smeg.model.routes.exit_choice import ExitOverride
 
+FROM_URL = bytes.maketrans(b"-_", b"+/")
 PRESENT_NAMES = present_names()  # Maps each old name in `moved.txt` to its current name, for old callers.
 
 

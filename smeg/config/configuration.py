@@ -1,4 +1,4 @@
-"""Defines a node's configuration, its defaults, its reference table, and the hook and route policies that it implies.
+"""Defines a node's configuration (`Config`), which combines the defaults, the file and the runtime overrides.
 
 `parse` reads YAML, and reports all errors at once, each with its line. This module does no I/O: `defaults` gets the
 host name, the privileges and the environment as arguments.
@@ -8,13 +8,12 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from dataclasses import MISSING, dataclass, field, fields
+from dataclasses import dataclass, field
 from functools import lru_cache
 from pathlib import Path
 from typing import Any
 
 from smeg.config.command_keys import ANY_EXIT, NO_EXIT
-from smeg.config.declaration import Key
 from smeg.config.keys import KEYS, FileConfig
 from smeg.config.legacy_arguments import accepts_legacy_arguments
 from smeg.config.reading import read
@@ -30,9 +29,7 @@ from smeg.model.routes.local_shares import LocalShares
 from smeg.model.routes.route_policy import MeshPolicy, PrefixFilter, RoutePolicy
 from smeg.replacing import replace
 
-__all__ = ["KEYS", "Config", "HostPort", "control_socket", "default_text", "defaults", "markdown_table", "parse"]
-
-_SHORT_TYPE_CHARACTERS = 40
+__all__ = ["KEYS", "Config", "HostPort", "control_socket", "defaults", "parse"]
 
 
 @accepts_legacy_arguments
@@ -77,7 +74,8 @@ class Config(FileConfig):
 
     @property
     def exit_in_force(self) -> ExitOverride:
-        """The effective exit node settings. The keys take precedence over the commands, except over `exit off`."""
+        """The effective exit node settings. The keys take precedence over the commands, except over `exit off`.
+        If `use` or `offer` is None, `accept_defaults` or `advertise_defaults` decides."""
         offer = self.exit.offer if self.exit_offer is None else self.exit_offer
         if not self.exit_use:  # The key is not set. Otherwise it is `NO_EXIT`, `ANY_EXIT`, or names a member.
             return replace(self.exit, offer=offer, turned_off="")
@@ -122,8 +120,7 @@ class Config(FileConfig):
 
     @property
     def routes(self) -> RoutePolicy:
-        """The routes that this node advertises and accepts (see `RoutePolicy`). An exit setting that is None
-        leaves the decision to `advertise_defaults` or `accept_defaults`. `use_now` is `use`, or False in a pause."""
+        """The routes that this node advertises and accepts, and how it uses or acts as an exit node."""
         exit_settings, shared = self.exit_in_force, self.shared_in_force
         is_exit = self.advertise_defaults if exit_settings.offer is None else exit_settings.offer
         advertised = {*self.advertise, *shared.ipv6, *([DEFAULT] if is_exit else [])}
@@ -159,7 +156,7 @@ def _hooks(config: Config) -> Hooks:
 
 
 def _mesh_policy(config: Config) -> MeshPolicy:
-    exit_settings = config.exit_in_force
+    exit_settings = config.exit_in_force  # `use_now` is `use`, or False while the exit node is paused.
     return MeshPolicy(
         bridge=config.advertise_routes,
         accept_defaults=config.accept_defaults if exit_settings.use_now is None else exit_settings.use_now,
@@ -199,33 +196,3 @@ def parse(text: str, source: str, base: Config | None = None) -> Config:
         hint = "correct these lines; `smeg-cli manual configuration` explains every key"
         raise LocalError("bad-configuration", message, hint)
     return config
-
-
-def default_text(key: Key) -> str:
-    if key.default:
-        return key.default
-    value = next(f.default for f in fields(Config) if f.name == key.field)
-    assert value is not MISSING
-    match value:
-        case bool():
-            return "true" if value else "false"
-        case ():
-            return "none"
-        case float():
-            return f"{value:g}"
-        case _:
-            return '"*"' if value == "*" else str(value)
-
-
-def markdown_table() -> str:
-    """All keys as a Markdown table. A long description of a type is given only for the first key of that type."""
-    lines = ["| Key | Value | Default | Meaning |", "|---|---|---|---|"]
-    first_of_type: dict[str, str] = {}
-    for key in KEYS:
-        name = f"`{key.name}`{' *' if key.per_mesh else ''}"
-        first = first_of_type.setdefault(key.type.expected, key.name)
-        is_repeated = first != key.name and len(key.type.expected) > _SHORT_TYPE_CHARACTERS
-        value = f"as for `{first}`" if is_repeated else key.type.expected
-        default = f"{default_text(key)} {key.type.unit}".strip()
-        lines.append(f"| {name} | {value} | {default} | {key.meaning} |")
-    return "\n".join(lines) + "\n"

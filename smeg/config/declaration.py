@@ -7,7 +7,7 @@ from msgspec import Struct
 
 from smeg import notation
 from smeg.config import command_keys
-from smeg.config.values import Check, boolean, hook, integer, one_of, read_prefix_rule, seconds
+from smeg.config.values import Check, boolean, hook, integer, one_of, prefix_rule, seconds
 from smeg.notation import duration_text
 
 
@@ -69,4 +69,4 @@ def choice(*words: str) -> ValueType:
 
 BOOLEAN = ValueType("true or false", boolean)
 COMMANDS = ValueType("a command line that begins with a program's absolute path, or a list of them", hook)
-ROUTE_FILTER = ValueType("an IPv6 or IPv4 prefix, with ! before it to exclude it, or a list of them", read_prefix_rule)
+ROUTE_FILTER = ValueType("an IPv6 or IPv4 prefix, with ! before it to exclude it, or a list of them", prefix_rule)

@@ -23,11 +23,11 @@ from smeg.config.legacy_arguments import accepts_legacy_arguments
 from smeg.config.values import (
     MAX_SOCKET_PATH,
     HostPort,
+    absolute_path,
     accepted_domain,
     bind_address,
     dns_server,
     endpoint,
-    folder,
     group,
     integer,
     label,
@@ -78,7 +78,7 @@ class FileConfig:
     """One field for each key of the file."""
 
     state_dir: Annotated[Path, Key(
-        ValueType("an absolute path", folder),
+        ValueType("an absolute path", absolute_path),
         "The folder in which the daemon keeps its keys and meshes (mode 0700).",
         default="/var/lib/smegmesh for root, else $XDG_STATE_HOME/smegmesh", restart=True)]
     runtime_dir: Annotated[Path, Key(

@@ -1,4 +1,4 @@
-"""Validates and converts configuration values, with one function for each type.
+"""Validates configuration values. The `parse_…` functions read plain text, for the validators and for the commands.
 
 A validator (`Check`) gets the text that the user wrote: None for `key:` without a value, which is always an error, and
 "" for `key: ""`, which unsets some keys. It raises `ValueError` with a message that is printed between the name of the
@@ -54,9 +54,9 @@ class HostPort:
         return f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"
 
 
-def public_endpoint(text: str) -> HostPort:
+def parse_public_endpoint(text: str) -> HostPort:
     """Read an endpoint: `2001:db8::1`, `[2001:db8::1]:51800`, `192.0.2.1` or `host.example:51800`."""
-    found = host_and_port(text)
+    found = parse_host_and_port(text)
     if _looks_like_address(found.host):
         address = ip_address(found.host)
         if address.is_unspecified or address.is_multicast or address.is_link_local:
@@ -64,10 +64,10 @@ def public_endpoint(text: str) -> HostPort:
     return found
 
 
-def host_and_port(text: str, lowest_port: int = 1) -> HostPort:
-    """Like `public_endpoint`, but accepts any address."""
+def parse_host_and_port(text: str, lowest_port: int = 1) -> HostPort:
+    """Like `parse_public_endpoint`, but accepts any address."""
     if text.count(":") > 1 and not text.startswith("["):
-        return HostPort(str(address(text)))
+        return HostPort(str(parse_address(text)))
     found = _ENDPOINT.fullmatch(text)
     if found is None:
         scheme, slashes, after_scheme = text.partition("://")
@@ -80,10 +80,10 @@ def host_and_port(text: str, lowest_port: int = 1) -> HostPort:
     if found["v6"] is not None:
         if ":" not in found["v6"]:
             raise ValueError(f"{short_repr(text)} has brackets, but no IPv6 address in them")
-        return HostPort(str(address(found["v6"])), port)
+        return HostPort(str(parse_address(found["v6"])), port)
     host = found["host"]
     if _looks_like_address(host):
-        host = str(address(host))
+        host = str(parse_address(host))
     else:
         # Names here are always fully qualified, so a trailing dot adds nothing.
         host = host.lower().removesuffix(".")
@@ -96,7 +96,7 @@ def _looks_like_address(host: str) -> bool:
     return ":" in host or re.fullmatch(r"[0-9.]+", host) is not None
 
 
-def address(text: str) -> IPv4Address | IPv6Address:
+def parse_address(text: str) -> IPv4Address | IPv6Address:
     """Read an IP address, with or without brackets."""
     bare = text[1:-1] if text.startswith("[") and text.endswith("]") else text
     try:
@@ -140,7 +140,7 @@ def normalised_text(value: str | None) -> str:
     return text_line(notation.single_spaced(value or ""))
 
 
-def folder(value: str | None) -> Path:
+def absolute_path(value: str | None) -> Path:
     text = text_line(value)
     if not text.startswith("/"):
         raise ValueError(f"is {short_repr(text)}")
@@ -148,7 +148,7 @@ def folder(value: str | None) -> Path:
 
 
 def optional_file(value: str | None) -> str:
-    return "" if value in ("", "none") else str(folder(value))
+    return "" if value in ("", "none") else str(absolute_path(value))
 
 
 def token_path(value: str | None) -> str:
@@ -158,7 +158,7 @@ def token_path(value: str | None) -> str:
 
 
 def runtime_folder(value: str | None) -> Path:
-    path = folder(value)
+    path = absolute_path(value)
     length = len(str(control_socket(path)).encode())
     if length > MAX_SOCKET_PATH:
         raise ValueError(f"makes a socket path of {length} bytes, {length - MAX_SOCKET_PATH} too many")
@@ -170,7 +170,7 @@ def label(value: str | None) -> str:
     return dns_labels.label(text_line(notation.single_spaced(value or "")))
 
 
-def tag(text: str) -> str:
+def parse_tag(text: str) -> str:
     """A tag as a DNS label. The prefix `tag:` belongs only in access rules, and is refused here."""
     prefix, colon, name = text.strip().partition(":")
     if colon and prefix.lower() == "tag" and dns_labels.is_label(name := dns_labels.label_or_text(name)):
@@ -211,13 +211,13 @@ def program(value: str | None) -> str:
 
 def bind_address(value: str | None) -> str:
     text = normalised_text(value)
-    return "*" if text == "*" else str(address(text))
+    return "*" if text == "*" else str(parse_address(text))
 
 
 def private_address(value: str | None) -> IPv4Address | IPv6Address:
     """A loopback address (RFC 1122 and 4291), or a unique local IPv6 address (RFC 4193)."""
     text = normalised_text(value)
-    found = address(text)
+    found = parse_address(text)
     if not found.is_loopback and not (isinstance(found, IPv6Address) and found in _UNIQUE_LOCAL):
         raise ValueError(f"is {short_repr(text)}, where other hosts could send queries")
     return found
@@ -228,24 +228,24 @@ def member_ipv4(value: str | None) -> IPv4Address | None:
     text = normalised_text(value) if value != "" else ""
     if text.lower() in ("", "auto", "none"):
         return None
-    found = address(re.sub(r"/([12]?[0-9]|3[0-2])$", "", text))
+    found = parse_address(re.sub(r"/([12]?[0-9]|3[0-2])$", "", text))
     if isinstance(found, IPv6Address):
         raise ValueError(f"{short_repr(text)} is an IPv6 address, and those cannot be chosen")
     return found
 
 
 def endpoint(value: str | None) -> HostPort:
-    return public_endpoint(normalised_text(value))
+    return parse_public_endpoint(normalised_text(value))
 
 
 def prefix_to_advertise(value: str | None) -> IPv6Network:
-    found = prefix(normalised_text(value))
+    found = parse_prefix(normalised_text(value))
     if found.prefixlen == 0:
         raise ValueError("is the default route; use advertiseDefaults for that")
     return found
 
 
-def prefix(text: str) -> IPv6Network:
+def parse_prefix(text: str) -> IPv6Network:
     """Read an IPv6 prefix, such as `2001:db8::/32`."""
     shown = short_repr(text)
     if "/" not in text:
@@ -261,10 +261,10 @@ def prefix(text: str) -> IPv6Network:
         raise ValueError(f"is {shown}{_prefix_suggestion(text)}") from None
 
 
-def granted_prefix(text: str) -> IPv4Network | IPv6Network:
+def parse_granted_prefix(text: str) -> IPv4Network | IPv6Network:
     """Parse an IPv4 or IPv6 prefix, such as one that a node is allowed to advertise. Raises `ValueError`."""
     if not _is_ipv4(text):
-        return prefix(text)
+        return parse_prefix(text)
     try:
         return IPv4Network(text)
     except ValueError:
@@ -282,7 +282,7 @@ def _prefix_suggestion(text: str) -> str:
     return ""
 
 
-def read_prefix_rule(value: str | None) -> PrefixRule:
+def prefix_rule(value: str | None) -> PrefixRule:
     """Parse a route filter entry. `2001:db8::/32` permits routes within this prefix, and `!2001:db8::/32` denies them.
     IPv4 works alike, and a bare IPv4 address means a /32, as in `smeg-cli share`."""
     text = normalised_text(value)
@@ -290,12 +290,12 @@ def read_prefix_rule(value: str | None) -> PrefixRule:
         raise ValueError("is 'none', which could mean all routes or no routes (leave the line out, or write \"!::/0\")")
     network = text.removeprefix("!").lstrip()
     length = "/32" if re.fullmatch(r"([0-9]+\.){3}[0-9]+", network) else ""
-    return PrefixRule(granted_prefix(network + length), not text.startswith("!"))
+    return PrefixRule(parse_granted_prefix(network + length), not text.startswith("!"))
 
 
 def probe_target(value: str | None) -> HostPort:
     """The target of a TCP health check: an IPv6 address and a port."""
-    found = _require_address_and_port(public_endpoint(normalised_text(value)), value)
+    found = _require_address_and_port(parse_public_endpoint(normalised_text(value)), value)
     if ":" not in found.host:
         raise ValueError(f"is {short_repr(value)}, which is not an IPv6 address")
     return found
@@ -307,12 +307,12 @@ def listening_endpoint(value: str | None) -> HostPort:
         return HostPort("127.0.0.1", _check_range(notation.read_whole_number(value), 0, 65535))
     text = normalised_text(value)
     with_host = re.sub(r"^\*?:(?=[0-9]+$)", "[::]:", text)  # `*:PORT` and `:PORT` become `[::]:PORT`.
-    return _require_address_and_port(host_and_port(with_host, lowest_port=0), value)
+    return _require_address_and_port(parse_host_and_port(with_host, lowest_port=0), value)
 
 
 def dns_server(value: str | None) -> HostPort:
     """An IP address, with port 53 unless another port is given."""
-    found = public_endpoint(normalised_text(value))
+    found = parse_public_endpoint(normalised_text(value))
     return _require_address_and_port(HostPort(found.host, found.port or 53), value)
 
 

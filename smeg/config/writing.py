@@ -1,4 +1,4 @@
-"""Writes the configuration as YAML text: single values, or a file that explains every key.
+"""Writes the configuration as text: YAML values, a file that explains every key, and the reference table.
 
 The text is made from `KEYS` and a `Config`, so that it always agrees with the reader. This module is pure.
 """
@@ -7,18 +7,20 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
+from dataclasses import MISSING, fields
 from pathlib import PurePath
 from textwrap import wrap
 from typing import Any
 
 from smeg.config.command_keys import ConfiguredShare
-from smeg.config.configuration import Config, default_text
+from smeg.config.configuration import Config
 from smeg.config.declaration import Key
 from smeg.config.keys import KEYS, MESHES, PER_MESH_KEYS
 from smeg.config.reading import ParsedFile
 from smeg.documents.profile import Service
 
 _WIDTH = 100
+_SHORT_TYPE_CHARACTERS = 40
 _PLAIN = re.compile(r"[a-z][a-z-]*|/[A-Za-z0-9_./-]+")
 _YAML_KEYWORDS = {"null", "true", "false", "yes", "no", "on", "off", "y", "n"}
 """Words that YAML 1.1 does not take for text."""
@@ -112,3 +114,33 @@ def with_mesh_key(text: str, mesh: str, name: str, value: Any) -> str:
     else:
         lines[meshes_line:meshes_line] = mesh_entry
     return "\n".join([*lines, ""])
+
+
+def default_text(key: Key) -> str:
+    if key.default:
+        return key.default
+    value = next(f.default for f in fields(Config) if f.name == key.field)
+    assert value is not MISSING
+    match value:
+        case bool():
+            return "true" if value else "false"
+        case ():
+            return "none"
+        case float():
+            return f"{value:g}"
+        case _:
+            return '"*"' if value == "*" else str(value)
+
+
+def markdown_table() -> str:
+    """All keys as a Markdown table. A long description of a type is given only for the first key of that type."""
+    lines = ["| Key | Value | Default | Meaning |", "|---|---|---|---|"]
+    first_of_type: dict[str, str] = {}
+    for key in KEYS:
+        name = f"`{key.name}`{' *' if key.per_mesh else ''}"
+        first = first_of_type.setdefault(key.type.expected, key.name)
+        is_repeated = first != key.name and len(key.type.expected) > _SHORT_TYPE_CHARACTERS
+        value = f"as for `{first}`" if is_repeated else key.type.expected
+        default = f"{default_text(key)} {key.type.unit}".strip()
+        lines.append(f"| {name} | {value} | {default} | {key.meaning} |")
+    return "\n".join(lines) + "\n"

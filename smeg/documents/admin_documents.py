@@ -1,9 +1,9 @@
-"""Signs the admin documents other than plain evictions, and checks two kinds of them. `removes.py` has their types.
+"""Signs the documents of admins, such as evictions, and a node's own leave. `removes.py` has their types.
 
 To *seal* is to serialise and sign. `by` is the signing admin's certificate, and `seed` its secret key. `at` is the Unix
-time of signing. `serial` orders a document's versions. A function that takes only one of the two uses it for both.
+time of signing, or 0 if unknown. `serial` orders a document's versions. Some documents have one number for both.
 
-So that release 0.1 forwards them, all these documents have the wire format of an eviction (`Kind.REMOVE`), mostly of a
+So that release 0.1 forwards them, all admin documents have the wire format of an eviction (`Kind.REMOVE`), mostly of a
 derived key that no node has (`remove_keys.py`). `admin_fields` stores a document directly under a key, whereas
 `per_admin_fields` names a key as the *subject*, and stores one document about it for each admin.
 """
@@ -13,30 +13,35 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from smeg.documents import remove_keys
-from smeg.documents.certificates import (
-    ALL_PREFIXES,
-    MAX_TIME,
-    AdminCertificate,
-    Grant,
-    InviteCertificate,
-    Role,
-    new_admin,
-)
+from smeg.documents.certificates import ALL_PREFIXES, MAX_TIME, AdminCertificate, Grant, Role, new_admin
 from smeg.documents.keys import NodeKey, Secret, node_key
 from smeg.documents.records import MAX_LIST_ENTRIES, MAX_PARTS, PREFIX_BYTES, Record
-from smeg.documents.removes import (
-    AdminChange,
-    InviteRevocation,
-    NodeEviction,
-    Revocation,
-    admin_fields,
-    invite_fields,
-    key_prefixes,
-    per_admin_fields,
-    period_ending_at,
-)
+from smeg.documents.removes import Action, NodeEviction, key_prefixes, period_ending_at
 from smeg.documents.signing import Document, Kind, encode, seal
 from smeg.documents.token_summary import TokenSummary, token_fields
+
+
+def seal_leave(mesh: str, node: NodeKey, serial: int, counter: int, seed: Secret, at: int = 0) -> Document:
+    fields = {"node": encode(node), "serial": serial, "action": Action.LEAVE.value, "counter": counter}
+    fields |= {"at": at} if at else {}
+    return seal(Kind.REMOVE, mesh, fields, seed)
+
+
+def seal_evict(
+    mesh: str,
+    node: NodeKey,
+    serial: int,
+    admin: Document,
+    seed: Secret,
+    staying: frozenset[bytes],
+    reason: str,
+    invite: bytes | None = None,
+    closed: bool = False,
+    at: int = 0,
+) -> Document:
+    """Sign a `NodeEviction`. `staying` has at most `MAX_LIST_ENTRIES` entries."""
+    fields = admin_fields(node, serial, admin, staying, reason) | invite_fields(invite, closed)
+    return seal(Kind.REMOVE, mesh, {"at": at, **fields} if at else fields, seed)
 
 
 def root_certificate(root: Secret) -> Document:
@@ -141,13 +146,30 @@ def seal_forgotten_records(mesh: str, by: Document, seed: Secret, records: Itera
     return seal(Kind.REMOVE, mesh, {"forgets": True, **fields}, seed)
 
 
-def is_expiry(revocation: Revocation, invite: InviteCertificate) -> bool:
-    """Whether the invitation had already expired when it was revoked."""
-    return isinstance(revocation, InviteRevocation) and revocation.at >= invite.deadline
+def admin_fields(
+    key: NodeKey, serial: int, admin: Document, listed: Iterable[bytes] = (), reason: str = ""
+) -> dict[str, object]:
+    """The JSON fields of all admin documents. `listed` has entries of 8 bytes, whose meaning depends on the type."""
+    return {
+        "node": encode(key),
+        "serial": serial,
+        "action": Action.EVICT.value,
+        "by": encode(admin.hash),
+        "admitted": encode(b"".join(sorted(listed))),
+        "reason": reason,
+    }
 
 
-def is_valid_admin_change(change: AdminChange, about: AdminCertificate, by: AdminCertificate) -> bool:
-    """Whether the admin `by` may have signed this admin change about `about`, and it is stored under the right key.
-    There are no admin changes about the root key."""
-    key = remove_keys.admin_change_key(about.key, by.key, change.appoints, change.part if change.parts > 1 else None)
-    return about.key != about.root and change.node == key and change.serial >= about.serial
+def per_admin_fields(
+    subject: NodeKey, by: Document, seed: Secret, *, serial: int, at: int, listed: Iterable[bytes], invite: bytes = b""
+) -> dict[str, object]:
+    """Like `admin_fields`, for a document that is stored under the `per_admin_key` of its subject."""
+    key = remove_keys.per_admin_key(subject, invite, node_key(seed))
+    return {"evicted": encode(subject), "at": at, **admin_fields(key, serial, admin=by, listed=listed)}
+
+
+def invite_fields(invite: bytes | None, closed: bool) -> dict[str, object]:
+    """The fields of a `Revocation` that end an invitation."""
+    if not invite:
+        return {}
+    return {"invite": encode(invite), "closed": True} if closed else {"invite": encode(invite)}

@@ -2,7 +2,8 @@
 
 A user who joins with a short code types an address at which the member is reachable, although the member may not
 publish it. Codes are served on the TCP port with the number of the member's WireGuard port. The member's other ports
-are assumed to be at the same host and, if the router remaps ports, shifted by the same offset.
+are assumed to be at the same host, and shifted by the router as far as the code's port is from the default port
+(51820). That guess is right only if the member uses the default WireGuard port.
 """
 
 from __future__ import annotations

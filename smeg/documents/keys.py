@@ -31,22 +31,11 @@ KEY_BYTES = 32
 SIGNATURE_BYTES = 64
 Entropy = Callable[[int], bytes]
 """A source of random bytes: `os.urandom` in production, a seeded generator in the simulator."""
-FROM_URL = bytes.maketrans(b"-_", b"+/")
-"""Translates URL-safe base64 to the standard alphabet. Scripts written for releases 0.1 and 1.1 may import it."""
 
 _P = 2**255 - 19
 _D = -121665 * pow(121666, -1, _P) % _P
 """The parameters of the curve edwards25519 (RFC 8032, 5.1)."""
 _INTERNED: WeakValueDictionary[int, frozenset[NodeKey]] = WeakValueDictionary()
-
-
-def interned(keys: frozenset[NodeKey]) -> frozenset[NodeKey]:
-    """Intern a set, which saves memory when thousands of simulated nodes list the same dead members."""
-    shared = _INTERNED.get(hash(keys))
-    if shared is not None and shared == keys:
-        return shared
-    _INTERNED[hash(keys)] = keys
-    return keys
 
 
 @final
@@ -191,3 +180,12 @@ def from_wireguard_text(text: str) -> bytes:
     if len(data) != KEY_BYTES:
         raise ValueError("a WireGuard key has 32 bytes")
     return data
+
+
+def interned(keys: frozenset[NodeKey]) -> frozenset[NodeKey]:
+    """Intern a set, which saves memory when thousands of simulated nodes list the same dead members."""
+    shared = _INTERNED.get(hash(keys))
+    if shared is not None and shared == keys:
+        return shared
+    _INTERNED[hash(keys)] = keys
+    return keys

@@ -3,8 +3,8 @@
 Release 0.1 replicates only that map, which is keyed by node. So each derived key is the Ed25519 key of a node that does
 not exist. Anybody can compute its secret key, but a node that uses one counts as evicted.
 
-A *subject* is the derived key that a document names in place of an evicted node. Such a document has the storage key
-`per_admin_key(subject, …)`. There, and in every `…_key`, `by` is the signing admin's public key.
+A `…_key` function returns a document's key in the map, and takes the signing admin's public key as `by`. A `…_subject`
+function returns the key that a document names in place of an evicted node, from which `per_admin_key` derives its key.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ def forgotten_records_subject(records: Iterable[bytes]) -> NodeKey:
 
 
 def expired_tokens_subject(by: bytes, period: int) -> NodeKey:
-    """The subject for the tokens of the admin certificate with the hash `by` that expired in one 90-day `period`."""
+    """The subject for the join tokens that expired in one 90-day `period`. `by` hashes their issuer's certificate."""
     return _derive_key("smeg-expired", by + period.to_bytes(8))
 
 
@@ -44,7 +44,8 @@ def setting_subject(setting: str, version: int, part: int) -> NodeKey:
 
 
 def confirmation_key(by: bytes, part: int) -> NodeKey:
-    """The storage key of list number `part` of the members that stay even if their invitations were overused."""
+    """The storage key of list number `part` of the members that an admin has confirmed. They stay members even if
+    more nodes join with their invitation than it allows."""
     return _derive_key("smeg-confirm", by + bytes([part]))
 
 

@@ -1,4 +1,4 @@
-"""Defines and parses the documents of the wire kind `remove`: leaves, evictions, and everything else that admins sign.
+"""Defines and parses leaves, evictions, and everything else that admins sign. All have the wire kind `remove`.
 
 | Type | What it says | Its key in the replica |
 |---|---|---|
@@ -30,10 +30,10 @@ from typing import Any
 from msgspec import Struct
 
 from smeg.documents import remove_keys
-from smeg.documents.certificates import MAX_SERIAL, MAX_TIME
-from smeg.documents.keys import NodeKey, Secret, node_key
+from smeg.documents.certificates import MAX_SERIAL, MAX_TIME, InviteCertificate
+from smeg.documents.keys import NodeKey
 from smeg.documents.records import MAX_COUNTER, MAX_LIST_ENTRIES, MAX_PARTS, PREFIX_BYTES, CertifiedNode
-from smeg.documents.signing import MAX_DOCUMENT, Document, Fields, Kind, encode, lower_hash_wins, seal
+from smeg.documents.signing import MAX_DOCUMENT, Document, Fields, lower_hash_wins
 from smeg.documents.token_summary import PERIOD_SECONDS, TokenSummary, read_token_summary
 from smeg.documents.version_vectors import CausalContext, read_causal_context
 from smeg.errors import RemoteError
@@ -222,56 +222,9 @@ def key_prefixes(nodes: Iterable[NodeKey]) -> frozenset[bytes]:
     return frozenset(node[:PREFIX_BYTES] for node in nodes)
 
 
-def seal_leave(mesh: str, node: NodeKey, serial: int, counter: int, seed: Secret, at: int = 0) -> Document:
-    fields = {"node": encode(node), "serial": serial, "action": Action.LEAVE.value, "counter": counter}
-    fields |= {"at": at} if at else {}
-    return seal(Kind.REMOVE, mesh, fields, seed)
-
-
-def seal_evict(
-    mesh: str,
-    node: NodeKey,
-    serial: int,
-    admin: Document,
-    seed: Secret,
-    staying: frozenset[bytes],
-    reason: str,
-    invite: bytes | None = None,
-    closed: bool = False,
-    at: int = 0,
-) -> Document:
-    """Sign a `NodeEviction`. `staying` has at most `MAX_LIST_ENTRIES` entries."""
-    fields = admin_fields(node, serial, admin, staying, reason) | invite_fields(invite, closed)
-    return seal(Kind.REMOVE, mesh, {"at": at, **fields} if at else fields, seed)
-
-
-def admin_fields(
-    key: NodeKey, serial: int, admin: Document, listed: Iterable[bytes] = (), reason: str = ""
-) -> dict[str, object]:
-    """The JSON fields of all admin documents. `listed` has entries of 8 bytes, whose meaning depends on the type."""
-    return {
-        "node": encode(key),
-        "serial": serial,
-        "action": Action.EVICT.value,
-        "by": encode(admin.hash),
-        "admitted": encode(b"".join(sorted(listed))),
-        "reason": reason,
-    }
-
-
-def per_admin_fields(
-    subject: NodeKey, by: Document, seed: Secret, *, serial: int, at: int, listed: Iterable[bytes], invite: bytes = b""
-) -> dict[str, object]:
-    """Like `admin_fields`, for a document that is stored under the `per_admin_key` of its subject."""
-    key = remove_keys.per_admin_key(subject, invite, node_key(seed))
-    return {"evicted": encode(subject), "at": at, **admin_fields(key, serial, admin=by, listed=listed)}
-
-
-def invite_fields(invite: bytes | None, closed: bool) -> dict[str, object]:
-    """The fields of a `Revocation` that end an invitation."""
-    if not invite:
-        return {}
-    return {"invite": encode(invite), "closed": True} if closed else {"invite": encode(invite)}
+def is_expiry(revocation: Revocation, invite: InviteCertificate) -> bool:
+    """Whether the invitation had already expired when it was revoked."""
+    return isinstance(revocation, InviteRevocation) and revocation.at >= invite.deadline
 
 
 def read_remove(document: Document, fields: Fields | None = None) -> Leave | AdminDocument:

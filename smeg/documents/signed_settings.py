@@ -11,10 +11,11 @@ from collections import defaultdict
 from collections.abc import Hashable, Iterable
 from dataclasses import dataclass, field
 
+from smeg.documents.admin_documents import per_admin_fields
 from smeg.documents.keys import Secret
 from smeg.documents.records import MAX_PARTS
 from smeg.documents.remove_keys import setting_subject
-from smeg.documents.removes import AdminDocument, SettingPart, per_admin_fields
+from smeg.documents.removes import AdminDocument, SettingPart
 from smeg.documents.signing import Document, Kind, encode, seal
 from smeg.documents.token_summary import TokenSummary, token_fields
 from smeg.documents.version_vectors import CausalContext, causal_context_as_json

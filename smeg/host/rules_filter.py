@@ -29,6 +29,8 @@ from smeg.rules.senders import Senders
 from smeg.rules.services import ICMP, Service
 from smeg.rules.targets import Sources, Target
 
+TARGETS_CHAIN = "towards"
+FORWARD_CHAIN = "passing"
 _TREE_FAN_OUT = 6
 _NO_SENDERS = Senders()
 _REQUEST, _REPLY = "ct direction original", "ct direction reply"
@@ -56,7 +58,7 @@ def closed_filter(interfaces: Iterable[str]) -> Filter:
     """Denies all incoming connections, until the rules are known."""
     ifnames = _names(interfaces)
     rules = [f"iifname {ifnames} {_REQUEST} drop"]
-    chains = _filter_chain("arriving", "input", rules) + _filter_chain("passing", "forward", rules)
+    chains = _filter_chain("arriving", "input", rules) + _filter_chain(FORWARD_CHAIN, "forward", rules)
     return Filter(_recover_direction(ifnames) + chains)
 
 
@@ -110,7 +112,7 @@ def rules_filter(
     to_this_host = [
         f"meta l4proto tcp ct original proto-dst {gossip_port} accept" if gossip_port else "",
         "meta l4proto icmpv6 jump probes",
-        "jump towards",
+        f"jump {TARGETS_CHAIN}",
         # A packet to another address was redirected here: a query to a DNS server on the internet, for example.
         f"ct status dnat goto {internet}",
         f"goto {own_chain}",
@@ -118,6 +120,7 @@ def rules_filter(
     to_this_mesh = [f"ct original {family} daddr {networks}" for family, networks in _sets(mesh_networks)]
     not_from_subnets = "".join(f"ip saddr != {each} " for family, each in _sets(subnets) if family == "ip")
     from_lans = [f"iifname != {MESHES} {_REQUEST} {not_from_subnets}{each}" for each in _own_egress_rules(senders)]
+    forward_rules = [*_forward_rules(ifnames, to_this_mesh, senders, internet), *from_lans]
     text = [
         "  set ending { typeof ct id; size 65535; flags dynamic, timeout; timeout 1m; }\n",
         _recover_direction(ifnames, subnets),
@@ -127,11 +130,11 @@ def rules_filter(
         *by_destination.chains,
         *target_chains,
         *sender_chains,
-        chain("towards", ["ct state vmap { invalid : drop, related : accept }", *_dispatch(ifnames, targets)]),
+        chain(TARGETS_CHAIN, ["ct state vmap { invalid : drop, related : accept }", *_dispatch(ifnames, targets)]),
         chain("this_host", to_this_host),
         _filter_chain("arriving", "input", _input_rules(ifnames, to_this_mesh, targets, subnets, own_chain)),
         _filter_chain("answering", "output", _output_rules(ifnames, to_this_mesh, senders)),
-        _filter_chain("passing", "forward", [*_forward_rules(ifnames, to_this_mesh, senders, internet), *from_lans]),
+        _filter_chain(FORWARD_CHAIN, "forward", forward_rules),
     ]
     # The daemon keeps a copy with `flags owner`, which other processes cannot flush.
     return Filter("".join(text), by_source.sets | by_destination.sets, has_owned_copy=True)
@@ -160,14 +163,14 @@ def _input_rules(
 
 
 def _forward_rules(ifnames: str, to_this_mesh: Iterable[str], senders: Senders, internet: str) -> Iterator[str]:
-    """First exempts unrelated traffic, then checks local destinations (`towards`), then the internet and devices."""
-    yield from (f"iifname {MESHES} oifname != {MESHES} {_REQUEST} {each} jump towards" for each in to_this_mesh)
+    """First exempts unrelated traffic, then checks local destinations, then the internet and devices."""
+    yield from (f"iifname {MESHES} oifname != {MESHES} {_REQUEST} {each} jump {TARGETS_CHAIN}" for each in to_this_mesh)
     yield f"iifname != {ifnames} oifname != {ifnames} accept"  # Unrelated to this mesh.
     yield f"iifname != {MESHES} {_UNTRACKED}"
     # A query from this host's LAN uses its exit node, even if it was for a server in a subnet that it shares.
     yield f"iifname != {MESHES} {_REQUEST} meta mark {EXIT_MARK:#x} accept"
     yield f"oifname != {MESHES} {_REPLY} meta l4proto {{ tcp, udp }} ct original proto-dst 53 accept"
-    yield "jump towards"
+    yield f"jump {TARGETS_CHAIN}"
     yield f"iifname {ifnames} {_REQUEST} oifname != {MESHES} goto {internet}"  # This host is the exit node.
     # This host forwards the traffic of a device, or of its own users, to another exit node.
     yield f"iifname {ifnames} {_REQUEST} meta mark {EXIT_MARK:#x} goto {internet}"

@@ -15,7 +15,7 @@ from smeg.argument_limits import ADMIN_CERTIFICATE_LIFETIME
 from smeg.clock_check import check_clock
 from smeg.commands.invitations import TOKEN_HOURS, InviteRequest
 from smeg.config.keys import DEFAULT_GOSSIP_PORT
-from smeg.config.values import public_endpoint
+from smeg.config.values import parse_public_endpoint
 from smeg.core import Message
 from smeg.dns_labels import LABEL_RULE, did_you_mean
 from smeg.documents.addresses import mesh_id
@@ -208,7 +208,7 @@ def _bootstrap_addresses(texts: Collection[str], contacts: tuple[Contact, ...]) 
     ports = [contact.endpoints[0].port for contact in contacts if contact.endpoints]
     default_port = max(ports, key=ports.count, default=DEFAULT_GOSSIP_PORT)
     try:
-        addresses = [public_endpoint(text) for text in texts]
+        addresses = [parse_public_endpoint(text) for text in texts]
     except ValueError as error:
         raise LocalError("bad-argument", f"via: {error}", "give HOST or HOST:PORT") from error
     return tuple(dict.fromkeys(Endpoint(each.host, each.port or default_port) for each in addresses))

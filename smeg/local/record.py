@@ -10,6 +10,7 @@ from __future__ import annotations
 from random import Random
 
 from smeg.documents.addresses import MAX_COLLISION
+from smeg.documents.admin_documents import seal_leave
 from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey, Secret
 from smeg.documents.profile import NodeProfile
@@ -22,7 +23,6 @@ from smeg.documents.records import (
     read_record,
     seal_record,
 )
-from smeg.documents.removes import seal_leave
 from smeg.documents.signing import Document
 from smeg.errors import LocalError
 from smeg.model.membership.members import Members

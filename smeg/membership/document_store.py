@@ -22,7 +22,6 @@ from typing import TypeVar
 from immutables import Map
 from msgspec import Struct, field
 
-from smeg.documents.admin_documents import is_valid_admin_change
 from smeg.documents.annexes import Annex
 from smeg.documents.certificates import (
     AdminCertificate,
@@ -33,6 +32,7 @@ from smeg.documents.certificates import (
 )
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import CertifiedNode, Record
+from smeg.documents.remove_keys import admin_change_key
 from smeg.documents.removes import AdminChange, AdminDocument, Confirmation, Leave, Remove, recognise_history_list
 from smeg.documents.signing import MAX_DOCUMENT
 from smeg.documents.token_summary import TokenSummary
@@ -389,3 +389,10 @@ class DocumentStore:
             changes.obsolete.append(old.hash)
             if old in accepted:
                 accepted.remove(old)
+
+
+def is_valid_admin_change(change: AdminChange, about: AdminCertificate, by: AdminCertificate) -> bool:
+    """Whether the admin `by` may have signed this admin change about `about`, and it is stored under the right key.
+    There are no admin changes about the root key."""
+    key = admin_change_key(about.key, by.key, change.appoints, change.part if change.parts > 1 else None)
+    return about.key != about.root and change.node == key and change.serial >= about.serial

@@ -21,12 +21,11 @@ from msgspec import Struct
 from smeg.commands.admins import History, HistoryRow
 from smeg.commands.values import SHORT_ID_LENGTH
 from smeg.documents.addresses import node_id
-from smeg.documents.admin_documents import is_expiry
 from smeg.documents.certificates import AdminCertificate, Countersignature, Grant
 from smeg.documents.keys import NodeKey, base64
 from smeg.documents.records import PREFIX_BYTES
 from smeg.documents.remove_keys import HISTORY_LISTS, history_list_key
-from smeg.documents.removes import AdminChange, AdminDocument, HistoryList, InviteRevocation, NodeEviction
+from smeg.documents.removes import AdminChange, AdminDocument, HistoryList, InviteRevocation, NodeEviction, is_expiry
 from smeg.documents.signed_settings import complete_versions
 from smeg.documents.signing import document_hash
 from smeg.membership.admins import is_founder

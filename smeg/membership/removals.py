@@ -15,10 +15,9 @@ from collections.abc import Iterable
 
 from immutables import Map
 
-from smeg.documents.admin_documents import is_expiry
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import PREFIX_BYTES, CertifiedNode, Record
-from smeg.documents.removes import AdminDocument, Confirmation, ExpiredTokens, ForgottenRecords, Revocation
+from smeg.documents.removes import AdminDocument, Confirmation, ExpiredTokens, ForgottenRecords, Revocation, is_expiry
 from smeg.documents.token_summary import TokenSummary
 from smeg.membership.admins import Admins
 from smeg.membership.chain import Chain

@@ -8,7 +8,7 @@ from ipaddress import ip_network
 
 from smeg.commands.devices import ConfigFileOptions
 from smeg.commands.members import ChosenOptions
-from smeg.config.values import address, public_endpoint
+from smeg.config.values import parse_address, parse_public_endpoint
 from smeg.errors import LocalError
 from smeg.model.devices.files import MAX_DNS_SERVERS, MAX_NETWORKS, MESH_DNS, NO_DNS, RANGES, FileOptions
 
@@ -24,7 +24,7 @@ def read_options(request: ConfigFileOptions, previous: ChosenOptions) -> FileOpt
     examples = "home.example.org:443 or [2001:db8::1]:443"
     with _option_errors("endpoint", f"write a host name or an address, such as {examples}"):
         text = request.get("endpoint", previous["endpoint"]).strip()
-        endpoint = "" if text.lower() in ("", _DEFAULT) else str(public_endpoint(text))
+        endpoint = "" if text.lower() in ("", _DEFAULT) else str(parse_public_endpoint(text))
     with _option_errors("dns", "write addresses such as 192.168.1.1, `mesh` for the peer, or only `none`"):
         words = _split_values(request.get("dns", previous["dns"]), MAX_DNS_SERVERS)
         dns = (NO_DNS,) if words == [NO_DNS] else tuple(map(_dns_server, words))
@@ -43,7 +43,7 @@ def _split_values(texts: Iterable[str], limit: int) -> list[str]:
 def _dns_server(text: str) -> str:
     if text == MESH_DNS:
         return text
-    server = address(text)
+    server = parse_address(text)
     if server.is_unspecified or server.is_multicast:
         raise ValueError(f"{server} is not the address of a server")
     return str(server)

@@ -9,7 +9,7 @@ from ipaddress import ip_network
 from msgspec import Struct
 
 from smeg.commands.devices import MIN_DEVICE_MTU, DeviceOptions, FileTemplate, PeerHost, PreparedDevice
-from smeg.config.values import public_endpoint
+from smeg.config.values import parse_public_endpoint
 from smeg.documents.endpoints import Endpoint, is_private, parse_endpoint
 from smeg.errors import LocalError
 from smeg.interface.wg_quick import ALL_MESHES, EVERYTHING
@@ -45,7 +45,7 @@ def plan_files(
 def _endpoints(device: PreparedDevice, options: FileOptions) -> list[Endpoint]:
     own = parse_endpoint(device["endpoint"])
     if options.endpoint:
-        chosen = public_endpoint(options.endpoint)
+        chosen = parse_public_endpoint(options.endpoint)
         own = Endpoint(chosen.host, chosen.port or own.port)
     backup = [best_endpoint(map(parse_endpoint, device["spare"]["endpoints"]))] if "spare" in device else []
     return [own, *map(parse_endpoint, backup)]

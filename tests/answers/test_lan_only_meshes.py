@@ -3,7 +3,7 @@
 import pytest
 
 from smeg.answers.doctor.lan_only_meshes import lan_only_warning
-from smeg.config.values import public_endpoint
+from smeg.config.values import parse_public_endpoint
 from smeg.replacing import replace
 from smeg.steps.configuring import default_config
 
@@ -43,6 +43,6 @@ def test_nothing_is_said_if_a_public_address_is_published_or_in_use(members):
 
 def test_nothing_is_said_if_the_user_has_chosen_the_address():
     assert (
-        lan_only_warning("home", [PI], replace(default_config(), public_endpoint=(public_endpoint("10.0.0.1"),)))
+        lan_only_warning("home", [PI], replace(default_config(), public_endpoint=(parse_public_endpoint("10.0.0.1"),)))
         is None
     )

@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 
 from smeg.config.configuration import KEYS, Config, defaults, parse
 from smeg.config.foreign_keys import NO_LONGER_USED
-from smeg.config.values import HostPort, public_endpoint, zone
+from smeg.config.values import HostPort, parse_public_endpoint, zone
 from smeg.errors import LocalError
 from smeg.model.host_setup.hooks import Command
 from smeg.model.routes.load_balancing import DEFAULT
@@ -214,7 +214,7 @@ def test_a_runtime_folder_has_room_for_the_socket(length: int) -> None:
 )  # fmt: skip
 def test_an_endpoint_that_cannot_be_dialled_is_refused(text: str) -> None:
     with pytest.raises(ValueError, match=r".+"):
-        public_endpoint(text)
+        parse_public_endpoint(text)
 
 
 def test_names_for_homes_may_be_in_the_zone_that_is_reserved_for_them() -> None:
@@ -231,7 +231,7 @@ def test_names_for_homes_may_be_in_the_zone_that_is_reserved_for_them() -> None:
 )
 def test_endpoints_are_read_as_they_are_written(host: str, port: int | None) -> None:
     endpoint = HostPort(host, port)
-    assert public_endpoint(str(endpoint)) == endpoint
+    assert parse_public_endpoint(str(endpoint)) == endpoint
 
 
 PIECES = (

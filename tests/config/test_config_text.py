@@ -20,7 +20,7 @@ from smeg.config.configuration import Config, defaults, parse
 from smeg.config.foreign_keys import NO_LONGER_USED
 from smeg.config.keys import KEYS
 from smeg.config.predecessor import RENAMED, is_predecessor_file, translate
-from smeg.config.values import endpoint, listening_endpoint, prefix_to_advertise, read_prefix_rule
+from smeg.config.values import endpoint, listening_endpoint, prefix_rule, prefix_to_advertise
 from smeg.config.writing import commented_template, value_text
 from smeg.errors import LocalError
 from smeg.model.host_setup.hooks import parse_command
@@ -92,7 +92,7 @@ values: dict[str, st.SearchStrategy[Any]] = {
         lambda them: tuple(map(prefix_to_advertise, them))
     ),
     "import_routes": st.sampled_from([(), ("!2001:db8::/32",), ("fd00::/8", "!::/0")]).map(
-        lambda them: tuple(map(read_prefix_rule, them))
+        lambda them: tuple(map(prefix_rule, them))
     ),
 }
 

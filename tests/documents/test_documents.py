@@ -10,6 +10,7 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
+from smeg.documents.admin_documents import seal_evict
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import SIGNATURE_BYTES, NodeKey, sign
 from smeg.documents.profile import MAX_PROFILE_JSON_BYTES, NodeProfile, Service
@@ -22,7 +23,7 @@ from smeg.documents.records import (
     read_record,
     seal_record,
 )
-from smeg.documents.removes import read_remove, seal_evict
+from smeg.documents.removes import read_remove
 from smeg.documents.signing import MAX_DOCUMENT, MAX_REMOVE, Kind, encode, read, seal, signed_part
 from smeg.documents.verifier import Verifier
 from smeg.errors import RemoteError

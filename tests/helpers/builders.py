@@ -15,7 +15,13 @@ from ipaddress import IPv6Network
 from hypothesis import HealthCheck, settings
 
 from smeg.documents.addresses import mesh_id
-from smeg.documents.admin_documents import confirmation_part, seal_confirmation, seal_permanent_eviction
+from smeg.documents.admin_documents import (
+    confirmation_part,
+    seal_confirmation,
+    seal_evict,
+    seal_leave,
+    seal_permanent_eviction,
+)
 from smeg.documents.annexes import Annex, read_annex, seal_annex
 from smeg.documents.certificates import (
     ALL_PREFIXES,
@@ -34,7 +40,7 @@ from smeg.documents.exchange_proofs import prove_keys
 from smeg.documents.keys import NodeKey, Secret, node_key, x25519_public
 from smeg.documents.records import OwnRecord, Record, seal_record
 from smeg.documents.remove_keys import invite_revocation_subject
-from smeg.documents.removes import AdminDocument, Leave, NodeEviction, Remove, seal_evict, seal_leave
+from smeg.documents.removes import AdminDocument, Leave, NodeEviction, Remove
 from smeg.documents.signing import Document
 from smeg.documents.verifier import Verifier
 from smeg.gossip_versions import Since

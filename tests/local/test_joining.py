@@ -10,10 +10,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from smeg import messages as m
+from smeg.documents.admin_documents import seal_evict
 from smeg.documents.certificates import NodeCertificate
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import node_key, x25519_public
-from smeg.documents.removes import seal_evict
 from smeg.documents.tokens import Contact, read_token, write_token
 from smeg.documents.verifier import Verifier
 from smeg.errors import Problem

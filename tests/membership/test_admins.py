@@ -9,12 +9,18 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from smeg.documents.admin_documents import root_certificate, seal_admin_change, seal_admin_removal
+from smeg.documents.admin_documents import (
+    admin_fields,
+    invite_fields,
+    root_certificate,
+    seal_admin_change,
+    seal_admin_removal,
+    seal_evict,
+)
 from smeg.documents.certificates import AdminCertificate
 from smeg.documents.keys import node_key
 from smeg.documents.records import MAX_LIST_ENTRIES
 from smeg.documents.remove_keys import admin_change_key
-from smeg.documents.removes import admin_fields, invite_fields, seal_evict
 from smeg.documents.signing import Kind, encode, seal
 from smeg.membership.replica import Replica
 from smeg.membership.roster import Roster, Verdict

@@ -6,8 +6,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from smeg.documents.admin_documents import seal_evict, seal_leave
 from smeg.documents.records import OwnRecord, seal_record
-from smeg.documents.removes import seal_evict, seal_leave
 from smeg.documents.signing import Document, Kind, seal
 from tests.helpers.builders import QUICK, VERIFIER, WALL, MadeMesh, NodeStore, grant
 from tests.membership.universe import universe

@@ -12,8 +12,9 @@ import pytest
 
 from scenarios.simulated.simulation import Host
 from smeg.cli.access.history import verify_history
+from smeg.documents.admin_documents import seal_evict
 from smeg.documents.keys import base64, from_base64
-from smeg.documents.removes import Remove, seal_evict
+from smeg.documents.removes import Remove
 from smeg.documents.verifier import Verifier
 from smeg.errors import LocalError
 from smeg.membership.history import entries

@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from smeg.config.values import read_prefix_rule
+from smeg.config.values import prefix_rule
 from smeg.documents.addresses import overlay_prefix
 from smeg.documents.certificates import Grant
 from smeg.documents.keys import NodeKey
@@ -174,7 +174,7 @@ def test_a_prefix_is_split_among_exits_where_that_is_wanted() -> None:
 
 
 def rules(texts: Iterable[str]) -> PrefixFilter:
-    found = [read_prefix_rule(text) for text in texts]
+    found = [prefix_rule(text) for text in texts]
     return PrefixFilter(tuple(each for each in found if isinstance(each, PrefixRule)))
 
 

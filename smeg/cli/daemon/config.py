@@ -1,5 +1,5 @@
-"""Implements `smeg-cli config`, which generates or validates the daemon's configuration file, and translates
-the file of smegd (smegmesh's predecessor)."""
+"""Implements the commands for the daemon's configuration file. `smeg-cli config` generates it, validates it, or
+translates it from that of smegd (smegmesh's predecessor), and `smeg-cli reload` applies it."""
 
 from __future__ import annotations
 
@@ -13,6 +13,7 @@ from smeg.cli.output import show_rows
 from smeg.cli.parameters import FileOrText, output_option
 from smeg.cli.program import UNHEALTHY, report, shared_options, show_done, with_settings
 from smeg.cli.settings import CliSettings
+from smeg.commands.node import RELOAD, Reloaded
 from smeg.config.writing import commented_template
 from smeg.edges.as_root.obstacles import refuse_exposed_files
 from smeg.edges.serving.known_meshes import known_meshes
@@ -91,3 +92,20 @@ def _show_translation(result: configuring.CheckedConfiguration) -> None:
     show_rows(result["keys"], {"LINE": "line", "KEY": "key", "WAS": "value", "NOW": "now", "WHY": "why"})
     click.echo(f"\n# The new configuration:\n{result['configuration']}", nl=False)
     report("hint", "this file is for the predecessor of smegmesh: save the lines above as a new file, and check that")
+
+
+@click.command()
+@with_settings
+def reload(settings: CliSettings) -> None:
+    """Apply a changed configuration without dropping tunnels.
+
+    The command lists what changed, and which settings need a restart. If the file has an error, nothing changes.
+    """
+    settings.show(settings.ask(RELOAD({})), _show_reloaded)
+
+
+def _show_reloaded(result: Reloaded) -> None:
+    changed, restart = " ".join(result.get("changed", ())), " ".join(result.get("restart", ()))
+    report("done", f"changed: {changed}" if changed else "nothing has changed")
+    if restart:
+        report("hint", f"run `smeg-cli service restart` to apply {restart}")

@@ -1,4 +1,4 @@
-"""Implements `smeg-cli status`, `metrics` and `reload`, the commands about the daemon as a whole."""
+"""Implements `smeg-cli status` and `metrics`, which report on the daemon as a whole."""
 
 from __future__ import annotations
 
@@ -20,10 +20,10 @@ from smeg.cli.output import (
     show_rows,
 )
 from smeg.cli.parameters import MESH
-from smeg.cli.program import UNHEALTHY, report, with_settings
+from smeg.cli.program import UNHEALTHY, with_settings
 from smeg.cli.settings import DAEMON_ABSENT, CliSettings
 from smeg.commands.meshes import MeshRow
-from smeg.commands.node import METRICS, RELOAD, STATUS, DnsStatus, ExitStatus, GossipStatus, Reloaded, Status
+from smeg.commands.node import METRICS, STATUS, DnsStatus, ExitStatus, GossipStatus, Status
 from smeg.commands.values import ProblemRow
 from smeg.errors import LocalError
 
@@ -171,20 +171,3 @@ def metrics(settings: CliSettings) -> None:
     `smeg-cli manual metrics` explains each metric.
     """
     settings.show(settings.ask(METRICS({})), lambda result: click.echo(str(result.get("text", "")), nl=False))
-
-
-@click.command()
-@with_settings
-def reload(settings: CliSettings) -> None:
-    """Apply a changed configuration without dropping tunnels.
-
-    The command lists what changed, and which settings need a restart. If the file has an error, nothing changes.
-    """
-    settings.show(settings.ask(RELOAD({})), _show_reloaded)
-
-
-def _show_reloaded(result: Reloaded) -> None:
-    changed, restart = " ".join(result.get("changed", ())), " ".join(result.get("restart", ()))
-    report("done", f"changed: {changed}" if changed else "nothing has changed")
-    if restart:
-        report("hint", f"run `smeg-cli service restart` to apply {restart}")

@@ -11,7 +11,7 @@ import time
 from collections.abc import Callable, Collection, Iterable
 from contextlib import suppress
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any, NamedTuple, TypeVar
 
 from smeg.cli.membership import token_cache
 from smeg.cli.membership.join import report_clock_skew
@@ -42,6 +42,10 @@ _RETRY_INTERVAL_SECONDS = 1.0
 _T = TypeVar("_T")
 
 
+class _AlreadyJoined(NamedTuple):
+    mesh: MeshRow
+
+
 def join(settings: CliSettings, invitation: str | Code, deadline: float | None) -> dict[str, Any]:
     """Join a mesh. If the code is used up, but its issuer is alive in a mesh of this node, return that mesh.
 
@@ -50,8 +54,9 @@ def join(settings: CliSettings, invitation: str | Code, deadline: float | None) 
     """
     attempt = partial(_request_or_joined_mesh, settings, invitation)
     request = _retry(attempt, ("code-unanswered",), deadline or time.monotonic())  # Without a deadline, try once.
-    if isinstance(request, str):  # This node has joined already, and this is the name of the mesh.
-        return find_or_create_mesh(settings, name=request, deadline=deadline)
+    if isinstance(request, _AlreadyJoined):
+        meshes = _active_meshes(settings, request.mesh["name"]) or [request.mesh]
+        return {**_mesh_fields(meshes[0]), "already": True}
 
     def send_join() -> dict[str, Any]:
         timeout = None if deadline is None else max(round(deadline - time.monotonic()), _RETRY_INTERVAL_SECONDS)
@@ -72,14 +77,14 @@ def join(settings: CliSettings, invitation: str | Code, deadline: float | None) 
     return {**membership, "left": left}
 
 
-def _request_or_joined_mesh(settings: CliSettings, invitation: str | Code) -> JoinMeshRequest | str:
-    """The request to join, or the name of the mesh that this node has already joined with this code."""
+def _request_or_joined_mesh(settings: CliSettings, invitation: str | Code) -> JoinMeshRequest | _AlreadyJoined:
+    """The request to join, or the mesh that this node has already joined with this code."""
     try:
         return token_cache.join_request_for(settings.ask, invitation)
     except LocalError as error:
         is_used_code = error.problem.code in ("code-over", "code-unanswered")
-        if is_used_code and isinstance(invitation, Code) and (name := _mesh_of_inviter(settings, invitation)):
-            return name
+        if is_used_code and isinstance(invitation, Code) and (mesh := _mesh_of_inviter(settings, invitation)):
+            return _AlreadyJoined(mesh)
         raise
 
 
@@ -103,17 +108,22 @@ def _retry(attempt: Callable[[], _T], transient_codes: Collection[str], deadline
 def _await_configured_join(settings: CliSettings, deadline: float | None) -> bool:
     """Wait while the daemon joins with its configured token. Returns whether such a join was pending. Raises
     `LocalError` with the daemon's reason if it does not succeed in time."""
-    waited = False
-
-    def raise_if_not_joined() -> None:
-        nonlocal waited
-        for problem in settings.ask(STATUS({})).get("problems", []):
-            if problem["code"] in (NOT_JOINED.code, AUTO_JOIN_DISABLED.code):
-                waited = True
-                raise LocalError(problem["code"], problem["message"], problem["hint"])
-
-    _retry(raise_if_not_joined, (NOT_JOINED.code,), deadline or time.monotonic() + JOIN_MESH.timeout_seconds)
-    return waited
+    failure: LocalError | None = None
+    for _ in poll_until(deadline or time.monotonic() + JOIN_MESH.timeout_seconds, _RETRY_INTERVAL_SECONDS):
+        try:
+            problems = settings.ask(STATUS({})).get("problems", [])
+        except LocalError as error:
+            if error.problem.code == "timeout" and failure is not None:
+                break  # The daemon's last reason is more informative.
+            raise
+        problem = next((each for each in problems if each["code"] in (NOT_JOINED.code, AUTO_JOIN_DISABLED.code)), None)
+        if problem is None:
+            return failure is not None
+        failure = LocalError(problem["code"], problem["message"], problem["hint"])
+        if problem["code"] == AUTO_JOIN_DISABLED.code:
+            break
+    assert failure is not None
+    raise failure
 
 
 def _leave_empty_meshes_of_same_name(settings: CliSettings, token: str) -> list[dict[str, Any]]:
@@ -135,15 +145,15 @@ def _leave_empty_meshes_of_same_name(settings: CliSettings, token: str) -> list[
     return left
 
 
-def _mesh_of_inviter(settings: CliSettings, code: Code) -> str | None:
-    """The name of this node's mesh in which the issuer of `code` is a live member, if any. An offline issuer does not
+def _mesh_of_inviter(settings: CliSettings, code: Code) -> MeshRow | None:
+    """This node's mesh in which the issuer of `code` is a live member, if any. An offline issuer does not
     count: then the user really needs the new code, and must see why it failed."""
     with suppress(SmegError):
         for mesh in _active_meshes(settings, None):
             for _ in poll_for(_CONTACT_TIMEOUT_SECONDS):
                 rows = settings.ask(MEMBERS({"mesh": mesh["id"]})).get("members", [])
                 if has_inviter(code, (row for row in rows if row.get("state") == "alive")):
-                    return str(mesh["name"])
+                    return mesh
                 if not has_inviter(code, (row for row in rows if row.get("state") == "unknown")):
                     break
     return None
@@ -171,10 +181,13 @@ def find_or_create_mesh(settings: CliSettings, name: str | None, deadline: float
                 return join(settings, token, deadline)
         created = create_mesh(partial(settings.ask, timeout=JOIN_MESH.timeout_seconds), name or DEFAULT_MESH)
         return {"did": "made", **created}
-    mesh = meshes[0]
-    reference = {"name": mesh.get("name"), "id": mesh.get("id")}
     outcome = {"did": "joined"} if has_joined else {"already": True}
-    return {"mesh": reference, "address": mesh.get("address"), "interface": mesh.get("interface"), **outcome}
+    return {**_mesh_fields(meshes[0]), **outcome}
+
+
+def _mesh_fields(mesh: MeshRow) -> dict[str, Any]:
+    reference = {"name": mesh.get("name"), "id": mesh.get("id")}
+    return {"mesh": reference, "address": mesh.get("address"), "interface": mesh.get("interface")}
 
 
 def check_not_evicted(settings: CliSettings) -> None:

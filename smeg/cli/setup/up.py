@@ -36,7 +36,7 @@ from smeg.commands.members import MEMBERS
 from smeg.commands.meshes import LIST_MESHES, JoinedMesh
 from smeg.commands.node import RELOAD, STATUS
 from smeg.commands.values import SHORT_ID_LENGTH, MeshName, ProblemRow
-from smeg.config.values import public_endpoint as read_endpoint
+from smeg.config.values import parse_public_endpoint
 from smeg.dns_labels import label_or_text
 from smeg.edges.serving.control_group import VIEWERS, is_listed
 from smeg.edges.system.argument_types import parse_argument
@@ -89,7 +89,7 @@ class _Result(JoinedMesh):
 
 
 def _endpoint(text: str) -> str:
-    return str(parse_argument(read_endpoint, text))
+    return str(parse_argument(parse_public_endpoint, text))
 
 
 @click.command()

@@ -308,6 +308,6 @@ class Store:
 
 def _check_sizes(documents: Iterable[bytes]) -> None:
     for document in documents:
-        if not 0 < len(document) <= MAX_REMOVE:  # A REMOVE document is the largest kind.
+        if not 0 < len(document) <= MAX_REMOVE:  # The limit for an admin's documents, which are the largest.
             message = f"a document of {len(document)} bytes cannot be saved: the limit is {MAX_REMOVE}"
             raise LocalError("mesh-invalid", message, "split it")

@@ -1,4 +1,4 @@
-"""Creates the transport's ZeroMQ ROUTER sockets and their monitors, and defines its limits and timeouts (`Limits`)."""
+"""Creates and reads (`RouterInbox`) the transport's ROUTER sockets and monitors, and defines its `Limits`."""
 
 from __future__ import annotations
 

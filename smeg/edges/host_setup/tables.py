@@ -1,7 +1,8 @@
 """Maintains smegmesh's nftables tables: the main one, for the whole host, and one with each mesh's access rules (ACL).
 
 The tables survive the daemon. Some also get an *owned* copy (`flags owner`), which survives a firewall reload.
-Loading the main table also removes the *legacy* tables of releases 0.1 to 1.2.
+Loading the main table also removes the *legacy* tables of releases 0.1 to 1.2. The functions below `Tables` work
+on what the kernel has, such as a kill switch that an earlier daemon has left.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ from smeg.edges.system.interfaces import mesh_interfaces
 from smeg.edges.wireguard.errors import translate_errors
 from smeg.host.nft_text import changed_elements, table_body, table_name
 from smeg.host.packet_path import EXIT_CHAINS, KILL_SWITCH_CHAIN, TABLE
-from smeg.host.rules_filter import closed_filter, pausing_filter
+from smeg.host.rules_filter import FORWARD_CHAIN, TARGETS_CHAIN, closed_filter, pausing_filter
 from smeg.model.host_setup.host_plan import Filter
 from smeg.model.settings.enforced_rules import FallbackPolicy
 
@@ -67,11 +68,13 @@ class Tables:
         """Load an interface's access rules (None if unknown), and remove its table from before a key rotation."""
         if wanted is None:
             return self._ensure_interim_rules(interface, former_interface)
+        self._replaced_by.pop(table_name(interface), None)  # It is in use again, so the next rotation must remove it.
+        return self._load_rules(wanted, interface, former_interface) or self._remove_former(interface, former_interface)
+
+    def _remove_former(self, interface: str, former_interface: str) -> str:
         name, former = table_name(interface), table_name(former_interface)
-        error = self._load_rules(wanted, interface, former_interface)
-        self._replaced_by.pop(name, None)  # It is in use again, so the next rotation has to remove it again.
-        if error or not former_interface or self._replaced_by.get(former) == name:
-            return error
+        if not former_interface or self._replaced_by.get(former) == name:
+            return ""
         error = self.remove_rules(former_interface)
         if not error:
             self._replaced_by[former] = name
@@ -137,10 +140,9 @@ def fallback_filtering(interface: str) -> FallbackPolicy:
     """The filtering in effect after the access rules failed to load. The kernel keeps the previous table, which may
     be from an earlier daemon."""
     try:
-        # In `rules_filter.py`, only real access rules have the chain `towards`. A deny-all table has just `passing`.
-        if has_chain(table_name(interface), "towards"):
+        if has_chain(table_name(interface), TARGETS_CHAIN):  # A deny-all table lacks this chain.
             return FallbackPolicy.EARLIER_RULES
-        return FallbackPolicy.CLOSED if has_chain(table_name(interface), "passing") else FallbackPolicy.OPEN
+        return FallbackPolicy.CLOSED if has_chain(table_name(interface), FORWARD_CHAIN) else FallbackPolicy.OPEN
     except OSError:
         return FallbackPolicy.UNKNOWN
 

@@ -18,10 +18,10 @@ from msgspec import Struct
 
 from smeg.commands.members import EVICT, Evicted, EvictRequest, Guest
 from smeg.documents.addresses import node_id
-from smeg.documents.admin_documents import seal_permanent_eviction
+from smeg.documents.admin_documents import seal_evict, seal_permanent_eviction
 from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.documents.records import MAX_LIST_ENTRIES, CertifiedNode, Member
-from smeg.documents.removes import NodeEviction, PermanentEviction, key_prefixes, read_as_eviction, seal_evict
+from smeg.documents.removes import NodeEviction, PermanentEviction, key_prefixes, read_as_eviction
 from smeg.errors import LocalError
 from smeg.local.admin.admins import remove_if_admin
 from smeg.local.admin.evicting_devices import evict_device

@@ -20,11 +20,11 @@ from smeg.commands.invitations import CancelledToken, NewToken, TokenRow, Tokens
 from smeg.commands.values import InMesh
 from smeg.core import Message
 from smeg.documents.addresses import node_id
-from smeg.documents.admin_documents import is_expiry, seal_invite_revocation
+from smeg.documents.admin_documents import seal_invite_revocation
 from smeg.documents.certificates import AdminCertificate, InviteCertificate
 from smeg.documents.keys import NodeKey, x25519_public
 from smeg.documents.records import MAX_LIST_ENTRIES, Member
-from smeg.documents.removes import Revocation
+from smeg.documents.removes import Revocation, is_expiry
 from smeg.documents.token_summary import TokenSummary
 from smeg.documents.tokens import MAX_CONTACTS, Contact
 from smeg.errors import LocalError
