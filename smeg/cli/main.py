@@ -55,13 +55,11 @@ COMMANDS = {
     ),
     "Troubleshooting": (
         CommandEntry("doctor", "diagnostics.doctor", "Check this host for problems that affect a mesh."),
-        CommandEntry(
-            "ping", "diagnostics.connectivity", "Ping a machine, and show whether the path is direct or relayed."
-        ),
+        CommandEntry("ping", "diagnostics.routes", "Ping a machine, and show whether the path is direct or relayed."),
         CommandEntry("why", "diagnostics.routes", "Explain how packets reach a member or an address."),
         CommandEntry("routes", "diagnostics.routes", "List the routes that members advertise, and which are used."),
         CommandEntry("plan", "diagnostics.routes", "Show the WireGuard interface of MESH, and pending changes."),
-        CommandEntry("converge", "diagnostics.connectivity", "Check whether other members have this node's changes."),
+        CommandEntry("converge", "diagnostics.converge", "Check whether other members have this node's changes."),
         CommandEntry("report", "diagnostics.bug_report", "Collect diagnostics for a bug report in FILE."),
     ),
     "Names and services": (

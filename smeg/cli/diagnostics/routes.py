@@ -1,19 +1,22 @@
-"""Implements `smeg-cli routes` (the routing table), `plan` (the desired state of a WireGuard interface) and `why` (the
-hops of a packet, or the access rule that allows a connection)."""
+"""Implements the commands that show where packets go: `routes` (the routing table), `plan` (the desired state of a
+WireGuard interface), `why` (the hops of a packet, or the access rule that allows it) and `ping`, which tests a path."""
 
 from __future__ import annotations
 
+import subprocess
 import sys
 
 import click
 
-from smeg.cli.monitoring.members import path_fields
+from smeg.cli.monitoring.details import path_fields
 from smeg.cli.output import Cell, ago, cell_text, print_labelled, print_message, sanitise, show_fields, show_rows
 from smeg.cli.parameters import MESH, NODE, NODE_OR_DEVICE, MeshArgument, mesh_argument
-from smeg.cli.program import with_settings
+from smeg.cli.program import FAILED, report, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.commands.routes import PLAN, ROUTES, WHY, InterfacePlan, PeerRow, RouteList, RouteRow, Trace
 from smeg.commands.rules import ALLOWED, Allowed, Connection
+from smeg.edges.system.argument_types import BoundedInt
+from smeg.steps.pings import denial_of_ping, ping_command, ping_destination
 from smeg.steps.port_probe import PortProbeResult, probe_port
 
 
@@ -183,3 +186,30 @@ def _show_port_test(result: PortProbeResult) -> None:
         print_labelled("path", result["problem"], "yellow")
     if result["hint"]:
         print_labelled("hint", result["hint"], "cyan")
+
+
+@click.command()
+@click.argument("node", type=NODE_OR_DEVICE)
+@click.option("-c", "--count", type=BoundedInt(1, 10000), default=3, show_default=True,
+              help="How many packets to send.")  # fmt: skip
+@with_settings
+def ping(settings: CliSettings, node: str, count: int) -> int:
+    """Ping a machine, and show whether the path is direct or relayed.
+
+    NODE is a member, a device, a DNS record or an address. `smeg-cli why NODE` explains the path. The exit status is 1
+    if there is no reply.
+    """
+    path = settings.ask(WHY({"destination": node}))
+    if settings.machine_format is None:
+        (show_path_briefly if sys.stdout.isatty() else show_path)(path)
+        command = ping_command(path, count)
+        click.echo()
+        if not subprocess.run(command, check=False).returncode:
+            return 0
+        if denial := denial_of_ping(settings.ask, path):
+            report("problem", denial.message)
+            report("hint", denial.hint)
+        return FAILED
+    result = ping_destination(path, count, settings.ask)
+    settings.write(result)
+    return 0 if result["received"] else FAILED

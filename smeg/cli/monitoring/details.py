@@ -7,13 +7,13 @@ from collections.abc import Mapping
 
 import click
 
-from smeg.cli.monitoring.members import path_fields, presence_text
+from smeg.cli.monitoring.members import loss_text, path_with_rtt, presence_text
 from smeg.cli.output import ago, local_time, show_fields, size_text
 from smeg.cli.parameters import MESH, NODE_OR_DEVICE
 from smeg.cli.program import with_settings
 from smeg.cli.settings import CliSettings
 from smeg.commands.details import SHOW, Details
-from smeg.commands.members import DeviceRow, MemberRow
+from smeg.commands.members import DeviceRow, MemberRow, PathFields
 from smeg.commands.names import NameRow
 from smeg.errors import LocalError
 
@@ -143,3 +143,31 @@ def _tunnel_fields(row: MemberRow | DeviceRow) -> Fields:
         "handshake": None if row["handshake_age"] is None else ago(row["handshake_age"]),
         "traffic": traffic if row["received"] or row["sent"] else None,
     }
+
+
+def path_fields(row: PathFields) -> dict[str, str]:
+    """The details of the path to a member, by label. Unknown values are empty."""
+    age, size = row.get("path_age", row.get("silent")), row.get("packet_size")  # `silent`: seconds without a response
+    return {
+        "path": path_with_rtt(row),
+        "lost earlier": loss_text(row) and f"{loss_text(row)} of the test pings that smeg-node sent recently",
+        "reason": _reason_text(str(row.get("reason") or "")),
+        "since": "" if age is None else ago(age),
+        "path mtu": f"{size} bytes" if size else "",
+        "preshared key": _preshared_key_text(row),
+    }
+
+
+def _reason_text(reason: str) -> str:
+    """Reword the daemon's reason: among the details of another member, "this node" would seem to mean that member."""
+    text = reason.replace("this node is a client", "the local machine is a client")
+    return f"{text}; a direct path is tried only when there is traffic" if reason.endswith(" is a client") else text
+
+
+def _preshared_key_text(row: PathFields) -> str:
+    state, age = row.get("preshared_key"), row.get("preshared_key_age")
+    if state in (None, "none"):
+        reason = row.get("preshared_key_reason")
+        return f"none: {reason}" if reason else str(state or "")
+    agreed = "from before smeg-node started" if age is None else f"agreed on {ago(age)}"
+    return agreed if state == "used" else f"{agreed}, used from the next handshake on"

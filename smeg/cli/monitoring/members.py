@@ -1,8 +1,8 @@
 """Implements `smeg-cli members`, which prints a table of a mesh's members and devices (`statics` in the JSON).
 
-It also formats the state of a member and the path to it for `show`, `why` and `ping`. A row's `state` is the failure
-detector's verdict, or `quarantined` if the member joined with an overused token. Its `condition` is the same, except
-that it is `unreachable` if packets do not reach a live member. Its `presence` is online, offline or disabled.
+A row's `state` is the failure detector's verdict, or `quarantined` if the member joined with an overused token. Its
+`condition` is the same, except that it is `unreachable` if packets do not reach a live member. Its `presence` is
+online, offline or disabled.
 """
 
 from __future__ import annotations
@@ -174,46 +174,18 @@ def _path_words(row: PathFields) -> list[str]:
     return [path, row["relay"]] if row.get("relay") else [path]
 
 
-def _path_with_rtt(row: PathFields) -> str:
+def path_with_rtt(row: PathFields) -> str:
     words, round_trip = _path_words(row), row.get("round_trip_ms")
     return " ".join([*words, f"{round_trip:.3g} ms"] if words and isinstance(round_trip, int | float) else words)
 
 
-def _loss(row: PathFields) -> str:
+def loss_text(row: PathFields) -> str:
     loss = row.get("loss")
     return f"{loss:.0%}" if _path_words(row) and isinstance(loss, int | float) and loss >= _MIN_LOSS_SHOWN else ""
 
 
 def path_text(row: PathFields) -> str:
-    return f"{_path_with_rtt(row)} {_loss(row)} lost" if _loss(row) else _path_with_rtt(row)
-
-
-def path_fields(row: PathFields) -> dict[str, str]:
-    """The details of the path to a member, by label. Unknown values are empty."""
-    age, size = row.get("path_age", row.get("silent")), row.get("packet_size")  # `silent`: seconds without a response
-    return {
-        "path": _path_with_rtt(row),
-        "lost earlier": _loss(row) and f"{_loss(row)} of the test pings that smeg-node sent recently",
-        "reason": _reason_text(str(row.get("reason") or "")),
-        "since": "" if age is None else ago(age),
-        "path mtu": f"{size} bytes" if size else "",
-        "preshared key": _preshared_key_text(row),
-    }
-
-
-def _reason_text(reason: str) -> str:
-    """Reword the daemon's reason: among the details of another member, "this node" would seem to mean that member."""
-    text = reason.replace("this node is a client", "the local machine is a client")
-    return f"{text}; a direct path is tried only when there is traffic" if reason.endswith(" is a client") else text
-
-
-def _preshared_key_text(row: PathFields) -> str:
-    state, age = row.get("preshared_key"), row.get("preshared_key_age")
-    if state in (None, "none"):
-        reason = row.get("preshared_key_reason")
-        return f"none: {reason}" if reason else str(state or "")
-    agreed = "from before smeg-node started" if age is None else f"agreed on {ago(age)}"
-    return agreed if state == "used" else f"{agreed}, used from the next handshake on"
+    return f"{path_with_rtt(row)} {loss_text(row)} lost" if loss_text(row) else path_with_rtt(row)
 
 
 _MEMBER_COLUMNS: Mapping[str, Cell[MemberRow]] = {
