@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import os
+from collections import defaultdict
 
 import pytest
 
 from smeg.answers.doctor.port_check import firewall_of_commands
+from smeg.cli.setup.up import _show_next_steps
 from smeg.cli.sudo import with_sudo_in_text
 
 ROOT, USER = 0, 1000
@@ -57,3 +59,9 @@ def test_a_firewall_has_its_usual_name_and_a_hint_if_rules_do_not_persist() -> N
     assert firewall_of_commands(["ufw allow 51800/tcp", "ufw allow 51820/udp"]) == ("ufw", "")
     name, kept = firewall_of_commands(["ip6tables-legacy -I INPUT -j ACCEPT", "iptables -I INPUT -j ACCEPT"])
     assert (name, kept.partition(",")[0]) == ("iptables", "to keep the firewall rules")
+
+
+def test_up_names_two_firewalls_in_one_sentence(capsys: pytest.CaptureFixture[str]) -> None:
+    result = defaultdict(str, closed=["ufw allow 51820/udp", "nft insert rule inet filter input accept"])
+    _show_next_steps(result, wants_invite=False, ask=None)
+    assert "This machine runs ufw and nftables." in "".join(capsys.readouterr())

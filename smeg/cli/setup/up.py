@@ -355,7 +355,7 @@ def _show_next_steps(result: _Result, wants_invite: bool, ask: Ask) -> None:
     if firewall_commands := result["closed"]:
         commands = "\n".join(f"    {with_sudo(command)}" for command in firewall_commands)
         firewall, how_to_persist = firewall_of_commands(firewall_commands)
-        print_message(f"\n{firewall} is active on this machine. To allow the other members to connect:\n\n{commands}")
+        print_message(f"\nThis machine runs {firewall}. To allow the other members to connect:\n\n{commands}")
         if how_to_persist:
             report("hint", how_to_persist)
     if result["next"]:
