@@ -133,7 +133,7 @@ class HostActor(Actor):
     def release(self) -> None:
         """Undo the host's setup, unless a mesh interface still exists and so still receives packets."""
         if not self._is_released and not mesh_interfaces() & self._meshes.interfaces:
-            self._acls.forget_all()
+            self._acls.wanted.clear()
             self._meshes.settings = replace(self._meshes.settings, answers_containers=False)
             for problem in self._reconcile().exit_problems():
                 self.runtime.log("warning", "the host's settings were not fully restored", problem=str(problem))

@@ -299,8 +299,12 @@ class StatusCache:
 
     def _problems_and_notes(self, views: Collection[MeshView], now: float) -> tuple[list[Problem], list[Problem]]:
         """Problems make the daemon unhealthy. Notes do not."""
-        reported = self._journal.problems.with_admin_hints(views)
-        found = [with_withheld_reasons(each, views, self.node, self.policy) for each in reported]
+        problems_of = self._journal.problems.of  # Always includes the problems of the daemon itself.
+        reported, daemon_wide = problems_of([view.id for view in views]), problems_of(meshes=[])
+        of_meshes = ((view, each) for view in views for each in problems_of([view.id]) if each not in daemon_wide)
+        # The hint of a mesh's problem names the admins of that mesh.
+        hinted = {problem: view.with_admin_hint(problem) for view, problem in of_meshes}
+        found = [with_withheld_reasons(hinted.get(each, each), views, self.node, self.policy) for each in reported]
         for view in views:
             found += map(view.with_admin_hint, name_conflicts(view, self.node))
             found += self.names(view).notes()

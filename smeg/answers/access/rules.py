@@ -41,8 +41,7 @@ _SPOOFING_REASONS = {
     Kind.OUTSIDE: "any bridge between the meshes can spoof its address",  # A source in another mesh.
     Kind.MEMBER: "a relay decrypts such packets, because a member runs an older version or the relay lacks NET_RAW",
 }
-"""Why a packet's source address may be spoofed, for each kind of source. Only a relay that decrypts can spoof a
-member's address. To forward packets without decrypting them, a relay needs the capability NET_RAW."""
+"""Why each kind of source may be spoofed. A relay needs the capability NET_RAW to forward without decrypting."""
 
 
 class RulesReport:

@@ -35,14 +35,6 @@ class ReportedProblems:
         """The problems of the daemon and of these meshes."""
         return [each for (mesh, _), found in self._reported.items() if not mesh or mesh in meshes for each in found]
 
-    def with_admin_hints(self, views: Collection[MeshView]) -> list[Problem]:
-        """Like `of`, but the hint of a mesh's problem names the admins of that mesh."""
-        of_daemon = self.of(meshes=[])
-        hinted: dict[Problem, Problem] = {}
-        for view in views:
-            hinted |= {each: view.with_admin_hint(each) for each in self.of([view.id]) if each not in of_daemon}
-        return [hinted.get(each, each) for each in self.of([view.id for view in views])]
-
     def update(self, report: m.ProblemsChanged) -> tuple[list[Problem], list[Problem]]:
         """Store an actor's report. Returns the problems that are new, and those that are solved."""
         before, found = self._reported.get((report.mesh, report.source), ()), report.problems

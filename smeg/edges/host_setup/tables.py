@@ -180,28 +180,25 @@ class AclTables:
 
     def __init__(self, tables: Tables) -> None:
         self._tables = tables
-        self._wanted: dict[str, m.FilterWanted] = {}
+        self.wanted: dict[str, m.FilterWanted] = {}
         self._changed_meshes: set[str] = set()
         self._interfaces_without_table: set[str] = set()
 
     def update(self, message: m.FilterWanted | m.MeshStopped) -> None:
         if isinstance(message, m.MeshStopped):
-            self._wanted.pop(message.mesh, None)
+            self.wanted.pop(message.mesh, None)
         else:
-            self._wanted[message.mesh] = message
+            self.wanted[message.mesh] = message
             self._changed_meshes.add(message.mesh)
-
-    def forget_all(self) -> None:
-        self._wanted.clear()
 
     def has_owned_table(self) -> bool:
         """Whether any ACL has a copy with `flags owner`, which other processes cannot flush."""
-        return any(each.filter is not None and each.filter.has_owned_copy for each in self._wanted.values())
+        return any(each.filter is not None and each.filter.has_owned_copy for each in self.wanted.values())
 
     def load(self, check_all: bool) -> Iterator[Message]:
         """Load the tables that have changed. `check_all`: also restore the others if the kernel's differ."""
-        meshes = self._wanted.keys() if check_all else self._changed_meshes
-        for wanted in [self._wanted[mesh] for mesh in meshes if mesh in self._wanted]:
+        meshes = self.wanted.keys() if check_all else self._changed_meshes
+        for wanted in [self.wanted[mesh] for mesh in meshes if mesh in self.wanted]:
             error = self._tables.ensure_rules(wanted.interface, wanted.filter, wanted.former_interface)
             yield m.InterfaceFirewalled(wanted.mesh, wanted.interface)
             if wanted.filter is not None:
@@ -210,7 +207,7 @@ class AclTables:
         self._changed_meshes.clear()
 
     def remove_unused(self, gone_interfaces: set[str]) -> None:
-        unused = gone_interfaces - {each.interface for each in self._wanted.values()}
+        unused = gone_interfaces - {each.interface for each in self.wanted.values()}
         self._interfaces_without_table &= unused
         for interface in unused - self._interfaces_without_table:
             error = self._tables.remove_rules(interface)
