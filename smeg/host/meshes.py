@@ -66,7 +66,7 @@ class _Mesh(Struct):
         self.missing_inputs -= {m.DevicesServed}
         self.devices = devices
         standby = frozenset(host_prefix(overlay_address(self.on_host.id, key)) for key in served_elsewhere)
-        numbered = with_ipv4_numbering(replace(self.on_host, standby=standby), devices, self.routes)
+        numbered = with_ipv4_numbering(replace(self.on_host, standby_devices=standby), devices, self.routes)
         self.on_host = with_devices(numbered, devices)
 
 
