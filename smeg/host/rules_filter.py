@@ -118,6 +118,7 @@ def rules_filter(
         f"goto {own_chain}",
     ]
     to_this_mesh = [f"ct original {family} daddr {networks}" for family, networks in _sets(mesh_networks)]
+    # NAT gives LAN hosts outside the shared subnets this host's address, so its limits apply to them.
     not_from_subnets = "".join(f"ip saddr != {each} " for family, each in _sets(subnets) if family == "ip")
     from_lans = [f"iifname != {MESHES} {_REQUEST} {not_from_subnets}{each}" for each in _own_egress_rules(senders)]
     forward_rules = [*_forward_rules(ifnames, to_this_mesh, senders, internet), *from_lans]
@@ -169,7 +170,7 @@ def _forward_rules(ifnames: str, to_this_mesh: Iterable[str], senders: Senders, 
     yield f"iifname != {MESHES} {_UNTRACKED}"
     # A query from this host's LAN uses its exit node, even if it was for a server in a subnet that it shares.
     yield f"iifname != {MESHES} {_REQUEST} meta mark {EXIT_MARK:#x} accept"
-    yield f"oifname != {MESHES} {_REPLY} meta l4proto {{ tcp, udp }} ct original proto-dst 53 accept"
+    yield f"oifname != {MESHES} {_REPLY} meta l4proto {{ tcp, udp }} ct original proto-dst 53 accept"  # Its reply.
     yield f"jump {TARGETS_CHAIN}"
     yield f"iifname {ifnames} {_REQUEST} oifname != {MESHES} goto {internet}"  # This host is the exit node.
     # This host forwards the traffic of a device, or of its own users, to another exit node.
@@ -180,7 +181,6 @@ def _forward_rules(ifnames: str, to_this_mesh: Iterable[str], senders: Senders, 
 
 
 def _output_rules(ifnames: str, to_this_mesh: Iterable[str], senders: Senders) -> list[str]:
-    """The rules for this host's own packets: replies to members, and the connections that it opens."""
     return [
         f"oifname != {MESHES} accept",
         # With an exit node in use, a reply to the outside still has the output interface of its first route lookup.
