@@ -143,7 +143,7 @@ class Line:
             self.delivered[unpack(message.payload)[0]] += 1
             assert sum(self.delivered.values()) < 50_000
             try:
-                received = self.boards[key].receive(curve, message.mesh, message.channel.value, message.payload)
+                received = self.boards[key].authorise(curve, message.mesh, message.channel.value, message.payload)
             except RemoteError:
                 continue
             self.sent(key, self.cores[key][1].handle(received, self.now))

@@ -198,7 +198,7 @@ class GossipActor(Actor):
             self.transport.close()
 
     def _dial(self, message: m.Dial, now: float) -> Iterable[Message]:
-        self._address_book.dialled(message)
+        self._address_book.record_dial(message)
         self.outbox.dial(message.curve, message.endpoints, now)
         if self.transport.reaches(message.curve):  # The dialled node (the contact) is connected already.
             return [m.ContactReached(message.mesh, message.curve)]
@@ -302,7 +302,7 @@ class GossipActor(Actor):
 
     def _route(self, inbound: Inbound, now: float) -> list[m.Received]:
         """Returns the message for the actors of its mesh, or nothing if it is consumed here. Raises `RemoteError`."""
-        received = self._address_book.receive(inbound.curve, inbound.mesh, inbound.channel, inbound.payload)
+        received = self._address_book.authorise(inbound.curve, inbound.mesh, inbound.channel, inbound.payload)
         if inbound.arrived_at is not None:
             received = replace(received, arrived_at=inbound.arrived_at)
         if received.sender is not None:

@@ -73,7 +73,7 @@ class Outbox:
         datagrams = 0
         for key in message.to:
             try:
-                target = self._address_book.member(message.mesh, key)
+                target = self._address_book.target_of_member(message.mesh, key)
             except RemoteError:
                 self.unknown_receivers += 1
                 continue
@@ -100,7 +100,7 @@ class Outbox:
     def send_packets(self, mesh: str, key: NodeKey, payload: bytes, now: float) -> bool:
         """Send WireGuard packets over TCP, without buffering. Returns whether they were sent."""
         try:
-            target = self._address_book.member(mesh, key)
+            target = self._address_book.target_of_member(mesh, key)
         except RemoteError:
             return False
         if self._must_hold_after_flush(target):

@@ -112,7 +112,7 @@ class PeerSearch:
 
     def _dial(self, mesh: str, member: Member, search: _Search, outbox: Outbox, now: float) -> _Peer:
         """Redial one peer. Returns its new state, with the earlier results for the endpoints that it still has."""
-        target, transport = self._address_book.member(mesh, member.key), outbox.transport
+        target, transport = self._address_book.target_of_member(mesh, member.key), outbox.transport
         before = search.peer_by_curve.get(target.curve) or _Peer(member.key)
         peer = _Peer(member.key, _published_by_resolved(target.endpoints, outbox, now))
         unresolved = dict.fromkeys(self._resolver.unresolved(target.endpoints), DialResult.NAME_NOT_FOUND)

@@ -148,7 +148,7 @@ class SimulatedGossip(Actor):
                 self._monitored.pop(message.mesh, None)
                 self._update_monitoring()
             case m.Dial():
-                self._address_book.dialled(message)
+                self._address_book.record_dial(message)
                 if self._network.probe(self._station, message.curve, message.endpoints) is not State.LISTENING:
                     return [m.LinkFailed(message.mesh, message.curve, e, "refused") for e in message.endpoints]
             case m.MembersFoundAt():
@@ -209,7 +209,7 @@ class SimulatedGossip(Actor):
 
     def _route(self, mesh: str, to: NodeKey) -> _Route | None:
         try:
-            member = self._address_book.member(mesh, to)
+            member = self._address_book.target_of_member(mesh, to)
         except RemoteError:
             return None
         target = self._network.find(member.curve, member.endpoints, self._station)
@@ -229,7 +229,7 @@ class SimulatedGossip(Actor):
         if (sender := known.get(curve)) is not None:
             return m.Received(mesh, channel, sender, curve, payload)
         try:
-            received = self._address_book.receive(curve, mesh, channel.value, payload)
+            received = self._address_book.authorise(curve, mesh, channel.value, payload)
         except RemoteError:
             return None
         if received.sender is not None:

@@ -21,7 +21,7 @@ class UdpTester:
         self,
         tests: UdpTests,
         interface: Interface,
-        planner: InterfacePlanner,
+        planner: InterfacePlanner,  # Computes the interface's desired (`planned`) peers from its `view` of the mesh.
         underlay: Underlay,
         port: SharedPort,  # Sends from WireGuard's own UDP port.
         searches: EndpointSearches,  # Tries other endpoints for tunnels that do not answer (are *silent*).
@@ -71,7 +71,7 @@ class UdpTester:
         return [*self._underlay.take_other_port_replies(), *self._port.take_own_responses()]
 
     def evaluate(self, stats: Mapping[bytes, PeerStats], answers: list[tuple[Endpoint, bytes]], now: float) -> None:
-        """Use the endpoints that have answered. If UDP is blocked, count all tunnels as not answering (silent)."""
+        """Make each member use (`pin`) the endpoint that has answered. If UDP is blocked, all tunnels are silent."""
         view, was_blocked = self._planner.view, self._tests.udp_blocked
         self._note_handshakes(stats, {source for source, _ in answers if not is_by_tcp(source)}, now)
         for endpoint, packet in answers:

@@ -5,7 +5,7 @@ Control characters are replaced in the names that members chose, so that these c
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 
 from msgspec import Struct
 
@@ -15,9 +15,6 @@ from smeg.model.devices.files import MESH_DNS
 
 KEEPALIVE = 25
 """Seconds. Most NATs keep a mapping for longer than that."""
-ALL_MESHES = "fd00::/8"
-"""Contains the prefix of every mesh, including those that are bridged later."""
-EVERYTHING = ("0.0.0.0/0", "::/0")
 _NO_KEY = "# The private key is missing; add it with --with-private-key"
 
 
@@ -47,33 +44,20 @@ def wg_quick(plan: InterfacePlan, private_key: str | None) -> str:
 def single_peer_config(
     added: AddedDevice, plan: InterfacePlan, private_key: str, dns: Iterable[str] = (), zone: str = "smeg"
 ) -> str:
-    """The file of `export --static`; other devices use `DeviceFile`. `added` answers `add-static`, and `plan`
-    the interface of the only peer. With a DNS server, the mesh's domain in `zone` becomes the search domain."""
-    # A config file has room for only one endpoint per peer.
-    mesh, endpoint = plan["mesh"], next(iter(added.get("endpoints") or ()), "")
-    servers = list(dns)
-    resolvers = ", ".join(map(_safe, (*servers, f"{mesh.get('name')}.{zone}")))
-    addresses = [f"{_safe(added.get('address'))}/128"]
-    allowed = [added.get("prefix")]
+    """The file of `export --static`. `added` is the response to `add-static`, and `plan` describes the interface of
+    the device's only peer. With a DNS server, the mesh's domain in `zone` becomes the search domain."""
+    name, mesh_name, prefix = str(added.get("name")), plan["mesh"].get("name"), added.get("prefix")
+    addresses = [f"{added.get('address')}/128"]
+    networks = [str(prefix)]
     if plan.get("ipv4"):
-        addresses.append(f"{_safe(added.get('ipv4'))}/32")
-        allowed.append(plan["ipv4"])
-    allowed += [route for route in plan.get("routes") or [] if route != added.get("prefix")]
-    lines = [
-        f"# {_safe(added.get('name'))} in {_safe(mesh.get('name'))}, through one peer",
-        "[Interface]",
-        f"PrivateKey = {private_key}",
-        f"Address = {', '.join(addresses)}",
-        *([f"DNS = {resolvers}"] if servers else []),
-        f"MTU = {_safe(plan.get('mtu'))}",
-        "",
-        "[Peer]",
-        f"PublicKey = {_safe(plan.get('public_key'))}",
-        f"AllowedIPs = {', '.join(map(_safe, allowed))}",
-        f"Endpoint = {_safe(endpoint)}",
-        f"PersistentKeepalive = {KEEPALIVE}",
-    ]
-    return "\n".join([*lines, ""])
+        addresses.append(f"{added.get('ipv4')}/32")
+        networks.append(str(plan["ipv4"]))
+    networks += [route for route in plan.get("routes") or [] if route != prefix]
+    search_domains = (f"{mesh_name}.{zone}",)
+    file = DeviceFile(name, tuple(addresses), tuple(dns), search_domains, tuple(networks), plan["mtu"], private_key)
+    # A config file has room for only one endpoint per peer.
+    endpoint = next(iter(added.get("endpoints") or ()), "")
+    return _render(file, f"{name} in {mesh_name}, through one peer", file.dns, str(plan.get("public_key")), endpoint)
 
 
 class DeviceFile(Struct, frozen=True):
@@ -90,24 +74,28 @@ class DeviceFile(Struct, frozen=True):
     """In base64. None if only the device has it."""
 
     def text(self, peer: str, public_key: str, address: str, endpoint: str) -> str:
-        """The config file for this peer, for `wg-quick` and the WireGuard apps. `address` is the peer's in the mesh.
-        Each line makes the QR code larger, and the code should fit into 80 columns."""
+        """The config file for `wg-quick` and the WireGuard apps. `address` is the peer's address in the mesh."""
         servers = [address if server == MESH_DNS else server for server in self.dns]
-        lines = [
-            f"# {self.name} via {peer}",
-            "[Interface]",
-            f"PrivateKey = {self.private_key}" if self.private_key else "# Add the device's PrivateKey line here.",
-            f"Address = {', '.join(self.addresses)}",
-            *([f"DNS = {', '.join((*servers, *self.search_domains))}"] if servers else []),
-            f"MTU = {self.mtu}",
-            "",
-            "[Peer]",
-            f"PublicKey = {public_key}",
-            f"AllowedIPs = {', '.join(self.networks)}",
-            f"Endpoint = {endpoint}",
-            f"PersistentKeepalive = {KEEPALIVE}",
-        ]
-        return "\n".join([*map(_safe, lines), ""])
+        return _render(self, f"{self.name} via {peer}", servers, public_key, endpoint)
+
+
+def _render(file: DeviceFile, title: str, dns_servers: Sequence[str], public_key: str, endpoint: str) -> str:
+    """Each line makes the QR code larger, and the code should fit into 80 columns."""
+    lines = [
+        f"# {title}",
+        "[Interface]",
+        f"PrivateKey = {file.private_key}" if file.private_key else "# Add the device's PrivateKey line here.",
+        f"Address = {', '.join(file.addresses)}",
+        *([f"DNS = {', '.join((*dns_servers, *file.search_domains))}"] if dns_servers else []),
+        f"MTU = {file.mtu}",
+        "",
+        "[Peer]",
+        f"PublicKey = {public_key}",
+        f"AllowedIPs = {', '.join(file.networks)}",
+        f"Endpoint = {endpoint}",
+        f"PersistentKeepalive = {KEEPALIVE}",
+    ]
+    return "\n".join([*map(_safe, lines), ""])
 
 
 def _safe(value: object) -> str:

@@ -293,7 +293,8 @@ class Heartbeat(Scheduled):
         """If this process was paused, do not count that time as silence of others: their messages are still unread."""
         if self._deadline is None:
             return
-        late, self._deadline = now - self._deadline, None
+        late = now - self._deadline
+        self._deadline = None  # So the delay counts only once. `settle` sets the next deadline.
         self._lag_monitor.timer_was_late(late, now)
         if late > min(PAUSE_THRESHOLD, SILENT_EPOCHS * self._roll_call.interval):
             self._reports.discount_silence(late, now)
@@ -349,8 +350,7 @@ class Heartbeat(Scheduled):
         return beat.pack(PayloadKind.BEAT.value)
 
     def _run_heartbeat_timer(self, schedule: Schedule) -> list[Message]:
-        """Send a due heartbeat to half of the observers, and to the clients whose turn it is. The other half gets it
-        half a second later. Once per heartbeat, also check for isolation, measure the lag and report the digests."""
+        """Send a due heartbeat to half of the observers and some clients, and half a second later to the other half."""
         now, lag = schedule.now, self._lag_monitor.lag(schedule.now)
         self._beats.note_epoch(self._roll_call.epoch, now)
         if not self._beats.is_due(schedule):
@@ -362,13 +362,16 @@ class Heartbeat(Scheduled):
         if self._own in self._recipients.members:
             out += self._recipients.send_all(first_half, self._own_beat(lag))
             out += self._recipients.send_all(clients, self._own_beat(self._beats.lag_for_clients(lag)))
+        return out + self._check_own_health(lag, now) + self._anti_entropy.report(now)
+
+    def _check_own_health(self, lag: float, now: float) -> list[Message]:
+        """Check for isolation, and measure the lag even while nobody is silent."""
         self._isolation.update(self._probes.silent_fraction(self._lag_monitor.read_until(now), SILENT_AFTER), now)
         if self._isolation.is_active:
             self._dissemination.alarm.suppress(now)
         if len(self._probes.monitored) > FEW_MONITORED or (lag and self._recipients.is_peer):
-            # This measures the lag even while nobody is silent.
-            out += self._lag_monitor.send_barrier(now)
-        return out + self._anti_entropy.report(now)
+            return self._lag_monitor.send_barrier(now)
+        return []
 
     def _search_for_contacts(self, schedule: Schedule) -> list[Message]:
         """While half of the monitored members are silent, ping random peers to find reachable ones (contacts)."""

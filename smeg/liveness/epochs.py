@@ -3,7 +3,7 @@
 1. A peer that learns of a new epoch answers it, also on behalf of its live clients, and floods it at once.
 2. It batches answers, and forwards them to two *partners* (peers it is in touch with). Clients get them an epoch later.
 3. If answers of live members are missing, it requests them from two partners.
-4. When the answer window is over, `pruning` prunes the members that have missed three epochs in a row.
+4. After the *answer window*, the time allowed for answers, `pruning` prunes those who missed three epochs in a row.
 5. Every two seconds a few nodes send each offline peer the newest epoch, so that it can answer and come back.
 6. If no new epoch comes, a node announces its newest one to a neighbour, which replies if it knows a later one.
 
@@ -43,6 +43,8 @@ FETCH_EVERY = 0.3
 
 
 class Epochs:
+    """`has_heartbeats` is false if the configuration turns heartbeats off, so only the roll call detects failures."""
+
     def __init__(
         self,
         own: NodeKey,
@@ -65,13 +67,13 @@ class Epochs:
         self._has_heartbeats = has_heartbeats
         self._random = random
         self._unforwarded_epochs: set[int] = set()
-        self._forward_at: float | None = None
-        self._next_batch_goes_to_all = False
-        self._clients_due_at: float | None = None
-        self._request_missing_at: float | None = None
-        self._has_requested_answers = False
-        self._announce_epoch_at: float | None = None
-        self._reconnect_at: float | None = None
+        self._forward_at: float | None = None  # When the batch of `_unforwarded_epochs` goes to the partners.
+        self._next_batch_goes_to_all = False  # Set when a member is back. Otherwise only two partners get it.
+        self._clients_due_at: float | None = None  # When clients get the answers, if not with the next epoch.
+        self._request_missing_at: float | None = None  # None once no request is needed in this epoch (step 3).
+        self._has_requested_answers = False  # In the current epoch.
+        self._announce_epoch_at: float | None = None  # When the next epoch is overdue (step 6).
+        self._reconnect_at: float | None = None  # None while no offline member needs to be dialled (step 5).
         self._cached_offline_bits = 0
         self._cached_for: tuple[int, Ranks] | None = None
 
@@ -88,18 +90,17 @@ class Epochs:
         out = self.enter_if_new(epoch, sender, now)
         new_answers = self._roll_call.merge(member_list_hash, answers) + self._roll_call.add_answer(sender, epoch)
         self._note_new_answers(new_answers, sender, now)
-        if is_behind and self._recipients.try_reserve_reply(sender, now):
-            return [*out, self.send_recent_answers(sender)]
-        if answers:
-            fills_gaps_of_sender = not self._forwards(sender) and not self._recipients.is_metered
-            must_reply = fills_gaps_of_sender and self._roll_call.is_incomplete(epoch, member_list_hash, answers)
-        else:
-            # A message without answers is a request for them.
-            must_reply = not is_behind and self._recipients.try_reserve_reply(sender, now)
-        if must_reply:
-            # With short intervals, an epoch begins before the last one is complete. So send both.
-            out += self._send([sender], {self._roll_call.epoch - 1, self._roll_call.epoch})
+        is_request = not answers
+        if (is_behind or is_request) and self._recipients.try_reserve_reply(sender, now):
+            return out + ([self.send_recent_answers(sender)] if is_behind else self._send_last_two_epochs(sender))
+        fills_gaps_of_sender = not (is_request or self._forwards(sender) or self._recipients.is_metered)
+        if fills_gaps_of_sender and self._roll_call.is_incomplete(epoch, member_list_hash, answers):
+            return out + self._send_last_two_epochs(sender)
         return out
+
+    def _send_last_two_epochs(self, to: NodeKey) -> list[Message]:
+        """With short intervals, an epoch begins before the last one is complete. So a reply has both."""
+        return self._send([to], {self._roll_call.epoch - 1, self._roll_call.epoch})
 
     def heartbeat_received(self, sender: NodeKey, epoch: int, now: float) -> list[Message]:
         out = self.enter_if_new(epoch, sender, now)
@@ -122,7 +123,6 @@ class Epochs:
         return self.enter(epoch, source, now) if self._roll_call.try_admit(epoch, now) else []
 
     def enter(self, epoch: int, source: NodeKey, now: float) -> list[Message]:
-        """Answer a new epoch, and flood it."""
         recipients, interval = self._recipients, self._roll_call.interval
         self._leadership.epoch_began(epoch, now)
         self._roll_call.enter(epoch, now, self._vouched_for(now))

@@ -49,7 +49,7 @@ class MemberRtts:
         least = min(slow.values(), key=lambda rtt: rtt.smoothed) if slow and all_slow else UNKNOWN_RTT
         out = []
         for mesh in self._address_book.meshes():
-            holders = self._address_book.holders(mesh, slow)
+            holders = self._address_book.members_by_curve(mesh, slow)
             members = {member.key: slow[curve] for curve, member in holders.items()}
             tunnels = {member.certified.wireguard: slow[curve] for curve, member in holders.items()}
             out.append(m.RttsMeasured(mesh, members, tunnels, least))

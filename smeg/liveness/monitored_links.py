@@ -95,7 +95,7 @@ class MonitoredLinks:
         curves = set()
         for member in before - self._monitored[message.mesh]:
             with suppress(RemoteError):
-                curves.add(self._address_book.member(message.mesh, member).curve)
+                curves.add(self._address_book.target_of_member(message.mesh, member).curve)
         return curves
 
     def mesh_stopped(self, mesh: str) -> None:

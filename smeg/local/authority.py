@@ -1,4 +1,4 @@
-"""Holds this node's admin keys for a mesh: creates the mesh, selects the signing key, and issues invitation tokens.
+"""Signs certificates with this node's admin keys: the first ones of a new mesh, and those in invitation tokens.
 
 The root key certifies admins, and admins certify nodes. The first admin has a dedicated key, which starts out on the
 node that created the mesh. Any other admin signs with the identity key of its node. A node with neither key can sign
@@ -169,16 +169,19 @@ class Authority:
         `arguments`. Returns it, and the admin's certificate and the invitation to publish. Raises `LocalError`."""
         admin, seed = self.admin()
         check_clock(self._wall())
-        role, prefixes = Role(arguments.get("role", "peer")), _parse_prefixes(arguments.get("prefixes", ()))
+        role = Role(arguments.get("role", "peer"))
+        prefixes = _parse_prefixes(arguments.get("prefixes", ()))
         via = _bootstrap_addresses(arguments.get("via", ()), contacts)
         if len(prefixes) > MAX_PREFIXES:
             raise LocalError("bad-argument", f"an invitation can have at most {MAX_PREFIXES} prefixes", _SEE_HELP)
-        grant_ends, is_ephemeral = self._latest_expiry(admin), arguments.get("ephemeral", False)
+        grant_ends = self._latest_expiry(admin)
+        is_ephemeral = arguments.get("ephemeral", False)
         grant = Grant(role, prefixes, exit=arguments.get("exit", False), expires=grant_ends, ephemeral=is_ephemeral)
-        token_key, uses = new_secret(self._entropy), arguments.get("uses", 1)
+        token_key = new_secret(self._entropy)
+        uses = arguments.get("uses", 1)
         deadline = min(self._wall() + arguments.get("expires", TOKEN_HOURS * 3600), grant_ends)
-        key, serial, term = node_key(token_key), self._wall(), CERTIFICATE_LIFETIME
-        invite = new_invite(admin.document, seed, key, serial, uses=uses, deadline=deadline, grant=grant, term=term)
+        key = node_key(token_key)
+        invite = new_invite(admin.document, seed, key, self._wall(), uses, deadline, grant, term=CERTIFICATE_LIFETIME)
         token = write_token(self._stored.name, admin.document, invite, token_key, contacts, via)
         return token, (admin.document.raw, invite.raw)
 

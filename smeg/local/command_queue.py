@@ -1,8 +1,8 @@
 """Queues and runs the user's commands for one mesh, one at a time.
 
 A handler (`command_handlers.py`) returns a `Change`, which `changes.py` saves, publishes and acknowledges. A command
-starts only when all earlier local changes are on disk and visible in the member directory, or have failed. So a handler
-can read, modify and sign a value without a guard of its own.
+starts only when all earlier local changes are on disk and in this node's view of the mesh (`directory`), or have
+failed. So a handler can read, modify and sign a value without a guard of its own.
 
 The queue never waits for another machine. `grant` completes when this node offers the new certificate, and `rotate-key`
 when it requests one. `test-ports` replies asynchronously. Only `leave-mesh` may wait for members, and the commands

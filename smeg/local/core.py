@@ -3,9 +3,9 @@
 `Mesh` is a sans-I/O state machine (`smeg.core`) over the states in `lifecycle.py`. It emits `MeshStarted` when the node
 is a member and its signed record is on disk, and `MeshStopped` when the node has left, was removed or failed to join.
 
-Each background task is a `Behaviour`. The `Committer` writes changes to disk before they are gossiped. The `Publisher`
-signs this node's record and its annexes, the documents that it publishes beside the record. The record's `presence`
-report says when this node last saw other members. A *dial-back* tests whether this node accepts connections.
+Each background task is a `Behaviour`; the one called `alarms` notices when this node has left or was removed.
+The `Committer` writes changes to disk before they are gossiped. The `Publisher` signs this node's record and annexes.
+The record's `presence` report says when it last saw other members. A *dial-back* tests whether it accepts connections.
 """
 
 from __future__ import annotations

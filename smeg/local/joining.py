@@ -8,8 +8,8 @@
 5. The joiner requests all documents of the mesh from the same contact (`contacts.py`).
 
 Gossip then spreads the joiner's record, and both ends of each tunnel configure WireGuard. The command does not wait for
-a WireGuard handshake, so it may return a moment before the tunnels work. `join_again` handles the same command on a
-node that is a member already.
+a WireGuard handshake, so it may return a moment before the tunnels work. A node that is a member already skips to
+step 5 (`join_again`).
 """
 
 from __future__ import annotations
@@ -236,12 +236,13 @@ def join_again(
 ) -> list[Message]:
     """Handle a token for a mesh that this node is already in. Its contacts reconnect a node that has lost all members.
     A short code was redeemed at a working endpoint (`given_at`, `Contact.found`), so that contact is saved."""
-    alarms.check_member()
+    alarms.check_member()  # Raises `LocalError` if this node has left or was removed.
     stored, publisher, arguments = context.committer.stored, context.publisher, request.arguments
     token = read_token(str(arguments.get("token", "")), str(arguments.get("given_at", "")))
     held, grant = publisher.certified.grant, token.invite.grant
-    _check_same_permissions(stored.name, held, grant if grant.role is held.role else role.wanted_grant(grant))
-    out = introduce(stored, publisher.record, token.contacts)
+    requested = grant if grant.role is held.role else role.wanted_grant(grant)  # A client does not ask to be a peer.
+    _check_same_permissions(stored.name, held, requested)
+    out = introduce(stored, publisher.record, token.contacts)  # Sends them this node's record, and requests all others.
     if token.contacts and token.contacts[0].found is not None:
         out += contacts.add(token.contacts[0])
     response: JoinedMesh = {

@@ -1,5 +1,5 @@
-"""Resolves a name, alias, id prefix or mesh address to a node or device. `smeg/model/membership/name_resolution.py`
-defines the matching. Nodes that joined with an overused token are *quarantined*, but commands can still name them."""
+"""Resolves a name, alias, id prefix or mesh address to a node or device, for other commands and for `identify`.
+Nodes that joined with an overused token are *quarantined*, but commands can still name them."""
 
 from __future__ import annotations
 
@@ -18,8 +18,8 @@ from smeg.local.changes import Change
 from smeg.local.command_handlers import handles
 from smeg.local.context import MeshContext
 from smeg.local.directory import MemberDirectory
-from smeg.membership.device_names import Devices, describe_device, device_candidates
 from smeg.model.devices.device_list import Device
+from smeg.model.devices.device_names import Devices, describe_device, device_candidates
 from smeg.model.membership.name_resolution import (
     Candidate,
     NameResolver,
@@ -96,6 +96,7 @@ def find_member(directory: MemberDirectory, text: str) -> Member:
 
 
 def member_at(context: MeshContext, text: str) -> Member | None:
+    """The current member with this IPv6 or IPv4 mesh address. None for any other text, which may still be a name."""
     try:
         address = ip_address(text)
     except ValueError:
@@ -115,11 +116,6 @@ def _not_a_member(directory: MemberDirectory, text: str, former: str, names: Ite
     """The error says what became of the former member with the name or id `former`, or else suggests one of `names`."""
     explanation = directory.former_members.explain(former, directory.mesh_name)
     return explanation if explanation is not None else unknown_node(text, names=names)
-
-
-def check_not_self(directory: MemberDirectory, node: NodeKey) -> None:
-    if node == directory.own:
-        raise LocalError("evict-self", "this is the node itself", "use `smeg-cli leave-mesh`")
 
 
 def _named_nodes(directory: MemberDirectory) -> Iterable[Candidate[NodeKey]]:

@@ -175,8 +175,8 @@ class OwnRecordWriter:
         self.wanted = replace(self.wanted, earlier_holders=earlier_holders)
 
     def set_lease_and_tally(self, lease_end: int, tally: bytes | None = None) -> None:
-        """Set what the garbage collection of ephemeral members needs: `lease_end`, which never decreases, and the
-        `tally` (counts of token uses), if one is given."""
+        """Set `lease_end`, the Unix time until which an ephemeral member is safe from garbage collection. It never
+        decreases. Also set the `tally` (the counts of token uses that outlive such members), if one is given."""
         self.wanted = replace(self.wanted, lease_end=max(self.wanted.lease_end, lease_end))
         if tally is not None:
             self.wanted = replace(self.wanted, tally=tally)

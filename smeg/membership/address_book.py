@@ -75,7 +75,7 @@ class AddressBook:
         self._dialled = {(other, curve): to for (other, curve), to in self._dialled.items() if other != mesh}
         self._untrusted &= self._dialled.keys()
 
-    def dialled(self, message: m.Dial) -> None:
+    def record_dial(self, message: m.Dial) -> None:
         """Record an outbound dial. From now on the key's owner may respond even if it is not a member."""
         key = message.mesh, message.curve
         if message.is_trusted:
@@ -97,7 +97,7 @@ class AddressBook:
         """The meshes whose members are known here, or for which a node was dialled."""
         return sorted({*self._members, *(mesh for mesh, _ in self._dialled)})
 
-    def holders(self, mesh: str, curves: Iterable[bytes]) -> dict[bytes, Member]:
+    def members_by_curve(self, mesh: str, curves: Iterable[bytes]) -> dict[bytes, Member]:
         """The members of a mesh that hold these keys, by key. Keys that no member holds are left out."""
         members = self._members.get(mesh, Members())
         return {curve: members[members.curves[curve]] for curve in curves if curve in members.curves}
@@ -118,7 +118,7 @@ class AddressBook:
 
     def may_dial(self, curve: bytes) -> bool:
         """True if the key's holder is not a known member, or its certificate allows the peer role, in any mesh."""
-        holders = [self.holders(mesh, [curve]).get(curve) for mesh in self.meshes_of(curve)]
+        holders = [self.members_by_curve(mesh, [curve]).get(curve) for mesh in self.meshes_of(curve)]
         return not holders or any(holder is None or holder.may_be_peer for holder in holders)
 
     def is_client(self, node: NodeKey) -> bool | None:
@@ -139,7 +139,7 @@ class AddressBook:
         return any(node in members.metered for members in self._members.values())
 
     def endpoints_of(self, curve: bytes) -> tuple[Endpoint, ...]:
-        """The gossip endpoints of a key's holder. Empty if it is a client in all its meshes."""
+        """The endpoints that a key's holder publishes as a peer. `target_of_member` adds less certain ones to try."""
         holders = ((mesh, self._members[mesh][node]) for mesh, node in self.members_with(curve))
         peers = ((mesh, member) for mesh, member in holders if member.role is Role.PEER)
         return tuple(dict.fromkeys(each for mesh, peer in peers for each in self._gossip_endpoints(mesh, peer)))
@@ -161,7 +161,7 @@ class AddressBook:
         peers = [peer for peer in peers if peer.record.diallable] or peers
         return nsmallest(count, peers, key=lambda peer: (peer.certified.grant.ephemeral, peer.key < own, peer.key))
 
-    def member(self, mesh: str, key: NodeKey) -> ConnectionTarget:
+    def target_of_member(self, mesh: str, key: NodeKey) -> ConnectionTarget:
         """How to reach a member. Raises `RemoteError` (`unknown-member`)."""
         members = self._members.get(mesh)
         member = members.get(key) if members is not None else None
@@ -184,9 +184,9 @@ class AddressBook:
         """How to reach the receiver of a message. Raises `RemoteError` (`unknown-member`)."""
         if isinstance(message, m.SendNonMember):
             return ConnectionTarget(message.to, self._dialled.get((message.mesh, message.to), ()))
-        return self.member(message.mesh, message.to)
+        return self.target_of_member(message.mesh, message.to)
 
-    def receive(self, curve: bytes, mesh: str, channel_id: bytes, payload: bytes) -> m.Received:
+    def authorise(self, curve: bytes, mesh: str, channel_id: bytes, payload: bytes) -> m.Received:
         """Authorise and wrap a payload from the connection with the key `curve`. Raises `RemoteError`."""
         sender, channel = self.holder(mesh, curve), _CHANNELS.get(channel_id)
         if sender is None and not MESH_ID.match(mesh):

@@ -144,7 +144,7 @@ class Admission:
         return node_certificate, attached
 
     def _timestamp(self, invite: InviteCertificate, own: CertifiedNode) -> int:
-        """The timestamp for a countersignature. An ephemeral member's lease starts then, so skew is corrected."""
+        """The timestamp for a countersignature. An ephemeral member's lifetime counts from it, so skew is corrected."""
         if not invite.grant.ephemeral:
             return self._wall()
         return max(0, min(self._wall() - self.clock_error, invite.deadline, own.expires - 1))

@@ -268,7 +268,7 @@ class Membership(Scheduled):
     def _apply_side_effects(self, changes: StoreChanges, sender: NodeKey | None, now: float) -> list[Message]:
         """Raise alarms, request missing certificates, notify evicted nodes, and have the new documents saved."""
         out: list[Message] = []
-        for reused_counter in changes.alarms:
+        for reused_counter in changes.alarms:  # A node has signed two documents with the same sequence number.
             self._duplicate_identity_alarm.add(reused_counter, now)
         if changes.incomplete and sender is not None:
             out += self._send(sender, [self.store.repair.request_nodes(sorted(changes.incomplete))])

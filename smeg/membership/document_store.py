@@ -1,4 +1,4 @@
-"""Validates the signed documents of a mesh, and holds the accepted ones in memory.
+"""Validates the signed documents of a mesh, holds the accepted ones in memory, and drops the obsolete ones.
 
 The documents of one message are handled as a batch, whether they come from this node, from disk or by gossip:
 
@@ -7,7 +7,7 @@ The documents of one message are handled as a batch, whether they come from this
    *credential* is the certificate or countersignature that admitted it.
 3. It is merged into the CRDT (`replica.py`). That holds each node's *record* (its name and endpoints), its *annexes*
    (further data that it signs), its leave, and the documents of admins.
-4. `roster.py` recomputes the members.
+4. `roster.py` recomputes the members. `StoreChanges.changed` has the accepted documents by node, or `[]` after a drop.
 
 For compatibility, every admin document is sent as a `Remove`, like a leave. Its `node` is then often just a hash.
 A document that fails a check is counted by its error code and dropped; the rest of the batch is still processed.
@@ -91,11 +91,10 @@ class DocumentStore:
         self.replica = Replica()
         self.chain = Chain(mesh, verifier)
         self.roster = Roster(mesh, self.replica, self.chain)
-        self.chain.is_confirmed = self.roster.removals.is_confirmed
+        self.chain.is_confirmed = self.roster.removals.is_confirmed  # A cycle: the roster also needs the chain.
         self.gc = GarbageCollector(self.replica, self.chain, self.roster)
         self.repair = Repair(self.replica, self.chain)
         self.refused: Counter[str] = Counter()
-        """The number of refused documents, by error code."""
         self._reported_counters: Map[NodeKey, int] = Map()
         """By node: the highest counter for which `SEQUENCE_NUMBER_REUSED` was raised."""
         self._record_rates = TokenBuckets(RECORDS_RATE, RECORDS_BURST, None, MAX_AUTHORS)
@@ -114,6 +113,7 @@ class DocumentStore:
         return forked
 
     def count_refused_response(self) -> None:
+        """Count a request for documents that a rate limit has refused."""
         self.refused["answer-rate"] += 1
 
     def documents(self) -> list[bytes]:
@@ -153,7 +153,7 @@ class DocumentStore:
             if dropped := self._drop_displaced_nodes(changes):
                 self.roster.update(dropped, wall)
         self.gc.update(changes.changed)
-        if changes.has_collected_record:
+        if changes.has_refused_collected_record:
             self._drop_unneeded_credentials(changes)
         changes.certificates = self.chain.pop_new()
         changes.obsolete += self.replica.pop_obsolete()
@@ -193,20 +193,20 @@ class DocumentStore:
         batch = _Batch(received_at)
         for raw in documents:
             try:
-                statement = self.verifier.read(raw)
-                check_mesh(statement, self.mesh)
+                parsed = self.verifier.read(raw)
+                check_mesh(parsed, self.mesh)
             except RemoteError as error:
                 self.refused[error.problem.code] += 1
                 continue
-            match statement:
+            match parsed:
                 case Record():
-                    batch.records.append(statement)
+                    batch.records.append(parsed)
                 case Leave() | AdminDocument():
-                    batch.removes.append(statement)
+                    batch.removes.append(parsed)
                 case Annex():
-                    batch.annexes.append(statement)
+                    batch.annexes.append(parsed)
                 case _:
-                    batch.certificates[statement.document.hash] = statement
+                    batch.certificates[parsed.document.hash] = parsed
         return batch
 
     def _try_statement(self, accept: Callable[[S, _Batch], None], statement: S, batch: _Batch) -> None:
@@ -278,7 +278,7 @@ class DocumentStore:
         if certified.node != record.node:
             raise RemoteError("wrong-credential", "the record uses the credential of another node")
         if batch.is_remote and self.gc.is_collectable(record):
-            batch.changes.has_collected_record = True
+            batch.changes.has_refused_collected_record = True
             raise RemoteError("ended", "the record is of an ephemeral member, and has ended long ago")
         outcome = self.replica.add_record(record)
         if charged_at is not None:

@@ -6,8 +6,8 @@ and not in the future) is the GC *horizon* (`garbage_collection.py`). Leases and
 A cutoff precedes this host's time, the median, and the lease ends of all live members, so a wrong clock only delays GC.
 
 Each peer checks at a random moment whether a tally is due, and the first two sign it. Times called `now` or `…_at` are
-monotonic seconds, and all others are seconds since 1970. A *quarantined* node joined with an overused token.
-The `roster` has the members, and its hash `rings` the peers. A clock offset `is_checked` once its samples are reliable.
+monotonic seconds, and all others are seconds since 1970. An even number of clocks has two medians. This host's offset
+from the nearer one is `estimate`, and from the earlier one `upper_bound`. It `is_checked` once that is reliable.
 """
 
 from __future__ import annotations
@@ -98,7 +98,7 @@ class GcDriver:
     def poll(self, offline: frozenset[NodeKey], now: float) -> list[Message]:
         """Return the new lease and tally for this node's record, if any. Call periodically, after the initial sync."""
         own = self._store.roster.members.get(self._own) or self._store.roster.quarantined.get(self._own)
-        if own is None or self.is_collected:
+        if own is None or self.is_collected:  # A quarantined node (one that overused a token) still renews its lease.
             return []
         lease_end = self._renew_lease(own, offline, now) if own.is_ephemeral else own.record.lease_end
         tally = self._poll_tally(own, offline, now)

@@ -55,7 +55,7 @@ class IntroductionResponder:
         store, limits = self._store, self._limits
         records = current_records(store, documents)
         payloads = proof_of_removal(store, records, curve, self._wall())
-        if changes.has_collected_record:  # The sender has been garbage-collected.
+        if changes.has_refused_collected_record:  # The sender has been garbage-collected.
             payloads += limits.answer(curve, lambda: [time_payload(self._wall()), *proof_of_gc(store)], now)
         member = introduced_member(store, records, curve)
         if member is not None and digest == EMPTY:

@@ -30,7 +30,7 @@ class StoreChanges(Struct):
     """Hashes of the invitations that were used so often that a further node certificate was refused."""
     alarms: list[ReusedCounter] = field(default_factory=list)
     """The cases in which a node has signed two documents with one sequence number, as a cloned node does."""
-    has_collected_record: bool = False
+    has_refused_collected_record: bool = False
     """Whether the record of an already garbage-collected member was refused (`garbage_collection.py`)."""
 
     @property

@@ -23,8 +23,8 @@ from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
 from smeg.documents.profile import Service
 from smeg.documents.records import Member
-from smeg.membership.device_names import DeviceIndex
 from smeg.membership.name_conflicts import name_keepers
+from smeg.model.devices.device_names import Devices
 from smeg.model.membership.members import Members
 from smeg.model.settings.dns_records import DnsRecord, SubnetHost
 from smeg.names.aliases import alias_holder
@@ -33,6 +33,42 @@ MAX_MEMBERS = 16
 """Members in an answer, if several share a name. The members with the lowest keys are taken."""
 ServiceKey = tuple[str, str]
 """The name and the protocol of a service."""
+
+
+class DeviceIndex:
+    """The devices of one mesh, by name and by address."""
+
+    def __init__(self) -> None:
+        self._devices: Devices = {}
+        self._by_name: dict[str, dict[NodeKey, IPv6Address]] = {}
+
+    def replace_all(self, devices: Devices) -> bool:
+        """Replace all devices. Returns whether that changes anything."""
+        if devices == self._devices:
+            return False
+        self._devices = devices
+        self._by_name = {}
+        for address, (peer, device) in devices.items():
+            # A peer never gives one name to two devices.
+            self._by_name.setdefault(device.name, {})[device.primary_peer or peer] = address
+        return True
+
+    def __iter__(self) -> Iterator[IPv6Address]:
+        return iter(self._devices)
+
+    def labels(self) -> Collection[str]:
+        return self._by_name.keys()
+
+    def addresses_named(self, label: str) -> Mapping[NodeKey, IPv6Address]:
+        """The addresses of all devices with this name, by the keys of their peers."""
+        return self._by_name.get(label, {})
+
+    def at(self, address: IPv6Address) -> tuple[NodeKey, str] | None:
+        """The peer of the device with this address, and the name that it gave the device."""
+        if address not in self._devices:
+            return None
+        peer, device = self._devices[address]
+        return device.primary_peer or peer, device.name
 
 
 class MeshNames:

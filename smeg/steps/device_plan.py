@@ -12,11 +12,11 @@ from smeg.commands.devices import MIN_DEVICE_MTU, DeviceOptions, FileTemplate, P
 from smeg.config.values import parse_public_endpoint
 from smeg.documents.endpoints import Endpoint, is_private, parse_endpoint
 from smeg.errors import LocalError
-from smeg.interface.wg_quick import ALL_MESHES, EVERYTHING
 from smeg.model.devices.files import MAX_NETWORKS, MESH_DNS, NO_DNS, RANGES, FileOptions, best_endpoint
-from smeg.model.devices.networks import Network, collapse_networks, disjoint_from, is_within, parse_networks
+from smeg.model.devices.networks import ALL_MESHES, Network, collapse_networks, disjoint_from, is_within, parse_networks
 from smeg.steps.device_options import read_options
 
+EVERYTHING = ("0.0.0.0/0", "::/0")
 MAX_SEARCH_DOMAINS = 3
 """Search domains that are copied from the peer. Each makes the QR code larger."""
 Resolve = Callable[[str], Collection[str]]

@@ -116,9 +116,9 @@ def test_a_peer_shows_its_certificates_only_to_the_holder_of_a_token() -> None:
 
 def test_a_host_that_has_proven_nothing_cannot_send_documents() -> None:
     address_book, curve = AddressBook(), x25519_public(PEER.curve)
-    address_book.dialled(m.Dial(MESH.id, curve, (ADDRESS,), is_trusted=False))
-    assert address_book.receive(curve, MESH.id, b"W", b"")
+    address_book.record_dial(m.Dial(MESH.id, curve, (ADDRESS,), is_trusted=False))
+    assert address_book.authorise(curve, MESH.id, b"W", b"")
     with pytest.raises(RemoteError):
-        address_book.receive(curve, MESH.id, b"M", b"")
-    address_book.dialled(m.Dial(MESH.id, curve, (ADDRESS,)))
-    assert address_book.receive(curve, MESH.id, b"M", b"")
+        address_book.authorise(curve, MESH.id, b"M", b"")
+    address_book.record_dial(m.Dial(MESH.id, curve, (ADDRESS,)))
+    assert address_book.authorise(curve, MESH.id, b"M", b"")

@@ -47,7 +47,7 @@ def curve(node: Node) -> bytes:
 
 def passes(made: AddressBook, key: bytes, mesh: str, channel: Channel) -> bool:
     try:
-        received = made.receive(key, mesh, channel.value, b"payload")
+        received = made.authorise(key, mesh, channel.value, b"payload")
     except RemoteError as error:
         if error.problem.code != "not-a-member":
             raise
@@ -70,7 +70,7 @@ def test_a_member_of_one_mesh_is_a_stranger_in_another(channel: Channel) -> None
 @pytest.mark.parametrize("channel", Channel)
 def test_a_dialled_stranger_may_only_answer_in_that_mesh(channel: Channel) -> None:
     made = board()
-    made.dialled(m.Dial(HOME.id, STRANGER, ENDPOINTS))
+    made.record_dial(m.Dial(HOME.id, STRANGER, ENDPOINTS))
     assert passes(made, STRANGER, HOME.id, channel) == (channel in (Channel.JOIN, *RESPONSE_CHANNELS))
     assert passes(made, STRANGER, WORK.id, channel) == (channel is Channel.JOIN)
 
@@ -78,7 +78,7 @@ def test_a_dialled_stranger_may_only_answer_in_that_mesh(channel: Channel) -> No
 def test_a_client_is_dialled_only_in_a_network_of_this_host_and_only_if_it_may_be_a_peer() -> None:
     made = board()
     made.is_on_link = lambda host: True
-    assert made.member(HOME.id, CLIENT.key).endpoints == ()
+    assert made.target_of_member(HOME.id, CLIENT.key).endpoints == ()
 
     known = changed(HOME.id, FOUNDER, CLIENT).members
     client = known[CLIENT.key]
@@ -86,15 +86,15 @@ def test_a_client_is_dialled_only_in_a_network_of_this_host_and_only_if_it_may_b
     chosen = replace(client, certified=certified, record=replace(client.record, client="chosen"))
     made.members_changed(m.MembersChanged(HOME.id, known.change({CLIENT.key: chosen})))
     made.is_on_link = lambda host: False
-    assert made.member(HOME.id, CLIENT.key).endpoints == ()
+    assert made.target_of_member(HOME.id, CLIENT.key).endpoints == ()
     made.is_on_link = lambda host: host == "192.0.2.1"
-    assert made.member(HOME.id, CLIENT.key).endpoints == (Endpoint("192.0.2.1", 51800),)
+    assert made.target_of_member(HOME.id, CLIENT.key).endpoints == (Endpoint("192.0.2.1", 51800),)
     assert made.endpoints_of(curve(CLIENT)) == (), "a refusal there would prove nothing"
 
 
 def test_the_sender_is_the_member_with_the_proven_key() -> None:
-    assert board().receive(curve(CLIENT), HOME.id, b"M", b"").sender == CLIENT.key
-    assert board().receive(STRANGER, HOME.id, b"J", b"").sender is None
+    assert board().authorise(curve(CLIENT), HOME.id, b"M", b"").sender == CLIENT.key
+    assert board().authorise(STRANGER, HOME.id, b"J", b"").sender is None
 
 
 def test_an_evicted_node_is_a_stranger() -> None:
@@ -110,7 +110,7 @@ def test_an_evicted_node_is_a_stranger() -> None:
 @given(st.binary(max_size=40), st.text(max_size=40) | st.just(HOME.id), st.binary(max_size=3))
 def test_any_head_is_a_message_or_a_remote_error(key: bytes, mesh: str, channel: bytes) -> None:
     try:
-        received = board().receive(key, mesh, channel, b"")
+        received = board().authorise(key, mesh, channel, b"")
     except RemoteError:
         return
     assert MESH_ID.match(received.mesh)
@@ -139,7 +139,7 @@ def test_a_stranger_is_reached_where_it_was_dialled_or_over_its_own_connection()
     made = board()
     to_stranger = m.SendNonMember(HOME.id, Channel.WELCOME, STRANGER, b"")
     assert made.target_of(to_stranger).endpoints == ()
-    made.dialled(m.Dial(HOME.id, STRANGER, ENDPOINTS))
+    made.record_dial(m.Dial(HOME.id, STRANGER, ENDPOINTS))
     assert made.target_of(to_stranger).endpoints == ENDPOINTS
 
 
@@ -151,12 +151,12 @@ def test_of_two_members_who_claim_one_curve_key_the_lower_keeps_it() -> None:
     claimed = {low.key: low, high.key: type(high)(high.key, high.record, certified, high.address)}
     made = AddressBook()
     made.members_changed(m.MembersChanged(HOME.id, Members.of(claimed)))
-    assert made.receive(curve(nodes[0]), HOME.id, b"M", b"").sender == low.key
+    assert made.authorise(curve(nodes[0]), HOME.id, b"M", b"").sender == low.key
 
 
 def test_a_mesh_that_stopped_leaves_nothing_behind() -> None:
     made = board()
-    made.dialled(m.Dial(HOME.id, STRANGER, ENDPOINTS))
+    made.record_dial(m.Dial(HOME.id, STRANGER, ENDPOINTS))
     assert made.meshes_of(STRANGER) == [HOME.id]
     made.mesh_stopped(HOME.id)
     assert [curve(node) in made.curves for node in (OTHER, FOUNDER, CLIENT)] == [True, False, False]

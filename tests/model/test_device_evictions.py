@@ -15,9 +15,9 @@ from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.documents.profile import EMPTY_PROFILE
 from smeg.documents.verifier import Verifier
 from smeg.errors import LocalError
-from smeg.membership.device_names import find_device
 from smeg.model.devices.device_list import LABEL as STATIC
 from smeg.model.devices.device_list import Device, body
+from smeg.model.devices.device_names import find_device
 from smeg.model.devices.evictions import LABEL, MAX_EVICTED, NOBODY, evicted_by_annexes, read_evictions, signed_body
 from smeg.model.membership.members import Members
 from smeg.replacing import replace

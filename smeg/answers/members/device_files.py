@@ -19,11 +19,10 @@ from smeg.answers.shared.mesh_view import MeshView
 from smeg.commands.devices import FileTemplate
 from smeg.documents.addresses import node_id, overlay_prefix
 from smeg.documents.keys import NodeKey, wireguard_text
-from smeg.interface.wg_quick import ALL_MESHES
 from smeg.model.devices.details import DeviceDetails
 from smeg.model.devices.device_list import Device
 from smeg.model.devices.files import MESH_DNS, RANGES, FileInputs, FileOptions
-from smeg.model.devices.networks import Network, collapse_networks, disjoint_from, is_within, parse_networks
+from smeg.model.devices.networks import ALL_MESHES, Network, collapse_networks, disjoint_from, is_within, parse_networks
 from smeg.model.devices.numbers import why_without_ipv4
 
 _ALL_MESHES = IPv6Network(ALL_MESHES)

@@ -20,8 +20,8 @@ from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
 from smeg.errors import LocalError
-from smeg.membership.device_names import find_device
 from smeg.membership.name_conflicts import name_keepers
+from smeg.model.devices.device_names import find_device
 from smeg.model.membership.name_resolution import (
     Candidate,
     NameResolver,

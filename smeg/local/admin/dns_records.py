@@ -8,6 +8,7 @@ wildcard and final dot, it is the record's `base`. A *site* names a location, an
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
+from ipaddress import ip_network
 from itertools import chain
 
 from smeg.commands import names as commands
@@ -17,16 +18,20 @@ from smeg.documents.signed_settings import MAX_VALUE_BYTES
 from smeg.documents.version_vectors import ChangeId
 from smeg.domains import DEFAULT_ZONE, MAX_DOMAINS, closest
 from smeg.errors import LocalError
-from smeg.local.admin.name_targets import TargetFinder, members_denied_access
+from smeg.local.admin.name_targets import TargetFinder
 from smeg.local.changes import Change
 from smeg.local.command_handlers import method_handles
 from smeg.local.context import MeshContext
 from smeg.model.membership.name_resolution import names_of
 from smeg.model.settings import dns_records, split_dns_options
-from smeg.model.settings.dns_records import MAX_NAMES, WILDCARD, DnsRecord, DnsRecords, SplitDnsOptions
+from smeg.model.settings.dns_records import MAX_NAMES, WILDCARD, DnsRecord, DnsRecords, SplitDnsOptions, SubnetHost
 from smeg.model.settings.name_merging import SETTING, RecordWrite, pack
 from smeg.names.external_domains import endpoint_names
 from smeg.names.record_warnings import access_denied_warning, incomplete_name_warnings, old_version_warnings
+from smeg.rules.entities import Kind, known_entities
+from smeg.rules.services import read_service
+from smeg.rules.signed_rules import rules_of
+from smeg.rules.verdicts import Evaluator
 
 _Texts = Iterable[str]
 
@@ -168,6 +173,23 @@ class DnsRecordCommands:
         if len(packed) > MAX_VALUE_BYTES:
             raise _too_many(f"the DNS servers would take more than {MAX_VALUE_BYTES} bytes")
         return self._context.setting_signer.sign_change(state, lambda _: packed).documents
+
+
+def members_denied_access(context: MeshContext, server: dns_records.DnsServer) -> list[str]:
+    """The names of the members that the access rules block from a DNS server by UDP or TCP. Empty without rules."""
+    directory, facts, host = context.directory, context.facts, server.host
+    rules = rules_of(facts.settings.rules.setting)
+    address = facts.sites.address_of(host) if isinstance(host, SubnetHost) else directory.all_members()[host].address
+    if rules.text is None or address is None:
+        return []
+    access = rules.access(known_entities(facts))
+    evaluator = Evaluator(access, asked=())  # It numbers the *sides* (ends of connections) like `access.entities`.
+    target = next(iter(evaluator.sides_at(ip_network(address), is_source=False)), None)
+    if target is None:
+        return []
+    ports = read_service(f"{server.port}/udp"), read_service(f"{server.port}/tcp")
+    sources = ((each.name, evaluator.side(i)) for i, each in enumerate(access.entities) if each.kind is Kind.MEMBER)
+    return [name for name, each in sources if not all(evaluator.verdict(each, target, port).allowed for port in ports)]
 
 
 def _pack_within_limit(writes: Mapping[str, RecordWrite]) -> bytes:

@@ -31,7 +31,7 @@ from smeg.local.changes import Change
 from smeg.local.command_handlers import handles
 from smeg.local.context import MeshContext
 from smeg.local.directory import MemberDirectory
-from smeg.local.lookup import FoundDevice, as_member, check_not_self, find_node_or_device
+from smeg.local.lookup import FoundDevice, as_member, find_node_or_device
 
 MAX_REASON_BYTES = 200
 
@@ -97,6 +97,11 @@ def _admitted_rows(evictions: list[EvictionEffects], node: NodeKey) -> list[Gues
     ]
 
 
+def check_not_self(directory: MemberDirectory, node: NodeKey) -> None:
+    if node == directory.own:
+        raise LocalError("evict-self", "this is the node itself", "use `smeg-cli leave-mesh`")
+
+
 def _find_target(directory: MemberDirectory, name: str, node: NodeKey, may_be_gone: bool) -> Member | None:
     """The member or forgotten node to evict. None if `may_be_gone` is set and only members that it had admitted are
     left. Raises `LocalError`."""
@@ -110,7 +115,7 @@ def _find_target(directory: MemberDirectory, name: str, node: NodeKey, may_be_go
 
 
 def _sign_eviction(context: MeshContext, effects: EvictionEffects, reason: str) -> list[bytes]:
-    """The admin's certificate, and the eviction in two formats: that of release 0.1, and `PermanentEviction`."""
+    """The admin's certificate, the eviction, and a *permanent* copy that no later eviction of the node replaces."""
     admin, secret = context.authority.admin()
     target = effects.target
     if (count := len(effects.exempt_keys)) > MAX_LIST_ENTRIES:
@@ -119,11 +124,11 @@ def _sign_eviction(context: MeshContext, effects: EvictionEffects, reason: str) 
     mesh, wall = context.mesh, context.wall()
     by, serial, invite = admin.document, target.certified.serial, target.certified.joined_with
     exempt = key_prefixes(effects.exempt_keys)
-    legacy = seal_evict(mesh, target.key, serial, by, secret, staying=exempt, reason=reason, invite=invite, at=wall)
+    sealed = seal_evict(mesh, target.key, serial, by, secret, staying=exempt, reason=reason, invite=invite, at=wall)
     permanent_exempt, closes_invite = _keys_to_list(effects)
-    eviction = read_as_eviction(legacy)
+    eviction = read_as_eviction(sealed)
     permanent = seal_permanent_eviction(mesh, eviction, by, secret, permanent_exempt, closed=closes_invite, at=wall)
-    signed = [by, legacy, permanent]
+    signed = [by, sealed, permanent]
     if (earlier := _replaced_eviction(context.directory, target.key)) is not None:
         signed.append(seal_permanent_eviction(mesh, earlier, by, secret, earlier.staying, earlier.closed, at=wall))
     return [each.raw for each in signed]

@@ -21,13 +21,14 @@ from smeg.documents.records import MAX_LIST_ENTRIES, Member
 from smeg.documents.tokens import MAX_CONTACTS
 from smeg.errors import LocalError
 from smeg.gossip_versions import Since
+from smeg.local.admin.evicting import check_not_self
 from smeg.local.admin.stale_references import stale_reference_warnings
 from smeg.local.changes import Change
 from smeg.local.command_handlers import handles
 from smeg.local.contacts import introduce
 from smeg.local.context import Behaviour, MeshContext
 from smeg.local.directory import MemberDirectory
-from smeg.local.lookup import check_not_self, find_member, matching_nodes
+from smeg.local.lookup import find_member, matching_nodes
 from smeg.schedule import Schedule
 
 

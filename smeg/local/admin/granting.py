@@ -1,4 +1,4 @@
-"""Handles `grant` and `revoke`, by which an admin changes the role, the permissions and the tags of a member.
+"""Handles `grant` and `revoke`, by which an admin changes a member's role, permissions and tags, or a device's tags.
 
 The role and the permissions (`Grant`) are in the member's certificate, so the admin offers the member a new one in an
 annex, a signed document that it gossips. Tags, by which access rules select members, are a mesh-wide setting.
@@ -13,6 +13,7 @@ from smeg.commands.admins import GRANT, GrantRequest, NodePermissions
 from smeg.commands.members import MemberPermissions
 from smeg.documents.addresses import node_id
 from smeg.documents.certificates import CERTIFICATE_LIFETIME, Grant, Role
+from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
 from smeg.documents.signing import MAX_PREFIXES
 from smeg.errors import LocalError
@@ -21,9 +22,10 @@ from smeg.local.admin.certificate_renewal import CertificateRenewer
 from smeg.local.changes import Change
 from smeg.local.command_handlers import method_handles
 from smeg.local.context import MeshContext
-from smeg.local.devices.device_identity import grant_to_device
+from smeg.local.devices.device_identity import change_tags
 from smeg.local.lookup import FoundDevice, as_member, find_node_or_device
 from smeg.model.addressing.ipv4 import parse_mapped, unmapped
+from smeg.model.devices.device_list import Device
 from smeg.model.settings import tags
 from smeg.replacing import replace
 
@@ -48,7 +50,7 @@ class GrantCommands:
             raise LocalError("old-version", f"{member.record.name} runs version 0.1.0, which cannot change this", hint)
         before = self._renewer.newest_grant(member)
         after = changed_grant(before, arguments)
-        documents, all_tags = _change_tags(context, member, arguments)
+        documents, all_tags = _retag_member(context, member, arguments)
         needs_certificate = after != before
         changed = needs_certificate or bool(documents)
         # The offer takes effect by itself, so it comes after everything that may refuse the command.
@@ -69,7 +71,23 @@ class GrantCommands:
         return Change(documents=documents, response=response, waits_for_annexes=needs_certificate)
 
 
-def _change_tags(context: MeshContext, member: Member, arguments: GrantRequest) -> tuple[tuple[bytes, ...], list[str]]:
+def grant_to_device(
+    context: MeshContext, peer: NodeKey, device: Device, arguments: GrantRequest
+) -> Change[NodePermissions]:
+    """Handle `grant` or `revoke` for a device that `peer` has added. Raises `LocalError`."""
+    if arguments.get("prefixes") or arguments.get("exit") or arguments.get("role"):
+        raise LocalError("bad-argument", f"{device.name} is a device, so it can only have tags", "give only --tag")
+    documents, all_tags = change_tags(context, peer, device, arguments.get("tags", ()), arguments.get("revoke") is True)
+    if not documents:
+        context.committer.raise_if_write_failed()  # An earlier command may have failed to save this very change.
+    response = NodePermissions(
+        name=device.name, node=node_id(peer), role="client", prefixes=[], exit=False, device=True, tags=all_tags,
+        already=not documents, changed=bool(documents),
+    )  # fmt: skip
+    return Change(documents=documents, response=response)
+
+
+def _retag_member(context: MeshContext, member: Member, arguments: GrantRequest) -> tuple[tuple[bytes, ...], list[str]]:
     """Sign the change of a member's tags. Returns the documents and the resulting tags. Unchanged tags are signed only
     to resolve a conflict in which one admin's grant was `overruled` by another's concurrent revocation."""
     before = tags.merged_tags(member, context.directory.facts.settings.merged_states)

@@ -73,7 +73,7 @@ class MeshRules(Behaviour):
             if self._are_rules_missing():
                 message = "this node has lost the rules, so there are none to restore after a trial"
                 raise LocalError("bad-argument", message, "apply the rules without --confirm")
-            trial_begins = self._signer.mesh_time()
+            trial_begins = self._signer.mesh_time()  # Unix time by the median of the members' clocks.
             rules = replace(rules, until=trial_begins + trial_seconds)
         overwritten = self._overwritten_version(state, rules, arguments)
         change = self._sign(state, rules, trial_begins=trial_begins)

@@ -1,7 +1,7 @@
 """Resolves the target that an admin gives for a DNS record, or for the DNS servers of a split DNS domain.
 
 A target is a member, given by name, FQDN, id or address, or a `SubnetHost`: a host in a subnet that a member shares. A
-*site* tells overlapping shared subnets apart. `members_denied_access` checks a resolved DNS server against the ACL.
+*site* tells overlapping shared subnets apart.
 """
 
 from __future__ import annotations
@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 from collections.abc import Collection
 from contextlib import suppress
-from ipaddress import IPv4Address, IPv6Address, ip_address, ip_network
+from ipaddress import IPv4Address, IPv6Address, ip_address
 
 from smeg.dns_labels import label_or_text
 from smeg.documents.keys import NodeKey
@@ -18,10 +18,6 @@ from smeg.errors import LocalError
 from smeg.local.context import MeshContext
 from smeg.local.lookup import find_member, member_at
 from smeg.model.settings.dns_records import DNS_PORT, MAX_PORT, DnsRecord, DnsServer, SplitDnsOptions, SubnetHost
-from smeg.rules.entities import Kind, known_entities
-from smeg.rules.services import read_service
-from smeg.rules.signed_rules import rules_of
-from smeg.rules.verdicts import Evaluator
 
 _HOST_AND_PORT = re.compile(r"(\[.*\]|[^:]*):([^:]*)|(.*)#(.*)")
 """`HOST:PORT`, or `HOST#PORT` as in dnsmasq and Pi-hole."""
@@ -89,21 +85,3 @@ class TargetFinder:
             message = f"several sites have the address {address}: {', '.join(each.site for each in found)}"
             raise LocalError("bad-argument", message, "choose one with --site")
         return found[0]
-
-
-def members_denied_access(context: MeshContext, server: DnsServer) -> list[str]:
-    """The names of the members that the access rules block from a DNS server by UDP or TCP. Empty without rules.
-    A *side* is the source or target of a connection. `asked` would add placeholders for tags that nobody has."""
-    directory, facts, host = context.directory, context.facts, server.host
-    rules = rules_of(facts.settings.rules.setting)
-    address = facts.sites.address_of(host) if isinstance(host, SubnetHost) else directory.all_members()[host].address
-    if rules.text is None or address is None:
-        return []
-    access = rules.access(known_entities(facts))
-    evaluator = Evaluator(access, asked=())
-    target = next(iter(evaluator.sides_at(ip_network(address), is_source=False)), None)
-    if target is None:
-        return []
-    ports = read_service(f"{server.port}/udp"), read_service(f"{server.port}/tcp")
-    sources = ((each.name, evaluator.side(i)) for i, each in enumerate(access.entities) if each.kind is Kind.MEMBER)
-    return [name for name, each in sources if not all(evaluator.verdict(each, target, port).allowed for port in ports)]

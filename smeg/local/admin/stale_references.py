@@ -46,7 +46,7 @@ class _StaleReferences:
         if not signed.names:
             return
         hosts = [each for each in known_entities(facts) if each.kind in (Kind.MEMBER, Kind.DEVICE)]
-        staying = [each for each in hosts if each.via.isdisjoint(self._removed)]
+        staying = [each for each in hosts if each.via.isdisjoint(self._removed)]  # `via`: itself, or a device's peers.
         stale = stale_names(signed, staying)
         if stale == stale_names(signed, hosts):
             return

@@ -1,4 +1,4 @@
-"""Establishes what identifies a device: its key, its IPv4 address, and the tags by which access rules select it.
+"""Gives a device what access rules select it by: a verified key, an IPv4 address and tags.
 
 Each peer saves its devices as `statics`, and publishes them in `annexes`, signed documents beside its node record."""
 
@@ -6,11 +6,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from smeg.commands.admins import GrantRequest, NodePermissions
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey, from_base64_or_empty
 from smeg.errors import LocalError
-from smeg.local.changes import Change
 from smeg.local.context import MeshContext
 from smeg.model.devices.details import DeviceDetails
 from smeg.model.devices.device_list import Device, listed_by_anybody
@@ -23,7 +21,7 @@ from smeg.replacing import replace
 def with_verified_key(context: MeshContext, details: DeviceDetails, text: str | None) -> DeviceDetails:
     """Check that no other peer lists the new device's key, and add the key holder's proof that the device belongs to
     this node. `text` is the proof in base64. Raises `LocalError`."""
-    for peer, device in context.facts.listings.get(details.wireguard, ()):
+    for peer, device in context.facts.listings.get(details.wireguard, ()):  # The peers that publish this key.
         if peer != context.directory.own:
             message = f"the device {device.name} of {context.directory.members[peer].record.name} has this key"
             raise LocalError("key-taken", message, "remove that device first, or make another key")
@@ -36,28 +34,12 @@ def with_verified_key(context: MeshContext, details: DeviceDetails, text: str | 
 
 
 def with_address(context: MeshContext, details: DeviceDetails) -> DeviceDetails:
-    """The details of a new device of this node, with a free IPv4 address and the time `added`. Raises `LocalError`."""
+    """The details of a new device of this node, with a free IPv4 address. Raises `LocalError`."""
     directory = context.directory
     others = (*context.committer.stored.statics, *listed_by_anybody(directory.facts.annexes))
     network, random_number = context.facts.network, int.from_bytes(details.wireguard)
     address = choose_address(context.mesh, network, directory.own, directory.members, others, random_number)
-    return replace(details, ipv4=str(address), added=context.setting_signer.mesh_time())
-
-
-def grant_to_device(
-    context: MeshContext, peer: NodeKey, device: Device, arguments: GrantRequest
-) -> Change[NodePermissions]:
-    """Handle `grant` or `revoke` for a device that `peer` has added. Raises `LocalError`."""
-    if arguments.get("prefixes") or arguments.get("exit") or arguments.get("role"):
-        raise LocalError("bad-argument", f"{device.name} is a device, so it can only have tags", "give only --tag")
-    documents, all_tags = change_tags(context, peer, device, arguments.get("tags", ()), arguments.get("revoke") is True)
-    if not documents:
-        context.committer.raise_if_write_failed()  # An earlier command may have failed to save this very change.
-    response = NodePermissions(
-        name=device.name, node=node_id(peer), role="client", prefixes=[], exit=False, device=True, tags=all_tags,
-        already=not documents, changed=bool(documents),
-    )  # fmt: skip
-    return Change(documents=documents, response=response)
+    return replace(details, ipv4=str(address), added=context.setting_signer.mesh_time())  # The members' median time.
 
 
 def change_tags(

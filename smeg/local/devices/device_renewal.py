@@ -56,7 +56,8 @@ def carry_over(context: MeshContext, old: Device, new: Device, new_tags: Iterabl
         )
         raise LocalError("not-an-admin", message, hint)
     documents, _ = change_tags(context, own, new, (*old_tags, *new_tags))
-    documents += change_tags(context, own, old, old_tags, revoke=True)[0]
+    revocations, _ = change_tags(context, own, old, old_tags, revoke=True)
+    documents += revocations
     if rules is not None:
         state = context.directory.setting(SETTING)
         documents += context.setting_signer.sign_change(state, lambda number: pack(rules.numbered(number))).documents
@@ -75,7 +76,7 @@ def _rules_with_new_key(context: MeshContext, old: Device, new: Device) -> Signe
     old_id, new_id = wireguard_text(old.wireguard), wireguard_text(new.wireguard)
     if not any(old_id in ids for rules in (current, after_rollback) for ids in rules.names.values()):
         return None
-    is_on_trial, has_concurrent_edit = current.until != 0, bool(state.lost)
+    is_on_trial, has_concurrent_edit = current.until != 0, bool(state.lost)  # The edits that lost a conflict.
     if is_on_trial:
         message = f"nothing was changed: the rules have to be signed again for {old.name}, but they are on trial"
         raise LocalError("rules-on-trial", message, "run `smeg-cli rules confirm` or `smeg-cli rules undo` first")

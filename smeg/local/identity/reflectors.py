@@ -65,7 +65,8 @@ class ReflectorChoice(Behaviour):
         if self._reflectors is None:
             self._reflectors = self._choose()
         contacts = tuple(self._reflectors)
-        direct = tuple(each for each in self._foreign_endpoints if each not in publisher.writer.wanted.gossip)
+        own_endpoints = publisher.writer.wanted.gossip  # Those for this node's next record.
+        direct = tuple(each for each in self._foreign_endpoints if each not in own_endpoints)
         if direct and self._context.directory.members.rings.is_peer(self._context.directory.own):
             # A duplicate has this node's own CURVE key (ZeroMQ's transport key).
             contacts += (Contact(publisher.certified.curve, direct),)

@@ -7,6 +7,8 @@ from contextlib import suppress
 from ipaddress import IPv4Network, IPv6Network, collapse_addresses, ip_network
 
 Network = IPv4Network | IPv6Network
+ALL_MESHES = "fd00::/8"
+"""Contains the prefix of every mesh, including those that are bridged later."""
 
 
 def parse_networks(texts: Iterable[str]) -> list[Network]:

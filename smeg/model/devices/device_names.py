@@ -6,7 +6,7 @@ name by adding a device. NAME.PEER matches one device. PEER is the primary peer,
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from ipaddress import IPv6Address
 
 from smeg.commands.values import SHORT_ID_LENGTH
@@ -47,39 +47,3 @@ def find_device(devices: Devices, members: Members, text: str) -> IPv6Address | 
         descriptions = [describe_device(devices, members, each) for each in addresses]
         raise name_resolution.ambiguous_name_error(text, descriptions)
     return addresses[0]
-
-
-class DeviceIndex:
-    """The devices of one mesh, by name and by address."""
-
-    def __init__(self) -> None:
-        self._devices: Devices = {}
-        self._by_name: dict[str, dict[NodeKey, IPv6Address]] = {}
-
-    def replace_all(self, devices: Devices) -> bool:
-        """Replace all devices. Returns whether that changes anything."""
-        if devices == self._devices:
-            return False
-        self._devices = devices
-        self._by_name = {}
-        for address, (peer, device) in devices.items():
-            # A peer never gives one name to two devices.
-            self._by_name.setdefault(device.name, {})[device.primary_peer or peer] = address
-        return True
-
-    def __iter__(self) -> Iterator[IPv6Address]:
-        return iter(self._devices)
-
-    def labels(self) -> Collection[str]:
-        return self._by_name.keys()
-
-    def addresses_named(self, label: str) -> Mapping[NodeKey, IPv6Address]:
-        """The addresses of all devices with this name, by the keys of their peers."""
-        return self._by_name.get(label, {})
-
-    def at(self, address: IPv6Address) -> tuple[NodeKey, str] | None:
-        """The peer of the device with this address, and the name that it gave the device."""
-        if address not in self._devices:
-            return None
-        peer, device = self._devices[address]
-        return device.primary_peer or peer, device.name
