@@ -12,9 +12,9 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import Route
 from smeg.gossip_versions import Since
 from smeg.model.addressing.ipv4 import unmapped
-from smeg.model.devices.networks import Network, without_holes
 from smeg.model.membership.members import Members
 from smeg.model.tracked_map import changed_keys
+from smeg.prefixes import Network, without_holes
 
 
 class LegacyDestinations:

@@ -18,7 +18,7 @@ from ipaddress import IPv4Network
 from smeg.documents.keys import NodeKey
 from smeg.model.addressing import ipv4
 from smeg.model.addressing.ipv4 import member_and_device_networks
-from smeg.model.devices.networks import without_holes
+from smeg.prefixes import without_holes
 from smeg.replacing import replace
 from smeg.rules.entities import Entity, Kind, Network, contains
 from smeg.rules.network_index import NetworkIndex

@@ -13,7 +13,7 @@ from smeg.config.values import parse_public_endpoint
 from smeg.documents.endpoints import Endpoint, is_private, parse_endpoint
 from smeg.errors import LocalError
 from smeg.model.devices.files import MAX_NETWORKS, MESH_DNS, NO_DNS, RANGES, FileOptions, best_endpoint
-from smeg.model.devices.networks import ALL_MESHES, Network, collapse_networks, disjoint_from, is_within, parse_networks
+from smeg.prefixes import ALL_MESHES, Network, collapse_networks, disjoint_from, is_within, parse_networks
 from smeg.steps.device_options import read_options
 
 EVERYTHING = ("0.0.0.0/0", "::/0")

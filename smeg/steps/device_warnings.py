@@ -8,8 +8,8 @@ from collections.abc import Iterable, Iterator
 from smeg.commands.devices import PreparedDevice
 from smeg.documents.endpoints import Endpoint, is_private, parse_endpoint
 from smeg.model.devices.files import MAX_NETWORKS, MESH_DNS
-from smeg.model.devices.networks import Network, disjoint_from, is_within, parse_networks
 from smeg.notation import duration_text
+from smeg.prefixes import Network, disjoint_from, is_within, parse_networks
 from smeg.steps.device_plan import FilePlan
 
 

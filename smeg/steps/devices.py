@@ -42,9 +42,9 @@ from smeg.domains import DEFAULT_ZONE, without_zone
 from smeg.errors import LocalError, SmegError, suppress_codes
 from smeg.interface.wg_quick import DeviceFile, single_peer_config
 from smeg.model.devices.files import best_endpoint
-from smeg.model.devices.networks import disjoint_from, parse_networks
 from smeg.model.devices.proofs import create_proof, device_key
 from smeg.model.routes.load_balancing import part_of
+from smeg.prefixes import disjoint_from, parse_networks
 from smeg.steps.configuring import load_config
 from smeg.steps.device_file_names import BACKUP_SUFFIX, file_name
 from smeg.steps.device_plan import FilePlan, plan_files

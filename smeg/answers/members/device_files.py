@@ -22,8 +22,8 @@ from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.model.devices.details import DeviceDetails
 from smeg.model.devices.device_list import Device
 from smeg.model.devices.files import MESH_DNS, RANGES, FileInputs, FileOptions
-from smeg.model.devices.networks import ALL_MESHES, Network, collapse_networks, disjoint_from, is_within, parse_networks
 from smeg.model.devices.numbers import why_without_ipv4
+from smeg.prefixes import ALL_MESHES, Network, collapse_networks, disjoint_from, is_within, parse_networks
 
 _ALL_MESHES = IPv6Network(ALL_MESHES)
 _EXPORTED_FILE_REASON = "its file is from `export --static`, and may lack DNS and newer subnets"

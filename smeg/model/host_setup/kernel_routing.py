@@ -5,15 +5,15 @@
 
 from __future__ import annotations
 
-from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
+from ipaddress import IPv4Address, IPv6Address
 from typing import Literal
 
 from msgspec import Struct
 
 from smeg.model.tunnels.interface import DIRECT_MARK
+from smeg.prefixes import Network as Network
 
 Address = IPv4Address | IPv6Address
-Network = IPv4Network | IPv6Network
 RouteKind = Literal["unicast", "local", "unreachable"]
 Refusal = Literal["blackhole", "unreachable", "prohibit"]
 
