@@ -129,7 +129,7 @@ class SettingSigner:
 
 def _causal_context(state: MergedState, seen: VersionVector) -> CausalContext:
     """Carries over the highest number that was signed concurrently, and which changes were dated in the future."""
-    return CausalContext(seen, last_conflicting_number=state.last_conflicting_number, in_future=state.in_future)
+    return CausalContext(seen, last_conflicting_number=state.last_conflicting_number, in_future=state.future_verdicts)
 
 
 def _harm_of_overwriting(

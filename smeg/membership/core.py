@@ -42,7 +42,7 @@ from smeg.membership.join_bursts import BurstDetector
 from smeg.membership.range_digest import EMPTY
 from smeg.membership.recovery import Recovery
 from smeg.membership.repair_rounds import RepairRounds
-from smeg.membership.response_limits import RepairResponder
+from smeg.membership.response_limits import RepairSessions
 from smeg.membership.reused_counters import ReusedCounterAlarm
 from smeg.membership.rumours import ClientRumours, Rumours, goes_to_peers
 from smeg.membership.snapshots import SnapshotPublisher
@@ -93,7 +93,7 @@ class Membership(Scheduled):
         """Whether the next batch for the clients contains documents that this node has published."""
         self._bursts = BurstDetector()
         self._introductions = introductions.IntroductionResponder(store, self._transfer, wall)
-        self._repairs = RepairResponder(store, self._transfer, self._recovery, self._client_rumours)
+        self._repairs = RepairSessions(store, self._transfer, self._recovery, self._client_rumours)
         self._rounds = RepairRounds(own, store, random, repair_interval)
         self._offline: frozenset[NodeKey] = frozenset()
         """Members that are thought dead, or whose daemons are down."""

@@ -176,7 +176,7 @@ class DocumentStore:
         documents = self.replica.admin_documents.values()
         changes = StoreChanges(changed={each.node: [] for each in documents if self._is_retired_token(each.token)})
         for key in changes.changed:
-            self.replica.drop_admin_document(key)
+            self.replica.drop_token_document(key)
         self.roster.update(changes.changed, wall)
         invites = self.chain.drop_unused_invites(lambda invite: self._is_retired_token(TokenSummary.of(invite)))
         changes.obsolete += [*invites, *self.replica.pop_obsolete()]
@@ -333,7 +333,7 @@ class DocumentStore:
             changes.alarms.append(ReusedCounter(statement.node, statement.counter, problem))
 
     def _accept_remove(self, remove: Leave | AdminDocument, batch: _Batch) -> None:
-        previous = self.replica.remove_under_same_key(remove)
+        previous = self.replica.stored_version_of(remove)
         if previous is not None and previous.hash == remove.hash:
             return
         if isinstance(remove, Leave) and remove.node not in self.replica.records:

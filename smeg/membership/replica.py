@@ -9,7 +9,7 @@
 Leaves and evictions are in separate maps, so nothing that an evicted node signs can replace its eviction.
 
 All other admin documents, such as settings, have the wire format of leaves and evictions, `Remove`. Their `node` is a
-*derived key*: a hash that is no node's key. Records and `Remove`s together are called *statements*.
+*derived key*: a hash that is no node's key.
 
 A node's next eviction replaces the last, so admins also sign a *permanent copy* of each. It is stored under a derived
 key, and its `subject` is the evicted node.
@@ -124,7 +124,7 @@ class Replica:
         self._undigested.add(node)
 
     def add_remove(self, remove: Leave | AdminDocument) -> Outcome:
-        stored = self.remove_under_same_key(remove)
+        stored = self.stored_version_of(remove)
         if stored is not None and remove.order <= stored.order:
             return Outcome.KNOWN if remove.hash == stored.hash else Outcome.OLDER
         if isinstance(remove, Leave):
@@ -139,11 +139,11 @@ class Replica:
         self._undigested.add(remove.node)
         return Outcome.NEWER
 
-    def remove_under_same_key(self, remove: Leave | AdminDocument) -> Leave | AdminDocument | None:
+    def stored_version_of(self, remove: Leave | AdminDocument) -> Leave | AdminDocument | None:
         return (self.leaves if isinstance(remove, Leave) else self.admin_documents).get(remove.node)
 
-    def drop_admin_document(self, key: NodeKey) -> None:
-        """Drop an admin document about a token. `key` must be a derived key."""
+    def drop_token_document(self, key: NodeKey) -> None:
+        """Drop an admin document about a join token, such as its cancellation. `key` must be a derived key."""
         document = self.admin_documents[key]
         self.admin_documents = self.admin_documents.delete(key)
         self._obsolete.append(document.hash)
@@ -266,11 +266,11 @@ class Replica:
 
     def _hashes(self) -> set[bytes]:
         annexes = {annex.hash for by_label in self.annexes.values() for annex in by_label.values()}
-        return annexes | {statement.hash for node in self for statement in self.statements(node)}
+        return annexes | {document.hash for node in self for document in self.statements(node)}
 
     def _digest_of(self, node: NodeKey) -> bytes | None:
         """The digest of the documents about a node; None if there are none. All releases compute the same."""
-        hashes = b"".join(statement.hash for statement in self.statements(node))
+        hashes = b"".join(document.hash for document in self.statements(node))
         annexes = self.annexes.get(node)
         if annexes:
             hashes += blake2b(b"".join(sorted(annex.hash for annex in annexes.values())), digest_size=32).digest()

@@ -64,7 +64,7 @@ class ResponseLimits:
         return []
 
 
-class RepairResponder:
+class RepairSessions:
     """Builds the payloads of repairs within the limits. Peers have their own limits, so clients cannot starve them.
 
     While `queue` holds gossip for the clients, their digests lag (`lagging_digest`), and that needs no repair.

@@ -45,21 +45,25 @@ class SettingTimers:
         offset = self._clocks.offset(wall, schedule.now, mesh_size - 1)
         if documents is not self._documents:
             self._track_changes(documents, wall, schedule.now)
-        for each in self._changes.values():
-            if each.deadline is not None and not each.has_timed_out:
-                # Use the earliest plausible time, so that a fast clock does not end a trial at once.
-                by_clock = schedule.now + each.deadline - (wall - offset.upper_bound)
-                by_duration = each.arrived + each.deadline - each.signed_at
-                each.has_timed_out = schedule.is_due(min(by_clock, by_duration))
-        changes, latest_plausible_time = self._changes.items(), wall - offset.estimate + TOLERATED_SKEW_SECONDS
-        plausible_on_arrival = {key: latest_plausible_time - (schedule.now - each.arrived) for key, each in changes}
-        # Admins publish the set `in_future` to order concurrent changes, once enough members have reported their time.
+        self._expire_trials(wall - offset.upper_bound, schedule)
+        latest_plausible = wall - offset.estimate + TOLERATED_SKEW_SECONDS
+        latest_on_arrival = {
+            key: latest_plausible - (schedule.now - each.arrived) for key, each in self._changes.items()
+        }
         return SettingsClock(
-            expired_trials=frozenset(key for key, each in changes if each.has_timed_out),
-            in_future=frozenset(key for key, each in changes if each.signed_at > plausible_on_arrival[key]),
-            is_checked=offset.is_checked and len(self._changes) > 1,
+            expired_trials=frozenset(key for key, each in self._changes.items() if each.has_timed_out),
+            in_future=frozenset(key for key, each in self._changes.items() if each.signed_at > latest_on_arrival[key]),
+            is_checked=offset.is_checked and len(self._changes) > 1,  # A single change has no competitor to rank.
             ahead=offset.estimate,
         )
+
+    def _expire_trials(self, earliest_wall: float, schedule: Schedule) -> None:
+        """`earliest_wall` is the earliest plausible time, so that a fast clock does not end a trial at once."""
+        for each in self._changes.values():
+            if each.deadline is not None and not each.has_timed_out:
+                by_clock = schedule.now + each.deadline - earliest_wall
+                by_duration = each.arrived + each.deadline - each.signed_at
+                each.has_timed_out = schedule.is_due(min(by_clock, by_duration))
 
     def _track_changes(self, documents: Mapping[NodeKey, AdminDocument], wall: int, now: float) -> None:
         is_from_disk, known = self._documents is None, self._changes

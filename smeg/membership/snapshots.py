@@ -1,8 +1,8 @@
 """Builds snapshots of a mesh's members, settings and digest for this node's other actors, whenever they change.
 
 The *facts* are all state that follows from the signed documents, including *annexes*, the data that nodes publish
-beside their records. The *loss* says which documents the database has lost. A node's *verdict* says whether it
-is a member, or else why not, such as *quarantined* (its token was overused) or *forgotten* (an admin ran `forget`).
+beside their records. The *authority* is the admins and certificates. The *loss* is what the database has lost. A node's
+*verdict* says whether it is a member, or else why not: *quarantined* (overused token), *forgotten* (`forget`) and more.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ CLOCK_CHECK_SECONDS = 5.0
 
 
 class SnapshotPublisher:
-    """Remembers the last snapshots, and rebuilds those whose inputs have changed. `wall` returns Unix time."""
+    """Rebuilds outdated snapshots. Its owner writes the public attributes, except `members`. `wall` is Unix time."""
 
     def __init__(
         self,
@@ -60,7 +60,7 @@ class SnapshotPublisher:
         self.replies: list[m.Reply | m.Published] = []
         """The replies to `Publish`. They are sent after the snapshots that contain the published documents."""
         self.members = Members()
-        """As last announced, including the hidden members."""
+        """As last announced, but including the hidden members, which `MembersChanged.members` lacks."""
         self._inputs_of_last_members: tuple[object, ...] | None = None
         no_authority = m.AuthorityChanged(self._mesh, issuers={}, admins=())
         no_members = m.MembersChanged(self._mesh, self.members)
@@ -80,13 +80,14 @@ class SnapshotPublisher:
         last, wall, annexes = self._last, self._wall(), self._store.replica.annexes
         settings = self._poll_settings(schedule)
         authority = self._authority(settings)
-        message = self._poll_members()
-        are_members_new = message is not last.members
-        out: list[Message] = [message] if are_members_new else []
+        members_message = self._poll_members()
+        are_members_new = members_message is not last.members
+        out: list[Message] = [members_message] if are_members_new else []
         are_documents_new = authority is not last.authority or annexes is not last.facts.annexes
         if are_members_new or are_documents_new or not last.facts.is_valid_at(wall):
-            facts = replace(last.facts, settings=settings, members=message.members, annexes=annexes, wall=wall)
-            self._last = m.FactsChanged(self._mesh, facts, authority, message, message.gone if are_members_new else ())
+            facts = replace(last.facts, settings=settings, members=members_message.members, annexes=annexes, wall=wall)
+            gone = members_message.gone if are_members_new else ()
+            self._last = m.FactsChanged(self._mesh, facts, authority, members_message, gone)
             out.append(self._last)
         begin, end = self._last.facts.validity
         if isfinite(begin) or isfinite(end):
@@ -94,13 +95,13 @@ class SnapshotPublisher:
         return out
 
     def _poll_settings(self, schedule: Schedule) -> SettingsInForce:
+        """The snapshot of the settings. Its `clock` holds the state of their timers, such as rollback deadlines."""
         documents, last = self._store.replica.admin_documents, self._last.facts.settings
-        clock = self._setting_timers.poll(documents, len(self.members), schedule)
-        is_same = documents is last.documents and (clock, self._recovery.loss) == (last.clock, last.loss)
-        return last if is_same else SettingsInForce(self._mesh, documents, clock, self._recovery.loss)
+        timer_state = self._setting_timers.poll(documents, len(self.members), schedule)
+        is_same = documents is last.documents and (timer_state, self._recovery.loss) == (last.clock, last.loss)
+        return last if is_same else SettingsInForce(self._mesh, documents, timer_state, self._recovery.loss)
 
     def _authority(self, settings: SettingsInForce) -> m.AuthorityChanged:
-        """The snapshot of the admins, the certificates and the use counts of tokens."""
         chain, tallies, last = self._store.chain, self._store.gc.tallies, self._last.authority
         is_same = chain.credentials is last.credentials and tallies == last.tallies
         if is_same and settings is self._last.facts.settings and not self.have_admin_documents_changed():

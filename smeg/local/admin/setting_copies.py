@@ -82,20 +82,20 @@ class SettingCopies(Behaviour):
 
     def _due_copies(self, states: Mapping[str, MergedState]) -> Iterator[Callable[[], SignedVersion]]:
         for state in (states[name] for name in LATEST_WINS_SETTINGS if name in states):
-            in_future = self._future_flags(state)
+            verdicts = self._future_verdicts(state)
             # Decide only by what will be signed, or admins with different clocks would override each other for ever.
-            decided = state.with_future_flags(in_future)
+            decided = state.with_verdicts(verdicts)
             winner_has_highest_number = decided.is_legacy_compatible
-            if in_future != state.in_future or not winner_has_highest_number:
+            if verdicts != state.future_verdicts or not winner_has_highest_number:
                 yield partial(self._signer.sign_copy, decided)
 
-    def _future_flags(self, state: MergedState) -> dict[ChangeId, bool]:
+    def _future_verdicts(self, state: MergedState) -> dict[ChangeId, bool]:
         """Whether each concurrent change is dated in the future, once an admin has checked it by the others' clocks."""
-        clock, flags = self._directory.facts.settings.clock, dict(state.in_future)
+        clock, verdicts = self._directory.facts.settings.clock, dict(state.future_verdicts)
         if clock.is_checked and len(state.concurrent) > 1:
             for id_ in (each.change.id for each in state.concurrent):
-                flags[id_] = flags.get(id_, False) or (state.name, id_) in clock.in_future
-        return flags
+                verdicts[id_] = verdicts.get(id_, False) or (state.name, id_) in clock.in_future
+        return verdicts
 
     def _due_merges(self, states: Mapping[str, MergedState]) -> Iterator[Callable[[], SignedVersion]]:
         for values_for_old_release in filter(None, (kind.legacy_values for kind in KINDS)):
@@ -105,7 +105,7 @@ class SettingCopies(Behaviour):
     def _delay(self, states: Mapping[str, MergedState]) -> float:
         """Seconds to wait before signing. The admin that began a trial rolls it back at once."""
         admin, _ = self._context.authority.admin()
-        highest_versions = (state.settings[0] for state in states.values())
+        highest_versions = (state.signed_versions[0] for state in states.values())
         has_own_trial = any(each.by == admin.document.hash and summary(each).until for each in highest_versions)
         if has_own_trial:
             return 0.0
@@ -114,5 +114,5 @@ class SettingCopies(Behaviour):
 
 
 def _is_simple(state: MergedState) -> bool:
-    causal_context = state.settings[0].causal_context
-    return len(state.settings) == 1 and (causal_context is None or not causal_context.is_copy)
+    causal_context = state.signed_versions[0].causal_context
+    return len(state.signed_versions) == 1 and (causal_context is None or not causal_context.is_copy)

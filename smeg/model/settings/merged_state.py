@@ -5,7 +5,8 @@
    undone that change.
 2. A *trial* (a commit-confirmed change) is valid `until` a deadline. Then it is ignored, as if it was never signed.
 3. A change supersedes all changes in its version vector. The remaining ones are concurrent; usually there is one.
-4. Among concurrent changes the latest timestamp wins, but a timestamp in the future loses.
+4. Among concurrent changes the latest timestamp wins, but a timestamp in the future loses. If all of them are from
+   release 1.2, the highest number wins, as it does in that release.
 
 The result depends only on the documents and on a `SettingsClock`. Admins sign their clocks' verdicts on timestamps and
 trials (`smeg.local.admin.setting_copies`), after which the members' clocks no longer matter.
@@ -35,7 +36,7 @@ class SettingsClock(Struct, frozen=True):
     in_future: frozenset[NamedChange] = frozenset()
     """Changes that were dated in the future when they arrived."""
     is_checked: bool = False
-    """Whether enough other members have reported their time that `in_future` can be signed."""
+    """Whether enough other members have reported their time that an admin may sign verdicts on `in_future`."""
     ahead: int = 0
     """Seconds by which this host's clock is ahead of most other members' clocks."""
 
@@ -56,33 +57,34 @@ class ChangeVersion(Struct, frozen=True):
 
 
 class MergedState(Struct, frozen=True, eq=False, dict=True):
-    """The state of one setting. `settings` are its signed versions, the highest number first, and `versions` are the
-    same, each with the change that it stands for and with the version vector of its signer."""
+    """The state of one setting. A `Setting` is one signed version of it, and `Setting.version` is its number.
+    `signed_versions` has the highest number first. `versions` adds to each its change and its signer's vector."""
 
     name: str
-    settings: Sequence[Setting]
+    signed_versions: Sequence[Setting]
     removals: Collection[AdminChange]
     clock: SettingsClock
     assumed_verdicts: dict[ChangeId, bool] | None = None
+    """In a preview, these replace the signed `future_verdicts`."""
 
-    def with_future_flags(self, in_future: dict[ChangeId, bool]) -> MergedState:
-        """Preview the state after admins have signed which changes were `in_future`, ignoring this host's clock."""
+    def with_verdicts(self, verdicts: dict[ChangeId, bool]) -> MergedState:
+        """Preview the state after admins have signed these `future_verdicts`, ignoring this host's clock."""
         clock = replace(self.clock, in_future=frozenset())
-        return MergedState(self.name, self.settings, self.removals, clock, assumed_verdicts=in_future)
+        return MergedState(self.name, self.signed_versions, self.removals, clock, assumed_verdicts=verdicts)
 
     def without_trials(self) -> MergedState:
         """Preview the state after all current trials have timed out."""
         trials = {(self.name, id_) for id_, each in self.changes.items() if each.is_trial}
         clock = replace(self.clock, expired_trials=frozenset(trials))
-        return MergedState(self.name, self.settings, self.removals, clock)
+        return MergedState(self.name, self.signed_versions, self.removals, clock)
 
     @cached_property
     def versions(self) -> list[Version]:
-        return read_versions(self.settings, self.removals)
+        return read_versions(self.signed_versions, self.removals)
 
     @property
     def highest_number(self) -> int:
-        return self.settings[0].version if self.settings else 0
+        return self.signed_versions[0].version if self.signed_versions else 0
 
     @cached_property
     def changes(self) -> dict[ChangeId, ChangeVersion]:
@@ -101,7 +103,7 @@ class MergedState(Struct, frozen=True, eq=False, dict=True):
         return found
 
     @cached_property
-    def in_future(self) -> dict[ChangeId, bool]:
+    def future_verdicts(self) -> dict[ChangeId, bool]:
         """Admins' signed verdicts on whether a change was dated in the future. One positive verdict suffices."""
         if self.assumed_verdicts is not None:
             return self.assumed_verdicts
@@ -115,7 +117,7 @@ class MergedState(Struct, frozen=True, eq=False, dict=True):
         candidates = [each for each in self.changes.values() if not self._is_ended_trial(each)]
         seen = join_vector(item for each in candidates for item in each.change.seen.items())
         concurrent = [each for each in candidates if not has_seen(seen, each.change.id)]
-        if all(each.change.is_legacy for each in concurrent):
+        if all(each.change.is_legacy for each in concurrent):  # Agree with release 1.2 (rule 4).
             return sorted(concurrent, key=lambda each: (each.change.number, each.change.hash), reverse=True)
         return sorted(concurrent, key=self._rank, reverse=True)
 
@@ -132,7 +134,7 @@ class MergedState(Struct, frozen=True, eq=False, dict=True):
         """The last-writer-wins order: the greatest value wins."""
         change = candidate.change
         own_verdict = (self.name, change.id) in self.clock.in_future
-        is_in_future = self.in_future.get(change.id, own_verdict)
+        is_in_future = self.future_verdicts.get(change.id, own_verdict)
         return not is_in_future, change.at, change.number, change.hash
 
     @property
@@ -144,7 +146,7 @@ class MergedState(Struct, frozen=True, eq=False, dict=True):
         """The version in force. Its value is empty if admins have unset the setting."""
         if self.winner is not None:
             return self.winner.setting
-        return next((each for each in self.settings if not each.value), None)
+        return next((each for each in self.signed_versions if not each.value), None)
 
     @property
     def lost(self) -> list[ChangeVersion]:
@@ -159,7 +161,7 @@ class MergedState(Struct, frozen=True, eq=False, dict=True):
     def last_conflicting_number(self) -> int:
         """The highest version number that was signed concurrently with the current or an earlier winner. Up to it, one
         number may denote different values for different admins."""
-        contexts = (each.causal_context for each in self.settings if each.causal_context is not None)
+        contexts = (each.causal_context for each in self.signed_versions if each.causal_context is not None)
         recorded_earlier = [each.last_conflicting_number for each in contexts]
         conflicting = [each.number for each in self.versions if each.is_void or self._is_concurrent_with_winner(each)]
         return max(recorded_earlier + conflicting, default=0)

@@ -4,7 +4,7 @@ A new kind needs three things (for an example, see `addressing/ipv4.py` and `sme
 
 1. A module with the name of the setting, and a function that reads its value. Each actor that gets `FactsChanged` finds
    the winning version in `facts.settings.merged_state(NAME).setting`.
-2. A row in `KINDS`. If its loss must be detected, it also needs a topic in `smeg/membership/recovery.py`.
+2. A row in `KINDS`. To detect that the database has lost it, also list it in `smeg/membership/recovery.py`.
 3. A command that signs it with `context.setting_signer.sign_change`.
 
 Older releases store and forward a setting that they do not know.

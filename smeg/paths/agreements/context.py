@@ -115,7 +115,7 @@ class PathContext(Reports):
         since = self.silent[key].since
         return max(since, self._grace_began_at.get(key, since))
 
-    def poll_recovery_unlikely(self, key: NodeKey, schedule: Schedule) -> bool:
+    def may_ask_for_new_path(self, key: NodeKey, schedule: Schedule) -> bool:
         """Whether to ask a silent member for another path. While its daemon is down, or during a grace period, the
         tunnel is likely to work again before the request arrives. Requests a wake-up for the end of that period."""
         began_at = self._grace_began_at.get(key)
@@ -128,7 +128,7 @@ class PathContext(Reports):
         return key != self.own and key not in self.pruned and self.members.rings.is_peer(key)
 
     def reaches(self, key: NodeKey) -> bool:
-        """Whether this member is a live peer, and the tunnel between it and this node answers."""
+        """Whether this member is a live peer whose tunnel answers, if only over a TCP connection that it has opened."""
         return self.is_live_peer(key) and (self.replies_over_tcp(key) or not self.is_unreachable(key))
 
     def replies_over_tcp(self, key: NodeKey) -> bool:
@@ -143,7 +143,7 @@ class PathContext(Reports):
         return tunnel.endpoint if tunnel is not None else None
 
     def is_unreachable(self, key: NodeKey) -> bool:
-        """Whether the tunnel with a peer does not answer, or would not if it were used."""
+        """Whether the tunnel with a peer is silent, or would be if used. Unlike `reaches`, ignores incoming TCP."""
         return key in self.silent or (self.udp_blocked and key not in self.tcp.initiated)
 
     def unreachable_peers(self) -> AbstractSet[NodeKey]:

@@ -25,7 +25,7 @@ from smeg.gossip_versions import Since
 from smeg.paths.agreements.context import PathContext
 from smeg.paths.agreements.detours import Detours
 from smeg.paths.agreements.direct_paths import DirectPaths
-from smeg.paths.agreements.evictions import EvictionChecks
+from smeg.paths.agreements.evictions import EvictionChecks, parse_evicted_key
 from smeg.paths.agreements.message_router import MessageRouter
 from smeg.paths.agreements.ml_kem import INSTALLED, MlKem
 from smeg.paths.agreements.older.unfit_relays import UnfitRelays
@@ -128,7 +128,8 @@ class Paths(Scheduled):
     def _answer_request(self, request: m.Request, now: float) -> list[Message]:
         """Reply which members have applied an eviction. This actor gets no other requests."""
         try:
-            answer, checks = self._evictions.poll(request.arguments.get("wireguard"), now)
+            key = parse_evicted_key(str(request.arguments.get("wireguard")))
+            answer, checks = self._evictions.poll(key, now)
         except LocalError as error:
             return [m.Reply(request.request_id, problem=error.problem)]
         return [*checks, m.Reply(request.request_id, answer)]

@@ -157,7 +157,7 @@ class Detours:
         if self._context.is_unreachable(key):
             if detour.relay is not None:
                 return False  # The detour is in place, and still needed.
-            if not self._context.poll_recovery_unlikely(key, schedule):
+            if not self._context.may_ask_for_new_path(key, schedule):
                 return False  # The peer's daemon may be restarting, so the tunnel may recover by itself.
         delay = HIGHER_KEY_DELAY if self._context.own > key else 0.0
         return schedule.is_due(max(detour.paused_until, detour.changed_at + delay))

@@ -1,6 +1,7 @@
 """Asks all members to confirm that they have removed their tunnels to an evicted node, while an admin waits for that.
 
 A member replies only once the evicted node is gone from its member list and its interface. Requests are repeated.
+They are path messages, because those are relayed to any member. That is why the Paths actor owns this exchange.
 """
 
 from __future__ import annotations
@@ -48,12 +49,13 @@ class EvictionChecks:
         self._context = context
         self._router = router
         self.interface_peers: Collection[bytes] = ()
+        """The WireGuard keys on the interface. The owner sets them after each change."""
         self._checks: dict[int, _Check] = {}
         """By eviction id, the least recently polled first."""
 
-    def poll(self, wireguard_base64: object, now: float) -> tuple[EvictionProgress, list[Message]]:
-        """Track the eviction of this key. Returns its progress, and the requests that are due. Raises `LocalError`."""
-        context, eviction = self._context, eviction_id(_parse_key(wireguard_base64))
+    def poll(self, wireguard: bytes, now: float) -> tuple[EvictionProgress, list[Message]]:
+        """Track the eviction of this key. Returns its progress, and the requests that are due."""
+        context, eviction = self._context, eviction_id(wireguard)
         check = self._track(eviction)
         others = context.members.keys() - check.confirmed
         offline = others & context.offline
@@ -100,9 +102,9 @@ class EvictionChecks:
             self._checks[message.number].confirmed.add(message.author)
 
 
-def _parse_key(text: object) -> bytes:
+def parse_evicted_key(text: str) -> bytes:
     try:
-        key = a2b_base64(str(text), strict_mode=True)
+        key = a2b_base64(text, strict_mode=True)
     except ValueError:
         key = b""
     if len(key) != KEY_BYTES:

@@ -138,7 +138,7 @@ class TcpFallback:
         for key in self._asked:
             self._transition(key, Event.NO_ANSWER)
             self._backoffs.extend(key, now)
-        not_restarting = (key for key in candidates if self._context.poll_recovery_unlikely(key, schedule))
+        not_restarting = (key for key in candidates if self._context.may_ask_for_new_path(key, schedule))
         due = [key for key in not_restarting if schedule.is_due(self._earliest_request_at(key))]
         if not due:
             return []
