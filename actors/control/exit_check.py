@@ -18,8 +18,8 @@ from smeg.documents.keys import NodeKey
 from smeg.edges.system.late_imports import late_imports
 from smeg.errors import LocalError, Problem
 from smeg.model.addressing import ipv4
-from smeg.model.routes.exit_choice import NO_ANSWER
 from smeg.model.routes.load_balancing import DEFAULT
+from smeg.problems.exits import NO_ANSWER
 from smeg.rules.parser import INTERNET
 
 MAX_PROBES = 8

@@ -1,6 +1,6 @@
 """Answers the DNS queries of this host's containers, if `containerDns` is configured.
 
-1. nftables redirects to `DNS_PORT` what containers send to port 53 of the address `CONTAINER_DNS`.
+1. nftables redirects to `DNS_LISTENER_PORT` what containers send to port 53 of the address `CONTAINER_DNS`.
 2. An `ExitDnsListener` is bound to each container bridge, and one to loopback for containers in the host's network.
 3. `route_query` picks who answers: the mesh zone, a split DNS server, or an upstream server.
 4. The upstream server is one of the host's resolvers (`ToResolvers`), or of those in the key `dnsUpstream`
@@ -24,7 +24,7 @@ from smeg.edges.dns.nameservers import Server, libc_servers
 from smeg.edges.serving.dns_server import ReceivedQuery
 from smeg.edges.serving.exit_dns import ExitDnsListener, PendingQueries
 from smeg.errors import Problem
-from smeg.model.routes.exit_choice import CONTAINER_DNS, DNS_PORT
+from smeg.model.host_setup.firewall_openings import CONTAINER_DNS, DNS_LISTENER_PORT
 from smeg.names.container_names import ContainerZone
 from smeg.names.dns_messages import Responder, fresh_query, with_recursion_available
 from smeg.names.forwarding import ToResolvers, ToSplitDns, ToUpstream
@@ -49,7 +49,7 @@ class ContainerDnsActor(Actor):
         runtime: Runtime,
         zone: str,
         upstream: Sequence[Server] = (),
-        port: int = DNS_PORT,
+        port: int = DNS_LISTENER_PORT,
         resolvers: Callable[[], Sequence[Server]] = libc_servers,
     ) -> None:
         super().__init__(runtime)

@@ -1,7 +1,7 @@
 """Answers the DNS queries of members that use this node as their exit node, and of its devices (such as phones).
 
-1. nftables redirects to `DNS_PORT` what those members send to port 53 of any address, and what devices send to port 53
-   of this node. So this actor does not conflict with a DNS server on the host.
+1. nftables redirects to `DNS_LISTENER_PORT` what those members send to port 53 of any address, and what devices send to
+   port 53 of this node. So this actor does not conflict with a DNS server on the host.
 2. An `ExitDnsListener` is bound to each mesh interface.
 3. `route_query` picks who answers: the mesh zone (for devices), or another server, which `DnsForwarder` asks.
 """
@@ -34,10 +34,10 @@ from smeg.edges.serving.tcp_server import Address
 from smeg.errors import LocalError, Problem
 from smeg.local.startup import Keys
 from smeg.model.devices.details import DeviceDetails
+from smeg.model.host_setup.firewall_openings import DNS_LISTENER_PORT
 from smeg.model.host_setup.kernel_routing import Network, Packet
 from smeg.model.membership.members import Members
 from smeg.model.mesh_facts import MeshFacts
-from smeg.model.routes.exit_choice import DNS_PORT
 from smeg.names.device_names import NamesForDevices
 from smeg.names.dns_messages import fresh_query
 from smeg.names.exit_queries import HiddenMeshes, hidden_meshes
@@ -71,7 +71,7 @@ class ExitDnsActor(Actor):
         runtime: Runtime,
         node: str,
         zone: str,
-        port: int = DNS_PORT,
+        port: int = DNS_LISTENER_PORT,
         resolvers: Callable[[], Sequence[Server]] = libc_servers,
         is_exit: bool = True,
         device_server: Server | None = None,
@@ -288,11 +288,11 @@ def make_exit_dns(runtime: Runtime, keys: Keys, zone: str, is_exit: bool, device
 def check_port(interface: str) -> None:
     """Raises `LocalError` if the actor could not listen for devices at this interface."""
     try:
-        ExitDnsListener(interface, DNS_PORT).close()
+        ExitDnsListener(interface, DNS_LISTENER_PORT).close()
     except OSError as error:
         # The WireGuard device actor reports a missing interface.
         if error.errno != errno.ENODEV:
-            problem = _cannot_listen(interface, DNS_PORT, error, is_exit=False)
+            problem = _cannot_listen(interface, DNS_LISTENER_PORT, error, is_exit=False)
             raise LocalError(problem.code, problem.message, problem.hint) from error
 
 

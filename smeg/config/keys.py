@@ -46,8 +46,8 @@ from smeg.config.values import (
 from smeg.dns_labels import LABEL_RULE
 from smeg.documents.profile import MAX_SERVICES, Service
 from smeg.domains import MAX_DOMAINS
+from smeg.model.host_setup.firewall_openings import CONTAINER_DNS
 from smeg.model.host_setup.hooks import MAX_COMMANDS, Command
-from smeg.model.routes.exit_choice import CONTAINER_DNS
 from smeg.model.routes.load_balancing import MAX_WEIGHT
 from smeg.model.routes.route_policy import PrefixRule
 from smeg.model.routes.shares import MAX_SHARES

@@ -16,11 +16,10 @@ from collections.abc import Iterable, Iterator
 from msgspec import Struct
 
 from smeg.host.layout import GLOBAL_FORWARDING, Layout
-from smeg.model.host_setup.firewall_openings import Opening
+from smeg.model.host_setup.firewall_openings import DNS_LISTENER_PORT, Opening
 from smeg.model.host_setup.forwarding import Mode
 from smeg.model.host_setup.host_plan import HostLink, MeshOnHost, Sysctls
 from smeg.model.host_setup.kernel_routing import Network
-from smeg.model.routes.exit_choice import DNS_PORT
 
 _ON = "1"
 _RP_FILTER_STRICT, _RP_FILTER_LOOSE = 1, 2
@@ -172,16 +171,15 @@ class ForwardingPlan(Struct, frozen=True):
         # If replies come only from subnets, smegmesh's table filters them, and foreign firewalls need no conntrack.
         routes_only_subnets = self.is_filtered and not (layout.has_kill_switch or layout.advertises_default)
         ipv4_network = mesh.address.network if mesh.address is not None else None
+        routed = (mesh.overlay, ipv4_network, mesh.device_network, *mesh.bridged, *mesh.remote_subnets)
         return Opening(
             mesh.interface,
             family,
             between_members=between,
             beyond=to_other_networks,  # From members to networks outside the meshes, and the replies.
             behind=_of_family(family, subnets_that_may_connect),  # Their hosts may open connections to members.
-            routed=_of_family(
-                family, (mesh.overlay, ipv4_network, mesh.device_network, *mesh.bridged, *mesh.remote_subnets)
-            ),
-            dns_port=DNS_PORT if serves_dns else 0,
+            routed=_of_family(family, routed),
+            dns_port=DNS_LISTENER_PORT if serves_dns else 0,
             untracked=_of_family(family, layout.routed_subnets) if routes_only_subnets else (),
         )
 

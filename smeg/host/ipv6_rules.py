@@ -26,6 +26,7 @@ from ipaddress import IPv6Interface, IPv6Network
 from smeg.config.keys import WEB_PORTS
 from smeg.host.layout import Layout
 from smeg.model.host_setup.kernel_routing import (
+    GOSSIP_DSCP,
     MAIN_TABLE,
     OVERLAY_TABLE,
     TCP,
@@ -34,7 +35,6 @@ from smeg.model.host_setup.kernel_routing import (
     RoutingRule,
     own_table,
 )
-from smeg.model.routes.exit_choice import GOSSIP_DSCP
 
 # The priorities of the rules, in the order in which the kernel applies them. The host's own rules follow.
 OUTSIDE_RULE = 21245

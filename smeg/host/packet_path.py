@@ -44,9 +44,10 @@ from smeg.host.layout import Layout
 from smeg.host.loops import loop_chains
 from smeg.host.mapped_subnets import mapped_subnet_chains
 from smeg.host.nft_text import FAMILIES, MESHES, MIDSTREAM, NO_HOOK, Chains, DualStackTable, collapsed, only_ipv
+from smeg.model.host_setup.firewall_openings import CONTAINER_DNS, DNS_LISTENER_PORT
 from smeg.model.host_setup.host_plan import MeshOnHost
-from smeg.model.host_setup.kernel_routing import SINK_INTERFACE
-from smeg.model.routes.exit_choice import CONTAINER_DNS, DNS_PORT, EXIT_DNS_IPS, GOSSIP_DSCP
+from smeg.model.host_setup.kernel_routing import GOSSIP_DSCP, SINK_INTERFACE
+from smeg.model.routes.exit_choice import EXIT_DNS_IPS
 from smeg.model.routes.load_balancing import DEFAULT
 from smeg.model.tunnels.interface import DIRECT_MARK, EXIT_MARK, SHARED_MARK
 
@@ -147,7 +148,7 @@ def _remember_requests(layout: Layout) -> Chains:
 
 def _redirect_queries(layout: Layout) -> Chains:
     """Redirect the DNS queries of devices and exit users to the daemon."""
-    to_daemon = f"{_FROM_MESH} {_QUERY} redirect to :{DNS_PORT}"
+    to_daemon = f"{_FROM_MESH} {_QUERY} redirect to :{DNS_LISTENER_PORT}"
     rules = [f"{only_ipv(6)} saddr @devices daddr @own {to_daemon}"]
     if layout.is_exit:
         # The daemon would query this host's resolvers, possibly bypassing the exit node that this host uses.
@@ -184,7 +185,7 @@ def _redirect_to_exit_dns(layout: Layout) -> Chains:
 
 def _redirect_containers(layout: Layout) -> Chains:
     if layout.settings.answers_containers:
-        to_daemon = f"{_FOR_CONTAINER_DNS} redirect to :{DNS_PORT}"
+        to_daemon = f"{_FOR_CONTAINER_DNS} redirect to :{DNS_LISTENER_PORT}"
         arriving = [f"{only_ipv(4)} iifname @containers {to_daemon}"]
         yield "container_queries", "nat hook prerouting priority dstnat - 10", arriving
         # Containers that use the host's network get the same DNS server from Docker.
@@ -271,7 +272,7 @@ def _filter_for_exit(layout: Layout) -> Chains:
 def _filter(layout: Layout) -> Chains:
     """Forward only what this host offers, and let only redirected queries reach the daemon's DNS port."""
     if layout.is_exit or layout.devices:
-        asked_directly = f"{_FROM_MESH} {_TCP_OR_UDP} th dport {DNS_PORT} {_REQUEST} ct status & dnat == 0"
+        asked_directly = f"{_FROM_MESH} {_TCP_OR_UDP} th dport {DNS_LISTENER_PORT} {_REQUEST} ct status & dnat == 0"
         yield "to_daemon", "filter hook input priority filter - 10", [f"{asked_directly} reject"]
     forwarded = [
         *_reject_unroutable(layout),

@@ -87,10 +87,8 @@ def without_clashes(meshes: Iterable[MeshOnHost], facts: HostFacts) -> tuple[lis
 
 
 def _without_ipv4(mesh: MeshOnHost) -> MeshOnHost:
-    remote_ipv6 = tuple(each for each in mesh.remote_subnets if each.version == 6)
-    return replace(
-        mesh, address=None, has_ipv4_exit=False, remote_subnets=remote_ipv6, local_subnets=(), device_network=None
-    )
+    ipv6 = tuple(each for each in mesh.remote_subnets if each.version == 6)
+    return replace(mesh, address=None, has_ipv4_exit=False, remote_subnets=ipv6, local_subnets=(), device_network=None)
 
 
 def _contains_any(network: IPv4Network, others: Iterable[IPv4Network]) -> bool:

@@ -25,6 +25,7 @@ from smeg.host.ipv6_rules import GOSSIP_RULE, ipv6_rules, own_address_rules
 from smeg.host.layout import Layout
 from smeg.host.nft_text import collapsed
 from smeg.model.host_setup.kernel_routing import (
+    GOSSIP_DSCP,
     INTERFACE_RULES,
     LOCAL_TABLE,
     MAIN_TABLE,
@@ -36,7 +37,6 @@ from smeg.model.host_setup.kernel_routing import (
     RoutingRule,
     own_table,
 )
-from smeg.model.routes.exit_choice import GOSSIP_DSCP
 from smeg.model.routes.shares import MIN_PREFIX_LENGTH
 from smeg.model.tunnels.interface import DIRECT_MARK, EXIT_MARK, SHARED_MARK
 from smeg.replacing import replace

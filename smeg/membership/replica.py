@@ -143,7 +143,7 @@ class Replica:
         return (self.leaves if isinstance(remove, Leave) else self.admin_documents).get(remove.node)
 
     def drop_token_document(self, key: NodeKey) -> None:
-        """Drop an admin document about a join token, such as its cancellation. `key` must be a derived key."""
+        """Drop an admin document about a join token, such as its revocation. `key` must be a derived key."""
         document = self.admin_documents[key]
         self.admin_documents = self.admin_documents.delete(key)
         self._obsolete.append(document.hash)

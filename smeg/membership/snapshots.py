@@ -2,7 +2,7 @@
 
 The *facts* are all state that follows from the signed documents, including *annexes*, the data that nodes publish
 beside their records. The *authority* is the admins and certificates. The *loss* is what the database has lost. A node's
-*verdict* says whether it is a member, or else why not: *quarantined* (overused token), *forgotten* (`forget`) and more.
+*verdict* is its membership status, such as *quarantined* (its token was overused) or *forgotten* (by an admin).
 """
 
 from __future__ import annotations

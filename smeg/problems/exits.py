@@ -6,6 +6,7 @@ from __future__ import annotations
 
 from smeg.problems.kind import ProblemKind, Severity
 
+NO_ANSWER = "exit-no-answer"  # The error code of a failed test of the exit node. `status` does not show it.
 EXIT_DNS_UNUSABLE = ProblemKind(
     "exit-dns-unusable",
     Severity.PROBLEM,

@@ -12,7 +12,7 @@ from types import SimpleNamespace
 import pytest
 
 from scenarios.real.hosts import Host
-from smeg.model.routes.exit_choice import CONTAINER_DNS, DNS_PORT
+from smeg.model.host_setup.firewall_openings import CONTAINER_DNS, DNS_LISTENER_PORT
 from tests.daemons.fresh import fresh
 from tests.daemons.host_resolvers import DNSMASQ, sh
 from tests.helpers.left_out import need
@@ -147,7 +147,7 @@ def test_no_query_is_refused_while_the_daemon_does_not_listen_at_a_bridge(town) 
 
 
 def gets_nothing(neighbour: Host, *addresses: object) -> bool:
-    direct = (dig(neighbour, "gate.home.smeg", "-p", str(DNS_PORT), server=address) for address in addresses)
+    direct = (dig(neighbour, "gate.home.smeg", "-p", str(DNS_LISTENER_PORT), server=address) for address in addresses)
     return dig(neighbour, "gate.home.smeg") == NO_ANSWER and set(direct) == {NO_ANSWER}
 
 

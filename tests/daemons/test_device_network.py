@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 
 from scenarios.real.hosts import Host, World
-from smeg.model.routes.exit_choice import DNS_PORT
+from smeg.model.host_setup.firewall_openings import DNS_LISTENER_PORT
 from tests.daemons.emulated_internet import NOWHERE, WEB_4, WEB_6, make_internet, route_to_internet, serve
 from tests.daemons.host_resolvers import DNSMASQ, sh
 from tests.daemons.lans import plug
@@ -148,7 +148,7 @@ def test_members_and_old_files_still_get_to_the_dns_server_of_the_host(hosts: Ho
     address = hosts.peer.address(HOME)
     argv = ["dig", "+short", "+time=1", "+tries=1", f"@{address}", "www.test"]
     wait_for_value("the member", lambda: hosts.far.host.run(argv, check=False).stdout.split(), ["192.0.2.1"], 20)
-    assert hosts.far.host.run([*argv, "-p", str(DNS_PORT)], check=False).returncode != 0
+    assert hosts.far.host.run([*argv, "-p", str(DNS_LISTENER_PORT)], check=False).returncode != 0
     hosts.phone.up(hosts.peer.ask_in_process("export", HOME, "--static", "old", "--dns", address)["configuration"])
     hosts.finds("www.test", "A", "192.0.2.1")
     hosts.phone.up(hosts.plain["configuration"])
@@ -281,13 +281,17 @@ def test_nothing_leaves_beside_the_exit(hosts: Hosts) -> None:
 def test_the_daemon_stops_answering_with_the_last_device(hosts: Hosts) -> None:
     for name in ("phone", "tablet"):
         hosts.peer.cli_in_process("device", "remove", HOME, name)
-    wait_for_value("the port", lambda: hosts.peer.host.run(["ss", "-Hlnu", f"sport = {DNS_PORT}"]).stdout, "", 20)
+    wait_for_value(
+        "the port", lambda: hosts.peer.host.run(["ss", "-Hlnu", f"sport = {DNS_LISTENER_PORT}"]).stdout, "", 20
+    )
     wait_for("the problem ends", lambda: "device-exit-blocked" not in hosts.peer.problems(), 20)
 
 
 def test_a_device_that_would_find_no_names_is_refused(hosts: Hosts) -> None:
-    other = hosts.peer.host.start([*DNSMASQ.split(), f"--port={DNS_PORT}"])
-    wait_for("it listens", lambda: hosts.peer.host.run(["ss", "-Hlnu", f"sport = {DNS_PORT}"]).stdout != "", 20)
+    other = hosts.peer.host.start([*DNSMASQ.split(), f"--port={DNS_LISTENER_PORT}"])
+    wait_for(
+        "it listens", lambda: hosts.peer.host.run(["ss", "-Hlnu", f"sport = {DNS_LISTENER_PORT}"]).stdout != "", 20
+    )
     done = hosts.peer.cli_in_process("device", "add", HOME, "tablet", check=False)
     assert (done.exit_code, "Address already in use" in done.stderr) == (1, True)
     other.kill9()

@@ -11,7 +11,8 @@ from typing import Any
 import pytest
 
 from scenarios.real.hosts import Host, World
-from smeg.model.routes.exit_choice import DNS_PORT, EXIT_DNS_IPS
+from smeg.model.host_setup.firewall_openings import DNS_LISTENER_PORT
+from smeg.model.routes.exit_choice import EXIT_DNS_IPS
 from tests.daemons.host_resolvers import DNSMASQ, own_resolvers, set_resolvers, sh
 from tests.helpers.left_out import need
 from tests.helpers.nodes import Node, start_mesh, wait_for
@@ -91,7 +92,7 @@ def test_the_exit_answers_nobody_outside_the_mesh(hosts: Hosts) -> None:
     for family in (4, 6):
         for transport in ("+tcp", "+notcp"):
             at = f"@{hosts.exit_node.host.address(family)}"
-            argv = ["dig", "+time=1", "+tries=1", transport, "-p", str(DNS_PORT), at, "localhost"]
+            argv = ["dig", "+time=1", "+tries=1", transport, "-p", str(DNS_LISTENER_PORT), at, "localhost"]
             assert hosts.names.run(argv, check=False).returncode != 0
 
 

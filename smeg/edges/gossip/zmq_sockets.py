@@ -13,7 +13,7 @@ from msgspec import Struct
 
 from smeg.documents.keys import Secret, x25519_public
 from smeg.edges.gossip.frames import MAX_FRAME
-from smeg.model.routes.exit_choice import GOSSIP_DSCP
+from smeg.model.host_setup.kernel_routing import GOSSIP_DSCP
 from smeg.model.tunnels.round_trip import RoundTrip
 from smeg.replacing import replace
 

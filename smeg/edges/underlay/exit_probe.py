@@ -26,9 +26,10 @@ from smeg.edges.dns.nameservers import effective_nameservers
 from smeg.edges.netlink.route_lookup import egress_for
 from smeg.edges.system.sockets import closed_on_error, family_of, is_readable
 from smeg.errors import LocalError, Problem
-from smeg.model.routes.exit_choice import EXIT_DNS_IPS, NO_ANSWER
+from smeg.model.routes.exit_choice import EXIT_DNS_IPS
 from smeg.model.tunnels.interface import EXIT_MARK
 from smeg.names.exit_queries import NO_RESOLVER, answering_exit, query_for_exit
+from smeg.problems.exits import NO_ANSWER
 from smeg.problems.host import EXIT_DIVERTED
 
 ANSWER_TIMEOUT = 2.0

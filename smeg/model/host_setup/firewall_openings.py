@@ -1,12 +1,16 @@
-"""Describes the traffic of a mesh that foreign firewalls (firewalld, ufw, Docker and the like) must allow."""
+"""Describes the traffic of a mesh that foreign firewalls (firewalld, ufw, Docker) must allow, including DNS."""
 
 from __future__ import annotations
 
-from ipaddress import IPv4Network, IPv6Network
+from ipaddress import IPv4Address, IPv4Network, IPv6Network
 
 from msgspec import Struct
 
-from smeg.model.routes.exit_choice import DNS_PORT
+DNS_LISTENER_PORT = 5383
+"""The daemon's own DNS listener. nftables redirects port 53 to it for an exit's users, devices and containers."""
+CONTAINER_DNS = IPv4Address("169.254.53.53")
+"""The DNS server address that containers are configured with. No interface has this address, so the same setting fits
+every host and bridge, and DNS servers that listen on bridge addresses are not intercepted."""
 
 
 class Opening(Struct, frozen=True):
@@ -29,5 +33,5 @@ class Opening(Struct, frozen=True):
     drops all but replies. Empty unless that table filters every network from which replies can come."""
 
 
-FOR_CONTAINERS = Opening("containers", 4, dns_port=DNS_PORT)
+FOR_CONTAINERS = Opening("containers", 4, dns_port=DNS_LISTENER_PORT)
 """The redirected DNS queries of containers. Their bridges come and go, so the firewall rules name no interface."""

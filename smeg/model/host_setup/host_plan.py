@@ -50,7 +50,6 @@ class MeshOnHost(Struct, frozen=True):
     bridged: tuple[IPv6Network, ...] = ()
     """The other meshes that are reached through this one."""
     local_subnets: tuple[Share, ...] = ()
-    """The IPv4 subnets that this host shares in this mesh."""
     forbidden: tuple[Network, ...] = ()
     """The prefixes that this host is configured to advertise, but may not in this mesh. `::/0` stands for the exit."""
     device_network: IPv4Network | None = None

@@ -19,6 +19,9 @@ Refusal = Literal["blackhole", "unreachable", "prohibit"]
 
 PROTOCOL = 0x53
 """The protocol number that marks smegmesh's own routes and routing rules (`proto` in `ip route` and `ip rule`)."""
+GOSSIP_DSCP = 3
+"""The code point (DSCP, RFC 2474) in the packets of gossip connections. ZeroMQ cannot set a firewall mark, so packet
+filters of this host recognise the connections by it. It is in the pool for local use, and requests no priority."""
 MAIN_TABLE = 254
 LOCAL_TABLE = 255
 UNMARKED_TABLE = DIRECT_MARK

@@ -1,22 +1,12 @@
-"""Defines the runtime override of `smeg-cli exit`, and the constants by which nftables redirects or exempts traffic."""
+"""Defines the runtime override of `smeg-cli exit`, and the addresses of the chosen exit node's resolver."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv6Address
 
-GOSSIP_DSCP = 3
-"""The code point (DSCP, RFC 2474) in the packets of gossip connections. ZeroMQ cannot set a firewall mark, so packet
-filters of this host recognise the connections by it. It is in the pool for local use, and requests no priority."""
-DNS_PORT = 5383
-"""The daemon's own DNS listener. nftables redirects port 53 to it for an exit's users, devices and containers."""
-CONTAINER_DNS = IPv4Address("169.254.53.53")
-"""The DNS server address that containers are configured with. No interface has this address, so the same setting fits
-every host and bridge, and DNS servers that listen on bridge addresses are not intercepted."""
 EXIT_DNS_IPS = (IPv4Address("192.0.0.8"), IPv6Address("100::53"))
 """Addresses that belong to no host (RFC 7600, RFC 6666). A query to one of them is answered by the exit."""
-NO_ANSWER = "exit-no-answer"
-"""The problem code for an exit that does not work."""
 ANY_EXIT_USE = "*"
 """The wildcard for `ExitOverride.turned_off`. It is written while no daemon runs, when `exitUse` is not known."""
 
