@@ -57,7 +57,7 @@ def with_ipv4_numbering(mesh: MeshOnHost, devices: Collection[Device], routing: 
     """Devices are numbered from the last quarter of the mesh's IPv4 network; those from `export --static` have a
     network of their own. They need NAT towards members that are too old to route their addresses (`legacy_ipv4`)."""
     if not devices:
-        return replace(mesh, device_network=None, routed_devices=(), needs_nat=())
+        return replace(mesh, device_network=None, routed_devices=(), device_nat_destinations=())
     has_static_export = any(device.details is None for device in devices)
     address = None if has_static_export else mesh.address
     network = exported_device_network(mesh.id) if address is None else last_quarter(address.network)
@@ -65,7 +65,7 @@ def with_ipv4_numbering(mesh: MeshOnHost, devices: Collection[Device], routing: 
     if routing is None:
         return mesh
     routed_devices = map(unmapped, sorted(routing.device_ipv4.values()))
-    return replace(mesh, routed_devices=tuple(routed_devices), needs_nat=routing.legacy_ipv4)
+    return replace(mesh, routed_devices=tuple(routed_devices), device_nat_destinations=routing.legacy_ipv4)
 
 
 def may_use_other_mesh_exit(layout: Layout, mesh: MeshOnHost) -> bool:

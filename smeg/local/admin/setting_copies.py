@@ -105,7 +105,7 @@ class SettingCopies(Behaviour):
     def _delay(self, states: Mapping[str, MergedState]) -> float:
         """Seconds to wait before signing. The admin that began a trial rolls it back at once."""
         admin, _ = self._context.authority.admin()
-        highest_versions = (state.signed_versions[0] for state in states.values())
+        highest_versions = (state.settings[0] for state in states.values())
         has_own_trial = any(each.by == admin.document.hash and summary(each).until for each in highest_versions)
         if has_own_trial:
             return 0.0
@@ -114,5 +114,5 @@ class SettingCopies(Behaviour):
 
 
 def _is_simple(state: MergedState) -> bool:
-    causal_context = state.signed_versions[0].causal_context
-    return len(state.signed_versions) == 1 and (causal_context is None or not causal_context.is_copy)
+    causal_context = state.settings[0].causal_context
+    return len(state.settings) == 1 and (causal_context is None or not causal_context.is_copy)

@@ -58,33 +58,33 @@ class ChangeVersion(Struct, frozen=True):
 
 class MergedState(Struct, frozen=True, eq=False, dict=True):
     """The state of one setting. A `Setting` is one signed version of it, and `Setting.version` is its number.
-    `signed_versions` has the highest number first. `versions` adds to each its change and its signer's vector."""
+    `settings` lists them, the highest first. `versions` adds to each its change and its signer's vector."""
 
     name: str
-    signed_versions: Sequence[Setting]
+    settings: Sequence[Setting]
     removals: Collection[AdminChange]
     clock: SettingsClock
     assumed_verdicts: dict[ChangeId, bool] | None = None
     """In a preview, these replace the signed `future_verdicts`."""
 
-    def with_verdicts(self, verdicts: dict[ChangeId, bool]) -> MergedState:
-        """Preview the state after admins have signed these `future_verdicts`, ignoring this host's clock."""
+    def with_verdicts(self, in_future: dict[ChangeId, bool]) -> MergedState:
+        """Preview the state after admins have signed `in_future` as their verdicts, ignoring this host's clock."""
         clock = replace(self.clock, in_future=frozenset())
-        return MergedState(self.name, self.signed_versions, self.removals, clock, assumed_verdicts=verdicts)
+        return MergedState(self.name, self.settings, self.removals, clock, assumed_verdicts=in_future)
 
     def without_trials(self) -> MergedState:
         """Preview the state after all current trials have timed out."""
         trials = {(self.name, id_) for id_, each in self.changes.items() if each.is_trial}
         clock = replace(self.clock, expired_trials=frozenset(trials))
-        return MergedState(self.name, self.signed_versions, self.removals, clock)
+        return MergedState(self.name, self.settings, self.removals, clock)
 
     @cached_property
     def versions(self) -> list[Version]:
-        return read_versions(self.signed_versions, self.removals)
+        return read_versions(self.settings, self.removals)
 
     @property
     def highest_number(self) -> int:
-        return self.signed_versions[0].version if self.signed_versions else 0
+        return self.settings[0].version if self.settings else 0
 
     @cached_property
     def changes(self) -> dict[ChangeId, ChangeVersion]:
@@ -146,7 +146,7 @@ class MergedState(Struct, frozen=True, eq=False, dict=True):
         """The version in force. Its value is empty if admins have unset the setting."""
         if self.winner is not None:
             return self.winner.setting
-        return next((each for each in self.signed_versions if not each.value), None)
+        return next((each for each in self.settings if not each.value), None)
 
     @property
     def lost(self) -> list[ChangeVersion]:
@@ -161,7 +161,7 @@ class MergedState(Struct, frozen=True, eq=False, dict=True):
     def last_conflicting_number(self) -> int:
         """The highest version number that was signed concurrently with the current or an earlier winner. Up to it, one
         number may denote different values for different admins."""
-        contexts = (each.causal_context for each in self.signed_versions if each.causal_context is not None)
+        contexts = (each.causal_context for each in self.settings if each.causal_context is not None)
         recorded_earlier = [each.last_conflicting_number for each in contexts]
         conflicting = [each.number for each in self.versions if each.is_void or self._is_concurrent_with_winner(each)]
         return max(recorded_earlier + conflicting, default=0)
