@@ -65,8 +65,14 @@ class AddressBook:
         """Whether an address is in a directly connected subnet. The owner of the address book sets this."""
 
     def members_changed(self, message: m.MembersChanged) -> None:
+        dialled = [curve for mesh, curve in self._dialled if mesh == message.mesh]
+        before = self.members_by_curve(message.mesh, dialled)
         self._members[message.mesh] = message.with_hidden  # Includes the ephemeral members that are offline.
         self._reflectors.pop(message.mesh, None)
+        for curve, member in self.members_by_curve(message.mesh, before).items():
+            # A token or a stored contact is older than the record that has withdrawn one of its endpoints.
+            withdrawn, key = set(before[curve].record.gossip) - set(member.record.gossip), (message.mesh, curve)
+            self._dialled[key] = tuple(each for each in self._dialled[key] if each not in withdrawn)
 
     def mesh_stopped(self, mesh: str) -> None:
         self._members.pop(mesh, None)

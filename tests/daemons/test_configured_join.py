@@ -99,7 +99,8 @@ def test_a_node_that_has_left_or_was_evicted_stays_out_until_a_command_joins_it(
     node.call("new-mesh", name="other")
     file.write_text(invite(admin))
     restart(node)
-    wait_for_value("it stays out", lambda: (meshes(node), node.problems()), (["other"], ["stays-out"]), 10)
+    # `evicted` is shown too if the mesh was still being removed when the other one was created.
+    wait_for_value("it stays out", lambda: (meshes(node), "stays-out" in node.problems()), (["other"], True), 10)
     node.call("join-mesh", token=file.read_text())
     wait_for_value("it is back", node.problems, [], 10)
     assert not list((node.host.folder / "state").glob("stays-out.*"))

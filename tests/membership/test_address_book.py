@@ -14,6 +14,7 @@ from smeg.documents.addresses import MESH_ID
 from smeg.documents.certificates import Role
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import x25519_public
+from smeg.documents.records import OwnRecord
 from smeg.errors import RemoteError
 from smeg.membership.address_book import RESPONSE_CHANNELS, AddressBook
 from smeg.messages import Channel
@@ -169,3 +170,12 @@ def test_a_daemon_without_members_hears_challenges_only_from_the_reflectors_that
     made.add_reflector(m.SendToKeyHolders(HOME.id, curve(FOUNDER), ENDPOINTS, b"call"))
     assert {each for each in Channel if passes(made, curve(FOUNDER), HOME.id, each)} == {Channel.JOIN, Channel.TWINS}
     assert not passes(made, STRANGER, HOME.id, Channel.TWINS)
+
+
+def test_an_endpoint_from_a_token_is_dialled_until_the_member_withdraws_it() -> None:
+    made, store = board(), store_with(FOUNDER, CLIENT)
+    (published,), moved = store.members[FOUNDER.key].record.gossip, Endpoint("192.0.2.1", 443)
+    made.record_dial(m.Dial(HOME.id, curve(FOUNDER), (published, *ENDPOINTS)))
+    store.take([FOUNDER.record(2, OwnRecord("founder", (moved,), ())).raw])
+    made.members_changed(m.MembersChanged(HOME.id, store.members))
+    assert made.target_of_member(HOME.id, FOUNDER.key).endpoints == (moved, *ENDPOINTS)
