@@ -244,7 +244,7 @@ def test_a_renewed_device_whose_file_cannot_be_printed_stays_and_its_user_is_tol
     with open("/dev/full", "w") as full:
         command = [PROGRAMS / "smeg-cli", "--socket", one.socket, "device", "renew", "phone"]
         done = subprocess.run(command, stdout=full, stderr=subprocess.PIPE, text=True, timeout=GENEROUS, check=False)
-    assert "the old key of phone has ended" in done.stderr
+    assert "the old key of phone is revoked" in done.stderr
     one.does("device", "renew", "phone")
 
 
@@ -308,5 +308,6 @@ def test_a_client_names_a_peer_on_which_devices_can_be_added(pair: Pair, tmp_pat
         laptop.start()
         laptop.ask("join-mesh", token=pair[0].invite("home"))
         wait_for("it knows all", lambda: len(laptop.members("home")) == 3, 20)
-        assert laptop.refuses("device", "add", "phone").hint == "run `smeg-cli device add home phone` on one"
+        hints = [f"run `smeg-cli device add home phone` on {peer.name}" for peer in pair]
+        assert laptop.refuses("device", "add", "phone").hint in hints
         laptop.does("leave-mesh", "home")

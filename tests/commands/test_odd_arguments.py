@@ -82,6 +82,7 @@ def test_no_odd_argument_of_any_command_makes_an_actor_fail(tmp_path: Path) -> N
 
         with connected(one) as send:
             vary("join-mesh", {"token": one.invite("home")})
+            vary("accept-loss", {"mesh": "home"})
             for name, arguments in requests(one, two):
                 vary(name, {"mesh": "home", **arguments})
                 assert failures == [], one.log()[-3000:]
