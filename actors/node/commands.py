@@ -1,4 +1,4 @@
-"""Dispatches the commands that change something: the Node actor executes them, or forwards them to another actor."""
+"""Dispatches the commands that the Control actor cannot answer itself: the Node actor executes or forwards them."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ class CommandContext(Struct, frozen=True):
     configured_join: ConfiguredJoin
     """Joins a mesh automatically, with the token in `tokenFile` or `SMEG_TOKEN`."""
     devices: DeviceSupport
-    defer: Callable[[m.Request], None]
+    defer: Callable[[m.Request], None]  # Queues a request, to be dispatched again later.
 
     def to_mesh(self, kind: ActorKind = ActorKind.MESH, **extra_arguments: object) -> list[Message]:
         """Forward the request to an actor of its mesh. Raises `LocalError`."""
@@ -65,7 +65,7 @@ Handler = Callable[[CommandContext, A], list[Message]]
 HANDLERS: dict[Command[Any, Any], Handler[Any]] = {}
 
 
-def handles(command: Command[A, Any]) -> Callable[[Handler[A]], Handler[A]]:
+def handles(command: Command[A, Any]) -> Callable[[Handler[A]], Handler[Any]]:
     """Register a handler. It gets validated arguments, and returns the messages to send or raises `LocalError`."""
 
     def register(handler: Handler[A]) -> Handler[A]:
@@ -104,9 +104,9 @@ def _join_mesh(context: CommandContext, arguments: JoinMeshRequest) -> list[Mess
     token = read_token(arguments["token"], arguments.get("given_at", ""))
     entry = context.meshes.get(token.mesh)
     if entry is not None and (entry.is_ending or entry.is_configured_join):
-        context.defer(context.request)
+        context.defer(context.request)  # Until the mesh has stopped, or the automatic join has ended.
     elif entry is not None and entry.progress is MeshProgress.STARTED:
-        return context.to_mesh(mesh=token.mesh)
+        return context.to_mesh(mesh=token.mesh)  # Already joined, so the running Mesh actor decides on the token.
     else:
         context.meshes.join(token, context.request.request_id)
     return []
@@ -129,7 +129,8 @@ def _apply_rules(context: CommandContext, arguments: ApplyRulesRequest) -> list[
 
 
 @handles(DEVICE_HOST)
-def _device_host(context: CommandContext, arguments: InMesh) -> list[Message]:
+def _describe_host_for_device(context: CommandContext, arguments: InMesh) -> list[Message]:
+    """Reply with this host's addresses and DNS setup, for the WireGuard file of a device (such as a phone)."""
     mesh = context.meshes.find_running(arguments["mesh"]).stored
     host = read_peer_host(context.factory.config, mesh, context.devices.services(mesh).forwards_ipv6)
     return [m.Reply(context.request.request_id, host)]
@@ -143,13 +144,13 @@ def _add_device(context: CommandContext, arguments: AddDeviceRequest) -> list[Me
     return context.to_mesh()
 
 
+@handles(names.ADD_NAME)
+@handles(names.FORWARD_DOMAIN)
+@handles(names.REMOVE_NAME)
 def _change_dns_records(context: CommandContext, arguments: InMesh) -> list[Message]:
     config = context.factory.config
     zones = tuple(mesh_zones(config, context.meshes.names()))
     return replace(context, request=replace(context.request, dns_zone=config.dns_zone, mesh_zones=zones)).to_mesh()
-
-
-HANDLERS.update(dict.fromkeys((names.ADD_NAME, names.FORWARD_DOMAIN, names.REMOVE_NAME), _change_dns_records))
 
 
 @handles(names.ACCEPT_DOMAIN)
@@ -180,7 +181,7 @@ def _note_backup(context: CommandContext, arguments: BackupWrittenRequest) -> li
     return context.to_store(m.NoteBackup(context.request.request_id, known))
 
 
-@handles(ROOT_EXPORTED)
-def _note_export(context: CommandContext, arguments: InMesh) -> list[Message]:
+@handles(ROOT_EXPORTED)  # The root key is the trust anchor of a mesh's certificates.
+def _note_root_key_export(context: CommandContext, arguments: InMesh) -> list[Message]:
     mesh = context.meshes.find_running(arguments["mesh"]).stored.id
     return context.to_store(m.NoteExport(context.request.request_id, mesh))

@@ -19,6 +19,7 @@ from smeg.documents.addresses import host_prefix, overlay_address
 from smeg.errors import Problem
 from smeg.host.forwarding import forwards
 from smeg.host.layout import Layout
+from smeg.host.nft_text import collapsed, only_ipv
 from smeg.model.addressing.ipv4 import exported_device_network, last_quarter, unmapped
 from smeg.model.devices.device_list import Device
 from smeg.model.devices.numbers import address_in_file
@@ -111,3 +112,21 @@ def _why_blocked(layout: Layout, mesh: MeshOnHost) -> tuple[str, str] | None:
 def device_dns_problem(table_error: str) -> Problem:
     message = f"this peer cannot answer the DNS queries of devices, because nftables rejected a table: {table_error}"
     return DEVICE_DNS_UNUSABLE.problem(message, nft_remedy(table_error))
+
+
+def skip_device_nat(mesh: MeshOnHost) -> str:
+    """Skip masquerading for devices: an exit node in the same mesh knows them, and applies the access rules."""
+    rule = f'saddr @exit_devices iifname "{mesh.interface}" oifname "{mesh.interface}" accept'
+    return f"{only_ipv(6)} {rule}" if mesh.has_legacy_exit else rule  # An old exit node lacks their IPv4 routes.
+
+
+def masquerade_devices(mesh: MeshOnHost) -> Iterator[str]:
+    """Masquerade devices only towards nodes of release 1.2, but those from `export --static` always."""
+    within_mesh = f'iifname "{mesh.interface}" oifname "{mesh.interface}"'
+    routed_devices = ", ".join(map(str, collapsed(mesh.routed_devices, 4)))
+    needs_nat = ", ".join(map(str, collapsed(mesh.device_nat_destinations, 4)))
+    if routed_devices and needs_nat:
+        yield f"ip saddr {{ {routed_devices} }} ip daddr {{ {needs_nat} }} {within_mesh} masquerade"
+    if routed_devices:
+        yield f"ip saddr {{ {routed_devices} }} {within_mesh} accept"
+    yield f"ip saddr {mesh.device_network} {within_mesh} masquerade"

@@ -13,7 +13,7 @@ from itertools import product
 from msgspec import Struct
 
 from smeg.errors import Problem
-from smeg.host.nft_text import MESHES, Chains, only_ipv
+from smeg.host.nft_text import MESHES, REPLY, REQUEST, Chains, only_ipv
 from smeg.host.own_pings import ECHO_ID
 from smeg.problems.host import FORWARDING_DROPPED, INBOUND_DROPPED, OWN_TRAFFIC_DROPPED
 from smeg.problems.kind import DEFAULT_REMEDY, ProblemKind
@@ -47,15 +47,14 @@ class _Flow(Struct, frozen=True):
         return f"{self.name}{family}_{point}"
 
 
-_REQUEST, _REPLY = "ct direction original", "ct direction reply"
 _FORWARDED = "that this host forwards for members"
 _FLOWS = (
-    _Flow("requests", "forward", f"iifname {MESHES} {_REQUEST}", FORWARDING_DROPPED, f"requests {_FORWARDED}"),
-    _Flow("answers", "forward", f"oifname {MESHES} {_REPLY}", FORWARDING_DROPPED, f"answers {_FORWARDED}"),
-    _Flow("requests_out", "output", _REQUEST, OWN_TRAFFIC_DROPPED, "requests of this host into the meshes"),
-    _Flow("answers_in", "input", _REPLY, OWN_TRAFFIC_DROPPED, "answers from the meshes to this host"),
-    _Flow("answers_out", "output", _REPLY, OWN_TRAFFIC_DROPPED, "answers of this host to members"),
-    _Flow("requests_in", "input", _REQUEST, INBOUND_DROPPED, "requests of members to this host"),
+    _Flow("requests", "forward", f"iifname {MESHES} {REQUEST}", FORWARDING_DROPPED, f"requests {_FORWARDED}"),
+    _Flow("answers", "forward", f"oifname {MESHES} {REPLY}", FORWARDING_DROPPED, f"answers {_FORWARDED}"),
+    _Flow("requests_out", "output", REQUEST, OWN_TRAFFIC_DROPPED, "requests of this host into the meshes"),
+    _Flow("answers_in", "input", REPLY, OWN_TRAFFIC_DROPPED, "answers from the meshes to this host"),
+    _Flow("answers_out", "output", REPLY, OWN_TRAFFIC_DROPPED, "answers of this host to members"),
+    _Flow("requests_in", "input", REQUEST, INBOUND_DROPPED, "requests of members to this host"),
 )
 
 

@@ -91,7 +91,7 @@ class ForwardingPlan(Struct, frozen=True):
         return [name for name in not_ours if forwards(self._baseline, name, family)]
 
     def _enables_outer_links(self, family: int) -> bool:
-        """Whether smegmesh turns forwarding on outside the meshes, unless the global setting stays on anyway."""
+        """Whether smegmesh turns forwarding on for `outer_links`. It need not if the global setting is on for good."""
         if self._baseline.get(GLOBAL_FORWARDING[family]) == _ON:
             return False
         if family == 4:
@@ -111,7 +111,7 @@ class ForwardingPlan(Struct, frozen=True):
         meshes = self.layout.meshes
         between = any(mesh.forwards_between_members for mesh in meshes) and self._lacks_per_link_ipv6
         is_needed = bool(meshes) and (between or self._is_ipv6_router_by_config)
-        return is_needed and self.layout.settings.forwarding is Mode.HOST
+        return is_needed and self.layout.settings.forwarding is Mode.HOST  # The configuration permits it.
 
     def sysctls(self) -> Sysctls:
         wanted = dict([*self._rp_filter_sysctls(), *self._per_interface_sysctls(4), *self._ipv6_sysctls()])
@@ -122,7 +122,7 @@ class ForwardingPlan(Struct, frozen=True):
 
     def _ipv6_sysctls(self) -> Iterable[tuple[str, str]]:
         if self._baseline.get(GLOBAL_FORWARDING[6]) == _ON or self.layout.settings.forwarding is Mode.NONE:
-            return ()
+            return ()  # It is on already, or the configuration forbids enabling it.
         needs_global = self._keeps_global_ipv6_on or (self._enables_outer_links(6) and self._lacks_per_link_ipv6)
         return self._global_ipv6_sysctls() if needs_global else self._per_interface_sysctls(6)
 

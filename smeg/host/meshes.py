@@ -146,7 +146,7 @@ class HostMeshes:
         return tuple(replace(each, answers_dns=each.interface in self.dns.interfaces) for each in found)
 
     def tunnel_packets(self) -> TunnelPackets:
-        """Sample WireGuard packets to the exit nodes in use and to each mesh's first peers (possibly this node)."""
+        """Sample WireGuard packets to the exit nodes in use and the hash rings' first peers (possibly this node)."""
         records = []
         for mesh in self._meshes.values():
             keys = (*mesh.used_exits[:MAX_CHECKED_PEERS], *islice(mesh.members.rings.peers, MAX_CHECKED_PEERS))

@@ -38,12 +38,12 @@ from collections.abc import Iterator
 from itertools import permutations
 
 from smeg.host import dropped_packets, uplink_monitor
-from smeg.host.devices import may_use_other_mesh_exit
+from smeg.host.devices import masquerade_devices, may_use_other_mesh_exit, skip_device_nat
 from smeg.host.forwarding import ForwardingPlan
 from smeg.host.layout import Layout
 from smeg.host.loops import loop_chains
 from smeg.host.mapped_subnets import mapped_subnet_chains
-from smeg.host.nft_text import FAMILIES, MESHES, MIDSTREAM, NO_HOOK, Chains, DualStackTable, collapsed, only_ipv
+from smeg.host.nft_text import FAMILIES, MESHES, MIDSTREAM, NO_HOOK, REPLY, REQUEST, Chains, DualStackTable, only_ipv
 from smeg.model.host_setup.firewall_openings import CONTAINER_DNS, DNS_LISTENER_PORT
 from smeg.model.host_setup.host_plan import MeshOnHost
 from smeg.model.host_setup.kernel_routing import GOSSIP_DSCP, SINK_INTERFACE
@@ -69,8 +69,7 @@ _GO_DIRECT = f"meta mark set {_DIRECT} accept"
 _STAY_DIRECT = f"ct mark set {_DIRECT} {_GO_DIRECT}"
 _FROM_MESH, _TO_MESH = f"iifname {MESHES}", f"oifname {MESHES}"
 _FROM_OUTSIDE = f'iifname != {MESHES} iifname != "lo"'
-_REQUEST, _REPLY = "ct direction original", "ct direction reply"
-_REPLY_DIRECTLY = f"{_REPLY} ct mark {_DIRECT} {_GO_DIRECT}"
+_REPLY_DIRECTLY = f"{REPLY} ct mark {_DIRECT} {_GO_DIRECT}"
 _TCP_OR_UDP = "meta l4proto { tcp, udp }"
 _QUERY = f"{_TCP_OR_UDP} th dport 53"
 _FOR_CONTAINER_DNS = f"ip daddr {CONTAINER_DNS} {_QUERY}"
@@ -116,15 +115,15 @@ def _guard_addresses(layout: Layout) -> Chains:
         rules += (f'{FAMILIES[each.version]} daddr {each} iifname "{mesh.interface}" drop' for each in hidden)
     yield "guard", "filter hook prerouting priority raw", rules
     # Devices and the users of an exit can send packets to addresses that this host has in private networks.
-    drop = f"daddr @not_internet daddr != @own daddr != @offered {_FROM_MESH} {_REQUEST} fib daddr type local drop"
+    drop = f"daddr @not_internet daddr != @own daddr != @offered {_FROM_MESH} {REQUEST} fib daddr type local drop"
     rules = [f"{_QUERY} accept", drop] if layout.is_exit else [f"saddr @devices {drop}"]
     yield "private_addresses", "filter hook prerouting priority mangle - 1", rules
 
 
 def _remember_requests(layout: Layout) -> Chains:
     """Mark each connection with the way its request came, through a mesh or directly, so that replies follow it."""
-    through_mesh = f"saddr @shared {_FROM_MESH} {_REQUEST} ct mark set {_EXIT}"
-    directly = f"saddr @shared {_FROM_OUTSIDE} {_REQUEST} ct mark 0 ct mark set {_DIRECT}"
+    through_mesh = f"saddr @shared {_FROM_MESH} {REQUEST} ct mark set {_EXIT}"
+    directly = f"saddr @shared {_FROM_OUTSIDE} {REQUEST} ct mark 0 ct mark set {_DIRECT}"
     yield "requests", "filter hook prerouting priority mangle + 1", [through_mesh, directly]
     # On an ephemeral port, only a SYN counts as an incoming request. Otherwise the next packet of an open download, or
     # a datagram forged by a neighbour, would count, and the rest of that connection would bypass the exit node.
@@ -136,11 +135,11 @@ def _remember_requests(layout: Layout) -> Chains:
     # Packets to this host or from public addresses bypass the exit node. A strict `rp_filter` needs the mark, too.
     direct = ("fib daddr type local", "saddr != @private")
     rules = [
-        f"{_FROM_MESH} {_REQUEST} ct mark set {_EXIT}",
-        f"{_FROM_MESH} {_QUERY} {_REQUEST} fib daddr type local {_GO_DIRECT}",
+        f"{_FROM_MESH} {REQUEST} ct mark set {_EXIT}",
+        f"{_FROM_MESH} {_QUERY} {REQUEST} fib daddr type local {_GO_DIRECT}",
         f"{_FROM_MESH} accept",
         'iifname "lo" accept',
-        *(f"{_REQUEST} ct state new,established {start} {each} {_STAY_DIRECT}" for each in direct for start in starts),
+        *(f"{REQUEST} ct state new,established {start} {each} {_STAY_DIRECT}" for each in direct for start in starts),
         *(f"{each} {_GO_DIRECT}" for each in direct),
     ]
     yield "exit_requests", "filter hook prerouting priority mangle", rules
@@ -201,23 +200,23 @@ def _mark_arriving(layout: Layout) -> Chains:
     """Mark arriving packets. An unmarked one uses the exit node, if any, and never a route to a shared IPv4 subnet."""
     rules = [
         f"daddr @shared {_REPLY_DIRECTLY}",  # A reply leaves the way its request came.
-        f"daddr @shared {_REPLY} ct mark {_EXIT} meta mark set {_SHARED}",
-        f"daddr @shared daddr != @local {_REQUEST} meta mark set {_SHARED}",  # A local network wins over a shared one.
+        f"daddr @shared {REPLY} ct mark {_EXIT} meta mark set {_SHARED}",
+        f"daddr @shared daddr != @local {REQUEST} meta mark set {_SHARED}",  # A local network wins over a shared one.
     ]
     yield "arriving", "filter hook prerouting priority dstnat + 30", rules
     rules = [
         _REPLY_DIRECTLY,
-        f"daddr @offered {_FROM_MESH} {_REQUEST} {_GO_DIRECT}",  # Members reach this host's subnets without its exit.
+        f"daddr @offered {_FROM_MESH} {REQUEST} {_GO_DIRECT}",  # Members reach this host's subnets without its exit.
         f"daddr @direct_dns {_FROM_OUTSIDE} {_QUERY} {_GO_DIRECT}",
-        f"daddr @public_links {_FROM_MESH} {_REPLY} {_GO_DIRECT}",  # Replies return to a LAN with public addresses.
-        f"{only_ipv(4)} daddr @near {_FROM_OUTSIDE} {_REPLY} {_GO_DIRECT}",
+        f"daddr @public_links {_FROM_MESH} {REPLY} {_GO_DIRECT}",  # Replies return to a LAN with public addresses.
+        f"{only_ipv(4)} daddr @near {_FROM_OUTSIDE} {REPLY} {_GO_DIRECT}",
     ]
     yield "exit_arriving", "filter hook prerouting priority dstnat + 20", rules
 
 
 def _mark_own(layout: Layout) -> Chains:
     """Mark the packets of local processes. All use the exit node, except replies, local traffic and the underlay's."""
-    reply_through_mesh = f"daddr @shared {_REPLY} ct mark {_EXIT} meta mark 0 meta mark set {_SHARED}"
+    reply_through_mesh = f"daddr @shared {REPLY} ct mark {_EXIT} meta mark 0 meta mark set {_SHARED}"
     yield "own", "route hook output priority mangle + 1", [f"daddr @shared {_REPLY_DIRECTLY}", reply_through_mesh]
     gossip = f"dscp {GOSSIP_DSCP} meta skuid {layout.facts.user}"
     rules = [
@@ -239,22 +238,22 @@ def _mark_own(layout: Layout) -> Chains:
     ]
     yield "exit_own", "route hook output priority mangle", rules
     # Replies on connections that predate this table, such as ssh sessions. `MIDSTREAM` is TCP without SYN or RST.
-    yield "exit_serving", NO_HOOK, [f"{_REPLY} {_STAY_DIRECT}", f"ct state new {MIDSTREAM} {_STAY_DIRECT}"]
+    yield "exit_serving", NO_HOOK, [f"{REPLY} {_STAY_DIRECT}", f"ct state new {MIDSTREAM} {_STAY_DIRECT}"]
 
 
 def _filter_for_exit(layout: Layout) -> Chains:
     """Mark the forwarded packets that were routed towards the exit node, and reject those that cannot use it."""
     rules = [
-        f"{_FROM_MESH} oifname != {MESHES} {_REPLY} {_GO_DIRECT}",  # Lets the packet pass the kill switch.
+        f"{_FROM_MESH} oifname != {MESHES} {REPLY} {_GO_DIRECT}",  # Lets the packet pass the kill switch.
         f"{_FROM_MESH} oifname != {MESHES} ct status dnat {_GO_DIRECT}",
-        f"saddr @exit_devices daddr != @near daddr != @meshes daddr != @shared {_TO_MESH} {_REQUEST} {_USE_EXIT}",
+        f"saddr @exit_devices daddr != @near daddr != @meshes daddr != @shared {_TO_MESH} {REQUEST} {_USE_EXIT}",
         f"daddr @exit_devices {_CLAMP_MSS}",  # Their TCP segments have to fit into the tunnel.
         "" if layout.advertises_default else f"{_FROM_MESH} accept",  # Unless this host advertises `::/0` itself.
         f"oifname != {MESHES} accept",
         "daddr @meshes accept",
         "daddr @shared accept",
-        f"daddr != @near {_REQUEST} {_USE_EXIT}",
-        f"{_QUERY} {_REQUEST} {_USE_EXIT}" if layout.sends_dns_to_exit else "",
+        f"daddr != @near {REQUEST} {_USE_EXIT}",
+        f"{_QUERY} {REQUEST} {_USE_EXIT}" if layout.sends_dns_to_exit else "",
     ]
     yield "exit_forwarded", "filter hook forward priority mangle", rules
     # Only step 8 knows a packet's final route, but nftables cannot reject there, so it marks the connection as stale.
@@ -272,20 +271,20 @@ def _filter_for_exit(layout: Layout) -> Chains:
 def _filter(layout: Layout) -> Chains:
     """Forward only what this host offers, and let only redirected queries reach the daemon's DNS port."""
     if layout.is_exit or layout.devices:
-        asked_directly = f"{_FROM_MESH} {_TCP_OR_UDP} th dport {DNS_LISTENER_PORT} {_REQUEST} ct status & dnat == 0"
+        asked_directly = f"{_FROM_MESH} {_TCP_OR_UDP} th dport {DNS_LISTENER_PORT} {REQUEST} ct status & dnat == 0"
         yield "to_daemon", "filter hook input priority filter - 10", [f"{asked_directly} reject"]
     forwarded = [
         *_reject_unroutable(layout),
         f"{_FROM_MESH} oifname != {MESHES} goto out_of_meshes",
         f"{_FROM_MESH} accept",
         f"{_TO_MESH} goto into_meshes",
-        f"iifname @opened {_REPLY} accept",
+        f"iifname @opened {REPLY} accept",
         "iifname @opened ct status dnat accept",
         'iifname @opened drop comment "this host is no router between its own networks"',
     ]
     yield "passing", "filter hook forward priority filter - 10", forwarded
     out_of_meshes = [
-        f"{_REPLY} accept",
+        f"{REPLY} accept",
         'ct status dnat accept comment "ranges, and published ports"',  # A range is a mapped subnet.
         *(rule for mesh in layout.meshes for rule in _reject_forbidden(mesh, layout)),
         "daddr @offered accept",
@@ -297,21 +296,21 @@ def _filter(layout: Layout) -> Chains:
     yield "out_of_meshes", NO_HOOK, out_of_meshes
     into_meshes = [
         _CLAMP_MSS,
-        f"{_REPLY} accept",
+        f"{REPLY} accept",
         "saddr @invited accept",
         f"saddr @offered meta mark {_EXIT} accept",  # Even a one-way subnet may use the exit node.
-        f'saddr @offered {_REQUEST} reject comment "shared one way"',
+        f'saddr @offered {REQUEST} reject comment "shared one way"',
         "iifname @opened saddr != @offered drop",  # Other neighbours may not use this host as a way into the mesh.
     ]
     if layout.is_exit:
         # The users of an exit node accept packets with any source address from it.
-        into_meshes += ["ct status dnat accept", f"meta mark {_EXIT} accept", f"iifname != @inside {_REQUEST} drop"]
+        into_meshes += ["ct status dnat accept", f"meta mark {_EXIT} accept", f"iifname != @inside {REQUEST} drop"]
     yield "into_meshes", NO_HOOK, into_meshes
 
 
 def _reject_unroutable(layout: Layout) -> Iterator[str]:
     """Reject unroutable private traffic of devices. They send all of `fd00::/8` here, for meshes bridged later."""
-    private = f"saddr @devices daddr @not_internet {_REQUEST} ct status & dnat == 0"
+    private = f"saddr @devices daddr @not_internet {REQUEST} ct status & dnat == 0"
     yield f"{private} daddr != @meshes daddr != @shared daddr != @offered {_FROM_MESH} reject"
     for mesh, other in permutations(layout.meshes, 2):
         crossing = f'iifname "{mesh.interface}" oifname "{other.interface}"'
@@ -337,7 +336,7 @@ def _translate_sources(layout: Layout) -> Chains:
     rules = [
         f"{_TO_MESH} meta mark != {_DIRECT} ct mark set {_EXIT}",
         # A device's packets may reach an exit node through the peer it fails over to. They are expected from there.
-        *(() if layout.is_exit else map(_skip_device_nat, layout.meshes)),
+        *(() if layout.is_exit else map(skip_device_nat, layout.meshes)),
         f"{_TO_MESH} meta mark {_EXIT} masquerade",
     ]
     yield "exit_sources", "nat hook postrouting priority srcnat - 10", rules
@@ -348,7 +347,7 @@ def _translate_sources(layout: Layout) -> Chains:
     )
     rules = [
         *as_mapped,
-        *(rule for mesh in layout.meshes if mesh.device_network is not None for rule in _masquerade_devices(mesh)),
+        *(rule for mesh in layout.meshes if mesh.device_network is not None for rule in masquerade_devices(mesh)),
         f"iifname @inside saddr != @invited {_TO_MESH} masquerade",
         f"daddr @translated {_FROM_MESH} oifname != {MESHES} masquerade",
         # This host connects to its own mapped subnet.
@@ -356,24 +355,6 @@ def _translate_sources(layout: Layout) -> Chains:
         f"daddr != @near {_FROM_MESH} oifname != {MESHES} masquerade" if layout.is_exit else "",
     ]
     yield "sources", "nat hook postrouting priority srcnat - 5", rules
-
-
-def _skip_device_nat(mesh: MeshOnHost) -> str:
-    """Skip masquerading for devices: an exit node in the same mesh knows them, and applies the access rules."""
-    rule = f'saddr @exit_devices iifname "{mesh.interface}" oifname "{mesh.interface}" accept'
-    return f"{only_ipv(6)} {rule}" if mesh.has_legacy_exit else rule  # An old exit node lacks their IPv4 routes.
-
-
-def _masquerade_devices(mesh: MeshOnHost) -> Iterator[str]:
-    """Masquerade devices only towards nodes of release 1.2, but those from `export --static` always."""
-    within_mesh = f'iifname "{mesh.interface}" oifname "{mesh.interface}"'
-    routed_devices = ", ".join(map(str, collapsed(mesh.routed_devices, 4)))
-    needs_nat = ", ".join(map(str, collapsed(mesh.device_nat_destinations, 4)))
-    if routed_devices and needs_nat:
-        yield f"ip saddr {{ {routed_devices} }} ip daddr {{ {needs_nat} }} {within_mesh} masquerade"
-    if routed_devices:
-        yield f"ip saddr {{ {routed_devices} }} {within_mesh} accept"
-    yield f"ip saddr {mesh.device_network} {within_mesh} masquerade"
 
 
 def _kill_switch(layout: Layout) -> Chains:

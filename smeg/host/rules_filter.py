@@ -19,7 +19,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from math import ceil
 
-from smeg.host.nft_text import FAMILIES, MESHES, MIDSTREAM, base_chain, chain, collapsed
+from smeg.host.nft_text import FAMILIES, MESHES, MIDSTREAM, REPLY, REQUEST, base_chain, chain, collapsed
 from smeg.host.own_pings import ECHO_ID, SELF_TEST_PREFIX
 from smeg.model.host_setup.host_plan import Filter
 from smeg.model.tunnels.interface import DIRECT_MARK, EXIT_MARK
@@ -33,7 +33,6 @@ TARGETS_CHAIN = "towards"
 FORWARD_CHAIN = "passing"
 _TREE_FAN_OUT = 6
 _NO_SENDERS = Senders()
-_REQUEST, _REPLY = "ct direction original", "ct direction reply"
 _UNTRACKED = "meta l4proto tcp ct state untracked accept"
 """Accepts the retransmissions that `_recover_direction` exempts from conntrack."""
 _PROBES = (
@@ -57,7 +56,7 @@ def open_filter(interface: str, former_interface: str = "") -> Filter:
 def closed_filter(interfaces: Iterable[str]) -> Filter:
     """Denies all incoming connections, until the rules are known."""
     ifnames = _names(interfaces)
-    rules = [f"iifname {ifnames} {_REQUEST} drop"]
+    rules = [f"iifname {ifnames} {REQUEST} drop"]
     chains = _filter_chain("arriving", "input", rules) + _filter_chain(FORWARD_CHAIN, "forward", rules)
     return Filter(_recover_direction(ifnames) + chains)
 
@@ -120,7 +119,7 @@ def rules_filter(
     to_this_mesh = [f"ct original {family} daddr {networks}" for family, networks in _sets(mesh_networks)]
     # NAT gives LAN hosts outside the shared subnets this host's address, so its limits apply to them.
     not_from_subnets = "".join(f"ip saddr != {each} " for family, each in _sets(subnets) if family == "ip")
-    from_lans = [f"iifname != {MESHES} {_REQUEST} {not_from_subnets}{each}" for each in _own_egress_rules(senders)]
+    from_lans = [f"iifname != {MESHES} {REQUEST} {not_from_subnets}{each}" for each in _own_egress_rules(senders)]
     forward_rules = [*_forward_rules(ifnames, to_this_mesh, senders, internet), *from_lans]
     text = [
         "  set ending { typeof ct id; size 65535; flags dynamic, timeout; timeout 1m; }\n",
@@ -154,10 +153,10 @@ def _own_egress_rules(senders: Senders) -> list[str]:
 def _input_rules(
     ifnames: str, to_this_mesh: Iterable[str], targets: Iterable[Target], subnets: Collection[Network], own_chain: str
 ) -> Iterator[str]:
-    yield f"iifname {ifnames} {_REPLY} accept"  # Replies to this host's own connections.
+    yield f"iifname {ifnames} {REPLY} accept"  # Replies to this host's own connections.
     yield f"iifname {ifnames} goto this_host"
-    yield from (f"iifname {MESHES} {_REQUEST} {each} goto this_host" for each in to_this_mesh)
-    from_outside = f'iifname != {MESHES} iifname != "lo" {_REQUEST}'
+    yield from (f"iifname {MESHES} {REQUEST} {each} goto this_host" for each in to_this_mesh)
+    from_outside = f'iifname != {MESHES} iifname != "lo" {REQUEST}'
     for family, addresses in _sets([network for target in targets if target.is_self for network in target.networks]):
         if sources := dict(_sets(subnets)).get(family):  # From a shared subnet to this host's mesh address.
             yield f"{family} daddr {addresses} {family} saddr {sources} {from_outside} goto {own_chain}"
@@ -165,19 +164,19 @@ def _input_rules(
 
 def _forward_rules(ifnames: str, to_this_mesh: Iterable[str], senders: Senders, internet: str) -> Iterator[str]:
     """First exempts unrelated traffic, then checks local destinations, then the internet and devices."""
-    yield from (f"iifname {MESHES} oifname != {MESHES} {_REQUEST} {each} jump {TARGETS_CHAIN}" for each in to_this_mesh)
+    yield from (f"iifname {MESHES} oifname != {MESHES} {REQUEST} {each} jump {TARGETS_CHAIN}" for each in to_this_mesh)
     yield f"iifname != {ifnames} oifname != {ifnames} accept"  # Unrelated to this mesh.
     yield f"iifname != {MESHES} {_UNTRACKED}"
     # A query from this host's LAN uses its exit node, even if it was for a server in a subnet that it shares.
-    yield f"iifname != {MESHES} {_REQUEST} meta mark {EXIT_MARK:#x} accept"
-    yield f"oifname != {MESHES} {_REPLY} meta l4proto {{ tcp, udp }} ct original proto-dst 53 accept"  # Its reply.
+    yield f"iifname != {MESHES} {REQUEST} meta mark {EXIT_MARK:#x} accept"
+    yield f"oifname != {MESHES} {REPLY} meta l4proto {{ tcp, udp }} ct original proto-dst 53 accept"  # Its reply.
     yield f"jump {TARGETS_CHAIN}"
-    yield f"iifname {ifnames} {_REQUEST} oifname != {MESHES} goto {internet}"  # This host is the exit node.
+    yield f"iifname {ifnames} {REQUEST} oifname != {MESHES} goto {internet}"  # This host is the exit node.
     # This host forwards the traffic of a device, or of its own users, to another exit node.
-    yield f"iifname {ifnames} {_REQUEST} meta mark {EXIT_MARK:#x} goto {internet}"
+    yield f"iifname {ifnames} {REQUEST} meta mark {EXIT_MARK:#x} goto {internet}"
     for at, device in enumerate(senders.devices):
-        yield from (f"iifname {ifnames} {_REQUEST} ip saddr {each} goto phone{at}" for each in device.networks)
-    yield f"oifname {ifnames} {_REPLY} iifname != {MESHES} goto {internet}"  # Replies to this exit node's users.
+        yield from (f"iifname {ifnames} {REQUEST} ip saddr {each} goto phone{at}" for each in device.networks)
+    yield f"oifname {ifnames} {REPLY} iifname != {MESHES} goto {internet}"  # Replies to this exit node's users.
 
 
 def _output_rules(ifnames: str, to_this_mesh: Iterable[str], senders: Senders) -> list[str]:
@@ -186,10 +185,10 @@ def _output_rules(ifnames: str, to_this_mesh: Iterable[str], senders: Senders) -
         # With an exit node in use, a reply to the outside still has the output interface of its first route lookup.
         f"meta mark {DIRECT_MARK:#x} accept",
         _UNTRACKED,
-        *(f"oifname != {ifnames} {_REPLY} {each} goto this_host" for each in to_this_mesh),
+        *(f"oifname != {ifnames} {REPLY} {each} goto this_host" for each in to_this_mesh),
         f"oifname != {ifnames} accept",
-        *(f"{_REQUEST} ct state != related {each}" for each in _own_egress_rules(senders)),
-        f"{_REQUEST} accept",
+        *(f"{REQUEST} ct state != related {each}" for each in _own_egress_rules(senders)),
+        f"{REQUEST} accept",
         "goto this_host",
     ]
 
@@ -202,7 +201,7 @@ def _dispatch(ifnames: str, targets: Sequence[Target]) -> list[str]:
         rules = to_subnets if target.is_subnet else to_others
         rules += (f"ct original {FAMILIES[each.version]} daddr {each} goto to{at}" for each in target.networks)
     # A shared subnet may cover members and remote subnets. A connection into the mesh is not for that subnet.
-    into_mesh = [f"oifname {ifnames} {_REQUEST} return", f"iifname {ifnames} {_REPLY} return"]
+    into_mesh = [f"oifname {ifnames} {REQUEST} return", f"iifname {ifnames} {REPLY} return"]
     return [*to_others, *into_mesh, *to_subnets] if to_subnets else to_others
 
 

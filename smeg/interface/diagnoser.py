@@ -2,7 +2,7 @@
 
 Such a tunnel is *silent*. A member is *troubled* if its direct path fails, and *stuck* if no other path works either.
 This node is the initiator of its own tests, and the responder in those of other members. All steps run during polls,
-because they need fresh WireGuard counters. The Paths actor carries the messages.
+because they need fresh WireGuard counters. The Paths actor carries the messages. `rings` are the peers' hash rings.
 """
 
 from __future__ import annotations

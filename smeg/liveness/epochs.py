@@ -36,14 +36,14 @@ RECONNECTING_NODES = 8
 """Nodes that try to reach each offline peer, on average. Otherwise thousands would dial a host that is switched off."""
 TO_CLIENTS_AFTER = 0.8
 """The fraction of the answer window after which clients get the answers, if the next epoch would be too late."""
-FETCH_AFTER = 0.4
+REQUEST_AFTER = 0.4
 """The fraction of the answer window after which missing answers are requested."""
-FETCH_EVERY = 0.3
+REQUEST_EVERY = 0.3
 """The fraction of the answer window between two requests."""
 
 
 class Epochs:
-    """`has_heartbeats` is false if the configuration turns heartbeats off, so only the roll call detects failures."""
+    """One node's part in the roll call, steps 1 to 6 above. `receive` takes messages, and `act` runs timers."""
 
     def __init__(
         self,
@@ -64,7 +64,7 @@ class Epochs:
         self._recipients = recipients
         self._probes = probes
         self._pruner = pruner
-        self._has_heartbeats = has_heartbeats
+        self._has_heartbeats = has_heartbeats  # If they are configured off, only the roll call detects failures.
         self._random = random
         self._unforwarded_epochs: set[int] = set()
         self._forward_at: float | None = None  # When the batch of `_unforwarded_epochs` goes to the partners.
@@ -109,7 +109,7 @@ class Epochs:
         return out
 
     def _forwards(self, source: NodeKey) -> bool:
-        """Whether this node forwards the epochs and answers that come from this member."""
+        """Peers forward all epochs and answers. A client leaves that to its own peers, except during a challenge."""
         return self._recipients.is_peer or not self._recipients.is_attached(source) or self._leadership.is_challenged
 
     def _note_new_answers(self, new_answers: list[tuple[int, int]], source: NodeKey, now: float) -> None:
@@ -119,10 +119,10 @@ class Epochs:
             self._revive(epoch, bits)
 
     def enter_if_new(self, epoch: int, source: NodeKey, now: float) -> list[Message]:
-        """Enter the epoch that the member `source` is in, if it is new and the rate limit allows."""
-        return self.enter(epoch, source, now) if self._roll_call.try_admit(epoch, now) else []
+        return self.enter(epoch, source, now) if self._roll_call.try_admit(epoch, now) else []  # Also a rate limit.
 
     def enter(self, epoch: int, source: NodeKey, now: float) -> list[Message]:
+        """Answer a new epoch that came from the member `source`, flood it (step 1), and set its timers."""
         recipients, interval = self._recipients, self._roll_call.interval
         self._leadership.epoch_began(epoch, now)
         self._roll_call.enter(epoch, now, self._vouched_for(now))
@@ -134,7 +134,7 @@ class Epochs:
         until_next_epoch = self._leadership.epoch_interval(now + 2 * interval)
         if self._has_heartbeats:
             self._announce_epoch_at = now + until_next_epoch + interval
-        self._request_missing_at, self._has_requested_answers = now + FETCH_AFTER * self._roll_call.window, False
+        self._request_missing_at, self._has_requested_answers = now + REQUEST_AFTER * self._roll_call.window, False
         if self._forwards(source):
             self._forward_soon(epoch, now)
             out += self._send(recipients.flood_targets(), {epoch}) + self._send_to_clients()
@@ -204,7 +204,7 @@ class Epochs:
         silent, epochs = self._roll_call.silent(epoch), range(epoch - SILENT_EPOCHS + 1, epoch + 1)
         if not self._recipients.is_peer and not self._roll_call.were_answered(epochs):
             # This client reached no peer in that time, and only peers could send it the answers of other clients.
-            silent = [key for key in silent if self._recipients.members.rings.is_peer(key)]
+            silent = [key for key in silent if self._recipients.members.rings.is_peer(key)]  # On the hash rings.
         self._pruner.add(silent, epochs.start, epoch, now)
 
     def _forward_soon(self, epoch: int, now: float) -> None:
@@ -228,7 +228,7 @@ class Epochs:
         if not (self._missing_twice() or self._leadership.awaits_leader()):
             self._request_missing_at = None
             return []
-        again = now + FETCH_EVERY * roll_call.window
+        again = now + REQUEST_EVERY * roll_call.window
         self._request_missing_at = again if again < roll_call.answers_due_at() else None
         # Some of an isolated client's candidates may be gone, and a bad random pick must not get the leader pruned.
         asks_all = self._has_requested_answers and not self._recipients.is_peer and self._leadership.awaits_leader()

@@ -6,7 +6,7 @@ back like any pruned one: by answering an epoch, a round of the mesh-wide roll c
 
 A node that has just started would show hidden members for another `hideAfter`, and pick neighbours among them. So it
 asks a few live members which ephemeral members they have pruned, and for how long (`PRUNED_EPHEMERALS`). It prunes
-those at once. A false reply has effect only until the next epoch. Times are monotonic seconds.
+those at once. A false reply has effect only until the next epoch. Times are monotonic seconds. `rings` are hash rings.
 """
 
 from __future__ import annotations

@@ -3,7 +3,7 @@
 It mostly caches the updates of the Membership and Heartbeat actors. Some nodes are not in `members`: *hidden* ones
 are offline ephemeral members, *quarantined* ones joined with an overused token, and *forgotten* ones were removed by
 `forget` until they return. A `Contact` is a peer's gossip key (ZeroMQ CURVE) and endpoints, for bootstrapping.
-An *offline* member is either pruned ("dead" in field names), or only its daemon is down.
+An *offline* member is either pruned ("dead" in field names), or only its daemon is down. `rings` are hash rings.
 """
 
 from __future__ import annotations

@@ -2,7 +2,7 @@
 
 A connection authenticates one CURVE (ZeroMQ transport) key, and that key alone determines the sender of a message. A
 connection serves all meshes, so membership is checked per mesh. A non-member may only ask to join, or respond to a
-dial. `Members.rings` has a mesh's peers and clients in key order.
+dial. `Members.rings`, the consistent hash rings, also list a mesh's peers and clients in key order.
 """
 
 from __future__ import annotations

@@ -216,7 +216,7 @@ class Membership(Scheduled):
             return self._receive_state(message, read_part(items), items[1:], now)
         if kind is PayloadKind.FULL_STATE:
             return self._receive_state(message, part=None, items=items, now=now)
-        self._transfer.add_other_message(message.curve)
+        self._transfer.end_unnumbered(message.curve)
         if kind is PayloadKind.DOCUMENTS:
             return self._receive_documents(items, message.sender, now)
         if message.sender is None:

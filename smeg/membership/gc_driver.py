@@ -124,7 +124,7 @@ class GcDriver:
 
     def _is_alone(self, own: Member, offline: frozenset[NodeKey]) -> bool:
         members = self._store.roster.members
-        partners = members.rings.peers if own.role is Role.CLIENT else members
+        partners = members.rings.peers if own.role is Role.CLIENT else members  # `rings`: the hash rings of the peers.
         return all(key in offline for key in partners if key != self._own)
 
     def _needs_rejoin(self, own: Member) -> bool:

@@ -4,7 +4,7 @@ Known documents are not forwarded, so each rumour dies out. Anti-entropy (`repai
 *Statements* are all documents but certificates, including *annexes*: the labelled data that a node signs.
 
 Peers get rumours at once, because they forward them. A peer's clients get them in batches, at an interval that grows
-with the number of clients. After an idle period, the first rumour reaches the clients at once, too.
+with the number of clients. After an idle period, the first rumour reaches them at once. `Rings` are hash rings.
 """
 
 from __future__ import annotations

@@ -45,17 +45,17 @@ _FULL_PAYLOAD_BYTES = MAX_PAYLOAD - 3 * MAX_DOCUMENT
 class PartHeader(Struct, frozen=True):
     """The first item of `STATE_PART`."""
 
-    state: bytes
-    """The digest of the sender's replica. Parts with different digests cannot be combined."""
+    digest: bytes
+    """Of the sender's replica. Parts with different digests cannot be combined."""
     index: int
-    of_members: int
+    member_parts: int
     """The number of leading parts whose records are all of current members."""
     total: int
     """The number of all parts; 0 if the sender still waits for documents itself."""
 
     def with_documents(self, payload: bytes) -> bytes:
         """A `STATE_PART` payload: this header, followed by `payload` without its kind byte."""
-        header = _HEADER.pack(self.state, self.index, self.of_members, self.total)
+        header = _HEADER.pack(self.digest, self.index, self.member_parts, self.total)
         return pack(PayloadKind.STATE_PART, [header]) + payload[1:]
 
 
@@ -119,7 +119,7 @@ class StateTransfer:
             return []
         return [pack(PayloadKind.TAKEN_HOST_NUMBERS, [struct.pack(f">{len(published)}H", *sorted(published.values()))])]
 
-    # Receiving.
+    # Receiving: UNDER_WAY ⇄ INTERRUPTED → OVERDUE, and from each to COMPLETE. Only the first two are `is_awaited`.
 
     def start_waiting(self) -> None:
         """Start waiting for a transfer, because this node knows no other member yet."""
@@ -132,7 +132,6 @@ class StateTransfer:
         self._transfers.clear()
 
     def senders(self) -> list[NodeKey]:
-        """The members that are sending their state."""
         holders = map(self._store.roster.members.holder, self._transfers)
         return [holder for holder in holders if holder is not None]
 
@@ -144,10 +143,10 @@ class StateTransfer:
 
     def may_contain_former_members(self, part: PartHeader | None) -> bool:
         """Whether a part may have records of nodes that are not members. `part` is None for releases 0.1 to 1.2."""
-        return self.initial_sync.is_awaited and (part is None or part.index >= part.of_members)
+        return self.initial_sync.is_awaited and (part is None or part.index >= part.member_parts)
 
     def pop_out_of_order(self, sender: bytes, part: PartHeader) -> list[bytes]:
-        """Take the documents that came out of order, in later parts. They may depend on this part."""
+        """Take the buffered documents, which may depend on this part, unless no later part has arrived before it."""
         transfer = self._transfers.get(sender)
         if transfer is None or part.index > max(transfer.received_indexes, default=0):
             return []
@@ -178,8 +177,8 @@ class StateTransfer:
             self.may_lack_removals = False
         return is_first_payload
 
-    def add_other_message(self, sender: bytes) -> None:
-        """End an unnumbered transfer: the state is queued all at once, so any other message follows its end."""
+    def end_unnumbered(self, sender: bytes) -> None:
+        """Call this for any other message from `sender`. The state is queued all at once, so that follows its end."""
         if self._sends_unnumbered(sender):
             self.mark_complete()
 
@@ -189,7 +188,7 @@ class StateTransfer:
     def _open_transfer(self, sender: bytes, part: PartHeader | None, now: float) -> _Transfer:
         self.may_lack_removals |= self.may_contain_former_members(part)
         self._note_progress(now)
-        digest = part.state if part is not None else None
+        digest = part.digest if part is not None else None
         if sender not in self._transfers or self._transfers[sender].digest != digest:
             self._transfers[sender] = _Transfer(digest)
         return self._transfers[sender]

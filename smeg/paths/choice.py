@@ -4,7 +4,7 @@ The interface's planner and the commands `why` and `status` all call `choose_pat
 
 | If | The path is | WireGuard is given |
 |---|---|---|
-| the member is dead, or a client has no live relay | `NONE` | |
+| the member is dead, or a client has no live relay | `NONE` | still an endpoint, if one is known |
 | two peers have agreed that a third one relays | `THIRD_PEER` | that peer's endpoint |
 | one end is a client, and the two have no direct tunnel (`derived_paths.py`) | `RELAY` | the relay's endpoint |
 | this node has initiated WireGuard over TCP | `TCP` | a local port |
@@ -77,6 +77,7 @@ def choose_path(
     member: NodeKey, view: View, hops: Hops, candidate: Endpoint | None, observed: ObservedEndpoint = lambda _: None
 ) -> ChosenPath:
     """`candidate` is the UDP endpoint that `member_endpoints.py` has picked for the member, or for its relay."""
+    # A direct tunnel roams by itself. A relayed one has to be given the endpoint to which its relay has roamed.
     hop_state = view.state_of(hops.relayed.get(member, member))
     relay_roamed_to = hop_state.roamed_to if member in hops.relayed else None
     endpoint = hop_state.chosen_tcp or relay_roamed_to or candidate
@@ -94,7 +95,7 @@ def choose_path(
 
 def _next_hop(member: NodeKey, view: View, hops: Hops, observed: ObservedEndpoint) -> NodeKey | None:
     """The planned next hop (the member or its relay), unless WireGuard has roamed to another one."""
-    planned, observed_at = hops.first_hop(member), observed(member)
+    planned, observed_at = hops.first_hop(member), observed(member)  # `hops.relayed` lacks the relays that decrypt.
     has_own_tunnel = hops.via(member) == member  # Otherwise a relay decrypts the packets.
     if observed_at is None or planned is None or not has_own_tunnel:
         return planned
@@ -120,6 +121,6 @@ def _unrelayed_kind(member: NodeKey, view: View, observed_at: Endpoint | None) -
 def _relayed_kind(member: NodeKey, view: View) -> tuple[PathType, Reason]:
     if view.is_client:
         return PathType.RELAY, Reason.OWN_IS_CLIENT
-    if view.members.rings.is_peer(member):
+    if view.members.rings.is_peer(member):  # `rings`: the consistent hash rings, which hold the peers.
         return PathType.THIRD_PEER, Reason.NO_DIRECT_ANSWER
     return PathType.RELAY, Reason.MEMBER_IS_CLIENT

@@ -4,7 +4,7 @@ Each pair of members has an end-to-end WireGuard tunnel. Where there is no direc
 packets. All nodes derive the same relay and standby relay for a client from the members and their liveness
 (`relays.py`). A *detour* is an agreed path between two peers through a third one. Older relays have to decrypt.
 The resulting `Hops` has this node's WireGuard peers (`neighbours`), the far end of the tunnel that encrypts the packets
-to each member (`to`), and the relay of each tunnel that needs one (`relayed`).
+to each member (`to`), and the relay of each tunnel that needs one (`relayed`). `rings` are the hash rings of the peers.
 """
 
 from __future__ import annotations

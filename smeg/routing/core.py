@@ -103,7 +103,7 @@ class RoutingTable(Scheduled):
                     routed.withdraw_routes_through(message.mesh)
                 self._set_policies()
             case m.UplinkChanged():
-                self._health.uplink = message.reached
+                self._health.uplink_answers = message.reached
                 self._update_originated()
             case m.ExitDegraded():
                 self._health.impairments[message.source] = message.reason
@@ -148,7 +148,7 @@ class RoutingTable(Scheduled):
     def _reconfigure(self, policy: RoutePolicy) -> None:
         # If health checks (`probed`) are only turned on now, the uplink counts as working until one fails.
         if not (self._policy.probed and policy.probed):
-            self._health.uplink = True
+            self._health.uplink_answers = True
         for routed in self._meshes.values():
             routed.must_publish |= policy.ipv4_for_all != self._policy.ipv4_for_all  # IPv4 for every member.
             if routed.own_table is not None:

@@ -2,7 +2,7 @@
 
 An offer is withheld, so that another member takes over, if the host has no route to it, if the host's setup for it or
 the uplink's health check has failed, or if a chained exit node has lost its upstream exit node (`NO_EXIT`, `LOOP`).
-IPv4 subnets are IPv4-mapped IPv6 prefixes here, and `DEFAULT` stands for the exit node service.
+IPv4 subnets are IPv4-mapped here. `DEFAULT` is the exit node service, which stays advertised if it is only *impaired*.
 
 With `policy.awaits_host`, a new offer waits until the Host actor reports that it is set up. One from before a restart
 does not, because the kernel still has the previous daemon's setup. An offer that was set up stays until it fails, even
@@ -20,7 +20,6 @@ from smeg.model.addressing import ipv4
 from smeg.model.routes import shares
 from smeg.model.routes.load_balancing import DEFAULT
 from smeg.model.routes.route_policy import RoutePolicy
-from smeg.model.routes.withheld_offers import Withheld
 from smeg.routing.advertisement_labels import advertised
 
 NO_ROUTE = "it has no route there"
@@ -33,8 +32,8 @@ class UplinkHealth:
     """The results of the health checks of this node's uplink and subnets. They apply to all meshes."""
 
     def __init__(self) -> None:
-        self.uplink: bool | None = None
-        """Whether the uplink answers. None until the first probe has ended."""
+        self.uplink_answers: bool | None = None
+        """None until the first probe has ended."""
         self.lost: frozenset[IPv6Network] = frozenset()
         """This node's subnets to which its host has no route."""
         self.impairments: dict[str, str] = {}
@@ -42,13 +41,13 @@ class UplinkHealth:
 
     def reachable_prefixes(self, policy: RoutePolicy) -> frozenset[IPv6Network]:
         """The IPv6 prefixes that this node originates (`policy.behind`) and is known to reach now."""
-        if policy.probed and self.uplink is not True:
+        if policy.probed and self.uplink_answers is not True:
             return frozenset()
         return policy.behind - self.lost
 
-    def failures(self, policy: RoutePolicy) -> Withheld:
+    def failures(self, policy: RoutePolicy) -> dict[IPv6Network, str]:
         """The prefixes that are known to be unreachable. Before the first probe has ended, the uplink is not blamed."""
-        without_uplink = policy.behind if policy.probed and self.uplink is False else ()
+        without_uplink = policy.behind if policy.probed and self.uplink_answers is False else ()
         return dict.fromkeys(without_uplink, NO_UPLINK) | dict.fromkeys(self.lost, NO_ROUTE)
 
 
@@ -57,8 +56,8 @@ class OwnOffers:
         self._report = m.AdvertisementsChecked(mesh, frozenset())
         self._ready_offers: frozenset[IPv6Network] = frozenset()
         """The offers that were set up, perhaps before the start, and have not failed since."""
-        self.failures: Withheld = {}
-        self.impaired: Withheld = {}
+        self.failures: Mapping[IPv6Network, str] = {}  # The reason for each offer that has failed.
+        self.impaired: Mapping[IPv6Network, str] = {}
         """The exit node service with its fault, if it is still advertised, but only as a last resort."""
         self.withheld: frozenset[IPv6Network] = frozenset()
         """The offers not to advertise: the `failures`, and those that have not been checked yet."""
@@ -74,7 +73,7 @@ class OwnOffers:
         self._ready_offers = (self._ready_offers | report.checked) - report.failed
 
     def update(self, policy: RoutePolicy, health: UplinkHealth, exit_failure: str) -> frozenset[IPv6Network]:
-        """Update `withheld`, and return its changes. `exit_failure`: why this exit node cannot forward, or ""."""
+        """Reassess all offers, and return the changes of `withheld`. `exit_failure`: why the exit node fails, or ""."""
         wanted = policy.offers
         of_exit = {DEFAULT: exit_failure} if exit_failure else {}
         # Quoted, because other hosts display the reason, where "this host" would seem to mean them.

@@ -40,7 +40,7 @@ def isolation_problems(view: MeshView, own: NodeKey, policy: RoutePolicy | None 
     member = table.get(own)
     if member is None:
         return []
-    peers = [key for key in table.rings.peers if key != own]
+    peers = [key for key in table.rings.peers if key != own]  # `rings`: the hash rings of the peers.
     # A node may declare itself a client in its record, and yet have the role of a peer in the mesh.
     is_client = member.role is Role.CLIENT or bool(member.record.client)
     is_diallable = member.record.diallable and not is_client

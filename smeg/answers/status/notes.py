@@ -58,7 +58,7 @@ def unreachable_member_notes(view: MeshView, node: NodeKey, now: float) -> list[
         return []
     paths, unreachable = MemberPaths(view, node), []
     for key, path in paths.all().items():
-        is_cut_off_client = path.next_hop in silent and not view.table.rings.is_peer(key)
+        is_cut_off_client = path.next_hop in silent and not view.table.rings.is_peer(key)  # On the hash rings.
         if (key in silent_via_relay or is_cut_off_client) and paths.condition(key) == "unreachable":
             has_lasted = is_confirmed(view, key, now, paths.failing_tunnel_end(key))
             # A member that does not answer by gossip either may only be suspended.

@@ -1,7 +1,7 @@
 """Collects the problems that make `status` unhealthy.
 
 Each actor reports its complete list of problems, which `ReportedProblems` stores and diffs. The functions below derive
-further problems from the state of a mesh.
+further problems from the state of a mesh. `rings` are the hash rings of the peers.
 """
 
 from __future__ import annotations

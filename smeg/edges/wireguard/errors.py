@@ -1,4 +1,4 @@
-"""Builds the errors that all WireGuard backends share: for an errno value, or for a name or MTU that Linux rejects."""
+"""Builds the errors that all WireGuard backends share: for an errno value, disabled IPv6, or an invalid name or MTU."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ import os
 from collections.abc import Iterator
 from contextlib import contextmanager
 
+from smeg.edges.system.sysctls import ipv6_state
 from smeg.errors import LocalError
 from smeg.model.tunnels.interface import MAX_INTERFACE_NAME
 from smeg.problems.interfaces import (
@@ -74,6 +75,12 @@ def port_in_use(name: str, port: int) -> LocalError:
 
 def ipv6_disabled(name: str) -> LocalError:
     return IPV6_DISABLED.error(f"IPv6 is disabled on the interface {name}, but the mesh needs it", interface=name)
+
+
+def check_ipv6(name: str) -> None:
+    """Raises `LocalError` with code `ipv6-disabled`."""
+    if ipv6_state(name) != "on":
+        raise ipv6_disabled(name)
 
 
 def check_name(name: str) -> None:

@@ -20,7 +20,8 @@ from itertools import product
 from threading import Lock
 
 from smeg.edges.system.interfaces import outside_ipv6
-from smeg.edges.wireguard.rtnetlink import Link, RouteSocket, check_ipv6
+from smeg.edges.wireguard.errors import check_ipv6
+from smeg.edges.wireguard.rtnetlink import Link, RouteSocket
 from smeg.errors import suppress_codes
 from smeg.model.host_setup.kernel_routing import (
     MAIN_TABLE,

@@ -1,4 +1,4 @@
-"""Reads and changes links, addresses, routes and policy routing rules over rtnetlink, and checks that IPv6 is enabled.
+"""Reads and changes links, addresses, routes and policy routing rules over rtnetlink.
 
 `route_messages.py` encodes and decodes the messages. A `family` argument is an IP version, 4 or 6.
 """
@@ -19,9 +19,8 @@ from pyroute2.netlink.rtnl.ifinfmsg import IFF_UP, ifinfmsg
 from pyroute2.netlink.rtnl.rtmsg import rtmsg
 
 from smeg.edges.netlink.requests import APPEND, CHANGE, CREATE, DUMP, GET, HEADER_BYTES, Netlink
-from smeg.edges.system.sysctls import ipv6_state
 from smeg.edges.wireguard import route_messages as codec
-from smeg.edges.wireguard.errors import GONE_ERRNOS, interface_gone, ipv6_disabled, translate_errors
+from smeg.edges.wireguard.errors import GONE_ERRNOS, check_ipv6, interface_gone, translate_errors
 from smeg.edges.wireguard.route_messages import FAMILIES, message
 from smeg.model.host_setup.kernel_routing import PROTOCOL, Address, ForeignRule, KernelRoute, RoutingRule
 from smeg.model.tunnels.interface import DIRECT_MARK
@@ -212,9 +211,3 @@ class RouteSocket:
     def remove_rule(self, rule: RoutingRule) -> None:
         with translate_errors(f"remove the routing rule {rule.priority}", "policy routing", ignored=(errno.ENOENT,)):
             self._request(rtnl.RTM_DELRULE, CHANGE, codec.rule_message(rule))
-
-
-def check_ipv6(name: str) -> None:
-    """Raises `LocalError` with code `ipv6-disabled`."""
-    if ipv6_state(name) != "on":
-        raise ipv6_disabled(name)

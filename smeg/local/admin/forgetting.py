@@ -5,7 +5,7 @@ publishes a newer record. So a machine that was only switched off or partitioned
 and is back (`RejoinIfForgotten`). The members that it had admitted stay, and its token keeps its use count.
 
 Older releases ignore the document, and still list these members as dead. Every kind of removal that they understand
-would also revoke the token.
+would also revoke the token. `rings` are the hash rings of the peers.
 """
 
 from __future__ import annotations

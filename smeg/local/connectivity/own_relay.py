@@ -1,5 +1,5 @@
 """Chooses the peers with which this node, as a client, keeps tunnels: its relay first, then its other next hops. They
-are published in the field `via` of its record.
+are published in the field `via` of its record. Consistent hash rings (`rings`) give its order of preference.
 
 Each client picks its own bridge or exit node, and needs a direct tunnel to it. The relay might pick another one, and
 the replies would then take a different route. A client also leaves a live relay whose tunnel does not answer. If it
@@ -32,14 +32,13 @@ _Keys = frozenset[NodeKey]
 
 
 class OwnRelay:
-    """Gathers the arguments of `RelayChoice.update`, which describes them. `own` is the key of this node."""
+    """Feeds other actors' messages to `RelayChoice.update`, and writes its choice into the record of the node `own`."""
 
     def __init__(self, own: NodeKey) -> None:
         self._own = own
         self._members = Members()
         self._pruned: _Keys = frozenset()
         self._down: _Keys = frozenset()
-        """Members whose daemon is down, or from which this client gets no heartbeats."""
         self._silent: _Keys = frozenset()
         self._unfit: _Keys = frozenset()
         self._lag = 0.0
@@ -103,8 +102,8 @@ class RelayChoice:
         self._tried: _Keys = frozenset()
         """Relays whose tunnels did not answer during the present search."""
         self._next_try_at: float | None = None
-        self._last_relay: NodeKey | None = None
-        self._last_relay_since = 0.0
+        self._timed_relay: NodeKey | None = None  # The relay in use since `_timed_since`.
+        self._timed_since = 0.0
 
     def update(
         self,
@@ -118,7 +117,7 @@ class RelayChoice:
     ) -> None:
         """Update `relay`. If no peer is alive, it stays the same.
 
-        `down`: peers whose daemon is down while their host is up. Clients keep them listed, and use the standby relay.
+        `down`: peers whose daemon is down or sends no heartbeats. They stay listed while the next best peer relays.
         `silent`: peers whose tunnels do not answer. `unfit`: peers that another member asked this client to avoid.
         `lag`: the seconds by which the client's overloaded peers are behind with their work.
         """
@@ -129,14 +128,14 @@ class RelayChoice:
             return
         if self.relay is None or self.relay in pruned or not members.rings.is_peer(self.relay):
             self.relay = best
-        if self._last_relay != self.relay:
-            self._last_relay, self._last_relay_since = self.relay, schedule.now
+        if self._timed_relay != self.relay:
+            self._timed_relay, self._timed_since = self.relay, schedule.now
         if self.relay in silent | unfit:
             self._better_peer = None
-            if lag and not schedule.is_due(self._last_relay_since + relay_move_delay(lag)):
+            if lag and not schedule.is_due(self._timed_since + relay_move_delay(lag)):
                 return
             self.relay = _replacement(self.relay, self._peers_with_tunnel(members, pruned), silent, unfit)
-        if self.relay in silent:
+        if self.relay in silent:  # No peer with an open tunnel could replace it.
             self._search(members, pruned | down, silent, schedule)
             return
         self._end_search()

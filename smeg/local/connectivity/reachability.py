@@ -58,7 +58,7 @@ class TesterSelector:
         self._new_peers: frozenset[NodeKey] = frozenset()
 
     def is_live_peer(self, key: NodeKey) -> bool:
-        return key != self._own and key not in self.pruned and self.members.rings.is_peer(key)
+        return key != self._own and key not in self.pruned and self.members.rings.is_peer(key)  # On the hash rings.
 
     def is_diallable(self, key: NodeKey) -> bool:
         return key in self.members and self.members[key].record.diallable

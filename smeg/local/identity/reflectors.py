@@ -1,5 +1,5 @@
 """Chooses the *reflectors*: members that mirror this daemon's challenges to any other daemon with the same keys
-(`duplicate_identity.py`).
+(`duplicate_identity.py`). `rings` are the hash rings of the peers.
 
 They are taken from the members that this node's failure detector monitors. A duplicate monitors the same members, so
 they are connected to both daemons. There may be no such member, as for the only peer of a mesh. So the duplicate is

@@ -109,7 +109,7 @@ class Detours:
 
     def act(self, schedule: Schedule) -> list[Message]:
         context, now = self._context, schedule.now
-        if not context.members.rings.is_peer(context.own):
+        if not context.members.rings.is_peer(context.own):  # `rings`: the hash rings of the peers.
             self._detours.clear()
             return []
         for key in filter(context.is_live_peer, sorted(context.unreachable_peers() - self._detours.keys())):

@@ -63,7 +63,7 @@ class MessageRouter:
     def _hops_to_client(self, message: PathMessage, relay: NodeKey) -> list[NodeKey]:
         """The first peer that has the message sends a copy to each peer to which the client may be connected."""
         context, addressee = self._context, message.to
-        its_peers = {relay, *context.members.rings.upstream(addressee, context.pruned)}  # Its gossip peers.
+        its_peers = {relay, *context.members.rings.upstream(addressee, context.pruned)}  # Its peers on the hash rings.
         is_own_message = message.author == context.own
         if is_own_message and context.members[context.own].is_undiallable_peer and len(its_peers) > 1:
             # Only another peer can tell the client where this node's packets come from.

@@ -9,7 +9,7 @@ without any effect on the session. But a handshake fails if their keys differ. S
 
 If a handshake fails, or a member is back, the two ends *sync*: they compare fingerprints, and drop a key that one has
 lost in a restart. The coordinator sends `SWITCH`, which the other end can ask for with `RESYNC`. The messages are
-signed, so an attacker who can only drop packets cannot force this downgrade.
+signed, so an attacker who can only drop packets cannot force this downgrade. `rings` are the hash rings of the peers.
 """
 
 from __future__ import annotations

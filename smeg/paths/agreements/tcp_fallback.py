@@ -189,7 +189,7 @@ class TcpFallback:
         context = self._context
         if (own_relays := context.client_relays(context.own)) is not None:
             return own_relays.all()
-        if not context.members.rings.is_peer(context.own):
+        if not context.members.rings.is_peer(context.own):  # `rings`: the hash rings of the peers.
             return frozenset()
         return frozenset(filter(context.is_live_peer, {*context.silent, *context.small_packets_only, *self._initiated}))
 

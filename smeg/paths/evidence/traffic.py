@@ -31,7 +31,8 @@ def next_hops_to(addresses: Collection[IPv6Address], view: View) -> frozenset[No
     outside = [address for address in addresses if address not in overlay]
     to_devices = (route for route in view.routes if route.prefix.subnet_of(overlay))
     overlay_routes = chain(to_devices, view.member_routes(view.rekeyed - {view.own}))
-    other_routes = chain(view.routes, view.own_routes, view.ipv4_routes())  # `own_routes`: for the own source address.
+    # `own_routes` are source-specific: they replace `routes` for packets from this node's own mesh address.
+    other_routes = chain(view.routes, view.own_routes, view.ipv4_routes())
     return longest_matches(inside, overlay_routes) | longest_matches(outside, other_routes)
 
 
