@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from scenarios.simulation import Host, World
 
+from scenarios.simulated.simulation import Host, World
 from smeg import messages as m
 from smeg.documents.presence_reports import DAY
 from smeg.errors import LocalError

@@ -39,8 +39,8 @@ def opened(
     )
     page.goto(f"{api.url}/#token={api.token}")
     page.wait_for_selector("#live.good", state="attached")
-    yield page
-    context.close()
+    with context:
+        yield page
     assert [error for error in errors if not any(f"status of {status} " in error for status in refused)] == []
 
 

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from scenarios.simulation import Host, World
-
+from scenarios.simulated.simulation import Host, World
 from smeg.documents.keys import wireguard_text
 
 KEY = wireguard_text(b"p" * 32)

@@ -298,16 +298,17 @@ def test_a_failure_while_leaving_neither_stops_the_leave_nor_restarts_the_mesh(w
 
     node = actors(host)["node"]
     assert isinstance(node, Node)
-    stop_mesh = node._meshes.stop
+    stop_mesh = node._meshes.end_membership
 
     def fail_and_stop(mesh: str, problem: Problem | None, now: float) -> None:
-        del vars(node._meshes)["stop"]
+        del vars(node._meshes)["end_membership"]
         fail(broken)
         stop_mesh(mesh, problem, now)
 
-    vars(node._meshes)["stop"] = fail_and_stop
+    vars(node._meshes)["end_membership"] = fail_and_stop
     assert world.run(STOP_TIMEOUT + 5.0, lambda: 900 in host.replies)
     assert host.replies[900].problem is None
+    assert "end_membership" not in vars(node._meshes), "the failure was injected"
     world.run(20.0)
     assert [row["name"] for row in host.dashboard.list_meshes()["meshes"]] == ["two"]
     assert not [name for name in actors(host) if name.endswith(mesh)]
