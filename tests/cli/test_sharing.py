@@ -194,7 +194,7 @@ def test_a_phone_gets_routes_to_what_is_shared_outside_the_network_of_the_mesh(d
         ("172.28.0.0/16", "", "work"),
     ]
     daemon.answers["shares"] = {"shares": [dict(zip(("network", "range", "mesh"), row, strict=True)) for row in shared]}
-    daemon.answers["plan"] = {"mesh": {"name": "home"}, "ipv4": "10.7.0.0/16"}
+    daemon.answers["plan"] = {"mesh": {"name": "home"}, "ipv4": "10.7.0.0/16", "mtu": 1420}
     daemon.answers["add-static"] = {
         "name": "phone",
         "address": "fd07::1",
