@@ -164,7 +164,7 @@ def test_release_4_is_upgraded_without_loss_and_can_come_back(bed: Bed) -> None:
 def test_what_cannot_work_is_refused_before_anything_changes(bed: Bed) -> None:
     (one,) = bed.boot("one", packages=[BARE])
     installer, before = unpack_tar(one), one.changed_files()
-    assert check(one).split() == ["systemd=yes", "processor=x86_64", "installed=no", "will_install=nftables"]
+    assert check(one).split() == ["systemd=yes", "processor=x86_64", "ipv6=on", "installed=no", "will_install=nftables"]
     assert "missing=smegmesh needs Linux 5.10" in one.run(f"setarch --uname-2.6 {installer} check")
     for command, reason in {
         f"setarch --uname-2.6 {installer}": "needs Linux 5.10",
