@@ -124,7 +124,7 @@ def test_with_dns_over_tls_no_query_goes_upstream_unencrypted(town: Town) -> Non
     laptop = town.laptop
     laptop.run("resolvectl dnsovertls eth0 yes")
     laptop.eventually(f"! getent ahostsv4 {INTERNET_NAME}")
-    laptop.eventually("smeg-cli status | grep 'demands DNS over TLS'")
+    laptop.eventually("smeg-cli status | grep 'requires DNS over TLS'")
     gets(laptop, "example.org", "nas")
     laptop.run("resolvectl dnsovertls eth0 no")
     laptop.eventually(f"getent ahostsv4 {INTERNET_NAME}")
