@@ -23,5 +23,5 @@ def test_a_daemon_recovers_when_the_process_that_holds_its_tables_hangs(pair: li
         assert one.run(MAIN_PID).strip() == daemon
         one.eventually(f"test ! -e /proc/{daemon}; smeg-cli status", 90)
     one.eventually(f"test ! -e /proc/{holder}; nft list tables | grep held")
-    assert "held_tables.py" in one.run("journalctl --sync; journalctl --unit=smeg-node"), "the log has the stacks"
+    assert "owned_tables.py" in one.run("journalctl --sync; journalctl --unit=smeg-node"), "the log has the stacks"
     assert two.run(MAIN_PID) == other_daemon
