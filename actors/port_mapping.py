@@ -87,7 +87,7 @@ class PortMappingActor(Actor):
         return [self._first_failure] if self._first_failure is not None else []
 
     def release(self) -> None:
-        self._thread.submit(self._mappings.close)
+        self._thread.submit(self._mappings.close).add_done_callback(Future.result)  # Logs an unexpected exception.
 
     def close(self) -> None:
         if self._announcements is not None:

@@ -23,7 +23,7 @@ from smeg.edges.underlay.addresses import has_route, is_behind_nat, nat64_addres
 CACHE_TIME = 300.0
 """The TTL of a successful lookup, in seconds."""
 RETRY_AFTER = 30.0
-"""The TTL of a name without addresses."""
+"""The TTL of a failed lookup."""
 MIN_REFRESH_INTERVAL = 5.0
 """Seconds between two lookups of a name whose address does not respond."""
 ROUTE_CACHE_TIME = 30.0
@@ -41,8 +41,8 @@ class Resolver:
 
     def __init__(self) -> None:
         self._lock = threading.Lock()  # Guards the name cache, which the worker threads write.
-        self._name_cache: OrderedDict[str, tuple[float, tuple[str, ...]]] = OrderedDict()
-        """The lookup time and the addresses, by host name."""
+        self._name_cache: OrderedDict[str, tuple[float, float, tuple[str, ...]]] = OrderedDict()
+        """The lookup time, the TTL and the addresses, by host name."""
         self._pending: set[str] = set()
         self._unresponsive: set[str] = set()
         """The names that are being re-resolved because their member does not respond."""
@@ -62,7 +62,8 @@ class Resolver:
         self._route_cache.clear()
         self._networks_read_at = _EXPIRED
         with self._lock:
-            self._name_cache.update({host: (_EXPIRED, addresses) for host, (_, addresses) in self._name_cache.items()})
+            for host, (_, ttl, addresses) in self._name_cache.items():
+                self._name_cache[host] = (_EXPIRED, ttl, addresses)
 
     def refresh(self, now: float) -> None:
         """Like `network_changed`, but the lookups begin at once."""
@@ -77,16 +78,16 @@ class Resolver:
         hosts = {nat64.DISCOVERY_NAME, *(endpoint.host for endpoint in endpoints)}
         with self._lock:
             for host in hosts & self._name_cache.keys():
-                resolved_at, addresses = self._name_cache[host]
+                resolved_at, ttl, addresses = self._name_cache[host]
                 if now - resolved_at >= MIN_REFRESH_INTERVAL:
-                    self._name_cache[host] = (_EXPIRED, addresses)
+                    self._name_cache[host] = (_EXPIRED, ttl, addresses)
                     self._unresponsive.add(host)
         self.endpoints(endpoints, now)
 
     def unresolved(self, endpoints: tuple[Endpoint, ...]) -> tuple[Endpoint, ...]:
         """The endpoints whose names were looked up and have no address."""
         with self._lock:
-            failed = {host for host, (_, addresses) in self._name_cache.items() if not addresses} - self._pending
+            failed = {host for host, (_, _, addresses) in self._name_cache.items() if not addresses} - self._pending
         return tuple(endpoint for endpoint in endpoints if endpoint.host in failed)
 
     def close(self) -> None:
@@ -97,13 +98,14 @@ class Resolver:
     def _cached_addresses(self, host: str, now: float) -> tuple[str, ...]:
         """Returns what is cached, and starts a lookup if that is missing or expired."""
         with self._lock:
-            resolved_at, addresses = self._name_cache.get(host, (_EXPIRED, ()))
-            stale = now - resolved_at > (CACHE_TIME if addresses else RETRY_AFTER)
+            resolved_at, ttl, addresses = self._name_cache.get(host, (_EXPIRED, 0.0, ()))
+            stale = now - resolved_at > ttl
             if stale and host not in self._pending and not self._closed and len(self._pending) < MAX_CACHED:
                 self._pending.add(host)
                 if self._pool is None:
                     self._pool = ThreadPoolExecutor(2, "resolver")
-                self._pool.submit(self._look_up, host)
+                # The callback makes the executor log an unexpected exception.
+                self._pool.submit(self._look_up, host).add_done_callback(lambda job: job.cancelled() or job.result())
         return addresses
 
     def _look_up(self, host: str) -> None:
@@ -111,8 +113,9 @@ class Resolver:
         addresses = nat64_addresses() if host == nat64.DISCOVERY_NAME else resolve_member(host, is_unresponsive)
         with self._lock:
             self._unresponsive.discard(host)
-            _, previous = self._name_cache.pop(host, (0.0, None))
-            self._name_cache[host] = (time.monotonic(), addresses or previous or ())
+            _, _, previous = self._name_cache.pop(host, (0.0, 0.0, None))
+            ttl = CACHE_TIME if addresses else RETRY_AFTER
+            self._name_cache[host] = (time.monotonic(), ttl, addresses or previous or ())
             self._pending.discard(host)
             while len(self._name_cache) > MAX_CACHED:
                 oldest, _ = self._name_cache.popitem(last=False)

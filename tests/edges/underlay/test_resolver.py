@@ -8,10 +8,10 @@ import time
 from pathlib import Path
 
 from smeg.documents.endpoints import Endpoint
-from smeg.edges.underlay.resolver import MIN_REFRESH_INTERVAL, Resolver
+from smeg.edges.underlay.resolver import CACHE_TIME, MIN_REFRESH_INTERVAL, RETRY_AFTER, Resolver
 from tests.edges.underlay.lookups import dialling_order, endpoints_after_a_refresh
 from tests.helpers.child_calls import call_on
-from tests.helpers.nodes import make_world
+from tests.helpers.nodes import make_world, wait_for
 
 
 def test_addresses_with_a_route_come_first() -> None:
@@ -57,3 +57,26 @@ def test_the_name_of_a_member_that_does_not_respond_is_looked_up_at_once() -> No
         host.run(["ip", "route", "add", "default", "via", "10.77.0.9"])
         host.run(["sh", "-ec", "touch /run/hosts; mount --bind /run/hosts /etc/hosts"])
         assert call_on(host, endpoints_after_resolving_again) == ["10.77.0.9:1"]
+
+
+def endpoints_after_a_failed_refresh() -> list[str]:
+    resolver, name, hosts = Resolver(), (Endpoint("home.test", 1),), Path("/etc/hosts")
+
+    def look_up(seconds_later: float) -> list[str]:
+        resolver.endpoints(name, time.monotonic() + seconds_later)
+        wait_for("the lookup ends", lambda: not resolver._pending, 30)
+        return [str(each) for each in resolver.endpoints(name, time.monotonic())]
+
+    hosts.write_text("10.77.0.8 home.test")
+    look_up(0)
+    hosts.write_text("")
+    stale = look_up(CACHE_TIME + 1)
+    hosts.write_text("10.77.0.9 home.test")
+    return stale + look_up(RETRY_AFTER + 1)
+
+
+def test_a_failed_refresh_keeps_the_old_address_and_is_retried_soon() -> None:
+    with make_world() as world:
+        host = world.host("laptop")
+        host.run(["sh", "-ec", "touch /run/hosts; mount --bind /run/hosts /etc/hosts"])
+        assert call_on(host, endpoints_after_a_failed_refresh) == ["10.77.0.8:1", "10.77.0.9:1"]
