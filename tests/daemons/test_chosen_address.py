@@ -23,9 +23,11 @@ def test_a_chosen_address_outlasts_a_restart_and_a_new_network_and_goes_to_a_suc
     admin.do(("new-mesh", "home", "--ipv4", "172.20.0.0/16"), ("new-mesh", "work", "--ipv4", "172.22.0.0/16"))
     old, new = fresh(world, "old"), fresh(world, "new")
 
-    def join(host: Host, mesh: str, address: str) -> dict[str, str]:
+    def join(host: Host, mesh: str, address: str, status: int = 0) -> dict[str, str]:
         argv = ["smeg-cli", "--json", "up", "-", "--ipv4-address", address]
-        return json.loads(host.run(argv, input=admin.ask("invite", mesh)["token"], timeout=120).stdout)
+        done = host.run(argv, input=admin.ask("invite", mesh)["token"], timeout=120, check=False)
+        assert done.returncode == status, done
+        return json.loads(done.stdout)
 
     def answers(name: str, address: str, mesh: str = "home") -> None:
         until(f"{name} has {address}", lambda: admin.members(mesh)[name].get("ipv4") == address)
@@ -33,8 +35,8 @@ def test_a_chosen_address_outlasts_a_restart_and_a_new_network_and_goes_to_a_suc
 
     assert join(old, "home", "100.64.0.5/32")["ipv4"] == "172.20.0.5"
     answers("old", "172.20.0.5")
-    assert "172.20.0.5, because old has it" in join(new, "home", "172.20.0.5")["ipv4_refusal"]
-    assert "172.20.127.255" in cli(old, "up", "--ipv4-address", "172.20.200.1")["ipv4_refusal"]
+    assert "172.20.0.5, because old has it" in join(new, "home", "172.20.0.5", status=3)["ipv4_refusal"]
+    assert "172.20.127.255" in cli(old, "up", "--ipv4-address", "172.20.200.1", status=3)["ipv4_refusal"]
     assert cli(old, "up", "--ipv4-address", "auto")["ipv4"] == "172.20.0.5"
     assert cli(old, "status")["problems"] == []
 

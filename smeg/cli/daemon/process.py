@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import os
 from pathlib import Path
-from typing import Any
 
 from smeg.cli.daemon.config import check_startable
 from smeg.cli.settings import DAEMON_ABSENT, CliSettings
 from smeg.commands.declaration import Ask
 from smeg.commands.node import STATUS
+from smeg.commands.values import Changed
 from smeg.default_paths import control_socket, default_folders
 from smeg.edges.system.service import Service
 from smeg.edges.system.service import service as service_manager
@@ -42,11 +42,13 @@ def require_root(action: str) -> None:
         raise LocalError("needs-root", f"only root can {action}", "run this as root")
 
 
-def ensure_running(settings: CliSettings) -> dict[str, Any]:
-    """Start the daemon unless it is running, wait until it responds, and enable it at boot. Raises `LocalError`.
+class Running(Changed):
+    started: bool  # Whether this command has started the daemon.
+    at_boot: bool  # Whether the daemon will start at boot.
 
-    The result says whether this call `started` it, whether it will start `at_boot`, and whether either has `changed`.
-    """
+
+def ensure_running(settings: CliSettings) -> Running:
+    """Start the daemon unless it is running, wait until it responds, and enable it at boot. Raises `LocalError`."""
     must_start = not daemon_answers(settings)
     manager = node_service()
     was_at_boot = manager.can_start_at_boot

@@ -32,8 +32,7 @@ def install(settings: CliSettings, api: bool) -> None:
     if api:
         was_running = (manager := api_service()) is not None and manager.is_running
         result["changed"] |= not was_running
-        result["api"] = serve_api(settings)
-    settings.show(result, _show_installed)
+    settings.show({**result, "api": serve_api(settings)} if api else result, _show_installed)
 
 
 @click.command()

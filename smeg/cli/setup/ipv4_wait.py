@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 from ipaddress import IPv4Address
-from typing import Any
+from typing import TypedDict
 
 from smeg.cli.settings import CliSettings
 from smeg.commands.members import MEMBERS
@@ -20,8 +20,12 @@ _STALE_STATUS_SECONDS = 1.0
 _REFUSAL_CODES = (IPV4_TAKEN.code, IPV4_OUT_OF_RANGE.code, IPV4_UNUSED.code)
 
 
-def await_address(settings: CliSettings, mesh: str, requested: str) -> dict[str, Any]:
-    """The result fields of `up`: this node's IPv4 address, and the reason if its host part is not the requested one."""
+class ChosenAddress(TypedDict, total=False):
+    ipv4: str | None
+    ipv4_refusal: str  # Why the host part of `ipv4` is not the requested one.
+
+
+def await_address(settings: CliSettings, mesh: str, requested: str) -> ChosenAddress:
     address, refusal = None, ""
     fresh_at = time.monotonic() + _STALE_STATUS_SECONDS
     for _ in poll_for(_TIMEOUT):

@@ -1,7 +1,6 @@
 """Joins a mesh for `smeg-cli up`, by an invitation or the daemon's configured token, or else creates one.
 
-An invitation is a join token, or a short one-time code that is exchanged for a token at the inviting machine. The
-results are fields of `up --json`: `did` is `joined` or `made`, and `already` is set if this node was a member before.
+An invitation is a join token, or a short one-time code that is exchanged for a token at the inviting machine.
 """
 
 from __future__ import annotations
@@ -11,7 +10,7 @@ import time
 from collections.abc import Callable, Collection, Iterable
 from contextlib import suppress
 from functools import partial
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, Literal, NamedTuple, NotRequired, TypeVar
 
 from smeg.cli.membership import token_cache
 from smeg.cli.membership.join import report_clock_skew
@@ -20,9 +19,9 @@ from smeg.cli.parameters import eviction_message
 from smeg.cli.settings import CliSettings
 from smeg.commands.invitations import LIST_TOKENS
 from smeg.commands.members import MEMBERS, MemberRow
-from smeg.commands.meshes import JOIN_MESH, LEAVE_MESH, LIST_MESHES, JoinMeshRequest, MeshRow
+from smeg.commands.meshes import JOIN_MESH, LEAVE_MESH, LIST_MESHES, JoinedMesh, JoinMeshRequest, MeshRow
 from smeg.commands.node import STATUS
-from smeg.commands.values import InMesh
+from smeg.commands.values import InMesh, MeshName
 from smeg.config.variables import TOKEN_VARIABLE
 from smeg.documents.tokens import read_token
 from smeg.errors import LocalError, SmegError
@@ -42,11 +41,16 @@ _RETRY_INTERVAL_SECONDS = 1.0
 _T = TypeVar("_T")
 
 
+class MeshSetup(JoinedMesh):
+    did: NotRequired[Literal["made", "joined"]]
+    left: NotRequired[list[dict[str, Any]]]  # The empty meshes of the same name that this node left before it joined.
+
+
 class _AlreadyJoined(NamedTuple):
     mesh: MeshRow
 
 
-def join(settings: CliSettings, invitation: str | Code, deadline: float | None) -> dict[str, Any]:
+def join(settings: CliSettings, invitation: str | Code, deadline: float | None) -> MeshSetup:
     """Join a mesh. If the code is used up, but its issuer is alive in a mesh of this node, return that mesh.
 
     While no member responds, this retries until the monotonic time `deadline`. With None, it retries only while the
@@ -56,11 +60,11 @@ def join(settings: CliSettings, invitation: str | Code, deadline: float | None) 
     request = _retry(attempt, ("code-unanswered",), deadline or time.monotonic())  # Without a deadline, try once.
     if isinstance(request, _AlreadyJoined):
         meshes = _active_meshes(settings, request.mesh["name"]) or [request.mesh]
-        return {**_mesh_fields(meshes[0]), "already": True}
+        return _existing(meshes[0], has_joined=False)
 
-    def send_join() -> dict[str, Any]:
+    def send_join() -> JoinedMesh:
         timeout = None if deadline is None else max(round(deadline - time.monotonic()), _RETRY_INTERVAL_SECONDS)
-        return {"did": "joined", **replace(settings, timeout=timeout).ask(JOIN_MESH(request))}
+        return replace(settings, timeout=timeout).ask(JOIN_MESH(request))
 
     # If this node is already in the mesh, its daemon may still be starting.
     transient_codes = ("mesh-not-ready",) if deadline is None else ("mesh-not-ready", "no-answer")
@@ -74,7 +78,7 @@ def join(settings: CliSettings, invitation: str | Code, deadline: float | None) 
     else:
         token_cache.remove_cached_token(invitation)
         report_clock_skew(request["token"])
-    return {**membership, "left": left}
+    return {"did": "joined", **membership, "left": left}
 
 
 def _request_or_joined_mesh(settings: CliSettings, invitation: str | Code) -> JoinMeshRequest | _AlreadyJoined:
@@ -167,7 +171,7 @@ def has_inviter(code: Code, members: Iterable[MemberRow]) -> bool:
     return any(endpoint.rpartition(":")[0].strip("[]") == code.endpoint.host for endpoint in endpoints)
 
 
-def find_or_create_mesh(settings: CliSettings, name: str | None, deadline: float | None) -> dict[str, Any]:
+def find_or_create_mesh(settings: CliSettings, name: str | None, deadline: float | None) -> MeshSetup:
     """This node's mesh called `name`, or any mesh if `name` is None. If there is none, joins with the configured token
     or, without one, creates a mesh."""
     has_joined = name is None and _await_configured_join(settings, deadline)
@@ -180,14 +184,14 @@ def find_or_create_mesh(settings: CliSettings, name: str | None, deadline: float
             if token := os.environ.get(TOKEN_VARIABLE, "").strip():
                 return join(settings, token, deadline)
         created = create_mesh(partial(settings.ask, timeout=JOIN_MESH.timeout_seconds), name or DEFAULT_MESH)
-        return {"did": "made", **created}
-    outcome = {"did": "joined"} if has_joined else {"already": True}
-    return {**_mesh_fields(meshes[0]), **outcome}
+        return {"did": "made", **created, "left": []}
+    return _existing(meshes[0], has_joined)
 
 
-def _mesh_fields(mesh: MeshRow) -> dict[str, Any]:
-    reference = {"name": mesh.get("name"), "id": mesh.get("id")}
-    return {"mesh": reference, "address": mesh.get("address"), "interface": mesh.get("interface")}
+def _existing(row: MeshRow, has_joined: bool) -> MeshSetup:
+    mesh = MeshName(name=row.get("name"), id=row["id"])
+    setup = MeshSetup(mesh=mesh, address=row.get("address"), interface=row.get("interface"), changed=has_joined)
+    return {**setup, "did": "joined"} if has_joined else {**setup, "already": True}
 
 
 def check_not_evicted(settings: CliSettings) -> None:

@@ -12,13 +12,19 @@ import os
 import time
 from collections.abc import Mapping
 from functools import partial
-from typing import Any, Literal, NotRequired, cast
 
 import click
 
 from smeg.answers.doctor.port_check import firewall_of_commands
 from smeg.cli.daemon.config_update import update_config
-from smeg.cli.daemon.process import NO_AUTOSTART_HINT, check_may_start, daemon_answers, ensure_running, restart_daemon
+from smeg.cli.daemon.process import (
+    NO_AUTOSTART_HINT,
+    Running,
+    check_may_start,
+    daemon_answers,
+    ensure_running,
+    restart_daemon,
+)
 from smeg.cli.membership.join import read_invitation, report_other_tags
 from smeg.cli.membership.token_cache import remove_cached_token
 from smeg.cli.network.dns_wait import await_names, await_own_name, dns_names
@@ -28,12 +34,12 @@ from smeg.cli.parameters import FileOrText, one_of
 from smeg.cli.parameters import name as name_type
 from smeg.cli.program import UNHEALTHY, report, with_settings
 from smeg.cli.settings import CliSettings
-from smeg.cli.setup.ipv4_wait import await_address
-from smeg.cli.setup.join_or_create import DEFAULT_MESH, check_not_evicted, find_or_create_mesh, join
+from smeg.cli.setup.ipv4_wait import ChosenAddress, await_address
+from smeg.cli.setup.join_or_create import DEFAULT_MESH, MeshSetup, check_not_evicted, find_or_create_mesh, join
 from smeg.cli.sudo import with_sudo
 from smeg.commands.declaration import Ask
 from smeg.commands.members import MEMBERS
-from smeg.commands.meshes import LIST_MESHES, JoinedMesh
+from smeg.commands.meshes import LIST_MESHES
 from smeg.commands.node import RELOAD, STATUS
 from smeg.commands.values import SHORT_ID_LENGTH, MeshName, ProblemRow
 from smeg.config.values import parse_public_endpoint
@@ -46,6 +52,7 @@ from smeg.edges.system.sysctls import ipv6_state
 from smeg.edges.underlay.addresses import local_addresses
 from smeg.errors import LocalError
 from smeg.problems.interfaces import no_ipv6_problem
+from smeg.problems.names import NAME_SHARED
 from smeg.public_addresses import is_public
 from smeg.steps.configuring import load_config
 from smeg.steps.doctor import commands_to_open_ports, lan_only_hint
@@ -64,15 +71,13 @@ _MAX_PING_TIMEOUT = 4.0
 _HEADLINES = {"made": "This machine has created", "joined": "This machine has joined"}
 
 
-class _Result(JoinedMesh):
+class _Setup(MeshSetup, Running, ChosenAddress):
+    """The results of the steps that change this machine."""
+
+
+class _Result(_Setup):
     """The output of `up --json`. A text or a list is empty if it does not apply."""
 
-    did: NotRequired[Literal["made", "joined"]]
-    left: list[dict[str, Any]]  # The empty meshes of the same name that this node left before it joined.
-    started: bool  # Whether this command has started the daemon.
-    at_boot: bool  # Whether the daemon will start at boot.
-    ipv4: NotRequired[str | None]
-    ipv4_refusal: NotRequired[str]  # Why this node did not get the address of --ipv4-address.
     dns_name: str | None
     reached: list[str]  # The members that replied to a ping.
     reached_as: list[str]  # The same members, by their DNS names if they have any.
@@ -145,7 +150,7 @@ def up(
     else:
         membership = join(settings, code_or_token, deadline)
     mesh_id = str(membership["mesh"]["id"])
-    ipv4_fields: dict[str, Any] = {}
+    ipv4_fields: ChosenAddress = {}
     if ipv4_address is not None:
         is_mesh_explicit = code_or_token is not None or mesh is not None
         service["changed"] |= _set_ipv4_address(settings, membership["mesh"], is_mesh_explicit, ipv4_address)
@@ -160,29 +165,33 @@ def up(
     is_isolated = bool(silent) and not reached
     if code_or_token is not None and not is_isolated:
         remove_cached_token(code_or_token)
-    setup = {**membership, **service, **ipv4_fields, "changed": service["changed"] or not membership.get("already")}
+    setup: _Setup = {**membership, **service, **ipv4_fields}
+    setup["changed"] |= not membership.get("already")
     wants_invite = not (no_invite or was_down)
     result = _collect_result(settings, setup, reached, silent, wants_invite)
     settings.show(result, partial(_show_result, wants_invite=wants_invite, ask=settings.ask))
-    return UNHEALTHY if is_isolated else 0
+    return UNHEALTHY if is_isolated or "ipv4_refusal" in result else 0
 
 
 def _collect_result(
-    settings: CliSettings, setup: Mapping[str, Any], reached: dict[str, str], silent: dict[str, str], wants_invite: bool
+    settings: CliSettings, setup: _Setup, reached: dict[str, str], silent: dict[str, str], wants_invite: bool
 ) -> _Result:
     """Wait for the members' DNS names, and add the pings and the advice to the fields that the `setup` has returned."""
     mesh_id, mesh_name, has_joined = str(setup["mesh"]["id"]), str(setup["mesh"]["name"]), setup.get("did") == "joined"
     name_hints = await_names(settings, list(reached.values()), mesh_name)
     await_own_name(settings, mesh_id)
     dns_name_of = dns_names(settings, mesh_id)
-    result = {
+    join_command, note, firewall_commands = _next_steps(settings, mesh_id, wants_invite)
+    return {
         **setup,
         "dns_name": dns_name_of.get(str(setup.get("address"))),
         "reached": list(reached.values()),
         "reached_as": [dns_name_of.get(address, name) for address, name in reached.items()],
         "silent": list(silent.values()),
         "problems": settings.ask(STATUS({"mesh": mesh_id})).get("problems", []) if silent and not reached else [],
-        **_next_steps(settings, mesh_id, wants_invite),
+        "next": join_command,
+        "note": note,
+        "closed": firewall_commands,
         "namesake": _name_conflict(settings),
         "name_hints": name_hints,
         "confined": lan_only_hint(settings.ask, mesh_id, mesh_name, has_joined),
@@ -190,11 +199,10 @@ def _collect_result(
         "alone": _other_empty_meshes(settings, mesh_id) if has_joined else [],
         "viewer": _user_needing_sudo(),
     }
-    return cast("_Result", result)
 
 
-def start_daemon(settings: CliSettings, config_values: Mapping[str, str]) -> dict[str, Any]:
-    """Ensure that smeg-node runs, with these values in its configuration. Returns the fields of `ensure_running`."""
+def start_daemon(settings: CliSettings, config_values: Mapping[str, str]) -> Running:
+    """Ensure that smeg-node runs, with these values in its configuration."""
     if not daemon_answers(settings):
         check_may_start()
         _check_ipv6(is_running=False)
@@ -251,7 +259,7 @@ def _other_empty_meshes(settings: CliSettings, joined: str) -> list[str]:
 def _name_conflict(settings: CliSettings) -> str:
     """The note from `status` if another member has this machine's name, as is common with default host names."""
     notes = settings.ask(STATUS({})).get("notes", [])
-    return next((f"{note['message']}: {note['hint']}" for note in notes if note.get("code") == "name-shared"), "")
+    return next((f"{note['message']}: {note['hint']}" for note in notes if note.get("code") == NAME_SHARED.code), "")
 
 
 def _ping_members(
@@ -278,8 +286,8 @@ def _ping_members(
     return reached, {address: name for address, name in others.items() if address not in reached}
 
 
-def _next_steps(settings: CliSettings, mesh: str, wants_invite: bool) -> dict[str, Any]:
-    """The fields `next`, `note` and `closed` of the result. Creates a join code if one is wanted and this node may."""
+def _next_steps(settings: CliSettings, mesh: str, wants_invite: bool) -> tuple[str, str, list[str]]:
+    """The join command, advice about it, and the commands that open the firewall. May create a join code."""
     note = ""
     if wants_invite and may_be_admin(settings.ask, mesh):
         try:
@@ -288,8 +296,8 @@ def _next_steps(settings: CliSettings, mesh: str, wants_invite: bool) -> dict[st
             note = "" if error.problem.code == "not-an-admin" else str(error)
         else:
             commands = commands_to_open_ports(settings.ask, (code.lan or code.endpoint).port)
-            return {"next": f"smeg-cli up {code}", "note": private_address_note(settings.ask, code), "closed": commands}
-    return {"next": "", "note": note, "closed": commands_to_open_ports(settings.ask) if _has_public_address() else []}
+            return f"smeg-cli up {code}", private_address_note(settings.ask, code), commands
+    return "", note, commands_to_open_ports(settings.ask) if _has_public_address() else []
 
 
 def _has_public_address() -> bool:
