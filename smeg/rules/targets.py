@@ -36,6 +36,7 @@ class Target(Struct, frozen=True):
     """Whether this is a subnet that the node shares. It may contain addresses that are routed through the mesh."""
 
     def allows(self, source: Network, service: Service) -> bool:
+        """Whether all of `source` may reach at least one port of `service`."""
         allowed = (self.everything, *(sources for own, sources in self.services.items() if overlap(own, service)))
         return any(contains(network, source) for sources in allowed for network in sources)
 
@@ -76,8 +77,8 @@ class _TargetBuilder:
         self._cached_sources: dict[tuple[Bitmap, Bitmap], Sources] = {}
 
     def internet_for_own_devices(self) -> Target:
-        """The internet target of a node that is no exit node. It may masquerade its devices' packets, and then the exit
-        node cannot tell who sent them. So the rules for these devices are enforced here, too."""
+        """The internet target of a node that is no exit node. Its devices' packets may reach the exit node with this
+        node's source address. So the rules for these devices are enforced here, too."""
         devices = self._own_devices & self._access.where(lambda entity: entity.has_default_route)
         return self.target(self._access.internet_index, among=devices) if devices else Target(())
 
@@ -89,7 +90,7 @@ class _TargetBuilder:
         if is_self:
             for service in DNS:
                 by_service[service] |= self._own_devices
-        # Masqueraded devices have no route to the internet.
+        # Only devices from `export --static` count as masqueraded, and they have no default route.
         masqueraded = 0 if entity.kind is Kind.INTERNET else self._masqueraded_by_others
         services = {
             service: self._sources(bitmap & among, masqueraded)

@@ -44,7 +44,7 @@ class WgPeer(Struct, frozen=True):
     public_key: bytes
     """32 bytes."""
     allowed_ips: tuple[IPv6Network, ...] = ()
-    """Sorted. IPv4 prefixes are IPv4-mapped. No other peer has a prefix that overlaps these."""
+    """Sorted. IPv4 prefixes are IPv4-mapped. Each prefix belongs to one peer, and the longest match wins."""
     endpoint: Endpoint | None = None
     keepalive: int = 0
     """In seconds; 0 is off."""
