@@ -89,4 +89,6 @@ def on_local_networks(endpoints: Iterable[Endpoint], own: Iterable[Endpoint]) ->
 
 def _network_prefix(host: str) -> str:
     """The /24 or /48 of an address, as text. This is only a heuristic for being in the same LAN."""
+    if is_host_name(host):
+        return host
     return IPv6Address(host).packed[:6].hex(":") if ":" in host else ".".join(host.split(".")[:3])

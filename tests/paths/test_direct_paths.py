@@ -234,3 +234,8 @@ def test_an_end_without_endpoints_to_probe_switches_together_with_the_other_end(
 @pytest.mark.parametrize(("host", "is_local"), [("fd00::2", True), ("fd00:0:0:1::2", True), ("fd00:0:1::1", False)])
 def test_the_zeros_that_an_address_omits_count_for_its_network(host: str, is_local: bool) -> None:
     assert bool(on_local_networks([Endpoint(host, 51820)], [Endpoint("fd00::1", 51820)])) == is_local
+
+
+def test_similar_host_names_do_not_suggest_a_common_lan():
+    here, there = Endpoint("vpn.example.co.uk", 1), Endpoint("vpn.example.co.jp", 1)
+    assert on_local_networks([here, there], [here]) == [here]
