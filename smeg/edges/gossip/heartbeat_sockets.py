@@ -32,7 +32,8 @@ SEND_BUFFER = RECEIVE_BUFFER
 _SO_TIMESTAMP = 29
 """From asm-generic/socket.h."""
 _TIMESTAMP = struct.Struct("ll")
-_ANCILLARY_BYTES = socket.CMSG_SPACE(20) + socket.CMSG_SPACE(_TIMESTAMP.size)
+_IN6_PKTINFO_BYTES = 20
+_ANCILLARY_BYTES = socket.CMSG_SPACE(_IN6_PKTINFO_BYTES) + socket.CMSG_SPACE(_TIMESTAMP.size)
 _ANY_INTERFACE = bytes(4)
 
 
@@ -79,14 +80,16 @@ class HeartbeatSockets:
         self._epoll.close()
 
     def listen(self, address_and_port: tuple[str, int]) -> bool:
-        """Bind the listening socket, unless this address and port were already tried. Returns whether it is bound."""
+        """Bind the listening socket, unless binding to this address has failed before. Returns whether it is bound."""
         if address_and_port != self._bound_to:
             if self._listening is not None:
                 self._epoll.unregister(self._listening)
                 self._listening.close()
-            self._bound_to = address_and_port
+            self._listening = self._bound_to = None
             address, port = address_and_port
-            self._listening = _try_bind("" if address == ALL_ADDRESSES else address, port)
+            with suppress(OSError):  # Without a free descriptor, the next call tries again.
+                self._listening = _try_bind("" if address == ALL_ADDRESSES else address, port)
+                self._bound_to = address_and_port
             if self._listening is not None:
                 self._epoll.register(self._listening, select.EPOLLIN)
         return self._listening is not None
@@ -104,16 +107,17 @@ class HeartbeatSockets:
                     yield datagram, origin, wall_time - seconds - microseconds / 1e6
 
     def send(self, datagram: bytes, endpoint: Endpoint) -> None:
-        if self._sending is None:
-            self._sending = _open_dual_stack()
-        _send_to(self._sending, datagram, endpoint)
+        with suppress(OSError):
+            self._sending = self._sending or _open_dual_stack()
+            _send_to(self._sending, datagram, endpoint)
 
     def send_from_return_socket(self, datagram: bytes, endpoint: Endpoint) -> None:
-        if self._return_socket is None:
-            self._return_socket = _open_dual_stack()
-            self._return_socket.setsockopt(socket.SOL_SOCKET, _SO_TIMESTAMP, 1)
-            self._epoll.register(self._return_socket, select.EPOLLIN)
-        _send_to(self._return_socket, datagram, endpoint)
+        with suppress(OSError):
+            if self._return_socket is None:
+                self._return_socket = _open_dual_stack()
+                self._return_socket.setsockopt(socket.SOL_SOCKET, _SO_TIMESTAMP, 1)
+                self._epoll.register(self._return_socket, select.EPOLLIN)
+            _send_to(self._return_socket, datagram, endpoint)
 
     def send_back(self, datagram: bytes, origin: Origin) -> None:
         if self._listening is not None:
@@ -123,8 +127,7 @@ class HeartbeatSockets:
 
 def _send_to(sender: socket.socket, datagram: bytes, endpoint: Endpoint) -> None:
     needs_mapping = sender.family is socket.AF_INET6 and ":" not in endpoint.host
-    with suppress(OSError):
-        sender.sendto(datagram, (f"::ffff:{endpoint.host}" if needs_mapping else endpoint.host, endpoint.port))
+    sender.sendto(datagram, (f"::ffff:{endpoint.host}" if needs_mapping else endpoint.host, endpoint.port))
 
 
 def _open_dual_stack() -> socket.socket:
@@ -139,7 +142,7 @@ def _open_dual_stack() -> socket.socket:
 
 
 def _try_bind(address: str, port: int) -> socket.socket | None:
-    """Returns None if the port cannot be bound. Heartbeats then stay on TCP."""
+    """Returns None if the port cannot be bound. Heartbeats then stay on TCP. Raises `OSError` without a socket."""
     sock = _open_dual_stack() if not address or ":" in address else underlay_socket(socket.AF_INET, socket.SOCK_DGRAM)
     sock.setblocking(False)
     set_receive_buffer(sock, RECEIVE_BUFFER)
