@@ -7,7 +7,7 @@ from pathlib import Path
 
 from smeg.documents.keys import NodeKey
 from smeg.membership.roster import Verdict
-from smeg.model.routes.load_balancing import DEFAULT, choose_exit
+from smeg.model.routes.load_balancing import DEFAULT_ROUTE, choose_exit
 from tests.helpers.builders import WALL, MadeMesh, Node, NodeStore
 from tests.membership.replicas import store_with
 
@@ -56,8 +56,8 @@ def test_only_a_new_invitation_undoes_the_eviction_but_a_later_record_undoes_the
 def test_the_exits_share_the_nodes_as_the_page_says() -> None:
     nodes = [NodeKey(number.to_bytes(32)) for number in range(1000)]
     a, b, c = (NodeKey(name * 32) for name in (b"A", b"B", b"C"))
-    before = {node: choose_exit(node, DEFAULT, {a: 1, b: 1, c: 2}) for node in nodes}
-    without_a = {node: choose_exit(node, DEFAULT, {b: 1, c: 2}) for node in nodes}
+    before = {node: choose_exit(node, DEFAULT_ROUTE, {a: 1, b: 1, c: 2}) for node in nodes}
+    without_a = {node: choose_exit(node, DEFAULT_ROUTE, {b: 1, c: 2}) for node in nodes}
     assert all(without_a[node] == exit_ for node, exit_ in before.items() if exit_ != a)
     rows = {
         f"| {title} | {' | '.join(str(list(chosen.values()).count(exit_)) for exit_ in (a, b, c))} |"

@@ -18,7 +18,7 @@ from smeg.documents.keys import NodeKey
 from smeg.edges.system.late_imports import late_imports
 from smeg.errors import LocalError, Problem
 from smeg.model.addressing import ipv4
-from smeg.model.routes.load_balancing import DEFAULT
+from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.problems.exits import NO_ANSWER
 from smeg.rules.parser import INTERNET
 
@@ -69,7 +69,7 @@ class ExitChecker:
     def _exits_in_use(self, view: MeshView) -> set[NodeKey]:
         """The next hops of the default routes, without stale ones from before the last `exit use`."""
         settings = self._cache.policy.of(view.id, view.name)
-        chosen = {route.via for route in view.chosen_routes if route.prefix == DEFAULT}
+        chosen = {route.via for route in view.chosen_routes if route.prefix == DEFAULT_ROUTE}
         return {key for key in chosen if settings.accepts_member_as_exit(key, view.table)}
 
     def _access_problem(self, view: MeshView, wall: int) -> Problem | None:

@@ -19,7 +19,7 @@ from scenarios.real.processes import read_proc
 from scenarios.real.reactor import Reactor
 from scenarios.script.model import Group
 from smeg.errors import LocalError
-from smeg.model.routes.load_balancing import DEFAULT
+from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 
 RESTART_POLL = 0.1
 """Seconds between two checks whether a restarting daemon has exited."""
@@ -102,8 +102,8 @@ class RealHost:
         if group.role == "peer":
             keys["forwarding"] = "host"
         if group.advertises:
-            keys["advertise"] = [str(prefix) for prefix in group.advertises if prefix != DEFAULT]
-            keys["advertiseDefaults"] = DEFAULT in group.advertises
+            keys["advertise"] = [str(prefix) for prefix in group.advertises if prefix != DEFAULT_ROUTE]
+            keys["advertiseDefaults"] = DEFAULT_ROUTE in group.advertises
             keys["exitProbe"] = f"[{self._probe_address()}]:{PROBE_PORT}"
         return keys
 

@@ -32,7 +32,7 @@ from scenarios.script import expectations as e
 from scenarios.script.model import Begins, Group, Script
 from scenarios.script.verb import Command
 from smeg.errors import LocalError, Problem
-from smeg.model.routes.load_balancing import DEFAULT
+from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.replacing import replace
 
 MAX_HOSTS = 64
@@ -107,7 +107,7 @@ class RealTestbed:
 
     def _create_hosts(self, world: World, observer: Observer) -> None:
         settings: dict[str, object] = {**self._script.settings, "backend": self._features.backend}
-        if any(DEFAULT in group.advertises for group in self._script.hosts):
+        if any(DEFAULT_ROUTE in group.advertises for group in self._script.hosts):
             settings["acceptDefaults"] = True
         uses, roams = self._script.uses, moves_peers(self._script)
         for number, (name, group) in enumerate(self._groups.items(), 1):

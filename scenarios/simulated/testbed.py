@@ -33,7 +33,7 @@ from smeg.errors import LocalError, Problem
 from smeg.gossip_versions import Since
 from smeg.membership.core import Membership
 from smeg.membership.document_store import DocumentStore
-from smeg.model.routes.load_balancing import DEFAULT
+from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.route_policy import MeshPolicy, RoutePolicy
 from smeg.model.tunnels.interface import InterfaceState
 from smeg.problems.members import DUPLICATE_IDENTITY
@@ -107,7 +107,7 @@ class SimulatedTestbed:
         self._commands = MeshCommands(self._script, self._nodes, self.request, observer)
         for mesh in self._script.meshes:
             self._create_mesh(mesh)
-        accepts_defaults = any(DEFAULT in group.advertises for group in self._script.hosts)
+        accepts_defaults = any(DEFAULT_ROUTE in group.advertises for group in self._script.hosts)
         settings = {SETTINGS[key]: value for key, value in self._script.settings.items()}
         for name, group in self._groups.items():
             host = self.hosts[name]

@@ -24,7 +24,7 @@ from smeg.errors import LocalError
 from smeg.model.host_setup.hooks import Hook, HookPolicy, Hooks
 from smeg.model.per_mesh_config import entry_for_mesh
 from smeg.model.routes.exit_choice import ANY_EXIT_USE, ExitOverride
-from smeg.model.routes.load_balancing import DEFAULT
+from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.local_shares import LocalShares
 from smeg.model.routes.route_policy import MeshPolicy, PrefixFilter, RoutePolicy
 from smeg.replacing import replace
@@ -123,7 +123,7 @@ class Config(FileConfig):
         """The routes that this node advertises and accepts, and how it uses or acts as an exit node."""
         exit_settings, shared = self.exit_in_force, self.shared_in_force
         is_exit = self.advertise_defaults if exit_settings.offer is None else exit_settings.offer
-        advertised = {*self.advertise, *shared.ipv6, *([DEFAULT] if is_exit else [])}
+        advertised = {*self.advertise, *shared.ipv6, *([DEFAULT_ROUTE] if is_exit else [])}
         both_ways = shared.both_ways  # The subnets whose hosts may open connections into the mesh.
         return RoutePolicy(
             behind=frozenset(advertised),

@@ -6,7 +6,7 @@
 | is an exit node, and uses none | leave directly; also while its own exit is paused, or is down with `--or-direct` |
 | neither | are blocked |
 
-A `Layout` has the host's settings and meshes. `DEFAULT` (`::/0`) stands for its service as an exit node.
+A `Layout` has the host's settings and meshes. `DEFAULT_ROUTE` (`::/0`) stands for its service as an exit node.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ from smeg.model.devices.numbers import address_in_file
 from smeg.model.host_setup.forwarding import Mode
 from smeg.model.host_setup.host_plan import MeshOnHost
 from smeg.model.host_setup.kernel_routing import Network
-from smeg.model.routes.load_balancing import DEFAULT
+from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.problems.exits import DEVICE_EXIT_BLOCKED
 from smeg.problems.kind import DEFAULT_REMEDY
 from smeg.problems.names import DEVICE_DNS_UNUSABLE
@@ -71,13 +71,13 @@ def with_ipv4_numbering(mesh: MeshOnHost, devices: Collection[Device], routing: 
 
 def may_use_other_mesh_exit(layout: Layout, mesh: MeshOnHost) -> bool:
     """Whether devices that other peers added to `mesh` may use this host's exit node in another mesh."""
-    return layout.is_exit and DEFAULT not in mesh.forbidden
+    return layout.is_exit and DEFAULT_ROUTE not in mesh.forbidden
 
 
 def device_services(layout: Layout, mesh: MeshOnHost, problem: Problem | None = None) -> m.DeviceServices:
     """How the devices of `mesh` reach the internet. `problem`: why their DNS queries fail."""
     uses_exit = layout.ipv4_uses_exit
-    may_be_exit = DEFAULT not in mesh.forbidden  # The certificate or `exportRoutes` can forbid it in this mesh.
+    may_be_exit = DEFAULT_ROUTE not in mesh.forbidden  # The certificate or `exportRoutes` can forbid it in this mesh.
     exit_interface = next((each.interface for each in layout.meshes if each.has_ipv4_exit and uses_exit), "")
     falls_back_to_direct = layout.settings.exit.or_direct and not exit_interface
     is_direct = layout.is_exit and may_be_exit and (falls_back_to_direct or not uses_exit)

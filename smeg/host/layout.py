@@ -11,7 +11,7 @@ from msgspec import Struct
 from smeg.model.addressing.ipv4 import is_private
 from smeg.model.host_setup.host_plan import Address, HostFacts, HostLink, HostSettings, MeshOnHost
 from smeg.model.host_setup.kernel_routing import Network
-from smeg.model.routes.load_balancing import DEFAULT
+from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.shares import Share, range_of
 
 _NOT_INTERNET = ("10.0.0.0/8", "100.64.0.0/10", "127.0.0.0/8", "169.254.0.0/16", "172.16.0.0/12", "192.168.0.0/16",
@@ -80,7 +80,7 @@ class Layout(Struct, frozen=True, dict=True):
     @property
     def advertises_default(self) -> bool:
         """Whether `::/0` is among the prefixes `behind` this node, which are those that it advertises."""
-        return DEFAULT in self.settings.routes.behind
+        return DEFAULT_ROUTE in self.settings.routes.behind
 
     @cached_property
     def own_subnets(self) -> list[Network]:
@@ -90,7 +90,7 @@ class Layout(Struct, frozen=True, dict=True):
     @cached_property
     def configured_subnets(self) -> list[Network]:
         """The subnets in the configuration key `advertise`."""
-        return sorted(self.settings.routes.behind - {DEFAULT, *self.settings.shared.ipv6})
+        return sorted(self.settings.routes.behind - {DEFAULT_ROUTE, *self.settings.shared.ipv6})
 
     @cached_property
     def routed_subnets(self) -> list[Network]:

@@ -29,7 +29,7 @@ from smeg.model.host_setup.kernel_routing import Packet
 from smeg.model.membership.annex_table import Annexes
 from smeg.model.membership.members import Members
 from smeg.model.routes.exit_choice import EXIT_DNS_IPS
-from smeg.model.routes.load_balancing import DEFAULT, OVERLAY_BITS, is_part_of_default
+from smeg.model.routes.load_balancing import DEFAULT_ROUTE, OVERLAY_BITS, is_part_of_default
 from smeg.model.routes.withheld_offers import withheld_offers
 from smeg.model.tunnels.interface import DIRECT_MARK
 from smeg.replacing import replace
@@ -60,7 +60,7 @@ class _Mesh(Struct):
         self.routes = routes
         numbered = with_ipv4_numbering(_with_routes(self.on_host, routes), self.devices, routes)
         self.on_host = with_devices(numbered, self.devices)
-        self.used_exits = tuple(route.via for route in routes.routes if route.prefix == DEFAULT)
+        self.used_exits = tuple(route.via for route in routes.routes if route.prefix == DEFAULT_ROUTE)
 
     def set_devices(self, devices: tuple[Device, ...], served_elsewhere: Collection[bytes]) -> None:
         self.missing_inputs -= {m.DevicesServed}
@@ -179,7 +179,7 @@ class HostMeshes:
             self.settings.routes.of(id_, mesh.name).accepts_member_as_exit(key, mesh.members)
             for id_, mesh in self._meshes.items()
             for key, offers in withheld_offers(mesh.members, mesh.annexes).items()
-            if mesh.name and DEFAULT in offers
+            if mesh.name and DEFAULT_ROUTE in offers
         )
 
     def _has_exit(self) -> bool:

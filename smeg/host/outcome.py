@@ -1,6 +1,6 @@
 """Evaluates a host after its setup: its problems, which offers may be advertised, and reports for other actors.
 
-An *offer* is a subnet that this node is configured to advertise, or its service as an exit node (`DEFAULT`).
+An *offer* is a subnet that this node is configured to advertise, or its service as an exit node (`DEFAULT_ROUTE`).
 A `Layout` says which role each of the host's networks has. Its `facts` are a snapshot of the kernel's network state.
 """
 
@@ -22,7 +22,7 @@ from smeg.model.addressing.ipv4 import mapped
 from smeg.model.host_setup.firewall_openings import Opening
 from smeg.model.host_setup.host_plan import HostPlan, MeshOnHost, Sysctls
 from smeg.model.routes.exit_choice import EXIT_DNS_IPS
-from smeg.model.routes.load_balancing import DEFAULT
+from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.problems import host as kinds
 from smeg.problems.exits import RESOLVER_LINK_LOCAL
 from smeg.problems.kind import DEFAULT_REMEDY
@@ -177,7 +177,7 @@ class Outcome(Struct, frozen=True, dict=True):
         nat_problem = _nat_problem(error) if error else None
         ipv6_problem = self._forwarding_problem(mesh, 6)
         ipv4_problem = nat_problem or self.plan.clashes.get(mesh.interface) or self._forwarding_problem(mesh, 4)
-        for network in layout.settings.routes.behind - {DEFAULT}:  # The IPv6 subnets behind this subnet router.
+        for network in layout.settings.routes.behind - {DEFAULT_ROUTE}:  # The IPv6 subnets behind this subnet router.
             lacks_nat = bool(error) and network in layout.own_subnets
             yield network, (nat_problem if lacks_nat else ipv6_problem)
         published = {share.network for share in mesh.local_subnets}
@@ -188,9 +188,9 @@ class Outcome(Struct, frozen=True, dict=True):
             problem = ipv4_problem or self._exit_offer_problem(mesh)
             is_ready = mesh.address is not None and mesh.answers_dns
             if problem is not None or is_ready:
-                yield DEFAULT, problem
+                yield DEFAULT_ROUTE, problem
         elif layout.advertises_default:
-            yield DEFAULT, ipv6_problem
+            yield DEFAULT_ROUTE, ipv6_problem
 
     def _exit_offer_problem(self, mesh: MeshOnHost) -> Problem | None:
         # IPv6 is optional. A host with a kill switch has a default route for it, through the exit node that it uses.

@@ -48,7 +48,7 @@ from smeg.model.host_setup.firewall_openings import CONTAINER_DNS, DNS_LISTENER_
 from smeg.model.host_setup.host_plan import MeshOnHost
 from smeg.model.host_setup.kernel_routing import GOSSIP_DSCP, SINK_INTERFACE
 from smeg.model.routes.exit_choice import EXIT_DNS_IPS
-from smeg.model.routes.load_balancing import DEFAULT
+from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.tunnels.interface import DIRECT_MARK, EXIT_MARK, SHARED_MARK
 
 TABLE = "smeg-packet-path"
@@ -154,7 +154,7 @@ def _redirect_queries(layout: Layout) -> Chains:
         rules.append("saddr @exit_devices accept" if layout.ipv4_uses_exit else "")
         # Nodes of release 1.2 that use this exit node send their DNS queries to any address.
         rules += [f"ip daddr {subnet} accept" for _, _, subnet in layout.mapped_subnets()]
-        rules += [f'iifname "{mesh.interface}" accept' for mesh in layout.meshes if DEFAULT in mesh.forbidden]
+        rules += [f'iifname "{mesh.interface}" accept' for mesh in layout.meshes if DEFAULT_ROUTE in mesh.forbidden]
         rules += [
             f"{only_ipv(each.version)} daddr != @closed_to_users {FAMILIES[each.version]} daddr != {each} "
             f"{_FROM_MESH} {_AUTHORITATIVE_ONLY} accept"
@@ -328,7 +328,7 @@ def _reject_forbidden(mesh: MeshOnHost, layout: Layout) -> Iterator[str]:
         yield from (f"{arriving} {FAMILIES[each.version]} daddr {each} accept" for each in allowed)
         forbidden = (each for each in mesh.forbidden if each.prefixlen)
         yield from (f"{arriving} {FAMILIES[each.version]} daddr {each} reject" for each in forbidden)
-        yield f"{arriving} reject" if DEFAULT in mesh.forbidden else ""
+        yield f"{arriving} reject" if DEFAULT_ROUTE in mesh.forbidden else ""
 
 
 def _translate_sources(layout: Layout) -> Chains:

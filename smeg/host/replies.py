@@ -17,7 +17,7 @@ from smeg.errors import Problem
 from smeg.host.meshes import HostMeshes
 from smeg.host.outcome import Outcome
 from smeg.model.addressing.ipv4 import mapped
-from smeg.model.routes.load_balancing import DEFAULT
+from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.local_shares import read_network
 from smeg.problems.host import HOST_NOT_SET_UP
 from smeg.schedule import Schedule
@@ -64,15 +64,15 @@ class PendingCommands:
             network = read_network(str(request.arguments["network"]))
             return self._result_of_offer(mapped(network) if isinstance(network, IPv4Network) else network, outcome)
         if command is EXIT_OFFER and request.arguments["offer"]:
-            return self._result_of_offer(DEFAULT, outcome)
+            return self._result_of_offer(DEFAULT_ROUTE, outcome)
         return _SUCCESS
 
     def _result_of_offer(self, offer: IPv6Network, outcome: Outcome) -> _Result:
-        """The result of an *offer*, to route a subnet or be an exit node (`DEFAULT`). One working mesh is enough."""
+        """The result of an *offer*, to route a subnet or be an exit node (`::/0`). One working mesh is enough."""
         if offer not in self._meshes.settings.routes.offers or not outcome.layout.meshes:
             return _SUCCESS
         result_per_mesh = [failures.get(offer) for report, failures in outcome.offers if offer in report.checked]
         if result_per_mesh:
             return _SUCCESS if None in result_per_mesh else _Result(result_per_mesh[0])
         # A subnet that the certificate forbids, or that has no route, is never checked. The CLI detects that itself.
-        return _Result(_STILL_BUSY, OFFER_TIMEOUT) if offer == DEFAULT else _SUCCESS_AFTER_WAITING
+        return _Result(_STILL_BUSY, OFFER_TIMEOUT) if offer == DEFAULT_ROUTE else _SUCCESS_AFTER_WAITING

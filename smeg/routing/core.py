@@ -31,7 +31,7 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.verifier import Verifier
 from smeg.errors import Problem, RemoteError
 from smeg.model.addressing.ipv4 import mapped, unmapped
-from smeg.model.routes.load_balancing import DEFAULT, part_of
+from smeg.model.routes.load_balancing import DEFAULT_ROUTE, part_of
 from smeg.model.routes.route_policy import RoutePolicy
 from smeg.model.routes.shares import routable_shares
 from smeg.routing.across_meshes import ambiguous_names, bridged_by_others, hop_proofs, own_chain, with_names
@@ -163,7 +163,7 @@ class RoutingTable(Scheduled):
     def _restore_distances(self, own: Mapping[str, Annex], now: float) -> None:
         """Restore the distances advertised before the restart, which other nodes use until they are withdrawn."""
         for prefix, annex in advertised(own).items():
-            if prefix == DEFAULT and self._policy.is_chained_exit:
+            if prefix == DEFAULT_ROUTE and self._policy.is_chained_exit:
                 # Exit chains have their own loop detection, and a hold-down would drop the users' packets.
                 continue
             with suppress(RemoteError):
@@ -259,7 +259,7 @@ class RoutingTable(Scheduled):
 
     def _lacks_upstream_exit(self) -> bool:
         """Whether this node is an exit node that is configured to use another one, and has no route to any."""
-        return self._policy.is_chained_exit and not self.path_vector.chosen(DEFAULT)
+        return self._policy.is_chained_exit and not self.path_vector.chosen(DEFAULT_ROUTE)
 
     def _update_routes(self, changed: Iterable[IPv6Network]) -> None:
         for prefix in sorted(changed):

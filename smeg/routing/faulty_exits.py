@@ -15,7 +15,7 @@ from collections.abc import Collection, Iterator
 from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
 from smeg.gossip_versions import Since
-from smeg.model.routes.load_balancing import DEFAULT
+from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.withheld_offers import withheld_offers
 from smeg.problems.exits import EXIT_DAEMON_DOWN, EXIT_IMPAIRED
 from smeg.routing.received_advertisements import ReceivedAdvertisements
@@ -35,10 +35,12 @@ class FaultyExits:
 
     def update(self, received: ReceivedAdvertisements, with_ipv4: Collection[NodeKey]) -> None:
         """Refresh the health of the exit nodes. `with_ipv4` are the members that have an IPv4 address."""
-        exits = {node: received.members[node].record for node, routes in received.usable().items() if DEFAULT in routes}
+        exits = {
+            node: received.members[node].record for node, routes in received.usable().items() if DEFAULT_ROUTE in routes
+        }
         # Members publish in annexes (signed documents) why they withhold a route. If it is advertised, it is impaired.
         reasons = withheld_offers(received.members, received.annexes) if exits else {}
-        self.impaired = {node: reasons[node][DEFAULT] for node in exits if DEFAULT in reasons.get(node, ())}
+        self.impaired = {node: reasons[node][DEFAULT_ROUTE] for node in exits if DEFAULT_ROUTE in reasons.get(node, ())}
         self._names = {node: record.name for node, record in exits.items()}
         self._dns_exits = frozenset(key for key in exits if key in with_ipv4 and exits[key].protocol >= Since.EXIT_DNS)
 

@@ -23,7 +23,7 @@ from smeg.documents.records import CertifiedNode, Member
 from smeg.documents.verifier import Verifier
 from smeg.errors import Problem, RemoteError
 from smeg.model.routes.advertised_routes import Advertisement, check_allowed, check_signed
-from smeg.model.routes.load_balancing import DEFAULT
+from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.problems.routes import ROUTE_REFUSED
 from smeg.rate_limits import TokenBucket
 from smeg.routing.advertisement_labels import advertised_prefix, certificates, is_certificate, read_advertisement
@@ -190,7 +190,7 @@ class MemberAdvertisements:
 
 def _check_prefix(advertisement: Advertisement, overlays: Iterable[IPv6Network]) -> None:
     prefix = advertisement.prefix
-    if prefix == DEFAULT or advertisement.leads_to_mesh:
+    if prefix == DEFAULT_ROUTE or advertisement.leads_to_mesh:
         return
     if prefix.prefixlen < MIN_PREFIX_LENGTH:
         raise RemoteError("not-allowed", f"{prefix} is wider than a /{MIN_PREFIX_LENGTH}")

@@ -2,7 +2,7 @@
 
 An offer is withheld, so that another member takes over, if the host has no route to it, if the host's setup for it or
 the uplink's health check has failed, or if a chained exit node has lost its upstream exit node (`NO_EXIT`, `LOOP`).
-IPv4 subnets are IPv4-mapped here. `DEFAULT` is the exit node service, which stays advertised if it is only *impaired*.
+IPv4 subnets are IPv4-mapped here. `DEFAULT_ROUTE` is the exit node service, which is advertised even if *impaired*.
 
 With `policy.awaits_host`, a new offer waits until the Host actor reports that it is set up. One from before a restart
 does not, because the kernel still has the previous daemon's setup. An offer that was set up stays until it fails, even
@@ -18,7 +18,7 @@ from smeg import messages as m
 from smeg.documents.annexes import Annex
 from smeg.model.addressing import ipv4
 from smeg.model.routes import shares
-from smeg.model.routes.load_balancing import DEFAULT
+from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.route_policy import RoutePolicy
 from smeg.routing.advertisement_labels import advertised
 
@@ -75,13 +75,13 @@ class OwnOffers:
     def update(self, policy: RoutePolicy, health: UplinkHealth, exit_failure: str) -> frozenset[IPv6Network]:
         """Reassess all offers, and return the changes of `withheld`. `exit_failure`: why the exit node fails, or ""."""
         wanted = policy.offers
-        of_exit = {DEFAULT: exit_failure} if exit_failure else {}
+        of_exit = {DEFAULT_ROUTE: exit_failure} if exit_failure else {}
         # Quoted, because other hosts display the reason, where "this host" would seem to mean them.
         of_host = dict.fromkeys(self._report.failed, f'it reports "{self._report.reason}"')
         failures = {**of_exit, **health.failures(policy), **of_host}
         self.failures = {prefix: reason for prefix, reason in failures.items() if prefix in wanted}
         any_impairment = max(health.impairments.values(), default="")  # An arbitrary, but stable choice.
-        self.impaired = {DEFAULT: any_impairment} if any_impairment and DEFAULT in wanted else {}
+        self.impaired = {DEFAULT_ROUTE: any_impairment} if any_impairment and DEFAULT_ROUTE in wanted else {}
         self._ready_offers &= wanted
         unchecked = (wanted - self._report.checked - self._ready_offers) if policy.awaits_host else frozenset()
         before, self.withheld = self.withheld, unchecked.union(self.failures)

@@ -34,7 +34,7 @@ from smeg.documents.records import Route
 from smeg.model.routes.advertised_routes import MAX_HOPS, AdvertisedRoute, Advertisement, Advertisements, Hop
 from smeg.model.routes.load_balancing import (
     ALL_PARTS,
-    DEFAULT,
+    DEFAULT_ROUTE,
     OVERLAY_BITS,
     PARTS,
     bridge_cost,
@@ -170,7 +170,7 @@ class PathVector:
         """These exit nodes are chosen only if there is no other."""
         if exits != self._meshes[mesh].impaired_exits:
             self._meshes[mesh].impaired_exits = exits
-            self._dirty.add(DEFAULT)
+            self._dirty.add(DEFAULT_ROUTE)
 
     def restore_distance(self, prefix: IPv6Network, distance: int, until: float) -> None:
         """Restore the distance advertised before this node's restart, which others may rely on until `until`."""
@@ -204,7 +204,7 @@ class PathVector:
 
     def _select(self, prefix: IPv6Network, state: _PrefixState, schedule: Schedule) -> None:
         routes = self.candidates(prefix)
-        if prefix == DEFAULT:
+        if prefix == DEFAULT_ROUTE:
             routes = [each for each in routes if each.via not in self._meshes[each.mesh].impaired_exits] or routes
         shortest = min((len(candidate.route.hops) for candidate in routes), default=None)
         needs_hold_down = self._is_transit() or schedule.now < state.stale_until
@@ -221,7 +221,7 @@ class PathVector:
 
     def candidates(self, prefix: IPv6Network) -> list[CandidateRoute]:
         """All advertised routes to a prefix that are not loops."""
-        is_local = prefix in self._originated and not (self._is_chained_exit and prefix == DEFAULT)
+        is_local = prefix in self._originated and not (self._is_chained_exit and prefix == DEFAULT_ROUTE)
         if is_local or prefix in self._mesh_prefixes:
             return []
         meshes = self._meshes
@@ -357,4 +357,4 @@ class PathVector:
 def _hashed_prefixes(prefix: IPv6Network, bits: int) -> Iterable[IPv6Network]:
     if not bits:
         return [prefix]
-    return [prefix, *shards(GLOBAL_UNICAST, bits)] if prefix == DEFAULT else shards(prefix, bits)
+    return [prefix, *shards(GLOBAL_UNICAST, bits)] if prefix == DEFAULT_ROUTE else shards(prefix, bits)

@@ -10,7 +10,7 @@ from ipaddress import IPv4Address, IPv4Network, IPv6Network
 
 from smeg.errors import Problem
 from smeg.model.addressing.ipv4 import free_mesh_network, unmapped
-from smeg.model.routes.load_balancing import DEFAULT
+from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.problems import exits, routes
 
 NO_TARGET_ANSWERS = routes.UPLINK_LOST.problem(
@@ -24,13 +24,13 @@ def advertise_refused(prefix: IPv4Network | IPv6Network, mesh_name: str, own_nam
 
 
 def offer_limited(prefix: IPv4Network | IPv6Network, mesh_name: str, own_name: str) -> Problem:
-    offer = "exit node service" if prefix == DEFAULT else prefix
+    offer = "exit node service" if prefix == DEFAULT_ROUTE else prefix
     message = f"this node does not offer {offer} in {mesh_name}, because its certificate there does not allow that"
     return routes.ADVERTISING_LIMITED.problem(message, mesh=mesh_name, node=own_name, option=_grant_option(prefix))
 
 
 def _grant_option(prefix: IPv4Network | IPv6Network) -> str:
-    return "--exit" if prefix == DEFAULT else f"--prefix {prefix}"
+    return "--exit" if prefix == DEFAULT_ROUTE else f"--prefix {prefix}"
 
 
 def networks_lost(networks: Iterable[IPv6Network]) -> Problem:

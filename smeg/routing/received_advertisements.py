@@ -27,7 +27,7 @@ from smeg.model.membership.name_resolution import owner_of_id
 from smeg.model.routes import exit_chains
 from smeg.model.routes.advertised_routes import Advertisements
 from smeg.model.routes.exit_chains import ExitChain
-from smeg.model.routes.load_balancing import DEFAULT
+from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.route_policy import MeshPolicy, matches_exit
 from smeg.replacing import replace
 from smeg.routing.advertisement_labels import advertised, is_for_routes
@@ -86,7 +86,7 @@ class ReceivedAdvertisements:
 
     def _exit_rank(self, node: NodeKey) -> tuple[bool, bool, NodeKey]:
         """Sorts live nodes first, and among those the ones that advertise a default route."""
-        return node in self.pruned, DEFAULT not in advertised(self.annexes[node]), node
+        return node in self.pruned, DEFAULT_ROUTE not in advertised(self.annexes[node]), node
 
     def find_loops(self, policy: MeshPolicy, is_chained_exit: bool) -> None:
         """Update `chains` and `looping`. The next `update` ignores the looping exit nodes."""
@@ -170,11 +170,11 @@ def _has_same_objects(one: Advertisements, other: Advertisements) -> bool:
 
 def _accepted(advertisements: Advertisements, node: NodeKey, policy: MeshPolicy, is_looping: bool) -> Advertisements:
     """The advertisements of a member that the user's policy accepts."""
-    if not policy.imports.rules and DEFAULT not in advertisements:
+    if not policy.imports.rules and DEFAULT_ROUTE not in advertisements:
         return advertisements
     is_accepted_exit = policy.accepts_exit(node_id(node)) and not is_looping
     return {
         prefix: advertisement
         for prefix, advertisement in advertisements.items()
-        if (is_accepted_exit if prefix == DEFAULT else policy.imports.permits(prefix))
+        if (is_accepted_exit if prefix == DEFAULT_ROUTE else policy.imports.permits(prefix))
     }

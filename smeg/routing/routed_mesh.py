@@ -1,6 +1,6 @@
 """Holds the routing state of one mesh: received advertisements, selected routes, and this node's own advertisements.
 
-An *offer* is a subnet or the exit node service (`DEFAULT`) that this node is configured to advertise. It is
+An *offer* is a subnet or the exit node service (`DEFAULT_ROUTE`) that this node is configured to advertise. It is
 *forbidden* where the export filter or this node's certificate does not allow it, and *withheld* while it does not work.
 """
 
@@ -20,7 +20,7 @@ from smeg.model.mesh_facts import MeshFacts
 from smeg.model.routes.advertised_routes import Advertisement, may_advertise
 from smeg.model.routes.exit_chains import ExitChain
 from smeg.model.routes.exit_choice import EXIT_DNS_IPS
-from smeg.model.routes.load_balancing import DEFAULT
+from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.route_policy import MeshPolicy, RoutePolicy
 from smeg.model.routes.shares import Share
 from smeg.model.routes.withheld_offers import Withheld
@@ -135,7 +135,7 @@ class RoutedMesh:
 
     def used_exits(self) -> set[NodeKey]:
         """The exit nodes that get any part of this node's traffic."""
-        return {route.via for route in self._routes.get(DEFAULT, ())}
+        return {route.via for route in self._routes.get(DEFAULT_ROUTE, ())}
 
     def update_dns_fallback(self) -> None:
         before, self._dns_fallback = self._dns_fallback, self.faulty_exits.dns_fallback(self.used_exits())
@@ -170,7 +170,7 @@ class RoutedMesh:
         if self.own_table is None:
             return
         for prefix in sorted(self.own_table.recompute(schedule)):
-            next_hops = self.own_table.next_hops(prefix, shard_bits) if prefix != DEFAULT else []
+            next_hops = self.own_table.next_hops(prefix, shard_bits) if prefix != DEFAULT_ROUTE else []
             routes = tuple(route for _, route in next_hops if route.via != self._own)
             self._must_send_routes |= _set_routes(self._own_table_routes, prefix, routes)
 
@@ -185,14 +185,14 @@ class RoutedMesh:
         before = self.withheld, self.chain
         reasons = {**self.offers.impaired, **self.offers.failures}
         self.withheld = {prefix: why for prefix, why in reasons.items() if self.may_offer(prefix)}
-        self.chain = chain if self.may_offer(DEFAULT) else ExitChain()
+        self.chain = chain if self.may_offer(DEFAULT_ROUTE) else ExitChain()
         has_ipv4_changed = self.ipv4.withhold(self.offers.withheld)
         self.must_publish |= has_ipv4_changed or before != (self.withheld, self.chain)
         return changed & policy.behind
 
     def may_offer(self, prefix: IPv6Network) -> bool:
         granted = self.grant(self._own)
-        is_exported = prefix == DEFAULT or self.policy.exports.permits(unmapped(prefix))
+        is_exported = prefix == DEFAULT_ROUTE or self.policy.exports.permits(unmapped(prefix))
         return is_exported and granted is not None and may_advertise(granted, prefix)
 
     def admit_advertisement(self, advertisement: Advertisement) -> bool:
@@ -201,10 +201,10 @@ class RoutedMesh:
         prefix = advertisement.prefix
         origin = advertisement.routes[0].hops[0]  # Only a bridge's hop names a mesh.
         is_originator = not origin.mesh and origin.node == self._own
-        if prefix == DEFAULT and not is_originator:
+        if prefix == DEFAULT_ROUTE and not is_originator:
             # A default route from another member is only for this node. Others choose their own exit nodes.
             return False
-        if prefix != DEFAULT and not self.policy.exports.permits(prefix):
+        if prefix != DEFAULT_ROUTE and not self.policy.exports.permits(prefix):
             return False
         granted = self.grant(self._own)
         allowed = advertisement.leads_to_mesh or (granted is not None and may_advertise(granted, prefix))
@@ -253,7 +253,9 @@ class RoutedMesh:
         self.unsent_routes.clear()
         own_only = {prefix: own for prefix, own in self._own_table_routes.items() if self._routes.get(prefix) != own}
         routes = _flatten({**self._routes, **self._device_routes})
-        ipv4 = self.ipv4.routes(exits=[route.via for route in self._routes.get(DEFAULT, ()) if route.prefix == DEFAULT])
+        ipv4 = self.ipv4.routes(
+            exits=[route.via for route in self._routes.get(DEFAULT_ROUTE, ()) if route.prefix == DEFAULT_ROUTE]
+        )
         if self._dns_fallback is not None:
             ipv4_server, ipv6_server = EXIT_DNS_IPS
             ipv4 += (Route(mapped_host(int(ipv4_server)), self._dns_fallback),)

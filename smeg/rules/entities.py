@@ -21,7 +21,7 @@ from smeg.model.devices.device_list import backup_peer_of
 from smeg.model.membership.annex_table import Annexes, authors
 from smeg.model.membership.name_resolution import MIN_ID_PREFIX, Candidate, NameResolver
 from smeg.model.mesh_facts import MeshFacts
-from smeg.model.routes.load_balancing import DEFAULT
+from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.settings.tags import tags_of_device
 from smeg.model.tracked_map import TrackedMap, changed_keys
 from smeg.replacing import replace
@@ -135,7 +135,7 @@ class KnownEntities:
         entities = {key: _member(facts, key, mesh_networks) if key in members else None for key in changed}
         self.of_members = self.of_members.change(entities)
         advertisers = {key: annexes[key] for key in authors(annexes, is_for_routes) if key in members}
-        exit_nodes = frozenset(key for key, own in advertisers.items() if DEFAULT in advertised(own))
+        exit_nodes = frozenset(key for key, own in advertisers.items() if DEFAULT_ROUTE in advertised(own))
         self.others = (*_devices(facts), *_networks(facts, advertisers), replace(INTERNET_ENTITY, via=exit_nodes))
 
 

@@ -10,7 +10,7 @@ from smeg.documents.keys import node_key
 from smeg.documents.records import OwnRecord, Route
 from smeg.errors import Problem
 from smeg.model.membership.members import Members
-from smeg.model.routes.load_balancing import DEFAULT
+from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.route_policy import RoutePolicy
 from smeg.replacing import replace
 from tests.helpers.builders import MadeMesh, NodeStore, grant, older, secret
@@ -26,10 +26,10 @@ def test_an_exit_and_its_user_get_a_note_if_it_carries_only_ipv6() -> None:
     view = MeshView("a" * 32, "home")
     nothing = m.KeysWithoutBackup(frozenset())
     assert notes([view], nothing) == []
-    view.routes = m.RoutesChanged(view.id, (Route(DEFAULT, node_key(secret("exit"))),))
+    view.routes = m.RoutesChanged(view.id, (Route(DEFAULT_ROUTE, node_key(secret("exit"))),))
     (used,) = notes([view], nothing)
     assert "IPv4 still leaves this host directly" in used.message
-    (_, offered) = notes([view], nothing, RoutePolicy(behind=frozenset({DEFAULT})))
+    (_, offered) = notes([view], nothing, RoutePolicy(behind=frozenset({DEFAULT_ROUTE})))
     assert offered.code == used.code == "exit-ipv6-only"
 
 

@@ -14,7 +14,7 @@ from smeg.answers.routes.forecast import forecast_routes
 from smeg.answers.why.trace import Tracer
 from smeg.documents.addresses import node_id, overlay_prefix
 from smeg.errors import LocalError
-from smeg.model.routes.load_balancing import DEFAULT
+from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.route_policy import MeshPolicy, RoutePolicy
 from smeg.model.routes.shares import Share
 from tests.answers.route_views import reports, views, why
@@ -181,7 +181,7 @@ def test_a_route_through_a_member_that_has_just_gone_is_not_reached(destination:
 
 def test_a_node_without_an_exit_gets_a_hint_how_to_use_one() -> None:
     world = Meshes("a")
-    world.add("exit", "a", RoutePolicy(behind=frozenset({DEFAULT})))
+    world.add("exit", "a", RoutePolicy(behind=frozenset({DEFAULT_ROUTE})))
     world.add("shy", "a")
     keen = RoutePolicy(general=MeshPolicy(accept_defaults=True))
     world.add("keen", "a", keen)
@@ -193,7 +193,7 @@ def test_a_node_without_an_exit_gets_a_hint_how_to_use_one() -> None:
 
 def test_a_public_ipv4_address_is_reached_through_the_exit_and_a_private_one_is_not() -> None:
     world = Meshes("a")
-    world.add("exit", "a", RoutePolicy(behind=frozenset({DEFAULT}), ipv4=True))
+    world.add("exit", "a", RoutePolicy(behind=frozenset({DEFAULT_ROUTE}), ipv4=True))
     keen = RoutePolicy(general=MeshPolicy(accept_defaults=True), ipv4=True)
     world.add("keen", "a", keen)
     world.settle()
@@ -240,7 +240,7 @@ def test_a_forecast_without_a_bridge_shows_its_replacement() -> None:
 
 def test_every_exit_with_a_shard_of_the_default_route_is_chosen() -> None:
     world = Meshes("a")
-    exits = [world.add(f"exit{number}", "a", RoutePolicy(behind=frozenset({DEFAULT}))) for number in range(3)]
+    exits = [world.add(f"exit{number}", "a", RoutePolicy(behind=frozenset({DEFAULT_ROUTE}))) for number in range(3)]
     keen = RoutePolicy(general=MeshPolicy(accept_defaults=True), shard_bits=5)
     world.add("keen", "a", keen)
     world.settle()
@@ -256,9 +256,9 @@ def test_every_exit_with_a_shard_of_the_default_route_is_chosen() -> None:
 
 def test_an_own_offer_is_active_only_while_it_is_advertised() -> None:
     world = Meshes("a")
-    server = world.add("server", "a", RoutePolicy(behind=frozenset({DEFAULT})))
+    server = world.add("server", "a", RoutePolicy(behind=frozenset({DEFAULT_ROUTE})))
     world.settle()
-    wanted = RoutePolicy(behind=frozenset({DEFAULT, IPv6Network("2001:db8::/64")}))
+    wanted = RoutePolicy(behind=frozenset({DEFAULT_ROUTE, IPv6Network("2001:db8::/64")}))
     offers = own_advertisements(views(world, server).values(), server.key, wanted)
     assert offers == [{"network": "::/0", "active": True}, {"network": "2001:db8::/64", "active": False}]
 

@@ -15,7 +15,7 @@ from smeg.config.foreign_keys import NO_LONGER_USED
 from smeg.config.values import HostPort, parse_public_endpoint, zone
 from smeg.errors import LocalError
 from smeg.model.host_setup.hooks import Command
-from smeg.model.routes.load_balancing import DEFAULT
+from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.route_policy import MeshPolicy, PrefixFilter, PrefixRule
 from tests.config.samples import ALL, WRONG
 
@@ -268,7 +268,7 @@ def test_any_text_is_accepted_or_refused_with_valid_line_numbers(text: str) -> N
 def test_the_keys_for_routes_become_a_policy_for_each_mesh() -> None:
     policy = parse(ALL, "node.yaml").routes
     lans = {IPv6Network("2001:db8:1::/48"), IPv6Network("2001:db8:2::/48")}
-    assert (policy.behind, policy.weight, policy.shard_bits) == (frozenset({DEFAULT, *lans}), 255, 3)
+    assert (policy.behind, policy.weight, policy.shard_bits) == (frozenset({DEFAULT_ROUTE, *lans}), 255, 3)
     imports = PrefixFilter((PrefixRule(IPv6Network("2001:db8::/32"), True),))
     exports = PrefixFilter((PrefixRule(IPv6Network("2001:db8:2::/48"), False),))
     assert policy.of("an-id", "home") == MeshPolicy(True, True, imports, exports)

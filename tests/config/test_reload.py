@@ -27,7 +27,7 @@ from smeg.cli.main import main
 from smeg.config.configuration import KEYS, Config, defaults, parse
 from smeg.config.reloading import compare
 from smeg.documents.keys import Secret, node_key
-from smeg.model.routes.load_balancing import DEFAULT
+from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.route_policy import MeshPolicy, PrefixFilter, PrefixRule, RoutePolicy
 from smeg.model.storage.stored_mesh import StoredMesh
 from smeg.replacing import replace
@@ -116,7 +116,7 @@ KEEP_OUT = PrefixFilter((PrefixRule(BEHIND, False),))
 POLICIES = [
     PLAIN,
     BRIDGE,
-    RoutePolicy(behind=frozenset({BEHIND, DEFAULT}), weight=3),
+    RoutePolicy(behind=frozenset({BEHIND, DEFAULT_ROUTE}), weight=3),
     RoutePolicy(general=MeshPolicy(bridge=True, exports=KEEP_OUT)),
     RoutePolicy(shard_bits=2, general=MeshPolicy(bridge=True, accept_defaults=True)),
     RoutePolicy(general=MeshPolicy(bridge=True, imports=KEEP_OUT), meshes={"b": MeshPolicy()}),
@@ -128,7 +128,7 @@ def final_routes(policies: list[RoutePolicy]) -> tuple[object, ...]:
     """Give a node in two meshes these policies one after another. Returns what it advertises in the end, and the routes
     that it and another node have then."""
     world = Meshes("a", "b")
-    gate = RoutePolicy(behind=frozenset({BEHIND, DEFAULT}))
+    gate = RoutePolicy(behind=frozenset({BEHIND, DEFAULT_ROUTE}))
     for label, within, policy in (("gate", "a", gate), ("other", "ab", BRIDGE), ("far", "b", PLAIN)):
         world.add(label, within, policy)
     node = world.add("node", "ab", policies[0])

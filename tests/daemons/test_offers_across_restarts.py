@@ -6,7 +6,7 @@ from ipaddress import IPv4Network
 
 from smeg.documents.addresses import node_id
 from smeg.model.addressing.ipv4 import mapped
-from smeg.model.routes.load_balancing import DEFAULT
+from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.route_policy import MeshPolicy, RoutePolicy
 from smeg.model.routes.shares import Share
 from smeg.replacing import replace
@@ -14,7 +14,7 @@ from tests.daemons.saved_annexes import annexes
 from tests.local.worlds import UntracedWorld
 
 OFFICE = IPv4Network("192.168.1.0/24")
-EXIT = RoutePolicy(frozenset({DEFAULT}), ipv4=True)
+EXIT = RoutePolicy(frozenset({DEFAULT_ROUTE}), ipv4=True)
 
 
 def test_a_restart_changes_no_annex_even_if_the_host_is_slow_to_report() -> None:
@@ -37,7 +37,9 @@ def test_a_restart_changes_no_annex_even_if_the_host_is_slow_to_report() -> None
     world.run(0.5)
     home.start(routes=replace(chained, awaits_host=True))
     world.run(0.5)
-    assert [(route.prefix, route.via) for route in home.dashboard.find("left").chosen_routes] == [(DEFAULT, far.key)]
+    assert [(route.prefix, route.via) for route in home.dashboard.find("left").chosen_routes] == [
+        (DEFAULT_ROUTE, far.key)
+    ]
     world.run(10.0)
     assert annexes(far, home) == before
     assert mapped(OFFICE) in {route.prefix for route in far.dashboard.find("left").routes.ipv4}

@@ -25,7 +25,7 @@ from smeg.host.packet_path import KILL_SWITCH_CHAIN, TABLE
 from smeg.model.host_setup.forwarding import Mode
 from smeg.model.host_setup.kernel_routing import UNMARKED_TABLE
 from smeg.model.routes.exit_choice import ExitOverride
-from smeg.model.routes.load_balancing import DEFAULT
+from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.local_shares import LocalShares
 from smeg.model.routes.shares import Share
 from smeg.model.tunnels.interface import EXIT_MARK
@@ -239,7 +239,7 @@ def an_offer_is_open_only_to_the_meshes_in_which_the_node_may_make_it(folder: Pa
             ip -n {name} route add default via {router}""")
     offering = Case(ExitOverride(offer=True), LocalShares((Share(LAN, "oslo"),)))
     with closing(Keeper(folder)) as keeper:
-        for forbidden, expected in (((), "yes yes"), ((LAN,), "no yes"), ((DEFAULT,), "yes no")):
+        for forbidden, expected in (((), "yes yes"), ((LAN,), "no yes"), ((DEFAULT_ROUTE,), "yes no")):
             keeper.set_up(replace(offering, meshes=(replace(HOME, forbidden=forbidden), WORK)))
             ping = "ip netns exec member ping -qc1 -w20 $to >/dev/null && echo yes || echo no"
             assert sh(f"for to in 192.168.1.20 203.0.113.1; do {ping}; done").split() == expected.split(), forbidden

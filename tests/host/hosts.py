@@ -12,7 +12,7 @@ from smeg.host.plan import plan_host
 from smeg.model.host_setup.forwarding import Mode
 from smeg.model.host_setup.host_plan import HostFacts, HostLink, HostPlan, HostSettings, MeshOnHost
 from smeg.model.routes.exit_choice import ExitOverride
-from smeg.model.routes.load_balancing import DEFAULT
+from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.local_shares import LocalShares
 from smeg.model.routes.route_policy import RoutePolicy
 from smeg.model.routes.shares import Share
@@ -61,7 +61,7 @@ class Case:
 
     @property
     def settings(self) -> HostSettings:
-        behind = self.advertised.union(self.shared.ipv6, [DEFAULT] if self.exit.offer else [])
+        behind = self.advertised.union(self.shared.ipv6, [DEFAULT_ROUTE] if self.exit.offer else [])
         routes = RoutePolicy(behind, shares=self.shared.ipv4)
         return HostSettings(routes, self.exit, self.shared, self.mode, answers_containers=self.answers_containers)
 
@@ -104,7 +104,7 @@ def random_case(random: Random) -> Case:
             has_dns_fallback=maybe(),
             forwards_between_members=maybe(),
             is_bridged=maybe(),
-            forbidden=some(LAN, LAN_6, DEFAULT) if maybe() else (),
+            forbidden=some(LAN, LAN_6, DEFAULT_ROUTE) if maybe() else (),
         )
         for mesh in some(HOME, HOME, WORK)[-2:]
     )

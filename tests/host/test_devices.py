@@ -8,7 +8,7 @@ from smeg.host.forwarding import ForwardingPlan
 from smeg.host.layout import GLOBAL_FORWARDING
 from smeg.model.host_setup.forwarding import Mode
 from smeg.model.routes.exit_choice import ExitOverride
-from smeg.model.routes.load_balancing import DEFAULT
+from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.replacing import replace
 from tests.host.hosts import DEVICE, HOME, WORK, Case, sysctls
 from tests.host.outcomes import NO_NFT, judged, outcome
@@ -45,7 +45,7 @@ def test_a_device_has_one_way_to_the_internet_or_its_peer_says_why_not(
 
 
 def test_an_exit_that_the_certificate_does_not_allow_is_no_way() -> None:
-    found = outcome(Case(ExitOverride(offer=True), meshes=(replace(SERVING, forbidden=(DEFAULT,)),)))
+    found = outcome(Case(ExitOverride(offer=True), meshes=(replace(SERVING, forbidden=(DEFAULT_ROUTE,)),)))
     assert (found.for_devices[0].may_be_exit, found.devices_blocked is not None) == (False, True)
 
 

@@ -17,7 +17,7 @@ from smeg.model.devices.device_list import NEVER, Device
 from smeg.model.host_setup.host_plan import Filter, HostSettings
 from smeg.model.routes import withheld_offers
 from smeg.model.routes.exit_choice import ExitOverride
-from smeg.model.routes.load_balancing import DEFAULT
+from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.route_policy import MeshPolicy, RoutePolicy
 from smeg.replacing import replace
 from tests.helpers.odd_annexes import MeshWithLiar
@@ -27,7 +27,7 @@ OTHER = NodeKey(bytes(32))
 ACCEPTING = RoutePolicy(general=MeshPolicy(accept_defaults=True))
 READY = m.InterfaceReady(HOME, "smeg-home", "kernel", 51820, former_interface="smeg-home-1")
 ADDRESS = IPv4Interface("10.7.0.1/16")
-WITH_EXIT = m.RoutesChanged(HOME, (Route(DEFAULT, OTHER),), (), (Route(ipv4.ALL_IPV4, OTHER),), ADDRESS)
+WITH_EXIT = m.RoutesChanged(HOME, (Route(DEFAULT_ROUTE, OTHER),), (), (Route(ipv4.ALL_IPV4, OTHER),), ADDRESS)
 WITHOUT_EXIT = m.RoutesChanged(HOME, (), address=ADDRESS)
 
 
@@ -89,7 +89,7 @@ def test_routes_are_sorted_into_shared_networks_and_other_meshes() -> None:
 @pytest.mark.parametrize(("accepting_in", "is_blocked"), [("demo", True), ("work", False)])
 def test_an_exit_that_cannot_be_set_up_blocks_the_hosts_that_would_use_it(accepting_in, is_blocked) -> None:
     world = MeshWithLiar()
-    world.publish(withheld_offers.LABEL, withheld_offers.body({DEFAULT: "it does not forward"}))
+    world.publish(withheld_offers.LABEL, withheld_offers.body({DEFAULT_ROUTE: "it does not forward"}))
     view = world.victim.dashboard.find("demo")
     meshes = HostMeshes(HostSettings(RoutePolicy(meshes={accepting_in: ACCEPTING.general})), had_kill_switch=False)
     for message in (view.snapshot, view.started):
@@ -99,7 +99,7 @@ def test_an_exit_that_cannot_be_set_up_blocks_the_hosts_that_would_use_it(accept
 
 def test_a_member_that_is_named_after_the_id_of_the_chosen_exit_does_not_turn_the_kill_switch_on() -> None:
     world = MeshWithLiar()
-    world.publish(withheld_offers.LABEL, withheld_offers.body({DEFAULT: "it does not forward"}))
+    world.publish(withheld_offers.LABEL, withheld_offers.body({DEFAULT_ROUTE: "it does not forward"}))
     view = world.victim.dashboard.find("demo")
     liar = view.table[world.liar.key]
     for chosen, is_blocked in ((world.liar.key, True), (world.victim.key, False)):

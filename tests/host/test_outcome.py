@@ -10,7 +10,7 @@ import pytest
 from smeg.errors import Problem
 from smeg.model.addressing.ipv4 import mapped
 from smeg.model.routes.exit_choice import ExitOverride
-from smeg.model.routes.load_balancing import DEFAULT
+from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.local_shares import LocalShares
 from smeg.model.routes.shares import Share
 from smeg.replacing import replace
@@ -18,7 +18,7 @@ from tests.host.hosts import ADVERTISED, HOME, INSIDE, LAN, LAN_6, SEED_RANGES, 
 from tests.host.outcomes import NO_NFT, judged, outcome
 
 OFFERING = Case(ExitOverride(offer=True), LocalShares((Share(LAN, "oslo"),), {LAN_6: True}))
-ALL = {DEFAULT, mapped(LAN), LAN_6}
+ALL = {DEFAULT_ROUTE, mapped(LAN), LAN_6}
 
 
 def test_offers_that_are_set_up_have_no_problem() -> None:
@@ -30,13 +30,13 @@ def test_without_nftables_every_offer_of_a_command_fails() -> None:
 
 
 def test_without_forwarding_the_offers_of_that_family_fail() -> None:
-    assert judged(outcome(OFFERING, refused="ipv4")) == ({LAN_6}, {DEFAULT, mapped(LAN)}, {"no-forwarding"})
-    assert judged(outcome(OFFERING, refused="ipv6")) == ({mapped(LAN)}, {DEFAULT, LAN_6}, {"no-forwarding"})
+    assert judged(outcome(OFFERING, refused="ipv4")) == ({LAN_6}, {DEFAULT_ROUTE, mapped(LAN)}, {"no-forwarding"})
+    assert judged(outcome(OFFERING, refused="ipv6")) == ({mapped(LAN)}, {DEFAULT_ROUTE, LAN_6}, {"no-forwarding"})
 
 
 def test_an_exit_without_an_ipv6_uplink_works_without_ipv6_forwarding() -> None:
     case = OFFERING.with_facts(links=(replace(UPLINK, default_routes=frozenset({4})), INSIDE))
-    assert DEFAULT in judged(outcome(case, refused="ipv6"))[0]
+    assert DEFAULT_ROUTE in judged(outcome(case, refused="ipv6"))[0]
 
 
 def test_an_advertised_network_needs_more_forwarding_than_the_default_allows() -> None:
@@ -45,19 +45,23 @@ def test_an_advertised_network_needs_more_forwarding_than_the_default_allows() -
 
 def test_a_clash_withdraws_what_needs_ipv4() -> None:
     case = OFFERING.with_facts(ipv4_routes=(IPv4Network("10.7.3.0/24"),))
-    assert judged(outcome(case)) == ({LAN_6}, {DEFAULT, mapped(LAN)}, {"ipv4-clash"})
+    assert judged(outcome(case)) == ({LAN_6}, {DEFAULT_ROUTE, mapped(LAN)}, {"ipv4-clash"})
 
 
 def test_an_exit_waits_for_its_dns_server_and_fails_with_it() -> None:
     case = replace(OFFERING, meshes=(replace(HOME, answers_dns=False),))
-    assert judged(outcome(case)) == (ALL - {DEFAULT}, set(), set())
-    assert judged(outcome(case, dns=Problem("dns", "the port is taken"))) == (ALL - {DEFAULT}, {DEFAULT}, {"dns"})
+    assert judged(outcome(case)) == (ALL - {DEFAULT_ROUTE}, set(), set())
+    assert judged(outcome(case, dns=Problem("dns", "the port is taken"))) == (
+        ALL - {DEFAULT_ROUTE},
+        {DEFAULT_ROUTE},
+        {"dns"},
+    )
 
 
 def test_a_closed_firewall_withdraws_an_offer_unless_it_is_left_to_its_owner() -> None:
     closed = {each: Problem("packet-filter", "it drops") for each in OFFERING.plan().openings if each.family == 4}
     found = outcome(OFFERING, blocked_openings=closed)
-    assert judged(found) == ({LAN_6}, {DEFAULT, mapped(LAN)}, {"packet-filter"})
+    assert judged(found) == ({LAN_6}, {DEFAULT_ROUTE, mapped(LAN)}, {"packet-filter"})
     layout = replace(found.layout, settings=replace(found.layout.settings, opens_firewalls=False))
     assert judged(replace(found, layout=layout)) == (ALL, set(), {"packet-filter"})
 

@@ -25,7 +25,7 @@ from smeg.model.routes.advertised_routes import (
     sign_route,
     unpack_routes,
 )
-from smeg.model.routes.load_balancing import DEFAULT
+from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.replacing import replace
 from tests.helpers.builders import QUICK, secret
 
@@ -136,8 +136,8 @@ def test_nobody_offers_more_than_its_certificate_allows() -> None:
 
 def test_the_default_route_is_allowed_by_name_alone() -> None:
     with pytest.raises(RemoteError, match="is not within what"):
-        advertised(DEFAULT, grant(*ALL_PREFIXES))
-    advertised(DEFAULT, grant(exit_allowed=True))
+        advertised(DEFAULT_ROUTE, grant(*ALL_PREFIXES))
+    advertised(DEFAULT_ROUTE, grant(exit_allowed=True))
 
 
 def test_the_route_into_another_mesh_needs_no_permission() -> None:

@@ -18,7 +18,7 @@ from smeg.documents.keys import node_key
 from smeg.model.addressing import ipv4
 from smeg.model.routes import exit_chains
 from smeg.model.routes.exit_choice import ExitOverride
-from smeg.model.routes.load_balancing import DEFAULT
+from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.route_policy import RoutePolicy
 from smeg.replacing import replace
 from smeg.routing.core import RoutingTable
@@ -52,14 +52,14 @@ def used(world: Meshes) -> dict[str, str]:
     names, found = {each.key: each.label for each in world.daemons.values()}, {}
     for daemon in (each for each in world.daemons.values() if each.alive):
         routes = daemon.routes.values()
-        six = [names[route.via] for each in routes for route in each.routes if route.prefix == DEFAULT]
+        six = [names[route.via] for each in routes for route in each.routes if route.prefix == DEFAULT_ROUTE]
         assert six == [names[route.via] for each in routes for route in each.ipv4 if route.prefix == ipv4.ALL_IPV4]
         found |= dict.fromkeys([daemon.label], six[0]) if six else {}
     return found
 
 
 def offers(daemon: Daemon) -> bool:
-    return any(DEFAULT in each.advertisements for each in daemon.advertisements.values())
+    return any(DEFAULT_ROUTE in each.advertisements for each in daemon.advertisements.values())
 
 
 def switch(world: Meshes, **policies: RoutePolicy) -> None:

@@ -16,7 +16,7 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member, OwnRecord
 from smeg.interface.desired_state import desired_state
 from smeg.model.membership.members import Members
-from smeg.model.routes.load_balancing import DEFAULT
+from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.route_policy import MeshPolicy, RoutePolicy
 from smeg.paths.view import View
 from tests.helpers.builders import QUICK, MadeMesh, Node, NodeStore, grant
@@ -36,10 +36,12 @@ def leading(*prefixes: IPv6Network, accepts_defaults: bool = False) -> RoutePoli
 
 def test_each_node_chooses_for_itself_among_exits_and_an_exit_chooses_none() -> None:
     world = Meshes("a")
-    exits = {world.add(f"exit {number}", "a", leading(LAN, DEFAULT, accepts_defaults=True)).key for number in range(3)}
+    exits = {
+        world.add(f"exit {number}", "a", leading(LAN, DEFAULT_ROUTE, accepts_defaults=True)).key for number in range(3)
+    }
     users = [world.add(f"seat {number}", "a", leading(accepts_defaults=True)) for number in range(12)]
     world.settle()
-    for prefix in (LAN, DEFAULT):
+    for prefix in (LAN, DEFAULT_ROUTE):
         assert {user.vias(world["a"])[prefix] for user in users} == exits
     for daemon in world.daemons.values():
         if daemon.key in exits:

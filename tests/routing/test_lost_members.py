@@ -7,7 +7,7 @@ from ipaddress import IPv6Network
 import pytest
 
 from smeg import messages as m
-from smeg.model.routes.load_balancing import DEFAULT
+from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.route_policy import MeshPolicy, RoutePolicy
 from tests.routing.routed_meshes import Meshes
 
@@ -48,7 +48,7 @@ class User:
                 self._daemon.routes[sent.mesh] = sent
 
 
-@pytest.mark.parametrize("prefix", [DEFAULT, SUBNET])
+@pytest.mark.parametrize("prefix", [DEFAULT_ROUTE, SUBNET])
 @pytest.mark.parametrize("through_relay", [False, True])
 def test_a_silent_tunnel_ends_the_grace_until_the_daemon_is_back(prefix, through_relay):
     user = User(prefix)
@@ -63,7 +63,7 @@ def test_a_silent_tunnel_ends_the_grace_until_the_daemon_is_back(prefix, through
 
 
 def test_a_restart_causes_no_failover_if_the_direct_path_was_silent_before():
-    user = User(DEFAULT)
+    user = User(DEFAULT_ROUTE)
     user.sees_silent(user.used)
     user.sees_down(user.used)
     user.sees_silent(user.used, user.spare)

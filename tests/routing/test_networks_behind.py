@@ -14,7 +14,7 @@ from smeg.documents.addresses import overlay_prefix
 from smeg.documents.certificates import Grant
 from smeg.documents.keys import NodeKey
 from smeg.model.routes.advertised_routes import AdvertisedRoute, Advertisement, Hop
-from smeg.model.routes.load_balancing import DEFAULT, part_of
+from smeg.model.routes.load_balancing import DEFAULT_ROUTE, part_of
 from smeg.model.routes.route_policy import MeshPolicy, PrefixFilter, PrefixRule, RoutePolicy
 from smeg.replacing import replace
 from tests.helpers.builders import QUICK, grant
@@ -107,21 +107,21 @@ def test_a_prefix_inside_the_overlay_of_another_own_mesh_is_refused() -> None:
 def test_the_default_route_is_used_only_if_accepted_and_never_passed_on() -> None:
     world = Meshes("a", "b")
     willing = RoutePolicy(general=MeshPolicy(accept_defaults=True))
-    gate = world.add("exit", "a", leading(DEFAULT))
+    gate = world.add("exit", "a", leading(DEFAULT_ROUTE))
     world.add("shy", "a")
     keen = world.add("keen", "a", willing)
     world.add("bridge", "ab", replace(BRIDGE, general=MeshPolicy(bridge=True, accept_defaults=True)))
     far = world.add("far", "b", willing)
     world.settle()
-    assert keen.vias(world["a"])[DEFAULT] == gate.key
-    assert DEFAULT not in world.daemons["shy"].vias(world["a"])
-    assert DEFAULT not in far.vias(world["b"])
-    assert DEFAULT not in world.daemons["bridge"].advertisements[world["b"].id].advertisements
+    assert keen.vias(world["a"])[DEFAULT_ROUTE] == gate.key
+    assert DEFAULT_ROUTE not in world.daemons["shy"].vias(world["a"])
+    assert DEFAULT_ROUTE not in far.vias(world["b"])
+    assert DEFAULT_ROUTE not in world.daemons["bridge"].advertisements[world["b"].id].advertisements
 
 
 def test_an_exit_without_permission_is_not_advertised() -> None:
     world = Meshes("a")
-    gate = world.add("exit", "a", leading(DEFAULT), given=grant(prefixes=("::/0",)))
+    gate = world.add("exit", "a", leading(DEFAULT_ROUTE), given=grant(prefixes=("::/0",)))
     keen = world.add("keen", "a", RoutePolicy(general=MeshPolicy(accept_defaults=True)))
     world.settle()
     assert keen.vias(world["a"]) == {}

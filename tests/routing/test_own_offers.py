@@ -18,7 +18,7 @@ from smeg.documents.annexes import seal_annex
 from smeg.documents.records import MAX_COUNTER
 from smeg.model.addressing import ipv4
 from smeg.model.routes import shares, withheld_offers
-from smeg.model.routes.load_balancing import DEFAULT
+from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.route_policy import MeshPolicy, PrefixFilter, PrefixRule, RoutePolicy
 from smeg.model.routes.shares import Share
 from smeg.replacing import replace
@@ -31,7 +31,7 @@ from tests.routing.routed_meshes import Daemon, Meshes, mute
 
 OFFICE, LAB = IPv4Network("192.168.1.0/24"), IPv6Network("2001:db8:1::/48")
 MAY = grant(prefixes=("::ffff:192.168.0.0/112", "2001:db8::/32"), exit_allowed=True)
-GATE = RoutePolicy(frozenset({DEFAULT, LAB}), ipv4=True, shares=(Share(OFFICE, "office"),), awaits_host=True)
+GATE = RoutePolicy(frozenset({DEFAULT_ROUTE, LAB}), ipv4=True, shares=(Share(OFFICE, "office"),), awaits_host=True)
 USER = RoutePolicy(general=MeshPolicy(accept_defaults=True))
 FAULT = "this host does not forward IPv4 packets"
 REASON = f'it reports "{FAULT}"'
@@ -134,8 +134,8 @@ def test_a_restarted_daemon_keeps_what_it_had_published_and_adds_nothing_uncheck
     restart(world, gate, replace(GATE, behind=GATE.behind | {IPv6Network("2001:db8:2::/48")}))
     world.wait()
     assert world.annexes[world["a"].id][gate.key] == published
-    check(world, gate, DEFAULT)
-    assert DEFAULT not in reached(world, user)
+    check(world, gate, DEFAULT_ROUTE)
+    assert DEFAULT_ROUTE not in reached(world, user)
 
 
 def test_an_offer_that_a_report_leaves_out_stays_as_it_was_until_it_is_made_anew() -> None:
@@ -172,7 +172,7 @@ def test_a_withheld_share_yields_to_a_site_that_takes_its_range() -> None:
 
 def test_the_users_are_told_why() -> None:
     world, gate, user = working()
-    check(world, gate, DEFAULT, ipv4.mapped(OFFICE))
+    check(world, gate, DEFAULT_ROUTE, ipv4.mapped(OFFICE))
     assert notes(world, user, USER) == [f"gate does not offer {OFFICE}, exit node service in a at the moment: {REASON}"]
     assert notes(world, user, RoutePolicy()) == [f"gate does not offer {OFFICE} in a at the moment: {REASON}"]
     assert notes(world, gate, GATE)[0].startswith("this node does not offer")
@@ -211,7 +211,7 @@ def test_the_users_are_told_of_a_lost_network_and_a_lost_uplink() -> None:
     gate.table.handle(m.UplinkChanged(False), world.now)
     gate.table.handle(m.NetworksLost(frozenset({ipv4.mapped(OFFICE)})), world.now)
     world.settle()
-    expected = {DEFAULT: NO_UPLINK, LAB: NO_UPLINK, ipv4.mapped(OFFICE): NO_ROUTE}
+    expected = {DEFAULT_ROUTE: NO_UPLINK, LAB: NO_UPLINK, ipv4.mapped(OFFICE): NO_ROUTE}
     assert gate.advertisements[world["a"].id].withheld == expected
 
 
@@ -243,10 +243,13 @@ def test_any_annex_can_be_read(body: bytes) -> None:
 
 def test_the_largest_annexes_fit() -> None:
     wide = [IPv6Network(f"2001:ffff:ffff:ffff:ffff:ffff:ffff:{number:x}/128") for number in range(0x1000, 0x1100)]
-    withheld = dict.fromkeys((*wide, DEFAULT), "\N{COLLISION SYMBOL}" * 900) | {wide[0]: NO_ROUTE, wide[1]: NO_UPLINK}
+    withheld = dict.fromkeys((*wide, DEFAULT_ROUTE), "\N{COLLISION SYMBOL}" * 900) | {
+        wide[0]: NO_ROUTE,
+        wide[1]: NO_UPLINK,
+    }
     host = IPv4Network("192.168.100.100/32")
     shared = [Share(host, "s" * 63, host, translated=False, both_ways=True)] * shares.MAX_SHARES
     world = Meshes("a")
     for body in (withheld_offers.body(withheld), shares.annex_body(shared)):
         seal_annex(world["a"].id, world.add("gate", "a").key, "withheld", MAX_COUNTER, body, secret("person/gate"))
-    assert DEFAULT in withheld_offers.read_body(withheld_offers.body(withheld))
+    assert DEFAULT_ROUTE in withheld_offers.read_body(withheld_offers.body(withheld))

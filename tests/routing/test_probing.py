@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from smeg import messages as m
 from smeg.config.values import HostPort
 from smeg.edges.underlay.tcp_probe import TcpProbe
-from smeg.model.routes.load_balancing import DEFAULT
+from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.route_policy import MeshPolicy, RoutePolicy
 from smeg.routing.probing import FAILURE_THRESHOLD, PROBE_INTERVAL, RECOVERED_AFTER, TIMEOUT, HealthCheck
 from tests.helpers.builders import QUICK
@@ -49,14 +49,14 @@ def test_an_uplink_that_comes_and_goes_stays_lost() -> None:
 
 def test_an_exit_that_lost_its_uplink_offers_nothing_until_it_is_back() -> None:
     world = Meshes("a")
-    gate = world.add("exit", "a", RoutePolicy(behind=frozenset({DEFAULT}), probed=True))
+    gate = world.add("exit", "a", RoutePolicy(behind=frozenset({DEFAULT_ROUTE}), probed=True))
     keen = world.add("keen", "a", RoutePolicy(general=MeshPolicy(accept_defaults=True)))
     world.settle()
     assert keen.vias(world["a"]) == {}
     for reached in (True, False, True):
         gate.table.handle(m.UplinkChanged(reached), world.now)
         world.settle()
-        assert keen.vias(world["a"]) == ({DEFAULT: gate.key} if reached else {})
+        assert keen.vias(world["a"]) == ({DEFAULT_ROUTE: gate.key} if reached else {})
 
 
 def test_of_two_networks_that_without_a_route_is_withdrawn_and_reached_through_others_until_it_is_back() -> None:

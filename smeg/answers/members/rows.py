@@ -34,7 +34,7 @@ from smeg.model.devices.device_list import Device, backup_peer_of
 from smeg.model.devices.handshake_reports import published_report
 from smeg.model.devices.numbers import why_without_ipv4
 from smeg.model.membership.role_reasons import role_reason
-from smeg.model.routes.load_balancing import DEFAULT as DEFAULT_ROUTE
+from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.route_policy import RoutePolicy
 from smeg.model.routes.shares import Share
 from smeg.model.settings.tags import tags_of_device

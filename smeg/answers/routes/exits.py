@@ -18,7 +18,7 @@ from smeg.documents.keys import NodeKey
 from smeg.model.addressing import ipv4
 from smeg.model.routes.advertised_routes import may_advertise
 from smeg.model.routes.exit_chains import ExitChain, chain_of
-from smeg.model.routes.load_balancing import DEFAULT, is_part_of_default
+from smeg.model.routes.load_balancing import DEFAULT_ROUTE, is_part_of_default
 from smeg.model.routes.route_policy import RoutePolicy
 from smeg.routing.advertisement_labels import advertised
 
@@ -61,7 +61,7 @@ def chosen_exit_names(view: MeshView, own: NodeKey, policy: RoutePolicy) -> list
 def _exit_chains(view: MeshView) -> Chains:
     """The upstream choice of each exit node, including those that withhold their default route."""
     annexes = view.facts.annexes
-    keys = {each.node for each in withheld_routes(view) if each.prefix == DEFAULT}
+    keys = {each.node for each in withheld_routes(view) if each.prefix == DEFAULT_ROUTE}
     keys |= {key for key in annexes.keys() & view.table.keys() if advertises_exit(view, key)}
     return {key: chain_of(annexes[key]) for key in sorted(keys)}
 
@@ -82,7 +82,7 @@ def _exit_rows(view: MeshView, chains: Chains, own: NodeKey) -> Iterator[ExitRow
 def _withheld_rows(view: MeshView, chains: Chains, own: NodeKey) -> Iterator[WithheldExit]:
     """Leaves out an exit node that is degraded, but still advertises the route as a last resort."""
     for each in withheld_routes(view):
-        if each.prefix == DEFAULT and not each.is_last_resort:
+        if each.prefix == DEFAULT_ROUTE and not each.is_last_resort:
             yield {**view.advertiser(each.node, own), "reason": each.reason, "uses": _upstreams_of(each.node, chains)}
 
 
@@ -112,8 +112,8 @@ def _own_upstreams(view: MeshView, chains: Chains, own: NodeKey, policy: RoutePo
 
 def advertises_exit(view: MeshView, key: NodeKey) -> bool:
     """Whether a member advertises the default route, and is allowed to. `key` must be a member with annexes."""
-    return _may_be_exit(view, key) and DEFAULT in advertised(view.facts.annexes[key])
+    return _may_be_exit(view, key) and DEFAULT_ROUTE in advertised(view.facts.annexes[key])
 
 
 def _may_be_exit(view: MeshView, key: NodeKey) -> bool:
-    return may_advertise(view.table[key].certified.grant, DEFAULT)
+    return may_advertise(view.table[key].certified.grant, DEFAULT_ROUTE)

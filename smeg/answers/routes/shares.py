@@ -18,7 +18,7 @@ from smeg.documents.keys import NodeKey
 from smeg.model.addressing import ipv4
 from smeg.model.host_setup.kernel_routing import Network
 from smeg.model.routes.advertised_routes import may_advertise
-from smeg.model.routes.load_balancing import DEFAULT
+from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.local_shares import read_network
 from smeg.model.routes.route_policy import RoutePolicy
 from smeg.model.routes.shares import Share, may_ask_for_ipv4
@@ -37,7 +37,7 @@ def share_list(
         {"network": str(ipv4.unmapped(each.prefix)), **view.advertiser(each.node, own), "reason": each.reason}
         for view in views
         for each in withheld_routes(view)
-        if each.prefix != DEFAULT
+        if each.prefix != DEFAULT_ROUTE
     ]
     return {"shares": rows, "withheld": withheld, "meshes": meshes}
 

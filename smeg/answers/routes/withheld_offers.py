@@ -15,7 +15,7 @@ from smeg.answers.shared.wording import MAX_NAMED, first_few
 from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
 from smeg.model.addressing.ipv4 import unmapped
-from smeg.model.routes.load_balancing import DEFAULT
+from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.route_policy import RoutePolicy
 from smeg.model.routes.withheld_offers import withheld_offers
 from smeg.problems.exits import EXIT_AVOIDED, EXIT_UNAVAILABLE
@@ -30,7 +30,7 @@ MAX_NOTES = 8
 class WithheldRoute(Struct, frozen=True):
     node: NodeKey
     prefix: IPv6Network
-    """`DEFAULT` for an exit node. An IPv4 subnet is an IPv4-mapped IPv6 prefix."""
+    """`DEFAULT_ROUTE` for an exit node. An IPv4 subnet is an IPv4-mapped IPv6 prefix."""
     reason: str
     is_last_resort: bool = False
     """Whether this is a degraded exit node, which still advertises the route but is avoided."""
@@ -41,7 +41,7 @@ def withheld_routes(view: MeshView) -> list[WithheldRoute]:
     found = []
     for node, routes in withheld_offers(view.table, view.facts.annexes).items():
         for prefix, reason in routes.items():
-            is_advertised_exit = prefix == DEFAULT and DEFAULT in advertised(view.facts.annexes[node])
+            is_advertised_exit = prefix == DEFAULT_ROUTE and DEFAULT_ROUTE in advertised(view.facts.annexes[node])
             found.append(WithheldRoute(node, prefix, reason, is_last_resort=is_advertised_exit))
     return [each for each in found if each.node not in view.pruned]
 
@@ -53,7 +53,7 @@ def withheld_notes(views: Collection[MeshView], own: NodeKey, policy: RoutePolic
         groups: dict[tuple[NodeKey, str], list[str]] = {}
         for each in _relevant_routes(view, own, policy):
             if not each.is_last_resort:
-                subject = "exit node service" if each.prefix == DEFAULT else str(unmapped(each.prefix))
+                subject = "exit node service" if each.prefix == DEFAULT_ROUTE else str(unmapped(each.prefix))
                 groups.setdefault((each.node, each.reason), []).append(subject)
             elif each.node != own:
                 name = view.display_name(each.node)
@@ -73,7 +73,7 @@ def with_withheld_reasons(problem: Problem, views: Collection[MeshView], own: No
         f"; {view.display_name(each.node)} has withdrawn: {each.reason}"
         for view in views
         for each in _relevant_routes(view, own, policy)
-        if each.prefix == DEFAULT and each.node != own
+        if each.prefix == DEFAULT_ROUTE and each.node != own
     }
     return replace(problem, message=problem.message + "".join(sorted(reasons)[:MAX_NAMED]))
 
@@ -82,7 +82,7 @@ def why_withheld(views: Collection[MeshView], to: IPv6Address) -> str:
     """Why the subnet with this (IPv4-mapped) address is not advertised. Empty if none is withheld."""
     for view in views:
         for each in withheld_routes(view):
-            if each.prefix != DEFAULT and to in each.prefix:
+            if each.prefix != DEFAULT_ROUTE and to in each.prefix:
                 name = view.display_name(each.node)
                 return f"{name} does not offer {unmapped(each.prefix)} at the moment: {each.reason}"
     return ""
@@ -91,7 +91,7 @@ def why_withheld(views: Collection[MeshView], to: IPv6Address) -> str:
 def _relevant_routes(view: MeshView, own: NodeKey, policy: RoutePolicy) -> Iterator[WithheldRoute]:
     settings = policy.of(view.id, view.name)
     for each in withheld_routes(view):
-        if each.prefix == DEFAULT:
+        if each.prefix == DEFAULT_ROUTE:
             is_wanted = policy.uses_exit and settings.accepts_member_as_exit(each.node, view.table)
         else:
             is_wanted = settings.imports.permits(unmapped(each.prefix))

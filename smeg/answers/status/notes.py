@@ -18,7 +18,7 @@ from smeg.membership.name_conflicts import name_keepers
 from smeg.messages import KeysWithoutBackup
 from smeg.messages.paths import NoKeyReason
 from smeg.model.membership.members import lacks_garbage_collection
-from smeg.model.routes.load_balancing import DEFAULT
+from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.route_policy import RoutePolicy
 from smeg.paths.choice import Reason
 from smeg.problems.daemon import OVERLOADED
@@ -124,7 +124,7 @@ def _ipv6_only_exits(views: Collection[MeshView], policy: RoutePolicy) -> Iterat
     if policy.ipv4:
         return
     for view in views:
-        if any(route.prefix == DEFAULT for route in view.chosen_routes):
+        if any(route.prefix == DEFAULT_ROUTE for route in view.chosen_routes):
             message = f"only IPv6 goes through the exit node of {view.name}; IPv4 still leaves this host directly"
             yield EXIT_IPV6_ONLY.problem(message)
     if policy.is_exit:

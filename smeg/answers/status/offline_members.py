@@ -20,7 +20,7 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
 from smeg.errors import Problem
 from smeg.model.devices.device_list import published_devices
-from smeg.model.routes.load_balancing import DEFAULT
+from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.problems.tunnels import MEMBERS_OFFLINE
 from smeg.routing.advertisement_labels import advertised, originated_networks
 
@@ -113,11 +113,11 @@ def _provided_functions(view: MeshView, member: Member) -> Iterator[str]:
     annexes = view.facts.annexes.get(member.key, {})
     prefixes = advertised(annexes).keys()
     subnets = originated_networks(member.key, annexes)
-    if DEFAULT in prefixes:
+    if DEFAULT_ROUTE in prefixes:
         yield "an exit node"
     if subnets or member.key in view.facts.shares:
         yield "shared subnets"
-    if prefixes - {DEFAULT, *subnets}:
+    if prefixes - {DEFAULT_ROUTE, *subnets}:
         yield "routes to other meshes"
     if published_devices(annexes):
         yield "devices"

@@ -11,7 +11,7 @@ from smeg.answers.shared.wording import MAX_NAMED
 from smeg.answers.why.subnet_routers import SubnetRouter, subnet_routers_for
 from smeg.host.layout import NOT_INTERNET
 from smeg.model.host_setup.kernel_routing import Address
-from smeg.model.routes.load_balancing import DEFAULT
+from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.routing.advertisement_labels import advertised
 
 
@@ -58,7 +58,7 @@ def _why_no_exit(routes: RouteReports, to: Address) -> str:
         (view, key)
         for view in routes.views.values()
         for key, annexes in view.facts.annexes.items()
-        if key != routes.own and key in view.table and DEFAULT in advertised(annexes)
+        if key != routes.own and key in view.table and DEFAULT_ROUTE in advertised(annexes)
     ]
     if routes.forecast.policy.uses_exit:
         dead = [f"; {pruned_reason(view, key)}" for view, key in exits if key in view.pruned]

@@ -27,7 +27,7 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import Route
 from smeg.model.addressing.ipv4 import ALL_IPV4, unmapped
 from smeg.model.host_setup.kernel_routing import Address, Network
-from smeg.model.routes.load_balancing import DEFAULT, part_of
+from smeg.model.routes.load_balancing import DEFAULT_ROUTE, part_of
 from smeg.routing.path_vector import CandidateRoute
 
 _OUTSIDE_MESH = ""  # The `mesh` of a step that leads out of all meshes.
@@ -265,7 +265,7 @@ class Tracer:
     ) -> tuple[CandidateRoute | None, list[CandidateRoute]]:
         """The advertisement from which an installed route was chosen, and all advertisements of the same prefix."""
         for prefix in sorted(self._routes.forecast.table.path_vector.prefixes(), key=lambda prefix: -prefix.prefixlen):
-            if prefix == DEFAULT or route.prefix.subnet_of(prefix):
+            if prefix == DEFAULT_ROUTE or route.prefix.subnet_of(prefix):
                 candidates = self._routes.ranked(prefix)
                 # The candidates are ranked, so this finds the shortest.
                 for candidate in candidates:

@@ -24,7 +24,7 @@ from smeg.documents.addresses import MESH_ID, MESH_ID_BYTES, overlay_prefix
 from smeg.documents.certificates import Grant
 from smeg.documents.keys import KEY_BYTES, SIGNATURE_BYTES, NodeKey, Secret, base32, sign, verify
 from smeg.errors import RemoteError
-from smeg.model.routes.load_balancing import ALL_PARTS, DEFAULT, MAX_WEIGHT, PARTS
+from smeg.model.routes.load_balancing import ALL_PARTS, DEFAULT_ROUTE, MAX_WEIGHT, PARTS
 from smeg.replacing import replace
 
 MAX_HOPS = 16
@@ -212,7 +212,7 @@ def check_allowed(advertisement: Advertisement, into: str, by: NodeKey, allowed:
 
 def may_advertise(grant: Grant, prefix: IPv6Network) -> bool:
     """Whether a certificate allows advertising this prefix. The default route needs the permission `exit`."""
-    if prefix == DEFAULT:
+    if prefix == DEFAULT_ROUTE:
         return grant.exit
     return any(prefix.subnet_of(wider) for wider in grant.prefixes)
 

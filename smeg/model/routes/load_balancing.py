@@ -32,8 +32,7 @@ PARTS = 1 << PART_BITS
 ALL_PARTS = (1 << PARTS) - 1
 """All parts, as a mask."""
 MAX_WEIGHT = 255
-DEFAULT = make_prefix(0, 0)
-"""The default route."""
+DEFAULT_ROUTE = make_prefix(0, 0)
 OVERLAY_BITS = 64
 """The length of a mesh's prefix."""
 _GLOBAL_UNICAST = IPv6Network("2000::/3")
@@ -104,7 +103,7 @@ def shards(prefix: IPv6Network, bits: int) -> Iterable[IPv6Network]:
 def is_part_of_default(network: IPv6Network) -> bool:
     """Whether a route leads to an exit: it is the default route, or one of the at most 256 shards of 2000::/3."""
     is_short_enough = network.prefixlen <= _GLOBAL_UNICAST.prefixlen + _MAX_SHARD_BITS
-    return network == DEFAULT or (is_short_enough and network.network_address in _GLOBAL_UNICAST)
+    return network == DEFAULT_ROUTE or (is_short_enough and network.network_address in _GLOBAL_UNICAST)
 
 
 def _variate(*inputs: bytes) -> float:

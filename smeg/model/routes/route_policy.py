@@ -14,7 +14,7 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
 from smeg.model.addressing.ipv4 import mapped
 from smeg.model.per_mesh_config import SHORT_ID, entry_for_mesh
-from smeg.model.routes.load_balancing import DEFAULT
+from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.shares import Share
 
 
@@ -122,7 +122,7 @@ class RoutePolicy:
 
     @property
     def is_exit(self) -> bool:
-        return DEFAULT in self.behind
+        return DEFAULT_ROUTE in self.behind
 
     @property
     def uses_exit(self) -> bool:

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from smeg.edges.netlink.host_routes import Coverage, route_coverage
 from smeg.model.host_setup.kernel_routing import ListedRoute
-from smeg.model.routes.load_balancing import DEFAULT
+from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.routing.probing import FAILURE_THRESHOLD, PROBE_INTERVAL, RECOVERED_AFTER, OfferedNetworks
 from tests.helpers.builders import QUICK
 
@@ -45,9 +45,9 @@ def route(prefix: str, device: str, kind: str = "unicast") -> ListedRoute:
             Coverage.PARTLY,
             Coverage.PARTLY,
         ),
-        ([route("::/0", "eth0")], DEFAULT, Coverage.WHOLE, Coverage.WHOLE),
-        ([route("2001:db8:7::/64", "lan")], DEFAULT, Coverage.INCONCLUSIVE, Coverage.INCONCLUSIVE),
-        ([route("fe80::/64", "eth0"), route("ff00::/8", "eth0")], DEFAULT, Coverage.NONE, Coverage.NONE),
+        ([route("::/0", "eth0")], DEFAULT_ROUTE, Coverage.WHOLE, Coverage.WHOLE),
+        ([route("2001:db8:7::/64", "lan")], DEFAULT_ROUTE, Coverage.INCONCLUSIVE, Coverage.INCONCLUSIVE),
+        ([route("fe80::/64", "eth0"), route("ff00::/8", "eth0")], DEFAULT_ROUTE, Coverage.NONE, Coverage.NONE),
     ],
 )
 def test_only_routes_of_the_host_itself_count_and_only_where_there_is_a_link(
