@@ -236,7 +236,7 @@ class HostActor(Actor):
         """Keep the first problem of each code. Blocked traffic is not reported while an exit node may still appear."""
         problems = self._outcome.problems if self._outcome is not None else ()
         self._problems_by_code = {problem.code: problem for problem in reversed(problems)}
-        devices_blocked = self._outcome.devices_blocked if self._outcome is not None else None
+        devices_blocked = self._outcome.blocked_devices_problem if self._outcome is not None else None
         awaits_first_exit = self._meshes.has_kill_switch and not self._meshes.last_exit
         for blocked in filter(None, (self._meshes.blocked_problem(), devices_blocked)):
             if awaits_first_exit and schedule.now < self._exit_grace_ends:

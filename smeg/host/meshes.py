@@ -166,7 +166,8 @@ class HostMeshes:
 
     def blocked_problem(self) -> Problem | None:
         """The problem to report while the kill switch blocks internet traffic for lack of an exit node."""
-        if not self.has_kill_switch or self.settings.exit.or_direct or self._has_exit():
+        falls_back_to_direct = self.settings.exit.or_direct
+        if not self.has_kill_switch or falls_back_to_direct or self._has_exit():
             return None
         blocks_ipv4 = self.settings.exit.use is True
         has_devices = any(mesh.on_host.devices for mesh in self._meshes.values())

@@ -107,7 +107,7 @@ class Outcome(Struct, frozen=True, dict=True):
     def _resolver_problems(self) -> Iterator[Problem]:
         layout = self.layout
         servers = [each for each in layout.facts.resolvers if each != _SYSTEMD_RESOLVED_STUB]
-        is_blocking = layout.sends_dns_to_exit and not layout.settings.exit.or_direct
+        is_blocking = layout.sends_dns_to_exit and not layout.settings.exit.or_direct  # No fallback without the exit.
         if is_blocking and servers and all(each.version == 6 and each.is_link_local for each in servers):
             message = f"queries for this host's DNS server {servers[0]} cannot go through the exit node"
             yield RESOLVER_LINK_LOCAL.problem(message)
@@ -146,7 +146,7 @@ class Outcome(Struct, frozen=True, dict=True):
         return [device_services(layout, mesh, problem) for mesh in layout.meshes]
 
     @cached_property
-    def devices_blocked(self) -> Problem | None:
+    def blocked_devices_problem(self) -> Problem | None:
         return blocked_problem(self.layout)
 
     @cached_property
@@ -178,9 +178,9 @@ class Outcome(Struct, frozen=True, dict=True):
         ipv6_problem = self._forwarding_problem(mesh, 6)
         ipv4_problem = nat_problem or self.plan.clashes.get(mesh.interface) or self._forwarding_problem(mesh, 4)
         for network in layout.settings.routes.behind - {DEFAULT_ROUTE}:  # The IPv6 subnets behind this subnet router.
-            lacks_nat = bool(error) and network in layout.own_subnets
+            lacks_nat = bool(error) and network in layout.own_subnets  # Only those of `smeg-cli share` need NAT.
             yield network, (nat_problem if lacks_nat else ipv6_problem)
-        published = {share.network for share in mesh.local_subnets}
+        published = {share.network for share in mesh.local_subnets}  # What the members already know of.
         for share in layout.settings.shared.ipv4:
             if ipv4_problem is not None or share.network in published:
                 yield mapped(share.network), ipv4_problem  # Offers name IPv4 subnets as IPv4-mapped prefixes.

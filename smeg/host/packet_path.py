@@ -363,7 +363,7 @@ def _kill_switch(layout: Layout) -> Chains:
         f"{_TO_MESH} meta mark {_EXIT} ct mark != {_EXIT} ct mark set {_STALE} drop",
         f"{_TO_MESH} meta mark {_EXIT} {_CLAMP_MSS}",
     ]
-    if not layout.settings.exit.or_direct:
+    if not layout.settings.exit.or_direct:  # No direct fallback if the exit node fails.
         rules += [
             f"{_TO_MESH} accept",
             'oifname "lo" accept',

@@ -111,7 +111,7 @@ def _exit_rules(layout: Layout, family: int, gossip_ports: Collection[int]) -> I
         yield RoutingRule(_LAN, goto=_END, destination=str(lan))
 
     yield RoutingRule(_INTERNET, UNMARKED_TABLE)
-    if family == 6 and not layout.settings.exit.or_direct:
+    if family == 6 and not layout.settings.exit.or_direct:  # No direct fallback if the exit node fails.
         # A socket that is bound to an interface skips the routes through all others. systemd-resolved binds its
         # sockets, and nftables sends their queries to the exit node.
         yield RoutingRule(_BOUND_DNS, goto=_END, destination_port=53)

@@ -3,7 +3,8 @@ devices, its shared subnets and the internet. Filtering at the destination means
 changing its own software.
 
 Sets of entities (members, devices, subnets) are bitmaps, as in `access.py`. A node *protects* the entities for which it
-filters. The IPv4 packets of a *masqueraded* device get the source address of its peer (`senders.py`).
+filters. The IPv4 packets of a *masqueraded* device get the source address of its peer (`senders.py`). Where networks
+overlap, an address is *owned* by the entity to which this node routes it.
 """
 
 from __future__ import annotations
@@ -90,7 +91,7 @@ class _TargetBuilder:
         if is_self:
             for service in DNS:
                 by_service[service] |= self._own_devices
-        # Only devices from `export --static` count as masqueraded, and they have no default route.
+        # The WireGuard configuration of a masqueraded device has no default route.
         masqueraded = 0 if entity.kind is Kind.INTERNET else self._masqueraded_by_others
         services = {
             service: self._sources(bitmap & among, masqueraded)

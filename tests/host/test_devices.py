@@ -39,20 +39,20 @@ def test_a_device_has_one_way_to_the_internet_or_its_peer_says_why_not(
     ways = (
         host.exit_interface,
         "direct" if host.is_direct else "",
-        found.devices_blocked and found.devices_blocked.code,
+        found.blocked_devices_problem and found.blocked_devices_problem.code,
     )
     assert list(filter(None, ways)) == [way]
 
 
 def test_an_exit_that_the_certificate_does_not_allow_is_no_way() -> None:
     found = outcome(Case(ExitOverride(offer=True), meshes=(replace(SERVING, forbidden=(DEFAULT_ROUTE,)),)))
-    assert (found.for_devices[0].may_be_exit, found.devices_blocked is not None) == (False, True)
+    assert (found.for_devices[0].may_be_exit, found.blocked_devices_problem is not None) == (False, True)
 
 
 def test_a_spare_does_not_lend_the_exit_of_another_mesh() -> None:
     for mesh, is_blocked in ((SERVING, False), (replace(SERVING, foreign_devices=DEVICE), True)):
         found = outcome(Case(ExitOverride(use=True), meshes=(mesh, replace(WORK, has_ipv4_exit=True))))
-        assert (found.devices_blocked is not None, "@foreign_devices" in found.plan.packet_path.chains) == (
+        assert (found.blocked_devices_problem is not None, "@foreign_devices" in found.plan.packet_path.chains) == (
             is_blocked,
         ) * 2
 

@@ -3,6 +3,7 @@
 The helper never builds a command from existing firewall rules, because the daemon can put any text into them.
 In firewalld, smegmesh has its own `Policy`. It accepts one `Opening` for each mesh interface and IP version: traffic
 between members, from members to networks `beyond` the meshes, and from subnets `behind` this host into the mesh.
+A policy cannot match interfaces, so it matches the networks that are `routed` through them.
 """
 
 from __future__ import annotations
