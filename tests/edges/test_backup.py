@@ -140,3 +140,17 @@ def test_a_backup_opens_only_by_its_passphrase(monkeypatch: pytest.MonkeyPatch) 
         with pytest.raises(LocalError) as caught:
             unseal(data, passphrase)
         assert caught.value.problem.code == code
+
+
+@pytest.mark.parametrize("key", ["admin_seed", "root_seed"])
+def test_a_signing_key_from_after_the_backup_needs_a_new_one(tmp_path: Path, key: str) -> None:
+    with closing(Store(tmp_path, os.urandom)) as store:
+        loaded = store.load()
+        mesh = create_mesh("home", loaded.identity, loaded.curve, secret("w"), "smeg-home", 51820, os.urandom, WALL)
+        before = replace(mesh, **{key: None})
+        store.save_mesh(before)
+        store.mark_backed_up([mesh.id])
+        store.save_mesh(replace(before, wireguard=secret("rotated")))
+        assert not store.unbacked_meshes()
+        store.save_mesh(mesh)
+        assert store.unbacked_meshes() == {mesh.id}

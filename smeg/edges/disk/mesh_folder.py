@@ -97,10 +97,10 @@ class MeshFolder:
             former=PreviousKey(former, *description.former) if former is not None else None,
             worked=self._read_endpoints(),  # The endpoints at which WireGuard has responded.
             restored=description.restored,
-            stale=description.stale,
+            stale=description.stale,  # From a backup, so others may have newer documents of this node.
             dead_since=description.dead_since,
             expired_devices=description.expired_devices,
-            known_at=description.known_at,
+            known_at=description.known_at,  # This node's endpoints when it last heard a member.
             witnessed_deaths=description.witnessed_deaths,  # The members that this node itself saw fail.
             manifest=self._read_manifest(),
         )
@@ -162,6 +162,8 @@ class MeshFolder:
             path = self.path / f"{stem}.key"
             present = _read_key(path)
             if present != key:
+                if stem in ("root", "admin"):
+                    (self.path / BACKED_UP).unlink(missing_ok=True)
                 write_secret(path if present is None else append_suffix(path, ".next"), key)
 
     def commit(self, description: bytes) -> None:
@@ -203,8 +205,8 @@ class MeshFolder:
         return kept
 
     def remove(self) -> None:
-        """Delete the folder. `mesh.json` and the root and admin keys go first, so that the next start deletes whatever
-        a crash leaves of it."""
+        """Delete the folder. `mesh.json` and the root and admin keys go first, because the next start deletes the
+        remains of a crash only if they have none of these."""
         self._description.unlink(missing_ok=True)
         sync_folder(self.path)
         for name in _key_file_names("root", "admin"):
