@@ -42,7 +42,7 @@ from smeg.membership.join_bursts import BurstDetector
 from smeg.membership.range_digest import EMPTY
 from smeg.membership.recovery import Recovery
 from smeg.membership.repair_rounds import RepairRounds
-from smeg.membership.response_limits import RepairSessions
+from smeg.membership.repair_sessions import RepairSessions
 from smeg.membership.reused_counters import ReusedCounterAlarm
 from smeg.membership.rumours import ClientRumours, Rumours, goes_to_peers
 from smeg.membership.snapshots import SnapshotPublisher

@@ -20,7 +20,7 @@ from smeg.errors import RemoteError
 from smeg.membership.clocks import time_payload
 from smeg.membership.document_store import DocumentStore
 from smeg.membership.range_digest import DIGEST_BYTES, EMPTY
-from smeg.membership.response_limits import ResponseLimits
+from smeg.membership.repair_sessions import ResponseLimits
 from smeg.membership.state_transfer import StateTransfer
 from smeg.membership.store_changes import StoreChanges
 from smeg.wire import MAX_PAYLOAD, PayloadKind, chunks, pack

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from smeg import messages as m
-from smeg.membership import response_limits
+from smeg.membership import repair_sessions
 from smeg.membership.state_transfer import INTERRUPTED_AFTER, OVERDUE_AFTER
 from smeg.model.membership.initial_sync import InitialSync
 from tests.local.addressed_mesh import AddressedMesh
@@ -44,8 +44,8 @@ def test_no_member_loses_its_address_to_a_crowd_of_newcomers(members: int, off: 
 def test_newcomers_that_have_to_wait_long_for_their_documents_take_no_address_of_a_member(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(response_limits, "TOTAL_RESPONSE_RATE", 4000.0)
-    monkeypatch.setattr(response_limits, "TOTAL_RESPONSE_BURST", 4000.0)
+    monkeypatch.setattr(repair_sessions, "TOTAL_RESPONSE_RATE", 4000.0)
+    monkeypatch.setattr(repair_sessions, "TOTAL_RESPONSE_BURST", 4000.0)
     world = AddressedMesh(45, 4, off=44)
     assert join_at_once(world) > INTERRUPTED_AFTER + OVERDUE_AFTER
 

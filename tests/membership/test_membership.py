@@ -15,7 +15,7 @@ from smeg.documents.keys import possession_proof, x25519_public
 from smeg.documents.records import OwnRecord, read_record
 from smeg.documents.signing import Document
 from smeg.membership import core as membership
-from smeg.membership import response_limits
+from smeg.membership import repair_sessions
 from smeg.membership.core import Membership
 from smeg.membership.document_store import DocumentStore
 from smeg.membership.introductions import introduction_payload
@@ -104,8 +104,8 @@ def repair_request_of(node: Node) -> m.Received:
 def test_the_answers_to_one_member_are_rate_limited(
     request_of: Callable[[Node], m.Received], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(response_limits, "RESPONSE_BURST", 40_000.0)
-    monkeypatch.setattr(response_limits, "RESPONSE_RATE", 100.0)
+    monkeypatch.setattr(repair_sessions, "RESPONSE_BURST", 40_000.0)
+    monkeypatch.setattr(repair_sessions, "RESPONSE_RATE", 100.0)
     made = core()
 
     def answer_bytes(sender: Node, now: float) -> int:

@@ -11,7 +11,7 @@ from smeg import messages as m
 from smeg.documents.certificates import Role
 from smeg.documents.keys import x25519_public
 from smeg.documents.records import OwnRecord, read_record
-from smeg.membership import response_limits, rumours
+from smeg.membership import repair_sessions, rumours
 from smeg.membership.introductions import introduction_payload
 from smeg.membership.join_bursts import (
     BATCH_SECONDS,
@@ -20,7 +20,7 @@ from smeg.membership.join_bursts import (
     LONGEST_BATCH_SECONDS,
     QUIET_SECONDS,
 )
-from smeg.membership.response_limits import TOTAL_REPAIR_BURST, ResponseLimits
+from smeg.membership.repair_sessions import TOTAL_REPAIR_BURST, ResponseLimits
 from smeg.wire import PayloadKind, pack, unpack
 from tests.helpers.builders import grant
 from tests.membership.cores import MESH, OTHERS, OWN, TALKER, core, received
@@ -194,7 +194,7 @@ def test_only_an_unknown_member_gets_all_documents_because_its_digest_differs():
 
 
 def test_clients_together_get_few_repairs_and_take_none_from_peers(monkeypatch):
-    monkeypatch.setattr(response_limits, "TOTAL_REPAIR_BURST", 3.0)
+    monkeypatch.setattr(repair_sessions, "TOTAL_REPAIR_BURST", 3.0)
     made = peer_with_clients()
     assert sum(bool(made.handle(opening(client(number), OTHER_DIGEST), 2.0)) for number in range(10)) == 3
     assert not made.handle(m.DigestDiffers(MESH.id, client(9).key), 2.0)
@@ -211,7 +211,7 @@ def test_the_limits_hold_for_thousands_of_askers():
 
     assert sum(limits.try_begin_repair(asker, 0.0) for asker in askers) == TOTAL_REPAIR_BURST
     answered = sum(bool(limits.answer(asker, make, 0.0)) for asker in askers)
-    assert answered == len(made) == response_limits.TOTAL_RESPONSE_BURST / 2**20
+    assert answered == len(made) == repair_sessions.TOTAL_RESPONSE_BURST / 2**20
     assert limits.answer(askers[-1], make, 1.0)
 
 

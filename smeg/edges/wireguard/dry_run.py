@@ -10,9 +10,10 @@ from ipaddress import IPv6Network
 from zlib import crc32
 
 from smeg.documents.keys import x25519_public
-from smeg.edges.wireguard.errors import check_mtu, check_name, interface_gone
+from smeg.edges.wireguard.errors import check_mtu, check_name
 from smeg.interface.interface_model import InterfaceModel
 from smeg.model.tunnels.interface import InterfaceSpec, InterfaceState, Operation, PeerStats, SetInterface, Table
+from smeg.problems.interfaces import INTERFACE_GONE
 
 _FIRST_DYNAMIC_PORT = 49152
 """The first dynamic port: RFC 6335, section 6."""
@@ -61,5 +62,5 @@ class DryRunBackend:
 
     def _require_open(self) -> InterfaceModel:
         if self._model is None:
-            raise interface_gone("that was never opened, or closed since,")  # Reads "the interface ... is gone".
+            raise INTERFACE_GONE.error("the interface is not open")
         return self._model

@@ -13,7 +13,7 @@ from smeg.documents.keys import x25519_public
 from smeg.edges.netlink.host_watch import HostWatch
 from smeg.edges.system.daemon_user import CAPABILITIES, own_capabilities
 from smeg.edges.wireguard.allowed_ips import AllowedIps
-from smeg.edges.wireguard.errors import check_mtu, check_name, interface_gone, interface_taken, no_permission
+from smeg.edges.wireguard.errors import check_mtu, check_name, interface_taken, no_permission
 from smeg.edges.wireguard.routes import Routes, prefixes_by_table
 from smeg.edges.wireguard.rtnetlink import Link, RouteSocket
 from smeg.errors import LocalError, Problem
@@ -31,6 +31,7 @@ from smeg.model.tunnels.interface import (
     SetPeer,
     Table,
 )
+from smeg.problems.interfaces import INTERFACE_GONE
 from smeg.replacing import replace
 
 
@@ -165,7 +166,7 @@ class HostBackend(ABC):
 
     def _require_open(self) -> OpenInterface:
         if self._interface is None:
-            raise interface_gone("that was never opened, or closed since,")  # Reads "the interface ... is gone".
+            raise INTERFACE_GONE.error("the interface is not open")
         return self._interface
 
     # Implemented by each backend.
