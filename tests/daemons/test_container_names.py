@@ -146,6 +146,21 @@ def test_no_query_is_refused_while_the_daemon_does_not_listen_at_a_bridge(town) 
     sh(server, "ip link delete br-early")
 
 
+def test_a_query_that_came_before_the_daemon_saw_its_bridge_is_answered_when_repeated(town) -> None:
+    """A resolver repeats its query from the same port, so conntrack must not remember the first one."""
+    job, server, same_port = town.world.host("quick-job"), town.server.host, ("-b", "172.22.0.2#40053")
+    town.server.daemon.stall()
+    try:
+        add_bridge(server, "br-quick", 22)
+        attach(job, server, "br-quick", 22)
+        assert dig(job, "gate.home.smeg", *same_port) == NO_ANSWER
+    finally:
+        town.server.daemon.resume()
+    finds(job, "gate.home.smeg", town.address)
+    assert dig(job, "gate.home.smeg", *same_port, seconds=20) == town.address
+    sh(server, "ip link delete br-quick")
+
+
 def gets_nothing(neighbour: Host, *addresses: object) -> bool:
     direct = (dig(neighbour, "gate.home.smeg", "-p", str(DNS_LISTENER_PORT), server=address) for address in addresses)
     return dig(neighbour, "gate.home.smeg") == NO_ANSWER and set(direct) == {NO_ANSWER}
