@@ -43,6 +43,7 @@ STARTING_AT_ONCE, JOINING_AT_ONCE, PINGING_AT_ONCE = 4, 10, 20
 TARGETS = 2
 """Each host pings so many others."""
 PING_SECONDS = 10
+NAMED_FAILURES = 3
 DEATH_PATIENCE = 30.0
 PEER_NICE = -10
 """Gives a process nine times the usual CPU share. Real peers have CPUs of their own."""
@@ -207,16 +208,22 @@ class ManyDaemons:
         others = {node: [other for other in self.nodes if other is not node] for node in self.nodes}
         targets = {node: self._random.sample(some, min(TARGETS, len(some))) for node, some in others.items()}
 
-        def answers(node: Node) -> int:
-            script = f'for address; do (ping -nq -c1 -w{PING_SECONDS} "$address" >/dev/null && echo) & done; wait'
-            argv = ["sh", "-c", script, "sh", *(self._addresses[other] for other in targets[node])]
+        def failures(node: Node) -> list[str]:
+            """A line for each silent target. `ping` also ends at an ICMP error, which its summary shows."""
+            ping = f'said=$(ping -nq -c1 -w{PING_SECONDS} "${{target#*=}}" 2>&1)'
+            script = f'for target; do ({ping} || echo "$0 to ${{target%=*}}:" ${{said##*---}}) & done; wait'
+            named = [f"{other.name}={self._addresses[other]}" for other in targets[node]]
             try:
-                return node.host.run(argv, check=False, timeout=3 * PING_SECONDS).stdout.count("\n")
+                return node.host.run(
+                    ["sh", "-c", script, node.name, *named], timeout=3 * PING_SECONDS
+                ).stdout.splitlines()
             except TimeoutExpired:
-                return 0
+                return [f"{node.name}: ping did not end"] * len(named)
 
-        answered, pairs = sum(_each(answers, self.nodes, PINGING_AT_ONCE)), sum(map(len, targets.values()))
-        return f"{100 * answered // max(1, pairs)} % ({answered} of {pairs})"
+        failed = [line for lines in _each(failures, self.nodes, PINGING_AT_ONCE) for line in lines]
+        pairs = sum(map(len, targets.values()))
+        answered = pairs - len(failed)
+        return "; ".join([f"{100 * answered // max(1, pairs)} % ({answered} of {pairs})", *failed[:NAMED_FAILURES]])
 
     def watch(self, name: str, step: Callable[[], Figures]) -> Figures:
         """The figures of a step, the pairs that answer afterwards, and the false prunes in that time."""
