@@ -122,7 +122,9 @@ class QueueingGossip(SimulatedGossip):
         return out
 
     def act(self, schedule: Schedule) -> Iterable[Message]:
-        """Read one batch and send one batch. The next round starts when the CPU has done this work."""
+        """Send, read and send a batch, as the real actor does. The next round starts when the CPU has done that."""
+        if self._queue:
+            self._send_batch(schedule.now)
         self._catch_ups.after_send(self._unread.connections, schedule.now)
         out = self._read_connections(schedule.now) if self._unread.connections else []
         replies = self._catch_ups.poll_replies(self._batch, is_more_waiting=bool(self._unread.connections))
