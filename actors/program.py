@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ctypes
 import faulthandler
 import gc
 import os
@@ -23,6 +24,7 @@ from smeg.problems.members import DUPLICATE_IDENTITY, REPLACED_BY_RESTORE
 SWITCH_INTERVAL = 0.001
 """The GIL's switch interval in seconds. The Gossip actor releases the GIL for each ZeroMQ frame, so Python's default of
 5 ms would cut its throughput to a fraction."""
+_M_ARENA_MAX = -8  # From malloc.h.
 
 
 @click.command(cls=Program, context_settings={"help_option_names": ["-h", "--help"]})
@@ -92,12 +94,19 @@ def _run_daemon(path: Path | None, state_dir: Path | None, clean_up: bool) -> No
         from actors.daemon import run
 
     sys.setswitchinterval(SWITCH_INTERVAL)
+    _use_one_malloc_arena()
     problem = run(config, file.reload, clean_up, separation)
     if problem is not None and problem.code in (REPLACED_BY_RESTORE.code, DUPLICATE_IDENTITY.code):
         # Another machine has the same keys as this one. The next start makes new keys here.
         os.execve(sys.executable, [sys.executable, *sys.orig_argv[1:]], environ | root_helper.variables_for_exec())
     if problem is not None:
         _exit_with_error(problem)
+
+
+def _use_one_malloc_arena() -> None:
+    """glibc gives each thread an arena, which keeps that thread's peak of memory. With the GIL, one is enough."""
+    if mallopt := getattr(ctypes.CDLL(None), "mallopt", None):  # musl has neither this function nor such arenas.
+        mallopt(_M_ARENA_MAX, 1)
 
 
 def _take_environment() -> dict[str, str]:
