@@ -49,7 +49,9 @@ STARTUP_GRACE = 600.0
 def invite(context: MeshContext, arguments: commands.InviteRequest) -> Change[NewToken]:
     gossip_key = x25519_public(context.keys.curve)
     own = Contact(gossip_key, context.publisher.record.gossip)
-    token, documents = context.authority.invite(arguments, (own, *context.directory.live_contacts(MAX_CONTACTS - 1)))
+    # This node may be behind NAT, so offline peers are better than none.
+    peers = context.directory.live_contacts(MAX_CONTACTS - 1) or context.directory.contacts(MAX_CONTACTS - 1)
+    token, documents = context.authority.invite(arguments, (own, *peers))
     _admin_certificate, raw_invitation = documents
     invitation = context.verifier.read(raw_invitation)
     assert isinstance(invitation, InviteCertificate)

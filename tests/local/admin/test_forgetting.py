@@ -179,3 +179,15 @@ def test_a_new_token_names_living_peers_and_the_lasting_ones_first() -> None:
         admin.crash()
         admin.start()
         world.run(0.5)
+
+
+def test_a_token_from_the_outage_of_the_only_other_peer_works_when_that_is_back() -> None:
+    world, _ = workers(1, spare=1)
+    admin, server, newcomer = world.hosts
+    die(world, server)
+    token = admin.ask("invite", mesh="demo")["token"]
+    admin.crash()
+    server.start()
+    world.run(5.0)
+    newcomer.ask("join-mesh", token=token)
+    assert world.run(20.0, lambda: newcomer.name in server.members("demo"))
