@@ -21,7 +21,7 @@ from smeg.config.configuration import Config
 from smeg.edges.netlink.host_routes import default_routes
 from smeg.edges.system.commands import find_program, run
 from smeg.edges.system.daemon_user import CAPABILITIES, own_capabilities
-from smeg.edges.system.interfaces import ipv4_addresses, ipv6_addresses
+from smeg.edges.system.interfaces import all_addresses
 from smeg.edges.system.sysctls import IPV6_CONF, ipv6_state, read_kernel_file
 from smeg.edges.underlay.addresses import local_addresses, resolve
 from smeg.errors import LocalError, Problem
@@ -63,20 +63,13 @@ def collect_facts(
         installed=Path(package_file).stat().st_mtime,
         link=_default_interface_and_mtu(),
         addresses=addresses,
-        links=_interfaces_with_any_of(addresses),
+        links=tuple(sorted({each.interface for each in all_addresses() if str(each.address) in addresses})),
         networkd_removes_rules=_networkd_removes_rules(),
         lookup_errors=_lookup_errors([*own_hosts, *names]),
         resolver_error=resolver_error,
         daemon=daemon,
         daemon_error=daemon_error,
     )
-
-
-def _interfaces_with_any_of(addresses: Iterable[str]) -> tuple[str, ...]:
-    published = set(addresses)
-    ipv4 = {each.interface for each in ipv4_addresses() if str(each.address) in published}
-    ipv6 = {each.interface for each in ipv6_addresses() if str(each.address) in published}
-    return tuple(sorted(ipv4 | ipv6))
 
 
 def _kernel_module_state(name: str) -> Literal["loaded", "installed"] | None:

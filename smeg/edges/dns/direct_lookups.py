@@ -43,9 +43,8 @@ def _remote_servers() -> Iterator[Server]:
     """Distinct DNS servers on other hosts: those in resolv.conf files, a local dnsmasq's upstreams, and gateways."""
     caches = [server for server in libc_servers() if _is_local(server)][:MAXNS]
     seen = set()
-    for server in chain(
-        servers_in_all_files(), chain.from_iterable(map(dnsmasq_upstreams, caches)), _default_gateways()
-    ):
+    cache_upstreams = (upstream for cache in caches for upstream in dnsmasq_upstreams(cache))
+    for server in chain(servers_in_all_files(), cache_upstreams, _default_gateways()):
         if server not in seen and not _is_local(server):
             seen.add(server)
             yield server

@@ -18,7 +18,7 @@ _NO_SUCH_NAME = (socket.EAI_NONAME, getattr(socket, "EAI_NODATA", socket.EAI_NON
 
 
 def addresses_of(name: str) -> tuple[IPv4Address | IPv6Address, ...] | None:
-    """Empty if the name does not exist, and None if the resolver fails. May block for many seconds."""
+    """Empty if the name is unknown or cannot be looked up here; None if the resolver fails. May block for seconds."""
     try:
         # For a `str`, Python would load its IDNA module now, which an upgrade may have replaced.
         found = socket.getaddrinfo(name.encode("ascii"), None, type=socket.SOCK_DGRAM)
@@ -41,10 +41,10 @@ def name_sources(file: Path = _NSSWITCH) -> list[str]:
 
 def settings_fingerprint() -> object:
     """An opaque value that changes whenever the resolver's settings do."""
-    links = None
+    links_changed_at = None
     with suppress(OSError):
-        links = os.stat(_RESOLVED_LINKS_FOLDER).st_mtime_ns
-    return read_or_empty(_NSSWITCH), read_or_empty(_RESOLV_CONF), links
+        links_changed_at = os.stat(_RESOLVED_LINKS_FOLDER).st_mtime_ns
+    return read_or_empty(_NSSWITCH), read_or_empty(_RESOLV_CONF), links_changed_at
 
 
 def read_or_empty(file: Path) -> str:

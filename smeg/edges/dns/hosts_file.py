@@ -11,7 +11,6 @@ import os
 from collections.abc import Iterable
 from errno import EAGAIN, EFBIG, ENOSPC, EROFS
 from io import FileIO
-from ipaddress import IPv4Network, IPv6Network
 from signal import SIGURG
 from typing import NamedTuple
 
@@ -19,6 +18,7 @@ from smeg.edges.system import root_helper
 from smeg.edges.system.root_requests import WriteHosts
 from smeg.errors import LocalError
 from smeg.names.hosts_file import FqdnEntry, HostEntry, MeshZones, OwnPairs, own_pairs, short_names_in, with_names
+from smeg.prefixes import Network
 from smeg.problems.kind import DEFAULT_REMEDY
 from smeg.problems.names import HOSTS_FILE_UNWRITABLE
 
@@ -40,12 +40,13 @@ class HostsFile:
     def __init__(self, path: str, zone: str = "smeg") -> None:
         self._path = path
         self._zone = zone
-        self._all_meshes: dict[IPv4Network | IPv6Network, tuple[str, ...]] = {}
+        self._all_meshes: dict[Network, tuple[str, ...]] = {}
         """Every mesh ever passed to `write`, so that lines of meshes that this node has left are recognised."""
         self._busy_since: float | None = None
         self._last_write: tuple[_Inputs, tuple[int, ...]] | None = None
         """The inputs of the last write and the file's fingerprint after it, for skipping redundant writes."""
         self._own_lines: OwnPairs = frozenset()
+        """The address and FQDN of each line that this daemon wrote last."""
         self.short_names: frozenset[str] = frozenset()
         """The members' single-label names in the file after the last write."""
 
@@ -79,7 +80,11 @@ class HostsFile:
             with open(self._path, "r+b", buffering=0) as file:
                 if not os.fstat(file.fileno()).st_nlink:
                     raise _write_error(self._path, f"{_REPLACED_REASON}, and this service still sees the old one")
-                if self._must_wait_for_lease(file, now) and not force:
+                if _try_take_lease(file):
+                    self._busy_since = None
+                elif self._busy_since is None:
+                    self._busy_since = now
+                if self._is_waiting_for_lease(now) and not force:
                     return False
                 self._rewrite(file, inputs)
         except OSError as error:
@@ -88,12 +93,7 @@ class HostsFile:
             raise _write_error(self._path, reason, is_full=error.errno == ENOSPC) from error
         return True
 
-    def _must_wait_for_lease(self, file: FileIO, now: float) -> bool:
-        """Try to take the lease. Returns True if that has failed, but not yet for `BUSY_TIMEOUT`."""
-        if _try_take_lease(file):
-            self._busy_since = None
-        elif self._busy_since is None:
-            self._busy_since = now
+    def _is_waiting_for_lease(self, now: float) -> bool:
         return self._busy_since is not None and now < self._busy_since + BUSY_TIMEOUT
 
     def _rewrite(self, file: FileIO, inputs: _Inputs) -> None:
@@ -110,9 +110,14 @@ class _HostsFileInHelper(HostsFile):
     """Has the root helper write the file. The helper uses its own clock instead of `now`."""
 
     def write(
-        self, names: Iterable[HostEntry], meshes: MeshZones, resolvable: Iterable[str] = (), now: float = 0.0,
-        force: bool = False, long_names: Iterable[FqdnEntry] = (),
-    ) -> bool:  # fmt: skip
+        self,
+        names: Iterable[HostEntry],
+        meshes: MeshZones,
+        resolvable: Iterable[str] = (),
+        now: float = 0.0,
+        force: bool = False,
+        long_names: Iterable[FqdnEntry] = (),
+    ) -> bool:
         packed = [(label, mesh, [each.packed for each in addresses]) for label, mesh, addresses in names]
         zones = {str(network): mesh_zones for network, mesh_zones in meshes.items()}
         fqdns = tuple((name, [each.packed for each in addresses]) for name, addresses in long_names)

@@ -10,7 +10,7 @@ from ipaddress import IPv4Address, IPv6Address, ip_address
 from msgspec import Struct
 
 from smeg.edges.dns.nameservers import PORT
-from smeg.edges.system.interfaces import HostAddress, ipv4_addresses, ipv6_addresses, is_container_bridge
+from smeg.edges.system.interfaces import all_addresses, is_container_bridge
 from smeg.edges.system.sysctls import read_kernel_file
 
 
@@ -24,7 +24,7 @@ def dns_sockets() -> list[DnsSocket]:
     """The sockets of all processes, including this one."""
     tables = (read_kernel_file(f"/proc/net/{table}") for table in ("udp", "udp6"))
     rows = (line.split() for table in tables for line in table.splitlines() if f":{PORT:04X} " in line)
-    return [DnsSocket(_address(row[1]), int(row[9])) for row in rows if row[1].endswith(f":{PORT:04X}")]
+    return [DnsSocket(_address(row[1]), inode=int(row[9])) for row in rows if row[1].endswith(f":{PORT:04X}")]
 
 
 def serves_dns_to_network() -> bool:
@@ -33,8 +33,7 @@ def serves_dns_to_network() -> bool:
     sockets = [each for each in dns_sockets() if not each.address.is_loopback]
     if not sockets:
         return False
-    addresses: list[HostAddress[IPv4Address] | HostAddress[IPv6Address]] = [*ipv4_addresses(), *ipv6_addresses()]
-    internal = {each.address for each in addresses if each.in_mesh or is_container_bridge(each.interface)}
+    internal = {each.address for each in all_addresses() if each.in_mesh or is_container_bridge(each.interface)}
     own_descriptors = _own_descriptors()
     return any(each.address not in internal and f"socket:[{each.inode}]" not in own_descriptors for each in sockets)
 

@@ -70,6 +70,7 @@ class _Link(Struct):
     interface: str
     domains: tuple[str, ...]
     attempted_for: Generation | None = None
+    """The generation at the last attempt to register. None if there has been no attempt."""
     problem: Problem | None = None
     retry_at: float = 0.0
     """The time of the next attempt, if there is a problem."""

@@ -41,7 +41,7 @@ def _assess(own: Collection[Server]) -> _Assessment:
     # resolved does not report its version, but busctl comes from the same systemd release.
     version = re.match(r"systemd (\d+)", run(["busctl", "--version"]).output) if fallback else None
     is_fixed = version is not None and int(version[1]) >= FIXED_IN_VERSION
-    return _Assessment(bool(fallback) and not is_fixed, bool(regular - set(own)))
+    return _Assessment(is_at_risk=bool(fallback) and not is_fixed, has_other_servers=bool(regular - set(own)))
 
 
 def _fingerprint() -> object:

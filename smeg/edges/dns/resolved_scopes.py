@@ -49,7 +49,7 @@ class _Manager(Struct):
     """The global servers, and then the servers of all links."""
     fallback: list[_ListedServer] = msgspec.field(name="FallbackDNSEx")
     current: _ListedServer = msgspec.field(name="CurrentDNSServerEx")
-    domains: list[tuple[int, str, bool]] = msgspec.field(name="Domains")
+    domains: list[tuple[int, str, bool]] = msgspec.field(name="Domains")  # (ifindex, name, is routing-only)
     tls: str = msgspec.field(name="DNSOverTLS")
 
 
@@ -66,7 +66,7 @@ class _Delegate(Struct):
 
     servers: list[_ListedServer] = msgspec.field(name="DNS")
     current: _ListedServer = msgspec.field(name="CurrentDNSServer")
-    domains: list[tuple[str, bool]] = msgspec.field(name="Domains")
+    domains: list[tuple[str, bool]] = msgspec.field(name="Domains")  # (name, is routing-only)
     is_default_route: bool = msgspec.field(name="DefaultRoute")
 
 
@@ -172,6 +172,7 @@ def _to_server(listed: _ListedServer, interfaces: dict[int, str]) -> Server:
     address = ip_address(bytes(listed.address))
     has_zone = address.version == 6 and address.is_link_local and listed.link in interfaces
     host = f"{address}%{interfaces[listed.link]}" if has_zone else str(address)
+    # 0 is the default port. smegmesh sends only plain DNS, so it cannot use the port of DNS over TLS.
     return host, PORT if listed.port in (0, _TLS_PORT) else listed.port
 
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable
 from concurrent.futures import Future, ThreadPoolExecutor
 from ipaddress import ip_address
+from math import inf
 
 from msgspec import Struct
 
@@ -35,7 +36,7 @@ class Upstream(Struct, frozen=True):
     scopes: tuple[Scope, ...] = ()
     """As in systemd-resolved, a scope is a set of DNS servers with the domains that are routed to them."""
     for_endpoints: tuple[Scope, ...] = ()
-    """More lenient scopes for resolving members' host names, without which this node could lose its meshes for good."""
+    """The scopes for members' host names, which the mesh depends on. Only these may guess servers, or skip TLS."""
     error: str | None = None
     """Why systemd-resolved could not be asked."""
 
@@ -87,7 +88,7 @@ class UpstreamReader:
         self._configured = configured
         self._own_servers = own
         self._latest = Upstream()
-        self._valid_until: float | None = None
+        self._valid_until = -inf
         self._executor = ThreadPoolExecutor(1, "upstream DNS servers")
         self._running: Future[Upstream] | None = None
         self._waiting: list[Callable[[Upstream, float], None]] = []
@@ -96,8 +97,8 @@ class UpstreamReader:
         """Call `callback` with the servers and the time, now or from a later `act`. The caller must bound the queue."""
         if self._configured:
             scopes = (_default_scope(self._configured).without(self._own_servers()),)
-            callback(Upstream(scopes, scopes), now)
-        elif self._valid_until is not None and now < self._valid_until:
+            callback(Upstream(scopes, for_endpoints=scopes), now)
+        elif now < self._valid_until:
             callback(self._latest, now)
         else:
             self._waiting.append(callback)
@@ -105,7 +106,7 @@ class UpstreamReader:
 
     def forget(self) -> None:
         """Invalidate the cache, and repeat a read that may have begun before the change."""
-        self._valid_until = None
+        self._valid_until = -inf
         if self._running is not None:
             self._running.cancel()
             self._running = self._executor.submit(read_upstream, self._own_servers())

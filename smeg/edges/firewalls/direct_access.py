@@ -50,7 +50,7 @@ class _Rule(Struct):
     def may_accept(self, interface: str, destination: Network) -> bool:
         """Whether this accept rule may match. Unknown conditions are assumed to match, but a rule for one protocol
         counts only if it names an input interface."""
-        covers = self.destination is None or _overlap(self.destination, destination)
+        covers = self.destination is None or self.destination.overlaps(destination)
         return covers and self.applies_to(interface) and (bool(self.interfaces) or not self.has_protocol)
 
 
@@ -83,7 +83,7 @@ class DirectAccessCheck:
     def _find_blocked(self, shared_subnets: Mapping[str, Collection[Network]]) -> Iterator[_Blocked]:
         for (list_command, rules), (interface, subnets) in product(self._chains.items(), shared_subnets.items()):
             for destination, subnet in product(_dropped_destinations(rules, interface), subnets):
-                if _overlap(subnet, destination):
+                if subnet.overlaps(destination):
                     yield _Blocked(list_command, interface, subnet, destination)
 
     def _refresh(self) -> None:
@@ -97,10 +97,6 @@ class DirectAccessCheck:
             return
         self._fingerprint = None if self.unreadable else current
         self._chains = {_list_command(each): _parse_rules(each) for each in chains if each.families and each.drops}
-
-
-def _overlap(one: Network, other: Network) -> bool:
-    return one.version == other.version and one.overlaps(other)
 
 
 def _dropped_destinations(rules: Iterable[_Rule], interface: str) -> Iterator[Network]:

@@ -173,7 +173,7 @@ def _list_command(chain: FilterChain) -> list[str]:
 
 def read_prerouting_chains() -> tuple[list[FilterChain], list[str]]:
     """The `prerouting` chains of nftables and of the legacy table `raw`, and the errors for unreadable ones."""
-    chains, unreadable = _read_nftables(("prerouting",), ()) if find_program("nft") else ([], [])
+    chains, unreadable = _read_nftables(("prerouting",), skipped=()) if find_program("nft") else ([], [])
     for program, listing in _legacy_listings("raw"):
         chains += (chain for chain in _read_iptables(program, listing.output) if chain.hook == "prerouting")
         unreadable += [listing.error] if listing.error else []
@@ -233,7 +233,7 @@ def _rules_of_table(table: str, chains: Iterable[Mapping[str, Any]]) -> tuple[di
     """The rules of a table of nftables by the full names of their chains, or why they could not be read."""
     entries, error = _list_nftables(f"table {table}")
     if error:
-        # The table may have flags. They are not printed with its single chains.
+        # nft 1.0.6 fails on a table with flags, but can list its chains one by one.
         for chain in chains:
             more, error = _list_nftables(f"chain {table} {chain['name']}")
             if error:
@@ -270,7 +270,7 @@ def _read_iptables(program: str, saved: str) -> Iterator[FilterChain]:
             rules[line.split()[1]].append(FilterRule(line, (comment[1] or comment[2]) if comment else ""))
     for name, policy in policies.items():
         if policy != "-":  # Only base chains have a policy.
-            reachable_rules = _reachable_rules(name, rules, str)
+            reachable_rules = _reachable_rules(name, rules, full_name=lambda target: target)
             yield FilterChain(program, name, name.lower(), policy.lower(), tuple(rules[name]), reachable_rules)
 
 

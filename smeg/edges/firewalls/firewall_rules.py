@@ -1,4 +1,7 @@
-"""Builds the accept rules that let mesh traffic (an `Opening`) through a foreign firewall chain, and their commands."""
+"""Builds the accept rules that let mesh traffic through the chain of another firewall, and their commands.
+
+An `Opening` describes the traffic to allow on one mesh interface, for one IP version.
+"""
 
 from __future__ import annotations
 
@@ -56,7 +59,7 @@ class AcceptRule(Struct, frozen=True):
         return [*words, *(["-m", "comment", "--comment", self.comment] if self.comment else []), "-j", "ACCEPT"]
 
     def ufw(self) -> str:
-        """The command for ufw. Empty for `established`, because ufw itself accepts them."""
+        """The command for ufw. Empty for established connections, which ufw accepts anyway."""
         if self.redirected_to:
             protocol, port = self.redirected_to
             interface = f" on {self.in_interface}" if self.in_interface else ""

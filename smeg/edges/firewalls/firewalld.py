@@ -12,13 +12,13 @@ import re
 from collections.abc import Collection, Iterable
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
-from ipaddress import IPv4Network, IPv6Network, collapse_addresses
 from itertools import product
 
 from smeg.edges.system import root_helper
 from smeg.edges.system.commands import run
 from smeg.edges.system.root_requests import EnsurePolicy, PolicyOpening
 from smeg.model.host_setup.firewall_openings import Opening
+from smeg.prefixes import Network, collapse_networks
 
 POLICY = "smegmesh"
 _CREATE_POLICY_ARGUMENTS = (
@@ -33,7 +33,6 @@ _POLICY_SECONDS = 6 * _COMMAND_TIMEOUT
 """The time that the root helper has for all commands of one `Policy.ensure`."""
 _MAX_RULES = 256
 """firewalld becomes slow with many rules. Further ones are left to the user."""
-Network = IPv4Network | IPv6Network
 
 
 class Policy:
@@ -129,7 +128,7 @@ def rules_for(opening: Opening, openings: Iterable[Opening]) -> list[str]:
         routed = [network for other in openings if other.family == opening.family for network in other.routed]
         all_mesh_networks = _collapsed(routed)
         pairs += [*product(all_mesh_networks, own_networks), *product(own_networks, all_mesh_networks)]
-        if any(network.prefixlen == 0 for network in routed):
+        if any(network.prefixlen == 0 for network in routed):  # `_collapsed` has dropped this default route.
             pairs += product(own_networks, [None])
     if opening.beyond:  # From members to networks outside the meshes.
         pairs += product(own_networks, [None])
@@ -141,10 +140,7 @@ def rules_for(opening: Opening, openings: Iterable[Opening]) -> list[str]:
 
 def _collapsed(networks: Collection[Network]) -> list[Network]:
     """The fewest networks with the same addresses, without default routes."""
-    return [
-        *collapse_addresses(each for each in networks if isinstance(each, IPv4Network) and each.prefixlen),
-        *collapse_addresses(each for each in networks if isinstance(each, IPv6Network) and each.prefixlen),
-    ]
+    return collapse_networks([each for each in networks if each.prefixlen > 0])
 
 
 def _change_rules(option: str, rules: Collection[str]) -> str:
@@ -184,6 +180,7 @@ def _parse_rules(listed: str) -> set[str]:
 
 
 def _create_policy() -> str:
+    """Create the permanent policy, and reload firewalld if that is safe. Returns an error message, or nothing."""
     if not run(["firewall-cmd", "--permanent", f"--info-policy={POLICY}"]).worked:
         for arguments in _CREATE_POLICY_ARGUMENTS:
             if error := run(["firewall-cmd", *arguments]).error:

@@ -73,7 +73,7 @@ class NftablesTable:
         self._name = name
         self._list_options = ("--terse", "--stateless") if has_large_sets else ("--stateless",)
         self._rules: str | None = ""
-        """The rules that were loaded last; None if that failed."""
+        """The rules that were loaded last. Empty if there should be no table, and None if loading failed."""
         self._listing = ""
         """The table as nftables listed it after that."""
         self._generation = 0

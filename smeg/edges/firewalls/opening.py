@@ -7,7 +7,6 @@ called after every change of the host. It is cheap while no firewall has changed
 
 from __future__ import annotations
 
-import socket
 import time
 from collections.abc import Collection, Iterator
 
@@ -18,7 +17,7 @@ from smeg.edges.firewalls.firewall_chains import FilterChain, Fingerprint, finge
 from smeg.edges.firewalls.firewall_rules import AcceptRule, RuleChange
 from smeg.edges.system import root_helper
 from smeg.edges.system.commands import TIMEOUT, run
-from smeg.edges.system.interfaces import MESH_PREFIX
+from smeg.edges.system.interfaces import mesh_interfaces
 from smeg.edges.system.root_requests import ChangeIptables
 from smeg.errors import LocalError, Problem
 from smeg.model.host_setup.firewall_openings import FOR_CONTAINERS, Opening
@@ -54,7 +53,7 @@ def _needs_rules(openings: Collection[Opening]) -> bool:
 
 
 class Firewalls:
-    """All foreign firewalls of this host. Not thread-safe."""
+    """The firewalls that other software, such as ufw or Docker, has set up on this host. Not thread-safe."""
 
     def __init__(self) -> None:
         self._policy = root_helper.here_or_in_helper(firewalld.Policy, firewalld.PolicyInHelper)()
@@ -77,14 +76,13 @@ class Firewalls:
         """Allow the traffic in `openings`, unless `manage` is false. Returns the openings that are still blocked.
 
         Also removes smegmesh's obsolete rules for `interfaces`, and for interfaces that no longer exist."""
-        existing = frozenset(name for _, name in socket.if_nameindex() if name.startswith(MESH_PREFIX))
         own_interfaces = frozenset({*interfaces, *(each.interface for each in openings)})
         ordered = sorted(openings, key=lambda each: (each.interface, each.family))
-        request = _Request(tuple(ordered), own_interfaces, manage, existing)
+        request = _Request(tuple(ordered), own_interfaces, manage, existing=frozenset(mesh_interfaces()))
         if self._retry_at is not None and time.monotonic() >= self._retry_at:
             self._invalidate()
         try:
-            if self._needs_reconciling(request):
+            if request != self._reconciled or (not request.is_empty and self._refresh_chains()):
                 self._reconcile(request)
         except LocalError as error:
             # The root helper has failed. Openings that were open are still open.
@@ -104,10 +102,6 @@ class Firewalls:
 
     def _invalidate(self) -> None:
         self._reconciled = self._fingerprint = None
-
-    def _needs_reconciling(self, request: _Request) -> bool:
-        """Whether the request or the firewalls have changed. May read the firewalls again."""
-        return request != self._reconciled or (not request.is_empty and self._refresh_chains())
 
     def _refresh_chains(self) -> bool:
         """Bring `_chains` up to date. Returns whether they have changed."""

@@ -20,21 +20,21 @@ _CTA_PROTO_NUM, _CTA_PROTO_SRC_PORT, _CTA_PROTO_DST_PORT = 1, 2, 3
 
 def original_destination(protocol: int, local: tuple[Address, int], client: tuple[Address, int]) -> Address:
     """`local` and `client` are the addresses and ports that the server's socket sees. Raises `OSError`."""
-    local, client = _unmapped(*local), _unmapped(*client)
-    source, destination = _CTA_IP_SRC_AND_DST[local[0].version]
-    addresses = [attribute(source, local[0].packed), attribute(destination, client[0].packed)]
+    (local_ip, local_port), (client_ip, client_port) = _unmapped(*local), _unmapped(*client)
+    source_type, destination_type = _CTA_IP_SRC_AND_DST[local_ip.version]
+    addresses = [attribute(source_type, local_ip.packed), attribute(destination_type, client_ip.packed)]
     transport = [
         attribute(_CTA_PROTO_NUM, bytes([protocol])),
-        attribute(_CTA_PROTO_SRC_PORT, local[1].to_bytes(2)),
-        attribute(_CTA_PROTO_DST_PORT, client[1].to_bytes(2)),
+        attribute(_CTA_PROTO_SRC_PORT, local_port.to_bytes(2)),
+        attribute(_CTA_PROTO_DST_PORT, client_port.to_bytes(2)),
     ]
-    header = bytes([family_of(str(local[0])), 0, 0, 0])
+    header = bytes([family_of(str(local_ip)), 0, 0, 0])  # struct nfgenmsg
     reply_tuple = nested(_CTA_TUPLE_REPLY, [nested(_CTA_TUPLE_IP, addresses), nested(_CTA_TUPLE_PROTO, transport)])
     with closing(Netlink(NETLINK_NETFILTER)) as kernel:
         # The kernel flags this response as multipart, and only the acknowledgement terminates it.
         (response,) = kernel.request(_IPCTNL_MSG_CT_GET, GET | _NLM_F_ACK, header + reply_tuple)
     value = response[HEADER_BYTES + len(header) :]
-    for kind in (_CTA_TUPLE_ORIG, _CTA_TUPLE_IP, destination):
+    for kind in (_CTA_TUPLE_ORIG, _CTA_TUPLE_IP, destination_type):  # Descend into the nested attributes.
         value = dict(attributes(value))[kind]
     return ip_address(bytes(value))
 

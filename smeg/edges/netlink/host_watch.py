@@ -50,6 +50,9 @@ _PROTOCOL_OFFSET = 21
 _ROUTE_HEAD_BYTES = 128
 """Only this much of a route message is read. It includes the table and the destination."""
 _MAX_ROUTE_CHANGES = 1024
+_ACCEPT = (RETURN_LENGTH, 0, 0, 0xFFFFFFFF)
+_ACCEPT_ONE_BYTE = (RETURN_LENGTH, 0, 0, 1)
+_DROP = (RETURN_LENGTH, 0, 0, 0)
 
 
 class _NetlinkWatch:
@@ -121,13 +124,14 @@ class Ipv4RouteWatch(_NetlinkWatch):
     """Notices changes of IPv4 routes, and of links and addresses, which remove routes without a notification."""
 
     def __init__(self) -> None:
-        super().__init__(_subscribe(socket.NETLINK_ROUTE, _IPV4_ROUTE_GROUPS, [(RETURN_LENGTH, 0, 0, 1)]))
+        super().__init__(_subscribe(socket.NETLINK_ROUTE, _IPV4_ROUTE_GROUPS, [_ACCEPT_ONE_BYTE]))
 
 
 def nftables_generation() -> int:
     """The generation id of the nftables ruleset; 0 if it cannot be read."""
     with suppress(OSError, struct.error), socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, NETLINK_NETFILTER) as sock:
         sock.settimeout(1.0)
+        # struct nlmsghdr (length, type, flags, sequence, port), and an empty struct nfgenmsg.
         sock.sendto(struct.pack("=IHHIIBBH", 20, _NFT_MSG_GETGEN, GET, 1, 0, 0, 0, 0), (0, 0))
         response = sock.recv(4096)
         if struct.unpack_from("=H", response, _TYPE_OFFSET) == (_NFT_MSG_NEWGEN,):
@@ -149,20 +153,19 @@ def _subscribe(protocol: int, groups: int, program: Sequence[Instruction]) -> so
 def _bpf_for_types(*types: int, routes: bool = False) -> list[Instruction]:
     """A BPF program that accepts messages of these types. With `routes` it also accepts those about default routes, and
     about the removal of smegmesh's own routes."""
-    accept = (RETURN_LENGTH, 0, 0, 0xFFFFFFFF)
-    drop = (RETURN_LENGTH, 0, 0, 0)
     # A jump is (opcode, instructions to skip if true, instructions to skip if false, operand).
     route_checks = [
         (JUMP_IF_EQUAL, 3, 0, _byte_swapped(_RTM_NEWROUTE)),  # If true, go to the prefix length.
-        (JUMP_IF_EQUAL, 0, 4, _byte_swapped(_RTM_DELROUTE)),  # If false, go to `drop`.
+        (JUMP_IF_EQUAL, 0, 4, _byte_swapped(_RTM_DELROUTE)),  # If false, go to `_DROP`.
         (LOAD_BYTE, 0, 0, _PROTOCOL_OFFSET),
-        (JUMP_IF_EQUAL, 3, 0, PROTOCOL),  # If true, go to `accept`.
+        (JUMP_IF_EQUAL, 3, 0, PROTOCOL),  # If true, go to `_ACCEPT`.
         (LOAD_BYTE, 0, 0, _PREFIX_LENGTH_OFFSET),
-        (JUMP_IF_EQUAL, 1, 0, 0),  # If true, go to `accept`.
+        (JUMP_IF_EQUAL, 1, 0, 0),  # If true, go to `_ACCEPT`.
     ]
-    rest = [*(route_checks if routes else []), drop]
-    checks = [(JUMP_IF_EQUAL, len(types) - 1 - i + len(rest), 0, _byte_swapped(kind)) for i, kind in enumerate(types)]
-    return [(LOAD_TWO_BYTES, 0, 0, _TYPE_OFFSET), *checks, *rest, accept]
+    checks = [*route_checks, _DROP] if routes else [_DROP]
+    for kind in reversed(types):
+        checks.insert(0, (JUMP_IF_EQUAL, len(checks), 0, _byte_swapped(kind)))  # If true, go to `_ACCEPT`.
+    return [(LOAD_TWO_BYTES, 0, 0, _TYPE_OFFSET), *checks, _ACCEPT]
 
 
 def _byte_swapped(kind: int) -> int:

@@ -1,4 +1,4 @@
-"""Decodes rtnetlink route messages of any origin (linux/rtnetlink.h, linux/nexthop.h).
+"""Decodes rtnetlink route messages, and fetches the nexthop objects that they name (linux/rtnetlink.h).
 
 A host may have a million routes, so `OverlapFilter` discards messages before objects are built from them.
 """
@@ -27,11 +27,12 @@ RTA_TABLE, RTA_MARK, RTA_IP_PROTO, RTA_DPORT, RTA_NH_ID = 15, 16, 27, 29, 30
 ROUTE_KINDS: dict[int, Literal["unicast", "local", "throw"] | Refusal] = {
     1: "unicast", 2: "local", 4: "local", 6: "blackhole", 7: "unreachable", 8: "prohibit", 9: "throw",
 }  # fmt: skip
+"""By RTN_* value. Anycast (4) counts as local. A `Refusal` is a route type that drops the packet."""
 _RTNEXTHOP = struct.Struct("=Hxxi")
 """The length and the interface of one of several next hops."""
 _RTM_GETNEXTHOP = 106
 _NEXTHOP_HEADER = bytes(8)
-_NHA_ID, _NHA_GROUP, _NHA_OIF, _NHA_GATEWAY = 1, 2, 5, 6
+_NHA_ID, _NHA_GROUP, _NHA_OIF, _NHA_GATEWAY = 1, 2, 5, 6  # From linux/nexthop.h.
 _GROUP_ENTRY = struct.Struct("=I4x")
 _Hop = tuple[int, Address | None]
 """The index of an interface, and the gateway."""

@@ -21,6 +21,7 @@ MAX_DUMPED_ROUTES = 4096
 """A table with this many routes counts as large."""
 MAX_LOOKUPS = 2048
 MAX_LOOKUPS_PER_NETWORK = 256
+_ANY_PROTOCOL = 0
 _NON_DAEMON_PROTOCOLS = (2, 3, 4, 9, 16, PROTOCOL)
 """kernel, boot, static, ra and dhcp in `ip route`, and smegmesh."""
 
@@ -45,7 +46,7 @@ def _route_messages(family: int, networks: Collection[Network]) -> Iterator[memo
         yield from matching_routes(_sample_packets([each for each in networks if each.version == family]))
 
 
-def _dump(family: int, protocol: int = 0) -> list[memoryview]:
+def _dump(family: int, protocol: int = _ANY_PROTOCOL) -> list[memoryview]:
     query = RTMSG.pack(FAMILIES[family], 0, 0, protocol, 0, 0)
     return Netlink.dump_head(socket.NETLINK_ROUTE, RTM_GETROUTE, query, MAX_DUMPED_ROUTES)
 

@@ -64,7 +64,7 @@ def ipv4_addresses() -> list[HostAddress[IPv4Address]]:
         for _, name in socket.if_nameindex():
             with suppress(OSError):
                 address, mask = (
-                    fcntl.ioctl(probe, code, struct.pack("256s", os.fsencode(name)))[20:24]
+                    fcntl.ioctl(probe, code, struct.pack("256s", os.fsencode(name)))[20:24]  # `sin_addr` in `ifreq`.
                     for code in (_SIOCGIFADDR, _SIOCGIFNETMASK)
                 )
                 found.append(HostAddress(name, IPv4Address(address), length=int.from_bytes(mask, "big").bit_count()))
@@ -72,8 +72,11 @@ def ipv4_addresses() -> list[HostAddress[IPv4Address]]:
 
 
 def ipv6_addresses() -> list[HostAddress[IPv6Address]]:
-    """All IPv6 addresses. A line of `/proc/net/if_inet6` has address, index, prefix length, scope, flags and name."""
     return [_ipv6_address(line.split()) for line in read_kernel_file("/proc/net/if_inet6").splitlines()]
+
+
+def all_addresses() -> list[HostAddress[IPv4Address] | HostAddress[IPv6Address]]:
+    return [*ipv4_addresses(), *ipv6_addresses()]
 
 
 def outside_ipv6() -> tuple[IPv6Interface, ...]:
@@ -83,14 +86,9 @@ def outside_ipv6() -> tuple[IPv6Interface, ...]:
 
 
 def _ipv6_address(row: list[str]) -> HostAddress[IPv6Address]:
-    flags = int(row[4], 16)
-    return HostAddress(
-        row[5],
-        IPv6Address(bytes.fromhex(row[0])),
-        temporary=bool(flags & _IFA_F_TEMPORARY),
-        length=int(row[2], 16),
-        tentative=bool(flags & _IFA_F_TENTATIVE),
-    )
+    address, _index, length, _scope, flags, interface, *_ = row
+    temporary, tentative = (bool(int(flags, 16) & flag) for flag in (_IFA_F_TEMPORARY, _IFA_F_TENTATIVE))
+    return HostAddress(interface, IPv6Address(bytes.fromhex(address)), temporary, int(length, 16), tentative)
 
 
 class LocalNetworks(Struct, frozen=True):
@@ -115,8 +113,7 @@ class LocalNetworks(Struct, frozen=True):
 
 
 def read_local_networks() -> LocalNetworks:
-    addresses: list[HostAddress[IPv4Address] | HostAddress[IPv6Address]] = [*ipv4_addresses(), *ipv6_addresses()]
-    found = [each for each in addresses if each.is_routable and not each.in_mesh]
+    found = [each for each in all_addresses() if each.is_routable and not each.in_mesh]
     networks = (ip_network(f"{each.address}/{each.length}", strict=False) for each in found if each.length)
     return LocalNetworks(frozenset(str(each.address) for each in found), tuple(dict.fromkeys(networks)))
 
