@@ -1,11 +1,11 @@
-"""Defines the limits that command arguments share with the logic, which `smeg/commands/` may not import."""
+"""Defines limits on command arguments. Both `smeg/commands/` and the layers above it check them."""
 
 _DAY_SECONDS = 24 * 3600
 
 MAX_USES = 100_000
 """The most nodes that can join with one token."""
 ADMIN_CERTIFICATE_LIFETIME = 10 * 365 * _DAY_SECONDS
-"""Seconds for which a mesh's first admin certificate is valid, and the longest time for memberships under it."""
+"""Seconds for which a mesh's first admin certificate is valid, and so the longest lifetime of a membership."""
 MAX_OVERLAP = 30 * _DAY_SECONDS
 """Seconds for which the old WireGuard key may stay valid after a key rotation."""
 LONGEST_PAUSE = _DAY_SECONDS

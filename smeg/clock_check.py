@@ -1,4 +1,4 @@
-"""Checks whether this host's wall clock is plausible, and words the advice for correcting it."""
+"""Checks whether this host's wall clock is plausible, and formats clock skew and advice for correcting it."""
 
 from __future__ import annotations
 
@@ -11,6 +11,7 @@ EARLIEST_PLAUSIBLE_TIME = 1_704_067_200
 """The beginning of 2024 as Unix time. smegmesh did not exist yet."""
 TOLERATED_SKEW_SECONDS = 60
 NTP_ADVICE = "a service such as chrony or systemd-timesyncd keeps it synchronised"
+_UNITS = ((365 * 86400, "years"), (86400, "days"), (3600, "hours"), (60, "minutes"), (1, "seconds"))
 
 
 def utc_time(seconds: float) -> datetime:
@@ -33,7 +34,7 @@ def plausible_time(wall: int, earliest: int, latest: int) -> int:
 
 
 def skew_text(ahead: int) -> str:
-    """Describe a skew of `ahead` seconds, such as `3 days behind`."""
+    """Describe a skew of `ahead` seconds, such as `3 days behind`, in the largest unit that fits twice."""
     size, unit = next(((size, unit) for size, unit in _UNITS if abs(ahead) >= 2 * size), _UNITS[-1])
     return f"{round(abs(ahead) / size)} {unit} {'ahead' if ahead > 0 else 'behind'}"
 
@@ -41,6 +42,3 @@ def skew_text(ahead: int) -> str:
 def clock_correction_hint(ahead: int) -> str:
     """The command that corrects a clock that is `ahead` seconds ahead, and how to keep it right."""
     return CLOCK_DIFFERS.hint(correction=f"{-ahead:+d}")
-
-
-_UNITS = ((365 * 86400, "years"), (86400, "days"), (3600, "hours"), (60, "minutes"), (1, "seconds"))

@@ -75,7 +75,7 @@ class Since:
     RULES: Final = 6
     """Older members are listed as not enforcing the rules: `smeg/answers/access/rules.py`."""
     IPV4: Final = 6
-    """Older members have no IPv4 address, and no part in address conflicts: `smeg/model/addressing/seniority.py`."""
+    """Older members have no IPv4 address, and so no address conflicts: `smeg/model/addressing/seniority.py`."""
     PINGS: Final = 6
     """Reachability tests with older members have no ping through the mesh: `smeg/local/connectivity/dial_backs.py`."""
 

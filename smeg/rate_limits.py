@@ -39,7 +39,7 @@ class TokenBucket:
 
     def spend(self, now: float, tokens: float) -> None:
         """Consume `tokens` unconditionally. The balance may become negative."""
-        self.has(now, 0.0)
+        self.has(now, 0.0)  # Refills the bucket.
         self._tokens -= tokens
 
     def seconds_until_token(self) -> float:

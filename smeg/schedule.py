@@ -82,4 +82,5 @@ class Scheduled:
         return self._deadline
 
     def set_next_deadline(self, time: float) -> None:
+        """Override the deadline until the next `settle`."""
         self._deadline = time

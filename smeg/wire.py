@@ -76,7 +76,7 @@ class PayloadKind(bytes, Enum):
     SUSPECT = b"C"
     """The key of a member that the sender suspects, and the liveness state to which the suspicion refers."""
     STATE_UPDATES = b"V"
-    """Reports that members are dead or alive: see `liveness.member_states.StateUpdate`."""
+    """Reports that members are dead or alive: see `StateUpdate` in `smeg/liveness/member_states.py`."""
     PRUNED_EPHEMERALS = b"d"
     """The ephemeral members that the sender has pruned, and for how long. Without items, a request for that list."""
     PATH_MESSAGE = b"T"

@@ -30,7 +30,7 @@ def handle_request(request: HasLegacyIptables | ChangeIptables | EnsurePolicy, c
         case ChangeIptables(program, action, chain, options):
             # When the request was decoded, each field was matched against its allowlist pattern in `ChangeIptables`.
             words = [word for option in options for word in option.split(" ", 1)]
-            return run([program, "-w", "4", action, chain, *words]).error
+            return run([program, "-w", "4", action, chain, *words]).error  # Wait up to 4 s for the xtables lock.
         case EnsurePolicy():
             openings = [_decode_opening(each) for each in request.openings]
             may_change = request.manage and config.packet_filter == "manage"

@@ -1,7 +1,7 @@
 """Updates the hosts file and systemd-resolved in the root helper, after validating the daemon's request.
 
-Only names in the configured mesh zone, or in external domains that root has accepted, are allowed. Any of the
-`configs` since the helper's start may allow a request, because after a reload the daemon must remove its old names.
+Only names in the mesh zone, or in other domains that root has explicitly accepted, are published. `configs`
+are all configurations since the helper's start. Each counts, because after a reload the daemon must remove old names.
 """
 
 from __future__ import annotations
@@ -71,6 +71,7 @@ def _mesh_address(packed: bytes) -> IPv4Address | IPv6Address:
 
 
 def register(request: RegisterAtResolved, configs: Sequence[Config], accepted: DomainReader) -> CommandSequence:
+    """Start the commands that register the daemon's DNS server with systemd-resolved. Raises `ValueError`."""
     if not any(_config_allows(config, request, accepted) for config in configs):
         raise ValueError("this DNS server is not configured for these domains")
     return run_registration(request.interface, request.server, request.domains, time.monotonic())

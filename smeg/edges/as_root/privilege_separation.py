@@ -82,7 +82,7 @@ def _chown_state(folder: Path, user: User) -> None:
                 parent.mkdir()
                 parent.chmod(0o755)
         ensure_private_folder(folder)
-        wait_until_unlocked(folder, MAX_SHUTDOWN_SECONDS, MAX_SHUTDOWN_SECONDS)
+        wait_until_unlocked(folder, MAX_SHUTDOWN_SECONDS, clean_up_seconds=MAX_SHUTDOWN_SECONDS)
         if is_locked(folder):
             raise LocalError("already-running", f"another process uses {folder}", "stop it first")
         for _, folders, files, descriptor in os.fwalk(folder.resolve(), topdown=False):

@@ -45,7 +45,7 @@ class Caller(NamedTuple):
         self.descriptors.append(descriptor)
 
     def wait_for(self, commands: CommandSequence) -> str:
-        """Returns the error of the commands. They are killed if the daemon hangs up."""
+        """Returns the error of the commands, which is empty on success. They are killed if the daemon hangs up."""
         with closing(commands):
             while not commands.poll(time.monotonic()):
                 if is_readable(self.connection, _POLL_SECONDS):
@@ -81,7 +81,7 @@ class RequestHandler:
                 return groups
             case r.ReopenLog():
                 self._output.reopen()
-                caller.descriptors.extend((1, 2))
+                caller.descriptors.extend((1, 2))  # Standard output and standard error.
             case r.RemoveLater():
                 self._cleanup_requested = True
             case r.RunHook(hook, mesh, mesh_name, node_name, interface, addresses):

@@ -34,7 +34,7 @@ def serve(daemon: socket.socket, handler: RequestHandler) -> None:
     # The daemon still needs its helper after these signals. Not SIG_IGN, because hooks would inherit that.
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGUSR1):
         signal.signal(number, lambda *_: None)
-    decoder: json.Decoder[Request] = json.Decoder(reduce(or_, Request.__subclasses__()))
+    decoder: json.Decoder[Request] = json.Decoder(reduce(or_, Request.__subclasses__()))  # A tagged union.
     calls: list[threading.Thread] = []
     while True:
         byte, descriptors = receive_byte(daemon, max_descriptors=1)
@@ -66,10 +66,10 @@ def _serve_call(descriptor: int, decoder: json.Decoder[Request], handler: Reques
         if is_readable(connection, 0.0):
             # The daemon has hung up already, and its stale request could undo newer work.
             return
-        caller = Caller(connection, until_closed, [])
+        caller = Caller(connection, until_closed, descriptors=[])
         response = _respond(line, decoder, handler, caller)
         send_line(connection, response, caller.descriptors)
-        connection.recv(1)
+        connection.recv(1)  # Hold the call's resources until the daemon hangs up.
 
 
 def _respond(line: bytes, decoder: json.Decoder[Request], handler: RequestHandler, caller: Caller) -> Response:

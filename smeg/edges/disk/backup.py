@@ -121,24 +121,24 @@ def restore_archive(folder: Path, archive: bytes, make_room: Callable[[], object
 
 def finish_restore(folder: Path) -> None:
     """Move restored files into the state folder, if there are any. Raises `LocalError` (`store-failed`)."""
-    ready = folder / COMMITTED_FOLDER
+    committed = folder / COMMITTED_FOLDER
     with store_errors(f"restore the state in {folder}"):
         _remove_folder(folder / STAGING_FOLDER)
-        if not ready.is_dir():
+        if not committed.is_dir():
             return
         ensure_private_folder(folder / MESHES)
-        if (ready / DATABASE).exists():
+        if (committed / DATABASE).exists():
             # This write-ahead log belongs to the old database.
             append_suffix(folder / DATABASE, "-wal").unlink(missing_ok=True)
         # The notices about lost memberships, such as evictions, concern the identity that is being replaced.
         clear_ended_meshes(folder)
-        for path in ready.glob(f"{MESHES}/*"):
+        for path in committed.glob(f"{MESHES}/*"):
             os.replace(path, _unused_path(folder / MESHES / path.name))
-        for path in [path for path in ready.iterdir() if path.is_file()]:
+        for path in [path for path in committed.iterdir() if path.is_file()]:
             os.replace(path, folder / path.name)
         sync_folder(folder / MESHES)
         sync_folder(folder)
-        _remove_folder(ready)
+        _remove_folder(committed)
 
 
 def _unused_path(path: Path) -> Path:
@@ -166,6 +166,7 @@ def _unpack(archive: bytes, folder: Path) -> None:
 
 
 def _mark_restored(folder: Path) -> list[_RestoredMesh]:
+    """Mark each readable mesh as stale and as backed up. Returns their names, and this node's name in each."""
     node = node_key(read_secret(folder / "identity.key"))
     with closing(DocumentTable(folder / DATABASE)) as table:
         documents_by_mesh = table.read()

@@ -42,7 +42,7 @@ class NoRejoinMarkers:
             return {name.removeprefix(_MARKER_PREFIX) for name in markers}
 
     def save(self, mesh: str, stays_out: bool) -> None:
-        """Create the mesh's marker if `stays_out`, and otherwise remove it."""
+        """Create the marker if this node `stays_out` of the mesh from now on, and otherwise remove it."""
         path = self._folder / f"{_MARKER_PREFIX}{mesh}"
         with store_errors(f"change {path}"):
             if stays_out:

@@ -222,7 +222,7 @@ class DocumentTable:
             raise self._quarantine_or_raise(error) from error
 
     def _quarantine_or_raise(self, error: sqlite3.Error | UnicodeDecodeError) -> LocalError:
-        """If `error` shows damage, move the database aside, record that, and return it. Raise any other error."""
+        """For damage, move the database aside, and record and return `database-damaged`. Raise any other error."""
         if isinstance(error, sqlite3.ProgrammingError | sqlite3.InterfaceError):
             raise error
         code: int | None = getattr(error, "sqlite_errorcode", None)

@@ -33,20 +33,20 @@ def _parse(fields: object) -> ExitOverride:
     """Unknown fields are ignored: a later version may have written them. Raises `ValueError`."""
     match fields:
         case {
-            "use": bool() | None as use,
+            "use": bool() | None as use,  # None leaves the choice to the configuration.
             "node": str(node),
-            "or_direct": bool(direct),
-            "offer": bool() | None as offer,
+            "or_direct": bool(or_direct),  # Whether traffic may leave directly while there is no exit node.
+            "offer": bool() | None as offer,  # Whether this host is an exit node.
             **optional,
         }:
             until = optional.get("paused_until")
             return ExitOverride(
                 use=use,
                 node=node,
-                or_direct=direct,
+                or_direct=or_direct,
                 offer=offer,
-                local_names=optional.get("local_names") is True,
+                local_names=optional.get("local_names") is True,  # Whether DNS queries to the LAN bypass the exit node.
                 paused_until=until if isinstance(until, int) else 0,
-                turned_off=str(optional.get("turned_off", "")),
+                turned_off=str(optional.get("turned_off", "")),  # The `exitUse` value that `exit off` has suspended.
             )
     raise ValueError("exit.json lacks a field, or one has the wrong type")

@@ -59,6 +59,7 @@ class Description(Struct, frozen=True):
 
     name: str
     root: bytes
+    """The public root key, which is the mesh's trust anchor."""
     interface: str
     listen_port: int
     keys: Mapping[str, bytes]
@@ -73,6 +74,7 @@ class Description(Struct, frozen=True):
     planned_overlap: int
     """Seconds for which the present key stays valid after a rotation; 0 if there is no planned key."""
     former: _InterfacePortExpiry
+    """The interface and port that still use the previous key, and until when. `_NO_FORMER_KEY` if there is none."""
     restored: int
     """The Unix time of the last restore from a backup, or 0. While `stale`, members may have newer documents."""
     stale: bool

@@ -24,7 +24,7 @@ def write_restored_name(folder: Path, name: str) -> None:
 
 
 def read_restored_name(folder: Path) -> str:
-    """Empty if there is no such file."""
+    """Empty if the file is missing or unreadable."""
     with suppress(OSError, UnicodeDecodeError), open(folder / FILE, "rb") as file:
         return file.read(_MAX_BYTES).decode().strip()
     return ""

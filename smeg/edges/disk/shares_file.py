@@ -13,7 +13,7 @@ _FILE = "shares.json"
 
 
 def read_shares_file(folder: Path) -> LocalShares:
-    """A missing or damaged file counts as no shared subnets."""
+    """A missing, unreadable or damaged file counts as no shared subnets."""
     try:
         return read_local_shares(orjson.loads((folder / _FILE).read_bytes()))
     except (OSError, ValueError):

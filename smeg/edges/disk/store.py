@@ -44,7 +44,7 @@ from smeg.problems.members import REPLACED_BY_RESTORE
 from smeg.replacing import replace
 
 _MESH_ID = re.compile(r"[a-z2-7]{1,63}")
-_NODE_KEYS = ("identity.key", "curve.key")
+_NODE_KEYS = ("identity.key", "curve.key")  # For signatures, and for ZeroMQ's CURVE transport.
 _DAMAGED_FOLDER = re.compile(r"([a-z2-7]{1,63})\.damaged-\d+")
 
 
@@ -150,21 +150,21 @@ class Store:
         _check_sizes(mesh.documents)
         with store_errors(f"save mesh {mesh.id} in {folder.path}"):
             ensure_private_folder(self._meshes)
-            had_folder = os.path.lexists(folder.path)  # Also if it is damaged, its documents stay.
-            exists = folder.recover()
+            had_folder = os.path.lexists(folder.path)  # Even a damaged mesh keeps its documents.
+            is_new = not folder.recover()
             try:
                 folder.stage(mesh)
                 if had_folder:
-                    self._documents.replace(mesh.id, (), mesh.documents)
+                    self._documents.replace(mesh.id, obsolete=(), documents=mesh.documents)
                 else:
                     self._documents.replace_all(mesh.id, mesh.documents)
                 folder.commit(description)
             except BaseException:
-                if not exists:
+                if is_new:
                     with suppress(OSError):
                         folder.remove()
                 raise
-        if not exists:
+        if is_new:
             # The user has joined or created a mesh, so the notices about ended ones are no longer needed.
             with suppress(OSError):
                 clear_ended_meshes(self._folder)

@@ -16,7 +16,7 @@ _OPENED_BY_FS_GROUP = 0o2770
 
 
 def state_folder(configured: Path) -> Path:
-    """The folder with the state, if `stateDir` is `configured`."""
+    """The `configured` folder (`stateDir`) or, on a shared volume, its private subfolder. Existing state stays put."""
     subfolder = configured / PRIVATE_SUBFOLDER
     if os.path.lexists(configured / "identity.key"):
         return configured

@@ -63,7 +63,6 @@ def _connect_or_explain(endpoint: Endpoint) -> socket.socket:
 
 
 def _fetch_from(code: Code, endpoint: Endpoint, connection: socket.socket) -> str:
-    """Fetch the token over this connection. Raises `LocalError`."""
     host = endpoint.host
     try:
         with connection:
@@ -96,6 +95,7 @@ def _exchange(connection: socket.socket, joiner: Joiner, host: str) -> str:
             retry_hint = f"type it again: {attempts_left} more attempts"
             hint = retry_hint if attempts_left else f"the code no longer works; {_NEW_CODE_HINT}"
             raise LocalError("code-wrong", "these are not the words of the code", hint)
-        token = joiner.decrypt(read(*TOKEN_LENGTH_PREFIX.unpack(read(TOKEN_LENGTH_PREFIX.size))))
+        (length,) = TOKEN_LENGTH_PREFIX.unpack(read(TOKEN_LENGTH_PREFIX.size))
+        token = joiner.decrypt(read(length))
         connection.sendall(joiner.receipt())
     return token.decode("ascii", "replace")

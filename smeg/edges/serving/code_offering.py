@@ -27,8 +27,8 @@ def local_address(port: int) -> str:
 
 
 def offer_token(token: str, seconds: float, port: int, group: int | None = None) -> tuple[int, str]:
-    """Serve `token` on this TCP port for `seconds`. Returns the number and the words of its new code. An existing
-    server is trusted only if it runs as this user, as root, or in `group`. Raises `LocalError`."""
+    """Serve `token` on this TCP port for `seconds`. Returns its new code in two parts, as in `7-amber-fox`. An
+    existing server is trusted only if it runs as this user, as root, or in `group`. Raises `LocalError`."""
     with _connect_or_spawn(port, group) as connection:
         if not is_authorised(connection.fileno(), group):
             message = f"another user is already serving a code on port {port}"

@@ -1,7 +1,8 @@
 """Exchanges short invitation codes for join tokens: `python -m smeg.edges.serving.code_server PORT [GROUP]`.
 
 The process runs only while a code is valid, and keeps codes and tokens only in memory. It is separate from smeg-node,
-so that unauthenticated clients talk to a process without privileges or mesh keys. The exchange is SPAKE2.
+so that unauthenticated clients talk to a process without privileges or mesh keys. A code such as `7-amber-fox` is a
+public *number*, which selects the token, and secret *words*, which are the password of a SPAKE2 exchange.
 
 `smeg-cli` and `smeg-api` register tokens over an abstract Unix socket, with one line of JSON each way. Root, the user
 who started the process, and the group of the daemon's control socket may use it.
@@ -50,7 +51,7 @@ _LEASE_SECONDS = 600
 """The port mapping's lifetime in seconds. It is short, in case this process is killed."""
 
 
-class _Offer(msgspec.Struct):
+class _TokenRegistration(msgspec.Struct):
     token: str
     seconds: float
 
@@ -85,7 +86,7 @@ class RouterPort:
 
     def __init__(self, number: int) -> None:
         self._port = "TCP", number
-        self._mappings = PortMappings(os.urandom(12), _LEASE_SECONDS)
+        self._mappings = PortMappings(os.urandom(12), _LEASE_SECONDS)  # PCP has a nonce of 12 bytes.
         self._executor = ThreadPoolExecutor(1, "router-port")
         self._renewal: asyncio.Task[None] | None = None
 
@@ -169,15 +170,15 @@ class CodeServer:
                 if request == {"router": True}:
                     response = await self._open_at_router(port)
                 else:
-                    response = self._add_code(msgspec.convert(request, _Offer))
+                    response = self._add_code(msgspec.convert(request, _TokenRegistration))
                 writer.write(orjson.dumps(response) + b"\n")
                 self._changed.set()
         await _close(writer)
 
-    def _add_code(self, offer: _Offer) -> dict[str, Any]:
+    def _add_code(self, registration: _TokenRegistration) -> dict[str, Any]:
         self._startup_deadline = None
         try:
-            number, words = self._codes.add(offer.token.encode(), time.monotonic() + offer.seconds)
+            number, words = self._codes.add(registration.token.encode(), time.monotonic() + registration.seconds)
         except LocalError as error:
             return {"error": [error.problem.code, error.problem.message, error.problem.hint]}
         return {"number": number, "words": words}

@@ -14,7 +14,7 @@ from collections.abc import Mapping
 from contextlib import ExitStack
 from pathlib import Path
 from socket import socket as UnixSocket
-from typing import Any
+from typing import Any, Literal
 
 import zmq
 
@@ -94,32 +94,32 @@ class ControlServer:
                 return None
             client, frames = routing_frame.bytes, [frame.bytes for frame in other_frames]
             try:
-                read_only = self._is_read_only(routing_frame)
+                access = self._authorise(routing_frame)
                 match frames:
                     case [b"", data]:
                         command = decode_request(data)
                     case _:
                         raise RemoteError("bad-request", "a request must be one frame after an empty one")
-                if read_only and command.name not in READ_ONLY_COMMANDS:
+                if access == "read-only" and command.name not in READ_ONLY_COMMANDS:
                     message = "this user has read-only access to smeg-node"
                     raise RemoteError("no-permission", message, "run this as root, for example with sudo")
                 return client, command
             except RemoteError as error:
                 self.reply(client, error.problem)
 
-    def _is_read_only(self, routing_frame: zmq.Frame) -> bool:
-        """Whether the sender has only read-only access. Raises `RemoteError` if it has no access at all."""
+    def _authorise(self, routing_frame: zmq.Frame) -> Literal["full", "read-only"]:
+        """The access that the sender has. Raises `RemoteError` if it has none."""
         if self._is_private:
-            return False
+            return "full"
         caller = caller_of_message(routing_frame)
         if caller is None:
             raise RemoteError("no-permission", "libzmq does not say which user has sent this request")
         # Without a viewers group, file permissions admit only callers with full access.
         if caller.is_authorised(self._group, if_unknown=self._viewers is None):
-            return False
+            return "full"
         if not caller.is_authorised(self._viewers):
             raise RemoteError("no-permission", "this process is not in a group that may use the socket")
-        return True
+        return "read-only"
 
     @with_former_keyword("asker", "client")
     def reply(self, client: bytes, answer: Mapping[str, Any] | Problem) -> None:

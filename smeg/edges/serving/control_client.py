@@ -83,7 +83,7 @@ def call(path: Path, command: str, arguments: Mapping[str, Any], timeout: float)
 def send(path: Path, request: Call[R], timeout: float) -> R:
     """A typed `call`, for a command declared in `smeg/commands`."""
     reply = cast("R", call(path, request.name, request.arguments, timeout))
-    request.complete(reply)
+    request.complete(reply)  # Fills in the fields that the daemon omits.
     return reply
 
 

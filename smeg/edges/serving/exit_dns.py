@@ -1,4 +1,4 @@
-"""Receives the DNS queries that nftables redirects to the daemon from an exit node's users or from containers.
+"""Receives and limits the DNS queries that nftables redirects to the daemon from exit node users or containers.
 
 The dual-stack UDP and TCP sockets are bound to an interface, not to an address. So only hosts behind that interface can
 reach them, even without a firewall, and they cover addresses added later. They never block or parse messages.

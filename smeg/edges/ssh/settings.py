@@ -93,7 +93,8 @@ def _settings_of(account: Account, host: str) -> list[Setting]:
 
 
 def _limit_host_key_checking(settings: Sequence[Setting]) -> list[Setting]:
-    """The host key is stored under the node id, so it is unknown at first. A changed key is never accepted."""
+    """Tighten `StrictHostKeyChecking no` to `accept-new`, so that a changed key is never accepted. Drop stricter
+    values, because the host key is stored under the node id, and so is unknown at first."""
     others = [each for each in settings if each.keyword != _HOST_KEY_CHECKING]
     accepts_new_keys = dict(settings).get(_HOST_KEY_CHECKING) in ("accept-new", "false")
     return [*others, Setting(_HOST_KEY_CHECKING, "accept-new")] if accepts_new_keys else others
@@ -132,7 +133,7 @@ def _differing(settings: Sequence[Setting], others: Sequence[Setting]) -> list[S
 
 def _effective_config(account: Account, destination: Destination, options: Sequence[str]) -> list[Setting]:
     result = run_ssh_tool(account, ["ssh", "-G", "-T", *options, *destination.arguments()])
-    config = [Setting(*line.partition(" ")[::2]) for line in result.stdout.splitlines()]
+    config = [Setting(key, value) for key, _, value in (line.partition(" ") for line in result.stdout.splitlines())]
     if result.returncode or not dict(config).keys() >= {"hostname", "port", "user"}:
         message = f"ssh, run by {account.user.pw_name}, does not show its settings: {result.stderr.strip()}"
         raise LocalError("ssh-failed", message, f"check that `ssh -G {destination.host}` works")

@@ -14,6 +14,8 @@ from collections import deque
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 
+from smeg.text_decoding import short_line
+
 PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 MAX_OUTPUT = 300
 """Bytes of a command's last output that are kept for the error message."""
@@ -66,7 +68,7 @@ class CommandSequence:
         try:
             self._running = _spawn(words, stdin=subprocess.DEVNULL, output=subprocess.PIPE, env=self._environment)
         except (OSError, ValueError) as error:
-            self._fail(f"cannot run: {getattr(error, 'strerror', None) or error}")
+            self.error = f"{self._program} cannot run: {getattr(error, 'strerror', None) or error}"
             return
         assert self._running.stdout is not None
         os.set_blocking(self._running.stdout.fileno(), False)
@@ -83,21 +85,18 @@ class CommandSequence:
         return True
 
     def _finish(self, process: subprocess.Popen[bytes], status: int | None) -> None:
+        """`status` is None if the command has timed out."""
         is_pipe_open = self._read_output(process)
         if is_pipe_open and status is not None:
             _drain(process)
         self._running = None
         _kill(process)
         if status is None:
-            self._fail(f"did not end within {self._timeout:g} s, and was killed")
+            self.error = f"{self._program} did not end within {self._timeout:g} s, and was killed"
         elif status:
-            printable = "".join(c if c.isprintable() else " " for c in self._output.decode(errors="replace"))
-            output = " ".join(printable.split())
+            output = short_line(self._output.decode(errors="replace"), MAX_OUTPUT)
             outcome = f"failed with status {status}" if status > 0 else f"was killed by signal {-status}"
-            self._fail(f"{outcome}: {output}" if output else outcome)
-
-    def _fail(self, reason: str) -> None:
-        self.error = f"{self._program} {reason}"
+            self.error = f"{self._program} {outcome}" + (f": {output}" if output else "")
 
 
 def _spawn(words: Sequence[str], stdin: int, output: int, env: Mapping[str, str] | None) -> subprocess.Popen[bytes]:

@@ -1,4 +1,4 @@
-"""Finds and reads the configuration file of the daemon. Nothing here looks into the state folder."""
+"""Finds and reads the daemon's configuration file, and refuses one through which another user could run commands."""
 
 from __future__ import annotations
 
@@ -79,7 +79,7 @@ def check_trusted(path: Path) -> None:
 
     Raises `LocalError`: `hooks-exposed`.
     """
-    for each in daemon_user.traversed_paths(path, set()):
+    for each in daemon_user.traversed_paths(path, seen_links=set()):
         status = each.lstat()
         sticky = stat.S_ISDIR(status.st_mode) and status.st_mode & stat.S_ISVTX
         if status.st_uid not in (0, os.geteuid()):

@@ -91,7 +91,7 @@ def belongs_to_daemon(path: Path) -> bool:
     user = daemon_user()
     if user is None:
         return False
-    for component in traversed_paths(path, set()):
+    for component in traversed_paths(path, seen_links=set()):
         # A path that this process cannot look up is harmless, because the process cannot open it either.
         with suppress(FileNotFoundError, NotADirectoryError, PermissionError):
             if component.lstat().st_uid == user.uid:
@@ -115,6 +115,7 @@ def trusted_config_files(root: bool) -> tuple[Path, ...]:
 
 
 def own_capabilities(numbers: Mapping[str, int]) -> list[str]:
+    """Those of the capabilities in `numbers` that are in this process's effective set."""
     found = re.search(r"^CapEff:\s*(\w+)", read_kernel_file("/proc/self/status"), re.MULTILINE)
     return [name for name, number in numbers.items() if found and int(found[1], 16) >> number & 1]
 
@@ -141,7 +142,7 @@ def drop_privileges(user: User) -> None:
     os.setresgid(user.gid, user.gid, user.gid)
     os.setresuid(user.uid, user.uid, user.uid)
     check(prctl(_SET_DUMPABLE, 0))
-    mask = sum(1 << number for number in kept)
+    mask = sum(1 << number for number in kept)  # For the effective, permitted and inheritable sets.
     check(libc.capset((ctypes.c_uint32 * 2)(_CAPABILITY_VERSION, 0), (ctypes.c_uint32 * 6)(mask, mask, mask)))
     for number in kept:
         check(prctl(_CAP_AMBIENT, _CAP_AMBIENT_RAISE, number))

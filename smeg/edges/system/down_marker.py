@@ -25,7 +25,7 @@ def is_down() -> bool:
 
 
 def is_daemon_of_machine(config_file: Path | None, state_dir: Path | None) -> bool:
-    """Whether root's daemon with these options is the daemon that `smeg-cli up` starts."""
+    """Whether these `--config` and `--state-dir` values are those of the system daemon, which `smeg-cli up` starts."""
     return config_file in (None, *CONFIG_FILES) and state_dir is None
 
 

@@ -1,4 +1,4 @@
-"""Identifies the process that listens on a Unix socket: `SO_PEERCRED` in unix(7)."""
+"""Connects to a Unix socket, and identifies the process that listens on it: `SO_PEERCRED` in unix(7)."""
 
 from __future__ import annotations
 

@@ -52,7 +52,7 @@ class ReopenLog(Request, frozen=True):
 
 
 class RemoveLater(Request, frozen=True):
-    """Run `smeg-node --clean-up` some seconds after this daemon has exited."""
+    """Remove the interfaces (`smeg-node --clean-up`) some seconds after this daemon has exited."""
 
 
 class RunHook(Request, frozen=True):
@@ -94,6 +94,8 @@ class RegisterAtResolved(Request, frozen=True):
 
 
 class HasLegacyIptables(Request, frozen=True):
+    """Returns whether legacy iptables has this table, for IP version 4 or 6."""
+
     family: int
     table: str = "filter"
 

@@ -1,4 +1,4 @@
-"""Starts and stops smeg-node as a systemd service, or as a background process on a machine without systemd.
+"""Installs, starts and stops smeg-node as a systemd service, or runs it in the background if there is no systemd.
 
 A background process survives a logout, but not a reboot. `smeg-api` runs only under systemd.
 """
@@ -29,7 +29,7 @@ API = "smeg-api"
 """The name of the executable, and of its user and group."""
 API_TOKEN_FILE = Path("/var/lib/smeg-api/token")
 _COMPANIONS = {NAME: ("smeg-exit",)}
-"""The units that are installed, enabled and removed together with a main unit."""
+"""The units that are installed, enabled and removed together with a main unit. `smeg-exit` loads the kill switch."""
 _DROP_INS = {NAME: {"nftables.service.d/smeg-exit.conf": "nftables.conf"}}
 """Drop-ins for foreign units: the path below a unit folder, and the shipped file with its text."""
 UNITS = Path("/usr/local/lib/systemd/system")
@@ -192,13 +192,13 @@ class Background:
 
     def __init__(self, control: Path, log: Path) -> None:
         self._control = control
-        self._file = log
+        self._log_file = log
         self.log_hint = f"tail {log}"
         self._log_size_at_start = 0
         self._process: subprocess.Popen[bytes] | None = None
 
     def log_command(self, lines: int) -> list[str]:
-        return ["tail", "-n", str(lines), str(self._file)]
+        return ["tail", "-n", str(lines), str(self._log_file)]
 
     def enable_at_boot(self) -> None:
         """Does nothing: a background process cannot start at boot."""
@@ -207,10 +207,11 @@ class Background:
         """Raises `LocalError` (`log-failed`, `start-failed`)."""
         command = [executable_path()]
         try:
-            self._file.parent.mkdir(mode=0o755, parents=True, exist_ok=True)
-            if self._file.exists() and self._file.stat().st_size > _MAX_LOG:
-                self._file.replace(self._file.with_suffix(".log.1"))
-            with open(os.open(self._file, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_NOFOLLOW, 0o640), "ab") as log:
+            self._log_file.parent.mkdir(mode=0o755, parents=True, exist_ok=True)
+            if self._log_file.exists() and self._log_file.stat().st_size > _MAX_LOG:
+                self._log_file.replace(self._log_file.with_suffix(".log.1"))
+            flags = os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_NOFOLLOW
+            with open(os.open(self._log_file, flags, 0o640), "ab") as log:
                 self._log_size_at_start = log.tell()
                 self._process = subprocess.Popen(
                     command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, cwd="/", start_new_session=True
@@ -219,7 +220,7 @@ class Background:
             if str(error.filename) == str(command[0]):
                 message = f"cannot run {command[0]}: {error.strerror}"
                 raise LocalError("start-failed", message, "install smegmesh again") from error
-            message = f"cannot write {self._file}: {error.strerror}"
+            message = f"cannot write {self._log_file}: {error.strerror}"
             raise LocalError("log-failed", message, "free some disk space") from error
 
     def restart(self) -> None:
@@ -254,7 +255,7 @@ class Background:
         """Why the process has exited; None while it runs."""
         if self._process is None or self._process.poll() is None:
             return None
-        output = self._file.read_bytes()[self._log_size_at_start :].decode(errors="replace")
+        output = self._log_file.read_bytes()[self._log_size_at_start :].decode(errors="replace")
         return parse_startup_error(output, f"{NAME} stopped immediately", self.log_hint)
 
 

@@ -101,7 +101,7 @@ def is_readable(receiver: socket.socket, seconds: float) -> bool:
 
 
 def discard_waiting(receiver: socket.socket) -> bool:
-    """Discard the packets queued on a non-blocking socket. Returns whether there were any."""
+    """Discard up to `_MAX_DRAINED` packets from a non-blocking socket. Returns whether there were any."""
     for count in range(_MAX_DRAINED):
         try:
             receiver.recv(1)

@@ -11,7 +11,7 @@ _DEFAULT_EPHEMERAL_PORT = 32768
 
 
 def read_kernel_file(path: Path | str) -> str:
-    """Empty if the kernel does not have the file. The names of interfaces in it need not be UTF-8."""
+    """Empty if the file is missing or unreadable. The names of interfaces in it need not be UTF-8."""
     try:
         return Path(path).read_text(errors="surrogateescape").strip()
     except OSError:
