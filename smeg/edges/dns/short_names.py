@@ -10,6 +10,7 @@ import secrets
 import socket
 import time
 from collections.abc import Callable, Collection
+from ipaddress import IPv4Network, IPv6Network
 from math import inf
 from pathlib import Path
 from threading import Lock, Thread
@@ -19,7 +20,6 @@ from msgspec import Struct, field
 from smeg.edges.dns.host_resolver import addresses_of, read_or_empty
 from smeg.names.short_names import Lookup
 from smeg.names.zone_meshes import SHORT_LABEL
-from smeg.prefixes import Network
 
 CACHE_TIME = 300.0
 """The TTL of a result, in seconds."""
@@ -32,6 +32,7 @@ _MAX_LOOKUPS_PER_SECOND = 1.0
 """The average rate of repeated lookups. With many labels, it extends all TTLs."""
 MAX_LOOKUPS = 8
 """Concurrent lookups. Some resolvers take seconds to return NXDOMAIN."""
+Network = IPv4Network | IPv6Network
 
 
 class _Cache(Struct):
