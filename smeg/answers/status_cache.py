@@ -98,7 +98,7 @@ class StatusCache:
         self._counters = EventCounters()
 
     def update(self, message: Message, wall: int = 0, now: float = 0.0) -> Sequence[Event]:
-        """Store a message, and return the events that it causes. `FactsChanged` bundles the mesh's replicated state."""
+        """Store a message, and return the events that it causes. `FactsChanged` bundles several messages."""
         view = self.meshes.get(getattr(message, "mesh", ""))
         if not isinstance(message, m.FactsChanged):
             return self._update(message, view, wall, now)
@@ -224,8 +224,8 @@ class StatusCache:
         return RouteReports(self.node, self.meshes, dry_run, wall)
 
     def _effective_policy(self) -> RoutePolicy:
-        """The route policy, with only those IPv6 (`behind`) and IPv4 subnets (`shares`) that this node reaches now.
-        That settles the conditions for advertising: the health check (`probed`) and the host setup (`awaits_host`)."""
+        """The route policy for a dry run, with only the IPv6 (`behind`) and IPv4 subnets (`shares`) that are reachable.
+        A dry run must not wait for the uplink's health check (`probed`) or for the host setup (`awaits_host`)."""
         has_uplink = not self.policy.probed or (self._uplink is not None and self._uplink.reached)
         advertised = self.policy.behind - self._unrouted if has_uplink else frozenset()
         shares = routable_shares(self.policy.shares, self._unrouted)
@@ -256,7 +256,6 @@ class StatusCache:
         """Among the JSON fields, `offers` has the advertised routes, `names` the DNS server, `rights` privileges."""
         views = self.matching(text or "")
         problems, notes = self._problems_and_notes(views, now)
-        fqdn_only = fqdn_only_names(clashes_of_others(self._short_names_in_force, self._name))
         status: Status = {
             "version": __version__,
             "node": node_id(self.node),
@@ -271,7 +270,7 @@ class StatusCache:
                 for each in self._supervision.actors
             ],
             "gossip": _gossip_status(self._gossip_port, self._gossip_counters),
-            "long_names": fqdn_only,  # Members that resolve only by their FQDNs.
+            "long_names": fqdn_only_names(clashes_of_others(self._short_names_in_force, self._name)),
             "exit": exit_status(self.meshes.values(), self.node, self.policy),
             "offers": own_advertisements(self.meshes.values(), self.node, self.policy),
             "blocked_subnets": [net for each in problems if isinstance(each, BlockedSubnets) for net in each.subnets],
@@ -297,14 +296,18 @@ class StatusCache:
         """The decisions on single-label names. The resolver reads the hosts file before it queries DNS."""
         return self._short_names_by_actor.get("hosts") or self._short_names_by_actor.get("dns")
 
+    def _reported_problems(self, views: Collection[MeshView]) -> list[Problem]:
+        """The problems that the actors have reported. The hint of a mesh's problem names the admins of that mesh."""
+        reports = self._journal.problems
+        daemon_wide = reports.of(meshes=[])
+        view_of = {each: view for view in views for each in reports.of([view.id]) if each not in daemon_wide}
+        problems = reports.of([view.id for view in views])
+        return [view_of[each].with_admin_hint(each) if each in view_of else each for each in problems]
+
     def _problems_and_notes(self, views: Collection[MeshView], now: float) -> tuple[list[Problem], list[Problem]]:
         """Problems make the daemon unhealthy. Notes do not."""
-        problems_of = self._journal.problems.of  # Always includes the problems of the daemon itself.
-        reported, daemon_wide = problems_of([view.id for view in views]), problems_of(meshes=[])
-        of_meshes = ((view, each) for view in views for each in problems_of([view.id]) if each not in daemon_wide)
-        # The hint of a mesh's problem names the admins of that mesh.
-        hinted = {problem: view.with_admin_hint(problem) for view, problem in of_meshes}
-        found = [with_withheld_reasons(hinted.get(each, each), views, self.node, self.policy) for each in reported]
+        reported = self._reported_problems(views)
+        found = [with_withheld_reasons(each, views, self.node, self.policy) for each in reported]
         for view in views:
             found += map(view.with_admin_hint, name_conflicts(view, self.node))
             found += self.names(view).notes()

@@ -1,7 +1,7 @@
 """Resolves the two arguments of `why SOURCE DESTINATION`, and evaluates the access rules (ACL) for that connection.
 
 Rules apply to entities: members, devices and networks. A `Side` is the entity at one end of a connection. A placeholder
-entity stands in for a tag or a network that nobody has yet.
+entity stands in for a tag or a network that nobody has yet. `Kind.OUTSIDE` is an unshared network, like another mesh.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ class ConnectionCheck:
     ) -> None:
         self._signed = signed
         self._offline = offline
-        self._access = signed.access(entities)
+        self._access = signed.access(entities)  # The rules, with their names resolved to entities.
         self._mesh_name = meshes[mesh]
         self._other_meshes = {each: name for each, name in meshes.items() if each != mesh}
 
@@ -139,7 +139,7 @@ class ConnectionCheck:
         meshes = [mesh for mesh, label in self._other_meshes.items() if name in (f"mesh:{mesh}", f"mesh:{label}")]
         if meshes and is_source:
             return [evaluator.sides_at(overlay_prefix(each), is_source)[0] for each in meshes]
-        # That leaves `tag:`, `site:` and `mesh:`. A plain name in the rules may be bound to a former member.
+        # That leaves `tag:`, `mesh:` and `site:` (a subnet's location). A plain name could match a former member.
         return _without_subranges(evaluator.sides(name, is_source)) if name.startswith(PREFIXES) else []
 
     def _display_name(self, side: Side) -> str:

@@ -50,7 +50,7 @@ class RulesReport:
         self._view = view
         self._meshes = meshes
         self._wall = wall
-        self._merged_state = view.facts.settings.rules
+        self._merged_state = view.facts.settings.rules  # The outcome of merging all admins' concurrent versions.
         self._current = self._merged_state.setting
 
     @cached_property
@@ -60,9 +60,9 @@ class RulesReport:
     def show(self) -> RulesInForce:
         """The rules in force, the concurrent versions that lost to them (`lost`), and which members enforce them."""
         signed, current, entities = rules_of(self._current), self._current, self._entities
-        winner, lost = self._merged_state.winner, [self._lost_rules(each) for each in self._merged_state.lost]
+        lost = [self._lost_rules(each) for each in self._merged_state.lost]
         # The rules in force may be a re-signed copy. Show who made the original, and when, if its time is known.
-        original = winner.change if winner is not None and winner.change.at else current
+        original = winner.change if (winner := self._merged_state.winner) is not None and winner.change.at else current
         return {
             "mesh": self._view.reference,
             "version": current.version if current is not None else 0,
@@ -114,10 +114,9 @@ class RulesReport:
         return [self._enforcement_row(key, over_allowed_by.get(key, ())) for key in table]
 
     def _enforcement_row(self, key: NodeKey, over_allowed: Sequence[Entity]) -> EnforcingMember:
-        """Whether a member enforces the newest rules. Its old version lets a wide subnet match `over_allowed` too."""
+        """Whether a member enforces the newest rules. A bug in its version wrongly allows `over_allowed`."""
         member, current = self._view.table[key], self._current
-        published_documents = self._view.facts.annexes.get(key, {})
-        version, problem = read_report(published_documents)
+        version, problem = read_report(self._view.facts.annexes.get(key, {}))
         if member.record.protocol < Since.RULES:
             problem = "runs an older version of smegmesh"
         elif over_allowed and not problem:
@@ -144,27 +143,27 @@ class RulesReport:
         """Validate proposed rules, and diff their effect. `connection` is the user's ssh session, to detect lockout."""
         former = map(node_id, self._view.former_members.nodes())
         checked = check_proposal(text, self._entities, self._meshes, rules_of(self._current), former)
-        signed = checked.signed
+        proposed = checked.signed
         # A node whose database has lost the rules denies all connections.
         enforced = SignedRules("") if self._view.facts.settings.are_rules_lost else rules_of(self._current)
-        allows = signed.rules is not None and bool(signed.rules.allow)
+        allows_anything = proposed.rules is not None and bool(proposed.rules.allow)
         changes, version_conflict, locks_out = [], None, False
         if not checked.mistakes:
-            changes = differences(enforced, signed, self._entities)
+            changes = differences(enforced, proposed, self._entities)
             version_conflict = base_version_conflict(self._merged_state, read(text).rules.version)
             if connection and self._view.own:
-                locks_out = would_block(connection, self._view.own, enforced, signed, self._entities)
+                locks_out = would_block(connection, self._view.own, enforced, proposed, self._entities)
         return {
             "outdated": version_conflict,  # Why the edited version conflicts with the current rules.
             "mistakes": _mistake_rows(checked.mistakes),
             "warnings": _mistake_rows(checked.warnings),
-            "blocks_everything": not allows and not checked.mistakes,
+            "blocks_everything": not allows_anything and not checked.mistakes,
             "moved": list(checked.rebound),  # Names that would be bound to another machine.
             "changes": [
                 {"gained": each.gains, "from": each.sources, "to": each.destinations, "services": each.services}
                 for each in changes
             ],
-            "unable": [row for row in self._enforcement_rows(signed) if row["state"] == "cannot"],  # To enforce.
+            "unable": [row for row in self._enforcement_rows(proposed) if row["state"] == "cannot"],  # To enforce.
             "ends_connection": locks_out,
         }
 
@@ -206,7 +205,8 @@ def verdicts_of_meshes(
 
 
 def combine_verdicts(verdicts: Sequence[Allowed], views: Iterable[MeshView]) -> Allowed:
-    """The first mesh's verdict, with a note for each mesh that decides otherwise: a bridge has an address in each."""
+    """The first mesh's verdict, to which a note is added for each mesh that decides otherwise: a bridge has an address
+    in each. Raises `LocalError` if this node's database has lost the rules of one of these meshes."""
     for view in views:
         if any(verdict["mesh"] == view.name for verdict in verdicts):
             view.facts.settings.check_rules_known(view.name)

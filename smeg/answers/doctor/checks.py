@@ -112,7 +112,7 @@ def _no_backend_finding(facts: Facts, config: Config) -> Finding:
 
 def _tun_fault(facts: Facts) -> str:
     """Why not even root can use /dev/net/tun. Empty if no fault is known."""
-    if facts.tun_error is None:
+    if facts.tun_error is None:  # It is "" if the device exists and can be opened.
         return "there is no /dev/net/tun"
     return f"root cannot open /dev/net/tun: {facts.tun_error}" if facts.root and facts.tun_error else ""
 
@@ -199,7 +199,7 @@ def _check_endpoint(facts: Facts, config: Config) -> Iterable[Finding]:
 
 def _check_clock(facts: Facts, config: Config) -> Iterable[Finding]:
     hint = f"set it, if it is wrong; {NTP_ADVICE}"
-    if facts.wall < facts.installed:
+    if facts.wall < facts.installed:  # Both are Unix times.
         yield Finding("clock", State.WRONG, "the clock is wrong: it shows a time before smeg-cli was installed", hint)
     elif facts.synchronised is False:
         detail = "the clock is not synchronised, so certificates and tokens may expire at the wrong time"
@@ -255,10 +255,9 @@ def _check_dns(facts: Facts, config: Config) -> Iterable[Finding]:
         yield Finding("dns", State.GOOD, f"the names of endpoints resolve: {', '.join(sorted(facts.lookup_errors))}")
     address = " and ".join(facts.daemon.dns_addresses) if facts.daemon is not None else ""
     if facts.resolver_error:
-        message = f"smeg-node serves DNS at {address}, but this host's resolver does not query it: "
-        message += facts.resolver_error
+        symptom = f"smeg-node serves DNS at {address}, but this host's resolver does not query it"
         hint = "`smeg-cli manual dns` explains how to set up systemd-resolved, dnsmasq and unbound"
-        yield Finding("dns", State.WARNING, message, hint)
+        yield Finding("dns", State.WARNING, f"{symptom}: {facts.resolver_error}", hint)
     elif facts.resolver_error == "":  # It is None if the daemon serves no DNS.
         yield Finding("dns", State.GOOD, f"this host's resolver queries smeg-node at {address} for mesh names")
 

@@ -121,7 +121,7 @@ class Facts(Struct, frozen=True):
     wall: float = 0.0
     """The current Unix time."""
     slow_wireguard_go: tuple[str, bool] = ("", False)
-    """The version of wireguard-go if it is a slow one, and whether a faster one is installed too."""
+    """The version of wireguard-go if it is a slow one, else empty; and whether a faster one is installed too."""
     installed: float = 0.0
     """When smeg-cli was installed, in Unix time."""
     link: tuple[str, int] | None = None

@@ -33,6 +33,7 @@ def lan_only_warning(mesh: str, members: Sequence[MemberRow], config: Config) ->
 
 
 def _is_reached_at_public_address(member: MemberRow) -> bool:
+    """Checks where the member has answered when this node joined (`found_at`), and its last WireGuard endpoint."""
     endpoints = filter(None, (member.get("found_at"), member.get("last_endpoint")))
     return any(may_be_public_ipv4(parse_endpoint(each).host) for each in endpoints)
 

@@ -48,7 +48,7 @@ def own_ports(facts: Facts, config: Config) -> list[Port]:
     """The ports of this host that other hosts have to reach: gossip, WireGuard, and TCP for invitation codes."""
     daemon = facts.daemon
     tunnels = {name: port for name, port in daemon.tunnels if port} if daemon is not None else {}
-    tunnels = tunnels or {"": config.wireguard_port}
+    tunnels = tunnels or {"": config.wireguard_port}  # Before the first interface exists, the port that it will get.
     code_ports = [port for name, port in tunnels.items() if daemon is None or name not in daemon.non_admin_interfaces]
     return peer_ports(_gossip_port(facts, config), tunnels.values(), [*code_ports, facts.invitation_port])
 
@@ -193,7 +193,7 @@ def _invitation_port_findings(facts: Facts, config: Config) -> Iterator[Finding]
 
 
 def _how_to_open(facts: Facts, config: Config, port: Port | None, interface: str) -> str:
-    """The advice for a closed port covers all ports that may be closed, so that one fix is enough."""
+    """Advice for a closed port, or for pings if `port` is None. It covers all unreached ports, so one fix is enough."""
     if port is None:
         by_firewall = {firewall.name: list(firewall.pings.get(interface, ())) for firewall in facts.firewalls}
     else:

@@ -1,6 +1,7 @@
 """Selects the fields of the audit log line for a command that changes something.
 
-The fields are an allowlist, so a secret argument of a new command stays out of the log.
+The fields are an allowlist, so a secret argument of a new command stays out of the log. Their names are those of the
+commands' arguments and responses in `smeg/commands/`. Their values are copied without being interpreted.
 """
 
 from __future__ import annotations

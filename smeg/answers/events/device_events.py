@@ -1,4 +1,4 @@
-"""Derives events such as `device-added` by diffing annexes, the signed documents in which peers list their devices."""
+"""Derives events such as `device-added` by diffing the annexes in which peers list their devices and handshakes."""
 
 from __future__ import annotations
 
@@ -14,12 +14,13 @@ from smeg.model.membership.annex_table import Annexes, annexes_with_label
 def device_changes(view: MeshView, new: Annexes) -> Iterator[tuple[str, str, str]]:
     """The kind, the device's name and the text of each event. `view` still has the old annexes."""
     old = view.facts.annexes
+    # Annexes are immutable, and `new` shares its unchanged parts with `old`. So `is` detects changes.
     if new is old:
         return
-    # Annexes are immutable, and a new table shares its unchanged parts with the old one. So `is` detects changes.
     old_reports, new_reports = (annexes_with_label(each, handshake_reports.LABEL) for each in (old, new))
     for peer in sorted({*annexes_with_label(old, LABEL), *annexes_with_label(new, LABEL)}):
-        if peer not in view.table or (old.get(peer) is new.get(peer) and old_reports is new_reports):
+        is_unchanged = old.get(peer) is new.get(peer) and old_reports is new_reports
+        if is_unchanged or peer not in view.table:
             continue
         before, after = _devices_by_name(old, peer), _devices_by_name(new, peer)
         where = f"on {view.display_name(peer)}"
@@ -30,9 +31,8 @@ def device_changes(view: MeshView, new: Annexes) -> Iterator[tuple[str, str, str
                 yield kind, name, where
             # Skip other peers' new devices: after joining, this node also learns of first connections from long ago.
             is_tracked = name in before or peer == view.own
-            if not is_tracked or _handshake_peer(old, peer, device):
-                continue
-            if first_peer := _handshake_peer(new, peer, device):
+            awaits_first_handshake = is_tracked and not _handshake_peer(old, peer, device)
+            if awaits_first_handshake and (first_peer := _handshake_peer(new, peer, device)):
                 yield "device-connected", name, f"for the first time, to {view.display_name(first_peer)}"
 
 

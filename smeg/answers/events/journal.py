@@ -110,7 +110,9 @@ class Journal:
         """The events from `number` on, or the `last` events if `number` is None. If `run` is an earlier run, all events
         are returned. `mesh` filters by mesh name unless it is empty."""
         first = self._next_number - len(self._events)
-        start = first if number is None else (number if run == self._run else 1)
+        start = first
+        if number is not None:
+            start = number if run == self._run else 1
         found = [
             (sequence, wall, event)
             for sequence, (wall, event) in enumerate(self._events, first)
@@ -142,7 +144,6 @@ class Journal:
             case m.RoutesChanged() if view is not None and view.routes is not None:
                 yield from _route_events(message.routes, view.routes.routes, view)
             case m.FactsChanged() if view is not None:
-                # This message has the replicated state. Its annexes are the documents in which peers list devices.
                 is_initial_state = view.started is None and not view.facts.annexes
                 if not is_initial_state:
                     yield from _device_events(message.facts.annexes, view)
@@ -230,7 +231,7 @@ def update_path_history(view: MeshView, report: MemberPaths, wall: int, now: flo
     """Store the current paths in the mesh's history, and return the members whose paths have changed."""
     history, endpoints = view.history, reached_endpoints(view.peer_stats)
     changed = None if history.inputs is None else changed_clients(*history.inputs, report.inputs, endpoints)
-    if changed is None:
+    if changed is None:  # The change is not confined to clients, so it may affect any path.
         paths = report.all()
     else:
         paths = {**history.paths, **{key: report.path(key) for key in changed if key in history.paths}}

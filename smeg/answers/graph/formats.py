@@ -11,7 +11,6 @@ from collections.abc import Mapping
 from smeg.answers.graph.topology import EdgeKind, Graph, Node, NodeKind
 
 MAX_LABEL = 100
-"""Longer labels are truncated."""
 
 _GREEN, _ORANGE, _RED, _GREY, _BLUE, _SKY = "#009E73", "#E69F00", "#D55E00", "#999999", "#0072B2", "#56B4E9"
 _COLOUR_BY_STATE: Mapping[str, str] = {

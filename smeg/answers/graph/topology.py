@@ -15,6 +15,7 @@ from msgspec import Struct, field
 from smeg.commands.members import DeviceRow, MemberRow
 from smeg.commands.routes import RouteRow
 from smeg.commands.values import MeshName
+from smeg.replacing import replace
 
 _DEFAULT_ROUTE = "::/0"
 
@@ -70,7 +71,7 @@ class Graph(Struct):
         if known is not None:
             marks = tuple(dict.fromkeys((*known.marks, *node.marks)))
             state = known.state if known.state == "alive" else node.state or known.state
-            node = Node(known.key, known.kind, known.label, state, marks)
+            node = replace(known, state=state, marks=marks)
         self.nodes[node.key] = node
         return node.key
 
@@ -79,8 +80,7 @@ class Graph(Struct):
             self.edges.setdefault((start, end, kind), Edge(start, end, kind, label))
 
     def mark(self, key: str, mark: str) -> None:
-        node = self.nodes[key]
-        self.nodes[key] = Node(key, node.kind, node.label, node.state, tuple(dict.fromkeys((*node.marks, mark))))
+        self.add(replace(self.nodes[key], marks=(mark,)))
 
 
 def graph_of(
@@ -99,8 +99,8 @@ def graph_of(
         for row in members.get(mesh_id, ()):
             key = _add_member(graph, row, f"mesh {mesh_id}")
             meshes_by_member.setdefault(key, set()).add(mesh_id)
-    for key, found in meshes_by_member.items():
-        if len(found) > 1:
+    for key, mesh_ids in meshes_by_member.items():
+        if len(mesh_ids) > 1:
             graph.mark(key, "bridge")
     for device in devices:
         key, peer = f"device {device.get('address')}", f"node {device.get('peer')}"
@@ -119,7 +119,7 @@ def _add_member(graph: Graph, row: MemberRow, mesh: str) -> str:
     marks = tuple(mark for mark in ("self", "leader", "exit") if row.get(mark) is True)
     label = str(row.get("name") or row.get("node", ""))
     graph.add(Node(key, kind, label, str(row.get("state", "")), marks))
-    relays = _dicts(row.get("via"))
+    relays = _dicts(row.get("via"))  # The first entry is the relay in use.
     if kind is NodeKind.CLIENT and relays:
         relay = f"node {relays[0].get('node', '')}"
         if relay not in graph.nodes:

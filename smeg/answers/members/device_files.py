@@ -3,8 +3,8 @@
 A shared IPv4 subnet may have a mapped subnet (1:1 NAT). A file always routes the mapped subnets. With the option
 `RANGES` it leaves out the real addresses, which could clash with the device's own LAN.
 
-Serialised fields and messages call a mapped subnet `range`, and a device's backup peer `spare`. `view.facts` is the
-mesh's replicated state, with the annexes, the signed documents in which members publish their subnets.
+Serialised fields and messages call a mapped subnet `range`, and a device's backup peer `spare`. `view.table` has the
+mesh's members by key, and `view.facts.network` is its IPv4 network. `_ALL_MESHES` contains every mesh's IPv6 prefix.
 """
 
 from __future__ import annotations
@@ -62,9 +62,9 @@ class DeviceFiles:
         details = device.details
         if details is None:
             return [_EXPORTED_FILE_REASON]
-        ipv4_problem = "" if has_ipv4 else why_without_ipv4(self._view.facts.network, device)
+        ipv4_problem = None if has_ipv4 else why_without_ipv4(self._view.facts.network, device)
         changes = () if details.file is None else self._changes_since_issue(peer, details, details.file)
-        return [ipv4_problem, *changes] if ipv4_problem else list(changes)
+        return [reason for reason in (ipv4_problem, *changes) if reason]
 
     def _changes_since_issue(self, peer: NodeKey, details: DeviceDetails, file: FileInputs) -> Iterator[str]:
         options = file.options or FileOptions()

@@ -3,8 +3,7 @@
 `smeg/commands/` documents the fields. `condition` is the `state` or "unreachable"; `presence` is online or offline.
 In the JSON, `first_peer` and `spare` are a device's primary and backup peer, `warm` is a client's standby relay, and
 `rights` are a member's permissions. `epoch` counts the leader's liveness rounds. `own` is this node, `now` is monotonic
-seconds, and `wall` is Unix time. Members report subnets and handshakes in signed documents called annexes.
-`view.facts` is the replicated state of the mesh, and `facts.at(wall)` is that state at a given time.
+seconds, and `wall` is Unix time. `view.table` has the members by key.
 """
 
 from __future__ import annotations
@@ -76,7 +75,7 @@ def mesh_row(view: MeshView, own: NodeKey, names: DnsNames = NO_NAMES) -> MeshRo
 
 def own_advertisements(views: Collection[MeshView], own: NodeKey, policy: RoutePolicy) -> list[OwnOffer]:
     """The subnets, and the default route of an exit node, that this node is set to advertise, and whether it does."""
-    ipv4_subnets, ipv6_prefixes = [share.network for share in policy.shares], policy.behind  # Behind this node.
+    ipv4_subnets, ipv6_prefixes = [share.network for share in policy.shares], policy.behind
     if not ipv4_subnets and not ipv6_prefixes:
         return []
     published = [_advertisement_fields(view, own, view.facts.shares.get(own, ())) for view in views]
@@ -138,7 +137,7 @@ def member_rows(
 
 
 def device_rows(view: MeshView, own: NodeKey, wall: int, zone: str, names: DnsNames = NO_NAMES) -> list[DeviceRow]:
-    facts = view.facts.at(wall)
+    facts = view.facts.at(wall)  # Without the devices that have expired.
     if not facts.devices:
         return []
     paths, files, ipv4 = MemberPaths(view, own), DeviceFiles(view, own, zone), facts.device_ipv4
@@ -244,7 +243,7 @@ def _relays(view: MeshView, member: Member) -> tuple[list[NodeName], NodeName | 
 
 def _other_addresses(view: MeshView, member: Member, ipv4: IPv4Address | None, wall: int) -> OtherAddresses:
     found: OtherAddresses = {} if ipv4 is None else {"ipv4": str(ipv4)}
-    if member.certified.curve in view.found_at:  # Where it has served this node's invitation code.
+    if member.certified.curve in view.found_at:  # By CURVE key: where a member answered when this node joined.
         found["found_at"] = str(view.found_at[member.certified.curve])
     if (former := member.certified.former) is not None and former.until > wall:  # Its key before a rotation.
         found["former_address"] = str(overlay_address(view.id, former.wireguard))

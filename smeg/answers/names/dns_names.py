@@ -33,7 +33,8 @@ NO_NAMES = DnsNames({})
 
 
 def refresh_dns_names(views: Collection[MeshView], suffix: str, services: NameServices) -> DnsNames:
-    """Update the `name_index` of each mesh whose zone (MESH.`suffix`) resolves by DNS or hosts file (`services`)."""
+    """Rebuild the cached DNS labels (`name_index`) of each mesh whose zone, MESH.`suffix`, resolves on this host.
+    `services` has the results of the test lookups, by DNS and in the hosts file."""
     names = [view.name for view in views]
     # A zone name that two meshes share resolves to neither.
     zones = {f"{view.name}.{suffix}": view for view in views if names.count(view.name) == 1}

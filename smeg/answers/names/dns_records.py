@@ -1,8 +1,8 @@
 """Reports whether each DNS record that admins have added resolves on this host, for `name list` and `status`.
 
 A record outside the mesh's zone needs a domain that the host's owner has accepted (`smeg-cli name accept`). In the
-JSON, `site` names the location of a shared subnet, and `undecided` are the names whose conflict check is pending.
-A forwarded record is a split DNS domain. The `base` of a record is its name without a wildcard.
+JSON, `site` names the location of a shared subnet. `undecided` names may still get a single-label form on this host.
+A record is exact, a wildcard, or forwarded (a split DNS domain). Its `base` is its name without the wildcard.
 """
 
 from __future__ import annotations
@@ -51,7 +51,7 @@ class NamesReport:
         is_applied: bool,
         lacks_upstream: bool = False,
     ) -> None:
-        """`zone` is `dnsZone`. `is_applied` says that all `services` use the accepted domains."""
+        """`zone` is the DNS suffix of all meshes. `is_applied` says that all `services` serve the accepted domains."""
         self._view = view
         self._external_domains = external_domains
         self._zone = f"{view.name}.{zone}"

@@ -14,7 +14,7 @@ from smeg.errors import Problem
 from smeg.messages import CheckResult, ShortNameClash, ShortNameOwner, ShortNamesDecided
 from smeg.problems.names import SHORT_NAME_HIDES, SHORT_NAME_TAKEN, SHORT_NAMES_UNSAVED, SHORT_NAMES_UNSERVED
 
-NOTE_CODES = ("short-name-taken", "short-name-hides")
+NOTE_CODES = (SHORT_NAME_TAKEN.code, SHORT_NAME_HIDES.code)
 _REASONS = {
     ShortNameOwner.RESOLVER: "this host's resolver has another address for {it}",
     ShortNameOwner.HOSTS_FILE: "the hosts file or this host itself has {it} already",
@@ -57,11 +57,12 @@ def unserved_short_names(decisions: ShortNamesDecided | None, services: NameServ
 
 def _clash_note(owner: ShortNameOwner, clashes: Collection[ShortNameClash]) -> Problem:
     labels = {clash.label for clash in clashes}
-    s, does, leads, it = ("s", "do", "lead", "them") if len(labels) > 1 else ("", "does", "leads", "it")
-    subject = f"the short name{s} {first_few(labels)}"
+    is_plural = len(labels) > 1
+    subject = f"the short {'names' if is_plural else 'name'} {first_few(labels)}"
+    pronoun = "them" if is_plural else "it"
     fqdns = first_few(clash.fqdn for clash in clashes)
     if owner is ShortNameOwner.MEMBER:
-        message = f"{subject} still {leads} to {fqdns}, although this host's resolver knows {it} now"
-        return SHORT_NAME_HIDES.problem(message)
-    message = f"{subject} {does} not resolve to the member{s}, because {_REASONS[owner].format(it=it)}"
-    return SHORT_NAME_TAKEN.problem(message, names=fqdns)
+        effect = f"still {'lead' if is_plural else 'leads'} to {fqdns}"
+        return SHORT_NAME_HIDES.problem(f"{subject} {effect}, although this host's resolver knows {pronoun} now")
+    effect = "do not resolve to the members" if is_plural else "does not resolve to the member"
+    return SHORT_NAME_TAKEN.problem(f"{subject} {effect}, because {_REASONS[owner].format(it=pronoun)}", names=fqdns)

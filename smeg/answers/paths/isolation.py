@@ -40,7 +40,7 @@ def isolation_problems(view: MeshView, own: NodeKey, policy: RoutePolicy | None 
     member = table.get(own)
     if member is None:
         return []
-    peers = [key for key in table.rings.peers if key != own]  # `rings`: the hash rings of the peers.
+    peers = [key for key in table.rings.peers if key != own]
     # A node may declare itself a client in its record, and yet have the role of a peer in the mesh.
     is_client = member.role is Role.CLIENT or bool(member.record.client)
     is_diallable = member.record.diallable and not is_client
@@ -51,10 +51,12 @@ def isolation_problems(view: MeshView, own: NodeKey, policy: RoutePolicy | None 
         return []
     if all(each.record.client for each in table.values()):
         return [ONLY_CLIENTS.problem(f"all members of {view.name} are clients, so none can connect to another")]
-    # The kill switch is off if traffic may bypass a failed exit node (`or_direct`), and during `exit off --for`.
-    has_kill_switch = policy is not None and not policy.or_direct and not policy.paused_until
-    exits = chosen_exit_names(view, own, policy) if policy is not None and has_kill_switch else []
-    return [_diagnosis(view, table, peers, old_hosts, exits)]
+    return [_diagnosis(view, table, peers, old_hosts, _exits_with_kill_switch(view, own, policy))]
+
+
+def _exits_with_kill_switch(view: MeshView, own: NodeKey, policy: RoutePolicy | None) -> list[str]:
+    """The names of this node's exit nodes, unless `exit use --or-direct` or a pause has turned the kill switch off."""
+    return [] if policy is None or policy.or_direct or policy.paused_until else chosen_exit_names(view, own, policy)
 
 
 def _diagnosis(view: MeshView, table: Members, peers: list[NodeKey], old_hosts: list[str], exits: list[str]) -> Problem:
@@ -130,7 +132,7 @@ def _describe_attempt(dialled: DialledEndpoint) -> str:
 
 
 def _hint(view: MeshView, table: Members, dialled: Sequence[DialledEndpoint]) -> str:
-    """The hint for the first, most informative result. The result's name selects it, except after a timeout."""
+    """The hint for the first, most informative result. `NO_PEER` has one named after each result but the timeouts."""
     first = dialled[0]
     hint_name, endpoint, record = first.result.name.lower(), first.endpoint, table[first.peer].record
     if first.result in (DialResult.NO_ANSWER, DialResult.OTHER_NETWORK):

@@ -1,7 +1,8 @@
 """Describes the path to each member: direct, relayed or over TCP, since when, why, and with which RTT and loss.
 
 `smeg/paths/choice.py` chooses the paths. `members`, `why`, `status`, the web UI, the metrics and the log all use these
-descriptions. A tunnel is called silent if WireGuard sends through it and gets no response.
+descriptions. A tunnel is called silent if WireGuard sends and gets no response. `view.table` has the members by key,
+and `view.plan` is the configuration that the WireGuard interface has now.
 """
 
 from __future__ import annotations
@@ -23,8 +24,8 @@ from smeg.paths.view import View as PathInputs
 
 KINDS: tuple[PathKind, ...] = ("direct", "relay", "tcp", "none")
 _KIND_BY_TYPE: Mapping[PathType, PathKind] = {
-    PathType.PUBLISHED: "direct", PathType.THROUGH_NAT: "direct", PathType.RELAY: "relay",
-    PathType.THIRD_PEER: "relay", PathType.TCP: "tcp",
+    PathType.PUBLISHED: "direct", PathType.THROUGH_NAT: "direct", PathType.TCP: "tcp",
+    PathType.RELAY: "relay", PathType.THIRD_PEER: "relay",  # A third peer relays between two other peers.
 }  # fmt: skip
 STARTUP_GRACE_SECONDS = 10
 """For this long after a start, a missing handshake is not a fault. Other hosts may be booting too."""
@@ -43,7 +44,7 @@ class MemberPaths:
         )  # fmt: skip
 
     def all(self) -> dict[NodeKey, Path]:
-        return {key: self.path(key) for key in self._view.table.table if key != self._own}
+        return {key: self.path(key) for key in self._view.table.table if key != self._own}  # Unsorted, so faster.
 
     def chosen(self, member: NodeKey) -> ChosenPath:
         view, inputs = self._view, self.inputs
@@ -123,9 +124,8 @@ class PathReport(MemberPaths):
     def describe(self, member: NodeKey) -> str:
         """The path to a member and the reason for it, for the log."""
         path, reason = self.path(member), self.reason(member)
-        text: str = path.kind
-        if path.kind == "relay" and path.next_hop is not None:
-            text += f" {self._view.display_name(path.next_hop)}"
+        relay = path.next_hop if path.kind == "relay" else None
+        text = path.kind if relay is None else f"relay {self._view.display_name(relay)}"
         return f"{text}: {reason}" if reason else text
 
     def fields(self, member: NodeKey) -> PathFields:
@@ -188,8 +188,7 @@ class PathReport(MemberPaths):
         return ", and an attempt at a direct tunnel failed" if any(attempt.at >= since for attempt in tried) else ""
 
     def endpoints(self, key: NodeKey) -> list[AttemptRow]:
-        """The endpoints of a member, with the result of the last attempt at each: by WireGuard, and by gossip.
-        Gossip knows a member by its CURVE key (`curve`), ZeroMQ's transport key."""
+        """The endpoints of a member, with the result of the last attempt at each: by WireGuard, and by gossip."""
         view, member = self._view, self._view.table[key]
         rows: list[AttemptRow] = []
 

@@ -71,7 +71,7 @@ def pending_operations(
     if desired is None:
         return []
     endpoints = {key: peer.endpoint for key, peer in desired.peers.items() if peer.endpoint}
-    # `path_view` has no devices, whose tunnels stay as they are. `listings` has their WireGuard keys.
+    # `desired` lacks the devices, but their tunnels stay. `listings` is indexed by the devices' WireGuard keys.
     device_removals = set(map(interface.RemovePeer, view.facts.listings))
     operations, names = difference(applied, desired, endpoints), _names_by_wireguard_key(view)
     return [_operation_row(op, applied, names) for op in operations if op not in device_removals]
@@ -99,15 +99,11 @@ def _rekeyed(view: MeshView, own: NodeKey, applied: InterfaceState) -> frozenset
 
 def _names_by_wireguard_key(view: MeshView) -> dict[bytes, str]:
     members = view.table.values()
-    old_keys = ((member, member.certified.former) for member in members)
-    return {
-        **{former.wireguard: f"{member.record.name} (former key)" for member, former in old_keys if former is not None},
-        **{member.certified.wireguard: member.record.name for member in members},
-    }
+    former = {old.wireguard: f"{each.record.name} (former key)" for each in members if (old := each.certified.former)}
+    return former | {member.certified.wireguard: member.record.name for member in members}
 
 
 def _operation_row(operation: Operation, applied: InterfaceState, names: Mapping[bytes, str]) -> OperationRow:
-    """`gains` and `loses` in the row are the prefixes that the operation adds and removes."""
     match operation:
         case interface.SetInterface(listen_port, mtu):
             return _row("set-interface", f"port {listen_port}, MTU {mtu}")

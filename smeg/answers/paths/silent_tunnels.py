@@ -7,6 +7,7 @@ failure only after it has lasted for a while.
 from __future__ import annotations
 
 from collections.abc import Mapping
+from math import inf
 
 from smeg.answers.shared.mesh_view import MeshView
 from smeg.config.keys import DEFAULT_WIREGUARD_PORT
@@ -80,14 +81,14 @@ def diagnosed_problem(kind: ProblemKind, message: str, view: MeshView, member: N
     """A problem or a note about a member's tunnel, with the cause and the remedy for that cause."""
     diagnosis = _diagnosis(view, member)
     remedy = DEFAULT_REMEDY if diagnosis is None else _CAUSES[diagnosis.cause][1]
-    fields = {"name": view.display_name(member), "port": _port(view, member)}
-    return kind.problem(message + cause_clause(view, member), remedy, **fields)
+    message += cause_clause(view, member)
+    return kind.problem(message, remedy, name=view.display_name(member), port=_port(view, member))
 
 
 def best_diagnosed(view: MeshView, members: list[NodeKey]) -> NodeKey:
-    """The member whose tunnel has the most specific diagnosis."""
+    """The member whose tunnel has the most specific diagnosis. `Cause` numbers the most specific causes first."""
     ranks = {key: found.cause.value for key in members if (found := _diagnosis(view, key)) is not None}
-    return min(members, key=lambda key: (key not in ranks, ranks.get(key), view.display_name(key)))
+    return min(members, key=lambda key: (ranks.get(key, inf), view.display_name(key)))
 
 
 def _diagnosis(view: MeshView, member: NodeKey) -> Diagnosis | None:

@@ -1,8 +1,8 @@
 """Lists the exit nodes for `smeg-cli exit list` and `status`, and which of them this node uses.
 
-An exit node can itself use one, its upstream. To avoid loops, it publishes that choice as an `ExitChain` in its
-annexes, the signed documents beside its record. It withholds the default route while it cannot forward traffic. In the
-JSON, to `offer` is to advertise that route, `or_direct` turns the kill switch off, and `local_names` allows LAN DNS.
+An exit node can itself use one, its upstream. To avoid loops, it publishes that choice in an annex (`ExitChain`).
+It withholds the default route while it cannot forward traffic. In the JSON, `or_direct` turns the kill switch off, and
+`local_names` lets queries to the LAN's DNS server bypass the exit node. `view.table` has a mesh's members by key.
 """
 
 from __future__ import annotations
@@ -89,8 +89,7 @@ def _withheld_rows(view: MeshView, chains: Chains, own: NodeKey) -> Iterator[Wit
 def _upstreams_of(key: NodeKey, chains: Chains) -> list[str]:
     """The ids of an exit node's upstreams: those that it names or, if it accepts any, all that cause no loop."""
     chain, user = chains[key], node_id(key)
-    accepts_any = chain.is_open and not chain.named
-    if not accepts_any:
+    if chain.named or not chain.is_open:  # An open chain accepts any upstream.
         return list(chain.named)
     return [node_id(other) for other, each in chains.items() if each.may_be_used_by(user, uses_any=True)]
 

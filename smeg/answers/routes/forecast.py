@@ -39,6 +39,7 @@ def forecast_routes(
 
 
 def _snapshots(view: MeshView, failed: frozenset[NodeKey]) -> list[Message]:
+    """The cached messages that a routing table needs about one mesh, with the nodes in `failed` marked as pruned."""
     liveness = view.liveness or m.LivenessChanged(view.id, None, frozenset())
     liveness = replace(liveness, pruned=liveness.pruned | failed)
     snapshots = (view.started, view.snapshot, view.own_certificates)

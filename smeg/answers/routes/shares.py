@@ -2,7 +2,7 @@
 
 In a row, `range` is the mapped subnet (1:1 NAT), `site` tells equal subnets at different locations apart, and
 `both_ways` lets the subnet open connections into the mesh. `withheld` lists the subnets that are not advertised for
-now. Members publish their subnets in annexes, the signed documents beside their records.
+now. `translated` means source NAT, and `declined` that this node's import filter rejects the subnet.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """Explains why an exit node or a subnet router withholds a route that it is configured to advertise.
 
-Such a member publishes its reason, for example a lost uplink, in an annex, a signed document beside its record.
+Such a member publishes its reason, for example a lost uplink, in an annex. `view.table` has the members by key.
 """
 
 from __future__ import annotations

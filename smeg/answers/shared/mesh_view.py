@@ -56,7 +56,7 @@ class MeshView(Struct):
     started: m.MeshStarted | None = None
     """The Mesh actor's latest report of its start. Unlike the phase `started`, it is kept during a restart."""
     members: m.MembersChanged | None = None
-    """The message from which `table` is read. None until the members are known."""
+    """The newest member list. `table` has its members by key. None until the members are known."""
     admin_count: int = 1
     liveness: m.LivenessChanged | None = None
     dead_since: Mapping[NodeKey, int] = field(default_factory=dict)
@@ -64,7 +64,7 @@ class MeshView(Struct):
     observed_failures: frozenset[bytes] = frozenset()
     """The key prefixes of the members whose time of failure was observed, and is not just an upper bound."""
     snapshot: m.FactsChanged | None = None
-    """The message from which `facts` is read. It also has the admins' certificates (`authority`)."""
+    """The newest `MeshFacts`, together with the admins' certificates (`authority`)."""
     own_certificates: m.OwnCertificates | None = None
     digest: bytes = b""
     """The root digest of this node's replica."""
@@ -89,11 +89,11 @@ class MeshView(Struct):
     """Where a member has answered when this node joined with its one-time code (`up CODE`), by CurveZMQ key."""
     path_quality: Mapping[NodeKey, Quality] = field(default_factory=dict)
     """The quality of the paths to members with which this host exchanges packets."""
-    is_isolated: bool = False
+    is_isolated: bool = False  # Whether this node hears no member.
     dialled: tuple[m.DialledEndpoint, ...] = ()
     """The results of dialling peers while this node hears no member."""
     last_contact: m.FirstContact | None = None
-    """The latest `FirstContact`, which is sent again after each change of this node's endpoints."""
+    """This node's endpoints when it last heard a member. The message is repeated after each change of endpoints."""
     wireguard_version: str = ""
     is_overloaded: bool = False
     name_index: MeshNames = field(default_factory=MeshNames)
@@ -279,7 +279,6 @@ class MeshView(Struct):
         return {"name": self.name, "id": self.id}
 
     def node_reference(self, key: NodeKey) -> NodeName:
-        """The fields by which a response refers to a node."""
         return {"node": node_id(key), "name": self.display_name(key)}
 
     def advertiser(self, key: NodeKey, own: NodeKey) -> Advertiser:
@@ -311,5 +310,4 @@ class MeshView(Struct):
 
     def display_name(self, key: NodeKey) -> str:
         """The name of a member, or the short id of any other node."""
-        member = self.table.get(key)
-        return member.record.name if member is not None else node_id(key)[:SHORT_ID_LENGTH]
+        return self.table[key].record.name if key in self.table else node_id(key)[:SHORT_ID_LENGTH]

@@ -125,15 +125,17 @@ class PathHistory:
 
 
 def changed_clients(old: View, old_endpoints: _Endpoints, new: View, endpoints: _Endpoints) -> list[NodeKey] | None:
-    """None if more than clients have changed. A client relays for nobody, so its change affects only its own path."""
+    """The clients whose path state or endpoint has changed. A client relays for nobody, so only their paths need to be
+    recomputed. None if all paths do, because a peer, the member list or a member's liveness has changed."""
     if old.members is not new.members or (old.pruned, old.down) != (new.pruned, new.down):
         return None
     roamed = (new.members.with_wireguard(key) for key, _ in old_endpoints.items() ^ endpoints.items())
     changed = changed_keys(old.states, new.states) | {member.key for member in roamed if member is not None}
-    return None if any(map(new.members.rings.is_peer, changed)) else list(changed)  # On the hash rings.
+    return None if any(map(new.members.rings.is_peer, changed)) else list(changed)
 
 
 def reached_endpoints(peer_stats: Mapping[bytes, PeerStats]) -> dict[bytes, Endpoint | None]:
+    """The endpoint of each tunnel that has had a handshake, by WireGuard key."""
     return {key: stats.endpoint for key, stats in peer_stats.items() if stats.age is not None}
 
 

@@ -1,6 +1,6 @@
 """Compares replica digests to tell whether the other members have all of this node's changes (`smeg-cli converge`).
 
-A node knows only the digests of the members that it monitors: eight on the hash rings, or a client's two peers. A
+A node knows only the digests of the members that it monitors: up to eight, or a client's two relays. A
 digest covers the whole replica, so an equal one proves that the member has every change. The other members of a larger
 mesh are not checked. They get each change by the same gossip, and anti-entropy repairs what that misses.
 """
@@ -15,18 +15,18 @@ from smeg.documents.keys import NodeKey
 def check_convergence(view: MeshView, own: NodeKey) -> Convergence:
     offline = view.liveness.offline if view.liveness is not None else frozenset()
     alive = {key for key in view.table if key != own and key not in offline}
-    comparison = view.comparison
+    comparison = view.comparison  # It splits the monitored members into those with an equal digest and the `others`.
     monitored = (comparison.agreeing | comparison.others) & alive if comparison is not None else frozenset()
     # Digests that were compared with an earlier state of this node prove nothing about the present one.
     agreeing = comparison.agreeing & alive if comparison is not None and comparison.root == view.digest else frozenset()
-    behind = sorted(monitored - agreeing)
+    differing = sorted(monitored - agreeing)
     return {
         "mesh": view.reference,
         "digest": view.digest.hex(),
-        "converged": not behind and (bool(monitored) or not alive),
+        "converged": not differing and (bool(monitored) or not alive),
         "agreeing": len(agreeing),
         "heard": len(monitored),  # The members whose digests are known.
         "alive": len(alive),
         "whole": len(monitored) == len(alive),  # Whether every live member was checked.
-        "lacking": [view.node_reference(key) for key in behind],
+        "lacking": [view.node_reference(key) for key in differing],
     }

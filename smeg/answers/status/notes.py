@@ -58,7 +58,7 @@ def unreachable_member_notes(view: MeshView, node: NodeKey, now: float) -> list[
         return []
     paths, unreachable = MemberPaths(view, node), []
     for key, path in paths.all().items():
-        is_cut_off_client = path.next_hop in silent and not view.table.rings.is_peer(key)  # On the hash rings.
+        is_cut_off_client = path.next_hop in silent and not view.table.rings.is_peer(key)
         if (key in silent_via_relay or is_cut_off_client) and paths.condition(key) == "unreachable":
             has_lasted = is_confirmed(view, key, now, paths.failing_tunnel_end(key))
             # A member that does not answer by gossip either may only be suspended.
@@ -76,8 +76,8 @@ def tcp_fallback_notes(view: MeshView, node: NodeKey, now: float) -> list[Proble
     paths = MemberPaths(view, node)
     by_reason: defaultdict[Reason | None, list[NodeKey]] = defaultdict(list)
     for key, state in view.path_states.items():
-        # A low MTU in the two ends' `agreement` on the path is reported at once, anything else once it has lasted.
-        if state.tcp and (state.agreement.is_udp_mtu_low or is_confirmed(view, key, now, key)):
+        # A low MTU that the two ends have measured is reported at once, and any other cause once it has lasted.
+        if state.tcp and (state.agreement.is_udp_mtu_low or is_confirmed(view, key, now, far_end=key)):
             by_reason[paths.chosen(key).reason].append(key)
     notes = list(_low_mtu_notes(view, by_reason[Reason.UDP_MTU_LOW]))
     if blocked := by_reason[Reason.NO_ANSWER_BY_UDP]:
@@ -146,20 +146,19 @@ def _key_without_backup(kind: str, meshes: Sequence[str], purpose: str) -> Probl
 
 
 def duplicate_name_notes(view: MeshView, node: NodeKey) -> list[Problem]:
-    own, table = view.table.get(node), view.table.table
-    name = own.record.name if own is not None else None
-    same_name = [key for key, member in table.items() if member.record.name == name and key not in view.pruned]
+    members = view.table.table  # Unsorted, so faster.
+    name = members[node].record.name if node in members else None
+    same_name = [key for key, member in members.items() if member.record.name == name and key not in view.pruned]
     if not set(same_name) - {node}:
         return []
-    keepers = name_keepers(table, same_name)
-    if keepers == [node]:
+    resolves_to = name_keepers(members, same_name)
+    if resolves_to == [node]:
         outcome = "the name resolves to this node, which had it first"
-    elif node in keepers:
+    elif node in resolves_to:
         outcome = "the name may resolve to either"
     else:
         outcome = "the name resolves to that one, which had it first"
-    message = f"another member of {view.name} is called {name}, too, and {outcome}"
-    return [NAME_SHARED.problem(message)]
+    return [NAME_SHARED.problem(f"another member of {view.name} is called {name}, too, and {outcome}")]
 
 
 def _blocked_garbage_collection(view: MeshView) -> list[Problem]:

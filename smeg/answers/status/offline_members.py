@@ -109,7 +109,7 @@ def _is_public_peer(member: Member) -> bool:
 
 
 def _provided_functions(view: MeshView, member: Member) -> Iterator[str]:
-    """A member's functions, in words. It announces most in annexes, the signed documents beside its record."""
+    """What other machines lose while this member is offline, in words."""
     annexes = view.facts.annexes.get(member.key, {})
     prefixes = advertised(annexes).keys()
     subnets = originated_networks(member.key, annexes)

@@ -1,7 +1,7 @@
 """Collects the problems that make `status` unhealthy.
 
 Each actor reports its complete list of problems, which `ReportedProblems` stores and diffs. The functions below derive
-further problems from the state of a mesh. `rings` are the hash rings of the peers.
+further problems from the state of a mesh. `view.table` has its members by key, and `own` is this node.
 """
 
 from __future__ import annotations
@@ -87,7 +87,7 @@ def _unreachable_peers(view: MeshView, own: NodeKey, now: float) -> list[Problem
     if not failing or view.is_isolated:
         return []
     paths = MemberPaths(view, own)
-    # The silence is None while a relay carries the traffic.
+    # `silence` says since when a tunnel has had no response. It is None while a relay carries the traffic.
     silences = {key: paths.silence(key) for key in failing if key not in view.down}
     outage_seconds = {key: round(now - each.since, 1) for key, each in silences.items() if each is not None}
     overdue = (key for key, seconds in outage_seconds.items() if seconds >= UNREACHABLE_AFTER)

@@ -21,8 +21,8 @@ def is_on_internet(address: Address) -> bool:
 
 
 def why_unrouted(routes: RouteReports, to: Address) -> str:
-    """The most specific reason, in words. Members advertise routes in annexes, the signed documents beside their
-    records, and withhold those that they cannot serve now. `routes.forecast` is a dry run of route selection."""
+    """The most specific reason, in words. A member withholds a route that it is configured to advertise but cannot
+    serve now. `routes.forecast` is a dry run of route selection, and `view.table` has a mesh's members by key."""
     views = routes.views.values()
     as_ipv6 = IPv6Address(f"::ffff:{to}") if isinstance(to, IPv4Address) else to
     if reason := why_withheld(views, as_ipv6):

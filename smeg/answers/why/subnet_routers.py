@@ -64,7 +64,7 @@ def _subnet_routers(view: MeshView, family: int) -> Iterator[SubnetRouter]:
         nodes = sorted(view.facts.annexes.keys() & view.table.keys())
         yield from (SubnetRouter(view, node, network) for node in nodes for network in ipv6_shares(view, node))
         return
-    for node, shares in view.facts.shares.items():
+    for node, shares in view.facts.shares.items():  # The IPv4 subnets. `ranges` has the mapped subnet of each.
         yield from (SubnetRouter(view, node, each.network, each.site, view.facts.ranges.get(each)) for each in shares)
 
 

@@ -3,7 +3,7 @@
 Within a mesh, the hops follow the path to a member (`smeg/answers/paths/path_reports.py`). Beyond it they follow a
 route (`smeg/answers/routes/route_reports.py`). No packet is sent: this is the intended path, which
 `smeg/edges/host_setup/trace_check.py` compares with the kernel's route lookup. In a `MeshView`, `plan` is the WireGuard
-configuration, and `facts` is the replicated state. The `forecast` is a dry run of route selection.
+configuration, and `table` has the members by key. The `forecast` is a dry run of route selection.
 """
 
 from __future__ import annotations
@@ -68,7 +68,7 @@ class Tracer:
         trace = _empty_trace(str(to), self._name_at(to))
         view = next((view for view in self._views.values() if to in overlay_prefix(view.id)), None)
         try:
-            trace["steps"] = self._steps_within_mesh(view, to) if view is not None else self._steps_beyond(to)
+            trace["steps"] = self._steps_within_mesh(view, to) if view is not None else self._steps_by_route(to)
             self._raise_if_first_hop_fails(trace["steps"], to)
         except _Unreachable as error:
             return {**trace, "reached": False, "problem": str(error)}
@@ -187,8 +187,8 @@ class Tracer:
                 raise _Unreachable(f"the device {device.name} is disabled on {view.display_name(primary_peer)}")
         prefix = host_prefix(to)
         peers = view.plan.peers.values() if view.plan is not None else ()
-        # A device of this node is a WireGuard peer whose only IPv6 AllowedIP is its own address.
-        if any([each for each in peer.allowed_ips if not each.subnet_of(ALL_IPV4)] == [prefix] for peer in peers):
+        ipv6_allowed_ips = ([each for each in peer.allowed_ips if not each.subnet_of(ALL_IPV4)] for peer in peers)
+        if [prefix] in ipv6_allowed_ips:  # The tunnel of one of this node's devices allows only the device's address.
             return [_step(view.name, "here", str(to), "the device with this address connects to this node")]
         via = next((route.via for route in view.chosen_routes if route.prefix == prefix), None)
         if via is None:
@@ -229,7 +229,7 @@ class Tracer:
         _, wireguard_key = max(allowed, default=(0, None))
         return next((key for key, member in view.table.items() if member.certified.wireguard == wireguard_key), None)
 
-    def _steps_beyond(self, to: IPv6Address) -> list[Step]:
+    def _steps_by_route(self, to: IPv6Address) -> list[Step]:
         """The steps to an address in another mesh, or in a prefix that a member advertises."""
         routes = [(view, route) for view in self._views.values() for route in view.chosen_routes if to in route.prefix]
         if steps := self._steps_to_own_share(to, [route.prefix for _, route in routes]):
@@ -275,8 +275,8 @@ class Tracer:
 
 
 def _covers(candidate: CandidateRoute, to: IPv6Address) -> bool:
-    """A route into another mesh covers only the parts (hash buckets) of its prefix that have a bit in `mask`, unless
-    its next hop is the originator: the node that first advertised the prefix."""
+    """Whether a route carries packets for `to`. For load balancing, a remote mesh's prefix is split into parts, and
+    `mask` has a bit for each part that the route carries. A next hop that has originated the prefix carries all."""
     is_load_balanced = candidate.leads_into_mesh and not candidate.is_originator
     return not is_load_balanced or bool(candidate.mask & (1 << part_of(to)))
 
