@@ -117,7 +117,7 @@ async def _event_stream(
 
 
 def _there_event(batch: Events) -> bytes:
-    """Its id lets a client resume at the start of `batch`, even if it has received no other event."""
+    """The event that says that the daemon runs. Its id lets a client resume at the start of `batch`."""
     first = batch["events"][0]["number"] if batch["events"] else batch["next"]
     return _sse_event("there", {"run": batch["run"], "next": batch["next"]}, f"{batch['run']}:{first - 1}")
 

@@ -61,8 +61,8 @@ def main(
         sys.exit(1)
     try:
         host = _listen_address(address)
-        file = token_file or state_folder(default_folders(os.geteuid() == 0, os.environ)[0]) / "api.token"
-        # Root reads the file in a child process, as the daemon's user. That can return bytes, but no `Secret`.
+        file = token_file or _default_token_file()
+        # Root reads the file in a child process that runs as the daemon's user, and that can send back only bytes.
         token = Secret(as_owner(file, lambda: read_or_create_token(file).reveal(), result=bytes))
         sign_ins = SignIns(file.with_name(f"{file.name}.sign-ins"), token, time.time)
         try:
@@ -84,6 +84,11 @@ def main(
         _report("error", error.problem.message)
         _report("hint", error.problem.hint)
         sys.exit(1)
+
+
+def _default_token_file() -> Path:
+    state_dir, _runtime_dir = default_folders(os.geteuid() == 0, os.environ)
+    return state_folder(state_dir) / "api.token"
 
 
 def _report(label: str, text: str) -> None:

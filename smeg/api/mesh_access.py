@@ -185,13 +185,12 @@ class MeshAccess:
         raise LocalError("not-from-mesh", message, "open the link there, exactly as `smeg-cli web` has printed it")
 
     async def _sync_machines(self, mesh: str, max_age: float = MEMBERS_MAX_AGE_SECONDS) -> Mapping[str, Machine]:
-        """Refetch a mesh's machines if the cache is older than `max_age`, and revoke the sign-ins of all others.
-        Returns those that may sign in, by address: neither disabled devices, nor the members of an overused join token,
-        which are quarantined."""
+        """The machines that may sign in, by address. If the cache is older than `max_age`, this refetches them, and
+        revokes the sign-ins of all others, such as disabled devices and members quarantined for an overused token."""
         async with self._fetch_lock:
             if mesh not in self._machine_cache or time.monotonic() - self._machine_cache[mesh][0] >= max_age:
                 response = await anyio.to_thread.run_sync(self._daemon.ask, MEMBERS({"mesh": mesh}))
-                members, devices = response["members"], response["statics"]
+                members, devices = response["members"], response["statics"]  # The released name for devices.
                 machines = {r["address"]: Machine(r["node"], r["name"]) for r in members if r["state"] != "quarantined"}
                 machines |= {r["address"]: Machine(r["address"], r["name"]) for r in devices if not r["disabled"]}
                 self._machine_cache[mesh] = time.monotonic(), machines

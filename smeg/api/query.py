@@ -17,9 +17,7 @@ from smeg.steps.member_query import search
 
 TIMEOUT_SECONDS = 5
 MAX_MEMORY_BYTES = 1024 * 1024 * 1024
-"""The limit of the subprocess's address space in bytes."""
 MAX_RESULT_BYTES = 16 * 1024 * 1024
-"""The largest result, in bytes of JSON."""
 
 
 def evaluate(expression: str, members: list[Any]) -> Any:

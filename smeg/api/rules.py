@@ -96,7 +96,7 @@ class NewRules(ProposedRules):
 @operation(router, Http("PUT /meshes/{mesh}/rules"))
 def apply_rules(daemon: Daemon, arguments: NewRules) -> AppliedRules:
     """Apply new rules. Needs the mesh's admin key on this node."""
-    proposed: ProposedRules = arguments
+    proposed: ProposedRules = arguments  # The command calls `confirm_within` `trial`. The daemon fills in `meshes`.
     return daemon.ask(RULES_APPLY({**proposed, "trial": arguments.get("confirm_within"), "meshes": {}}))
 
 

@@ -70,7 +70,7 @@ class SignIns:
         self._api_token = api_token
         self._clock = clock  # Returns Unix time.
         self._links: dict[str, _Link] = {}
-        self._state = _SavedState(self._digest(""))
+        self._state = _SavedState(self._digest(""))  # The HMAC of a fixed text identifies the API token.
         self._on_disk: _SavedState | None = self._state
         """None if the content of the file is not known."""
 

@@ -62,7 +62,7 @@ def _blocked_machines(daemon: Daemon, members: MemberList, address: str, port: i
     mesh = members["mesh"]["id"]
     if daemon.ask(RULES({"mesh": mesh}))["text"] is None:
         return [], 0
-    devices = members["statics"]
+    devices = members["statics"]  # The released name for devices.
     others = [(row["name"], row["address"]) for row in devices if not row["disabled"]]
     others += [(row["name"], row["address"]) for row in members["members"] if not row["self"]]
     blocked = [

@@ -60,13 +60,13 @@ def share(value: str | None) -> ConfiguredShare:
 
 
 def share_with_options(options: Options) -> ConfiguredShare:
-    _check_option_names(options, ["network"], ["as", "site", "translate", "bothWays"])
+    _check_option_names(options, required=["network"], optional=["as", "site", "translate", "bothWays"])
     entry = ConfiguredShare(
-        _required(options, "network", _network),
-        _optional(options, "as", lambda value: str(_network(value)), ""),
-        _optional(options, "site", label, ""),
-        _optional(options, "translate", boolean, True),
-        _optional(options, "bothWays", boolean, False),
+        network=_required(options, "network", _network),
+        also_as=_optional(options, "as", lambda value: str(_network(value)), default=""),
+        site=_optional(options, "site", label, default=""),
+        translate=_optional(options, "translate", boolean, default=True),
+        both_ways=_optional(options, "bothWays", boolean, default=False),
     )
     return _validated(entry)
 
@@ -101,7 +101,7 @@ def service(value: str | None) -> Service:
 
 
 def service_with_options(options: Options) -> Service:
-    _check_option_names(options, ["name", "port"], ["protocol", "text"])
+    _check_option_names(options, required=["name", "port"], optional=["protocol", "text"])
     texts = options.get("text") or []
     return Service(
         _required(options, "name", normalised_text).lower(),

@@ -69,7 +69,7 @@ class Config(FileConfig):
 
     @property
     def is_exit_turned_off(self) -> bool:
-        """Whether `smeg-cli exit off` overrides `exit_use`, by its value or by the wildcard `ANY_EXIT_USE`."""
+        """Whether `smeg-cli exit off` overrides `exitUse`. It has recorded the value to override, or a wildcard."""
         return self.exit_use not in ("", NO_EXIT) and self.exit.turned_off in (self.exit_use, ANY_EXIT_USE)
 
     @property
@@ -126,11 +126,11 @@ class Config(FileConfig):
         advertised = {*self.advertise, *shared.ipv6, *([DEFAULT_ROUTE] if is_exit else [])}
         both_ways = shared.both_ways  # The subnets whose hosts may open connections into the mesh.
         return RoutePolicy(
-            behind=frozenset(advertised),
+            behind=frozenset(advertised),  # The IPv6 prefixes that this node originates.
             weight=self.weight,
             # To balance load, a prefix that several members advertise is split into `shards` subnets, a power of two.
             shard_bits=self.shards.bit_length() - 1,
-            probed=bool(self.exit_probe),
+            probed=bool(self.exit_probe),  # Advertise only while the uplink passes its health check.
             general=_mesh_policy(self),
             meshes={mesh: _mesh_policy(replace(self, **overrides)) for mesh, overrides in self.meshes.items()},
             ipv4=bool(exit_settings.use or exit_settings.offer or shared.ipv4_for_all),
@@ -138,10 +138,10 @@ class Config(FileConfig):
             ipv4_for_all=shared.ipv4_for_all,
             paused_until=exit_settings.paused_until,
             both_ways=both_ways,
-            chains_exits=exit_settings.use_now is True,
-            or_direct=exit_settings.or_direct,
-            local_names=exit_settings.local_names,
-            awaits_host=self.has_interfaces,
+            chains_exits=exit_settings.use_now is True,  # An exit node may itself use another one.
+            or_direct=exit_settings.or_direct,  # Turns the kill switch off.
+            local_names=exit_settings.local_names,  # Queries to the LAN's DNS server bypass the exit node.
+            awaits_host=self.has_interfaces,  # Advertise only once the host is set up to forward.
         )
 
 

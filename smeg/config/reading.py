@@ -94,7 +94,7 @@ class ParsedFile(YamlReader):
     def _read_key(self, key: Key, path: str, node: Node, values: dict[str, Any]) -> None:
         if key.max_values > 0:
             values[key.field] = self._read_list(key, path, node)
-        elif valid := self._value(node, path, key.type.expected, key.type.check):
+        elif valid := self._value(node, path, key.type.expected, key.type.check):  # One value, or none after an error.
             values[key.field] = valid[0]
 
     def _read_list(self, key: Key, path: str, node: Node) -> tuple[object, ...]:

@@ -22,7 +22,6 @@ class Change(Struct, frozen=True):
 
 
 def compare(running: Config, wanted: Config) -> Change:
-    """`running` is the daemon's present configuration, `wanted` is the one in its file."""
     need_restart = {key.field for key in KEYS if key.restart}
     differing = {each.name for each in fields(Config) if getattr(running, each.name) != getattr(wanted, each.name)}
     effective = replace(wanted, **{field: getattr(running, field) for field in need_restart})

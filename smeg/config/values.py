@@ -194,8 +194,7 @@ def accepted_domain(value: str | None) -> str:
 
 def group(value: str | None) -> str:
     """The name of a Unix group, which need not exist, or "" for `""` and `none`."""
-    text = normalised_text(value) if value != "" else ""
-    if text in ("", "none"):
+    if value == "" or (text := normalised_text(value)) == "none":
         return ""
     if not _GROUP.fullmatch(text):
         raise ValueError(f"is {short_repr(text)}")
@@ -225,8 +224,7 @@ def private_address(value: str | None) -> IPv4Address | IPv6Address:
 
 def member_ipv4(value: str | None) -> IPv4Address | None:
     """An IPv4 address, or None for `auto`, `none` and `""`. A prefix length, as wg-quick has it, is ignored."""
-    text = normalised_text(value) if value != "" else ""
-    if text.lower() in ("", "auto", "none"):
+    if value == "" or (text := normalised_text(value)).lower() in ("auto", "none"):
         return None
     found = parse_address(re.sub(r"/([12]?[0-9]|3[0-2])$", "", text))
     if isinstance(found, IPv6Address):

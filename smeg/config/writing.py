@@ -120,16 +120,8 @@ def default_text(key: Key) -> str:
     if key.default:
         return key.default
     value = next(f.default for f in fields(Config) if f.name == key.field)
-    assert value is not MISSING
-    match value:
-        case bool():
-            return "true" if value else "false"
-        case ():
-            return "none"
-        case float():
-            return f"{value:g}"
-        case _:
-            return '"*"' if value == "*" else str(value)
+    assert value is not MISSING, "a key without a default in `Config` describes it in `Key.default`"
+    return "none" if value == () else value_text(value)
 
 
 def markdown_table() -> str:

@@ -43,7 +43,7 @@ def problems_and_notes(found: Iterable[Problem]) -> tuple[list[Problem], list[Pr
     """Split `found` into problems and notes, with causes first, and without consequences and duplicates.
 
     A cause inherits the severity of the consequences that it suppresses. A mere `Severity.EXPLANATION` that inherits
-    none is left out. Direct consequences suffice: no indirect one is declared as more severe than its own cause.
+    none is left out. Chains of causes need no search: no indirect consequence is more severe than its own cause.
     """
     in_order = sorted(found, key=lambda problem: _RANKS.get(problem.code, -1))
     kinds = {problem: KINDS.get(problem.code, _UNDECLARED) for problem in in_order}

@@ -2,7 +2,8 @@
 version for an existing fault that the former version did not detect.
 
 A new code needs no entry until its version is released. If a version reports an old code in situations that earlier
-versions considered healthy, move the code to that version's entry, together with the codes that explain it.
+versions considered healthy, move the code to that version's entry, together with the codes of its causes.
+The codes are opaque here. `docs/reference/problems.md` says what each one means.
 """
 
 from __future__ import annotations
@@ -16,7 +17,6 @@ OWN_FAILURES = """
 """
 """These codes say that the daemon has failed at its own work, which any new version may cause."""
 CODES_BY_VERSION = {
-    # The version that first checked for each code.
     "0.1.0": """
         accept-failed address-not-here advertise-refused alias-taken annex-too-large authority-kept bridged-around
         cannot-listen database-damaged device-gone dns-unusable double-counter endpoint-inside-mesh evicted hook-failed
@@ -51,9 +51,8 @@ def was_undetected_in(code: str, former_version: str) -> bool:
     """Whether `former_version` had no check for this problem, and so may have had the fault without reporting it."""
     if code not in KINDS or code in OWN_FAILURES.split():
         return False
-    first_checked_in = next(
-        (version for version, codes in CODES_BY_VERSION.items() if code in codes.split()), __version__
-    )
+    listed_in = (version for version, codes in CODES_BY_VERSION.items() if code in codes.split())
+    first_checked_in = next(listed_in, __version__)
     return _parse_version(former_version) < _parse_version(first_checked_in)
 
 

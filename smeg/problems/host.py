@@ -25,7 +25,7 @@ MISROUTED_BY_SOURCE = ProblemKind(
     Severity.PROBLEM,
     "A source-based routing rule misroutes forwarded packets, or packets from the host's mesh addresses.",
     _REMOVE_HINT,
-    throw=_EXEMPT_HINT,
+    throw=_EXEMPT_HINT,  # The command adds a route of the type `throw`.
 )
 REFUSED_BY_SOURCE = ProblemKind(
     "refused-by-source",
@@ -177,5 +177,5 @@ NO_PORT_MAPPING = ProblemKind(
     "`portMapping` is on, but the router has opened no usable port.",
     f"turn on PCP or UPnP in the router; or forward the ports there (by default {in_words(inviter_ports())}), "
     "set publicEndpoint, and leave portMapping out",
-    useless="leave portMapping out",
+    useless="leave portMapping out",  # The router itself has no public address.
 )

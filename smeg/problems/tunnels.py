@@ -57,7 +57,7 @@ NO_PEER = ProblemKind(
     portal="if this network has a captive portal, the exit node {exit} blocks it: run `smeg-cli exit off --for 5m`, "
     "and log in. Otherwise {then}",
 )
-"""`smeg/answers/paths/isolation.py` chooses among these remedies."""
+"""`smeg/answers/paths/isolation.py` picks the remedy, mostly by dial result. `{then}` is a second remedy to append."""
 ONLY_CLIENTS = ProblemKind(
     "only-clients",
     Severity.PROBLEM,
