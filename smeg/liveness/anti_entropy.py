@@ -28,7 +28,7 @@ REPAIR_INTERVAL = 5.0
 STRAY_CLIENT_INTERVAL = 0.5
 """Seconds between two repairs with a stray client: one that sends heartbeats here, but belongs to other peers."""
 MAX_UNMONITORED = 1024
-"""The most unmonitored members with a rate limit."""
+"""The size limit of each table of per-sender token buckets, for senders that this node does not monitor."""
 
 
 class Mismatches:

@@ -8,7 +8,7 @@
 Both write their results into `member_states`, and `reports` publishes these to the other actors. `lag` measures how far
 this node is behind with its work, so that it does not mistake its own delay for the silence of others. To measure
 that, it sends a *barrier* through its own queues. Its `working_time` is a clock that omits this delay.
-`hiding` hides long-dead ephemeral members from the other actors. This one still tracks them (`with_hidden`).
+`hiding` hides long-dead ephemeral members from the other actors, but they are still tracked here (`with_hidden`).
 """
 
 from __future__ import annotations
@@ -41,6 +41,7 @@ from smeg.liveness.recipients import Recipients
 from smeg.liveness.reports import SILENCE_SECONDS, LivenessReports, Reachability
 from smeg.liveness.roll_call import SILENT_EPOCHS, RollCall
 from smeg.liveness.work_budget import Cost, WorkBudget
+from smeg.model.membership.members import Ranks
 from smeg.model.membership.rings import NOBODY
 from smeg.model.timeouts import GracePeriods
 from smeg.schedule import Schedule, Scheduled
@@ -49,7 +50,7 @@ from smeg.wire import PayloadKind, pack, unpack
 UPDATE_EVERY = 0.05
 """Seconds between two updates of the recipients. When many members fail at once, the reports arrive one by one."""
 UPDATE_PAUSE_PER_MEMBER = 0.0003
-"""Further seconds between two such updates, for each monitored member: see `Probes.scan_pause`."""
+"""Further seconds between two such updates, for each monitored member, because an update scans them all."""
 PAUSE_THRESHOLD = 1.4
 """If a timer is late by more seconds than this, the process was paused: stopped, suspended or overloaded."""
 MAX_TIMER_DELAY = 0.05
@@ -69,7 +70,7 @@ class Heartbeat(Scheduled):
     ) -> None:
         """`dead_for`: the seconds for which members had been pruned before this start, by key prefix."""
         self._own = own
-        self._has_heartbeats = has_heartbeats = detection.fast
+        self._has_heartbeats = has_heartbeats = detection.fast  # If False, only the roll call detects failures.
         self._random = random
         self._states = states = MemberStates(detection.restart_grace)
         self._roll_call = roll_call = RollCall(own, detection.interval)
@@ -105,6 +106,7 @@ class Heartbeat(Scheduled):
         return []
 
     def handle(self, message: Message, now: float) -> list[Message]:
+        """Handle a message. If the next timer (`_deadline`) is overdue, also run the due work (`settle`)."""
         if self._deadline is None or now <= self._deadline + MAX_TIMER_DELAY:
             return self._handle(message, now)
         self._account_for_late_timer(now)
@@ -116,7 +118,7 @@ class Heartbeat(Scheduled):
                 return self._receive_from((message.sender,), message.payload, message.arrived_at or now, now)
             case m.HeartbeatsReceived():
                 return self._receive_from(message.senders, message.payload, message.arrived_at or now, now)
-            case m.CaughtUp():
+            case m.CaughtUp():  # The barrier has returned.
                 is_awaited = self._lag_monitor.try_finish_barrier(message, now)
                 return self._run_timeouts(message, now) if is_awaited else []
             case m.MembersChanged():
@@ -187,9 +189,9 @@ class Heartbeat(Scheduled):
     def _answer_ping(self, sender: NodeKey, now: float) -> list[Message]:
         self._isolation.add_contact(sender)
         if self._recipients.is_own_client(sender):
-            # If this node is behind or its rate limit is reached, its next heartbeat answers the client instead.
-            is_behind = now > self._lag_monitor.read_until(now) + HEARTBEAT_INTERVAL
-            if is_behind or not self._recipients.try_spend_on(sender, Cost.PING, now):
+            # If this node lags or its rate limit is reached, its next heartbeat answers the client instead.
+            is_lagging = now > self._lag_monitor.read_until(now) + HEARTBEAT_INTERVAL
+            if is_lagging or not self._recipients.try_spend_on(sender, Cost.PING, now):
                 return []
         # The sender may have missed a heartbeat because this node is late. The barrier measures the delay.
         return [self._recipients.send(sender, pack(PayloadKind.PONG, [])), *self._lag_monitor.send_barrier(now)]
@@ -213,7 +215,7 @@ class Heartbeat(Scheduled):
         out = self._dissemination.ask_to_refute(sender, now) if sender in self._states.offline else []
         is_metered, is_outdated = self._recipients.is_metered_client(sender), beat.states != self._states.digest
         if is_metered and is_outdated and self._recipients.try_spend_on(sender, Cost.HISTORY, now):
-            # Only this history of answers to epochs tells a client on a metered link that a member is back.
+            # A client on a metered link gets no roll call, so only these answers tell it that a member is back.
             out.append(self._epochs.send_recent_answers(sender))
         is_stray = self._recipients.is_stray_client(sender)
         if is_metered or (is_stray and self._recipients.try_spend_on(sender, Cost.PING, now)):
@@ -237,17 +239,19 @@ class Heartbeat(Scheduled):
         forgotten = () if members.all_support_forgetting else message.forgotten
         self._states.set_forgotten(forgotten)
         self._roll_call.set_members(ranks.change(added=[*message.expired, *forgotten], removed=()), ranks)
-        if ranks is before.ranks:
-            return
-        moves = ranks.since(before.ranks)
-        for key in [before.ranks.keys[rank] for rank in moves.gone]:
+        if ranks is not before.ranks:
+            self._apply_joins_and_leaves(before.ranks, ranks, now)
+
+    def _apply_joins_and_leaves(self, before: Ranks, after: Ranks, now: float) -> None:
+        diff = after.since(before)
+        for key in [before.keys[rank] for rank in diff.gone]:
             self._states.forget(key)
             self._dissemination.forget(key)
             self._isolation.forget(key)
             self._recipients.forget(key)
-        if before:
-            self._probes.grace.grant([ranks.keys[rank] for rank in moves.added_ranks], now, self._probes.longest_lag())
-        else:
+        if before.keys:
+            self._probes.grace.grant([after.keys[rank] for rank in diff.added_ranks], now, self._probes.longest_lag())
+        else:  # This is the first member list since the start.
             self._probes.grace.start(self._recipients.is_peer, now)
         self._leadership.members_changed(now)
 

@@ -30,7 +30,7 @@ RECENT_FOR = 2.0
 PARTITION_THRESHOLD = 8
 """If more members than this are offline, the cause is probably a partition."""
 REPORTS_PER_UNIT = 4
-"""A token bucket limits repairs. So many reports cost one token, up to half of those kept for peers (`RESERVE`)."""
+"""A repair is paid from a token bucket, with one extra token for this many reports. `repair_cost` caps the price."""
 
 
 class Dissemination:
@@ -50,8 +50,7 @@ class Dissemination:
         self._clients_paused_until = 0.0
         self._recent: dict[NodeKey, tuple[float, StateUpdate]] = {}
         """By member: when its latest update came, and the update. The oldest is the first."""
-        self._partition_until = 0.0
-        """Until when this node assumes that a partition is healing."""
+        self._partition_heals_until = 0.0
         self._startup_until = 0.0
         self._early_reports: dict[NodeKey, StateUpdate] = {}
         """This node's own reports from its first epochs, in which it may not know the members' incarnations."""
@@ -71,7 +70,7 @@ class Dissemination:
             if member not in self._states.offline and not self._damping.is_held(member):
                 self._damping.note_alive(member, now)
         if len(self._states.offline) > PARTITION_THRESHOLD:
-            self._partition_until = now + 2 * self._roll_call.interval
+            self._partition_heals_until = now + 2 * self._roll_call.interval
 
     def act(self, schedule: Schedule) -> list[Message]:
         now = schedule.now
@@ -126,7 +125,7 @@ class Dissemination:
         return []
 
     def _is_stale_refutation(self, update: StateUpdate, report: StateUpdate, sender: NodeKey) -> bool:
-        """Whether `update` would clear this node's `report`, although it may be older than this node's start."""
+        """Whether a second-hand `ALIVE` would clear this node's early `report`, although it may predate the failure."""
         may_be_old = sender != update.member and update.epoch <= report.epoch
         is_in_force = report is self._states.failure_reports.get(update.member)
         return may_be_old and is_in_force and self._states.is_newer(update)
@@ -164,7 +163,7 @@ class Dissemination:
         if update.state is MemberState.ALIVE:
             return []
         self.alarm.count(sender, update.raw, now)
-        after_partition = len(self._states.offline) > PARTITION_THRESHOLD or now < self._partition_until
+        after_partition = len(self._states.offline) > PARTITION_THRESHOLD or now < self._partition_heals_until
         # An answer to a later epoch refutes the update. But the newest answer may need a whole interval to spread.
         last_answered_epoch = self._roll_call.epoch if after_partition else self._roll_call.epoch - 1
         if last_answered_epoch > update.last_epoch_alive or update.incarnation >= MAX_INCARNATION:

@@ -1,7 +1,7 @@
 """Runs the roll call, a mesh-wide liveness check: gossips each round (epoch) and its answers, and finds who is absent.
 
 1. A peer that learns of a new epoch answers it, also on behalf of its live clients, and floods it at once.
-2. It batches answers, and forwards them to two *partners* (peers it is in touch with). Clients get them an epoch later.
+2. It batches answers, and forwards them to two *partners* (peers that its hash rings connect it to), later to clients.
 3. If answers of live members are missing, it requests them from two partners.
 4. After the *answer window*, the time allowed for answers, `pruning` prunes those who missed three epochs in a row.
 5. Every two seconds a few nodes send each offline peer the newest epoch, so that it can answer and come back.
@@ -75,7 +75,7 @@ class Epochs:
         self._announce_epoch_at: float | None = None  # When the next epoch is overdue (step 6).
         self._reconnect_at: float | None = None  # None while no offline member needs to be dialled (step 5).
         self._cached_offline_bits = 0
-        self._cached_for: tuple[int, Ranks] | None = None
+        self._cached_for: tuple[int, Ranks] | None = None  # The version of the states, and the member list.
 
     def begin(self, now: float) -> None:
         self._announce_epoch_at = now + self._random.uniform(0, self._roll_call.interval)
@@ -84,15 +84,15 @@ class Epochs:
         """Merge the answers that another member has collected. Raises `RemoteError`."""
         epoch, member_list_hash, answers = read(items)
         self._roll_call.validate_epoch(epoch)
-        # A client and its own peers are attached: heartbeats carry the epoch, so an old one means only a long queue.
+        # Between a client and its own peers (`is_attached`) heartbeats carry the epoch, so an old one was just queued.
         tolerance = SILENT_EPOCHS if self._has_heartbeats and self._recipients.is_attached(sender) else 0
-        is_behind = epoch < self._roll_call.epoch - tolerance
+        is_outdated = epoch < self._roll_call.epoch - tolerance
         out = self.enter_if_new(epoch, sender, now)
         new_answers = self._roll_call.merge(member_list_hash, answers) + self._roll_call.add_answer(sender, epoch)
         self._note_new_answers(new_answers, sender, now)
         is_request = not answers
-        if (is_behind or is_request) and self._recipients.try_reserve_reply(sender, now):
-            return out + ([self.send_recent_answers(sender)] if is_behind else self._send_last_two_epochs(sender))
+        if (is_outdated or is_request) and self._recipients.try_reserve_reply(sender, now):
+            return out + ([self.send_recent_answers(sender)] if is_outdated else self._send_last_two_epochs(sender))
         fills_gaps_of_sender = not (is_request or self._forwards(sender) or self._recipients.is_metered)
         if fills_gaps_of_sender and self._roll_call.is_incomplete(epoch, member_list_hash, answers):
             return out + self._send_last_two_epochs(sender)
@@ -119,13 +119,14 @@ class Epochs:
             self._revive(epoch, bits)
 
     def enter_if_new(self, epoch: int, source: NodeKey, now: float) -> list[Message]:
-        return self.enter(epoch, source, now) if self._roll_call.try_admit(epoch, now) else []  # Also a rate limit.
+        """Enter an epoch that is later than the current one, unless others start epochs faster than the rate limit."""
+        return self.enter(epoch, source, now) if self._roll_call.try_admit(epoch, now) else []
 
     def enter(self, epoch: int, source: NodeKey, now: float) -> list[Message]:
         """Answer a new epoch that came from the member `source`, flood it (step 1), and set its timers."""
         recipients, interval = self._recipients, self._roll_call.interval
         self._leadership.epoch_began(epoch, now)
-        self._roll_call.enter(epoch, now, self._vouched_for(now))
+        self._roll_call.enter(epoch, now, on_behalf_of=self._presumed_alive(now))
         self._states.apply_answer(self._own, epoch)
         out: list[Message] = [m.EpochSeen(recipients.mesh, epoch)]
         if recipients.is_metered:
@@ -143,19 +144,19 @@ class Epochs:
             self._send_to_clients_at(now + TO_CLIENTS_AFTER * self._roll_call.window)
         return out
 
-    def _vouched_for(self, now: float) -> list[NodeKey]:
-        """The members on whose behalf this node answers the next epoch."""
+    def _presumed_alive(self, now: float) -> list[NodeKey]:
+        """The members for which this peer answers: its live clients, and overloaded members that it has just heard."""
         if not (self._recipients.is_peer and self._has_heartbeats):
             return []
-        # A client that was never heard may be long dead, so it is vouched for only just before it would be pruned.
+        # A client that was never heard may be long dead, so it is included only just before it would be pruned.
         nearly_pruned = set(self._roll_call.keys(self._missing_twice()))
-        vouched = self._probes.lagging_but_recently_heard(now)
+        alive = self._probes.lagging_but_recently_heard(now)
         for key in self._recipients.own_clients:
             client = self._probes.monitored[key]
             seems_alive = key not in self._states.offline and not client.is_unresponsive
             if seems_alive and (client.was_heard or key in nearly_pruned):
-                vouched.append(key)
-        return vouched
+                alive.append(key)
+        return alive
 
     def _missing_twice(self) -> int:
         """The members that are thought alive and have missed the last two epochs, as bits by rank."""
@@ -204,7 +205,7 @@ class Epochs:
         silent, epochs = self._roll_call.silent(epoch), range(epoch - SILENT_EPOCHS + 1, epoch + 1)
         if not self._recipients.is_peer and not self._roll_call.were_answered(epochs):
             # This client reached no peer in that time, and only peers could send it the answers of other clients.
-            silent = [key for key in silent if self._recipients.members.rings.is_peer(key)]  # On the hash rings.
+            silent = [key for key in silent if self._recipients.members.rings.is_peer(key)]
         self._pruner.add(silent, epochs.start, epoch, now)
 
     def _forward_soon(self, epoch: int, now: float) -> None:
@@ -230,7 +231,7 @@ class Epochs:
             return []
         again = now + REQUEST_EVERY * roll_call.window
         self._request_missing_at = again if again < roll_call.answers_due_at() else None
-        # Some of an isolated client's candidates may be gone, and a bad random pick must not get the leader pruned.
+        # A client's retry goes to all partners: two random ones may be unreachable, which would get the leader pruned.
         asks_all = self._has_requested_answers and not self._recipients.is_peer and self._leadership.awaits_leader()
         self._has_requested_answers = True
         candidates = self._recipients.roll_call_partners()

@@ -45,7 +45,7 @@ RESEND_EVERY = 1.0
 SUSPICION_LIFETIME = 2.5
 """Seconds for which a suspicion counts unless it is repeated."""
 CHECK_PAUSE_PER_MEMBER = 0.00005
-"""Seconds between two checks of all timers, for each monitored member: see `Probes.scan_pause`."""
+"""Seconds between two checks of all timers, for each monitored member, because a check scans them all."""
 
 
 class Suspicion(Struct, frozen=True):
@@ -115,10 +115,8 @@ class FailureDetector:
         remaining = before & self._probes.monitored.keys()
         self._monitored_hosts = set(filter(self._states.is_down, self._monitored_hosts | (before - remaining)))
         self._host_probes.keep_only(remaining | self._monitored_hosts)
-        hosts = self._monitored_hosts
-        self._suspicions.keep_only(
-            lambda each: each.member in remaining or (each.member in hosts and each.state is MemberState.DEAD)
-        )
+        host_failures = {Suspicion(key, MemberState.DEAD) for key in self._monitored_hosts}
+        self._suspicions.keep_only(lambda each: each.member in remaining or each in host_failures)
 
     @property
     def connections(self) -> tuple[NodeKey, ...]:
@@ -137,7 +135,7 @@ class FailureDetector:
         member = self._probes.monitored.get(sender)
         if member is not None and member.waiting_since is not None and member.is_fresh(arrived_at, now):
             self._drop_suspicions(sender)
-            # A grace period goes on, because only a heartbeat reports the member's lag (its processing delay).
+            # In a grace period `last_seen` is in the future. Only a heartbeat ends it: a pong reports no lag.
             member.reset(max(member.last_seen, arrived_at))
 
     def _drop_suspicions(self, key: NodeKey) -> None:
@@ -195,7 +193,7 @@ class FailureDetector:
         return out
 
     def _alert_observers(self, peer: NodeKey, read_until: float) -> list[Message]:
-        """Tell a silent peer's other observers, which may get no heartbeats from it."""
+        """Tell a silent peer's other observers, which may get no heartbeats from it. In release 0.1 they all do."""
         if not self._probes.needs_alert(peer, read_until) or self._recipients.members.has_v0_1_member:
             return []
         milliseconds = round(1000 * self._probes.monitored[peer].silence(read_until)).to_bytes(4, "big")
@@ -231,7 +229,7 @@ class FailureDetector:
 
     def announce_restart(self) -> list[Message]:
         """Announce that this daemon goes down while its host stays up, which others cannot test if it is behind NAT.
-        A peer also tells the clients to which it forwards the periodic liveness check (roll call): they monitor it."""
+        All observers are told, and on a peer also the clients that monitor it (`roll_call_clients`)."""
         payload = pack(PayloadKind.SUSPECT, [self._own, bytes([MemberState.DAEMON_DOWN])])
         all_observers = self._recipients.for_heartbeats(is_quiet=False)
         return self._recipients.send_all([*all_observers, *self._recipients.roll_call_clients()], payload)

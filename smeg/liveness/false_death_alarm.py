@@ -26,7 +26,7 @@ class FalseDeathAlarm:
     __slots__ = ("_reports", "_suppressed_until", "culprit", "problem")
 
     def __init__(self) -> None:
-        self._reports: deque[tuple[float, bytes, NodeKey]] = deque(maxlen=MAX_REPORTS)
+        self._reports: deque[tuple[float, bytes, NodeKey]] = deque(maxlen=MAX_REPORTS)  # Time, report, sender.
         self._suppressed_until = -inf
         self.culprit: NodeKey | None = None
         """The member that the alarm names. None while there is no alarm."""

@@ -22,24 +22,23 @@ HOLD_TIME = 2.0
 
 class FlapDamping:
     def __init__(self) -> None:
-        self._reported_at: dict[NodeKey, float] = {}
-        """When each member was last reported dead."""
+        self._reported_dead_at: dict[NodeKey, float] = {}
         self._refuted_at: dict[NodeKey, tuple[float, ...]] = {}
         self._held: dict[NodeKey, tuple[float, StateUpdate]] = {}
         """By member: until when a report is held back, and the report."""
 
     def note_report(self, member: NodeKey, now: float) -> None:
-        self._reported_at[member] = now
+        self._reported_dead_at[member] = now
 
     def recently_reported(self, now: float) -> list[NodeKey]:
         """The members that were reported dead within `HOLD_TIME`. Older reports are forgotten."""
-        self._reported_at = {member: at for member, at in self._reported_at.items() if now <= at + HOLD_TIME}
-        return list(self._reported_at)
+        self._reported_dead_at = {key: at for key, at in self._reported_dead_at.items() if now <= at + HOLD_TIME}
+        return list(self._reported_dead_at)
 
     def note_alive(self, member: NodeKey, now: float) -> None:
         """Record that the member is alive. If it was reported dead within `HOLD_TIME`, that counts as a flap."""
         self._held.pop(member, None)
-        if now <= self._reported_at.pop(member, -inf) + HOLD_TIME:
+        if now <= self._reported_dead_at.pop(member, -inf) + HOLD_TIME:
             self._refuted_at[member] = (*self._refuted_at.get(member, ()), now)[-FLAPS:]
 
     def is_flapping(self, member: NodeKey, now: float) -> bool:
@@ -61,5 +60,5 @@ class FlapDamping:
 
     def forget(self, member: NodeKey) -> None:
         self._held.pop(member, None)
-        self._reported_at.pop(member, None)
+        self._reported_dead_at.pop(member, None)
         self._refuted_at.pop(member, None)

@@ -1,12 +1,12 @@
 """Decides which ephemeral members this node hides: those that have been pruned for `hideAfter`.
 
 Like pruning, hiding is a local decision, and nothing is signed for it. Hidden members are left out of
-`MembersChanged.members`, so they get no DNS name and no tunnel. Only gossip still knows them, so a hidden member comes
-back like any pruned one: by answering an epoch, a round of the mesh-wide roll call. So hidden peers are dialled.
+`MembersChanged.members`, so they get no DNS name and no tunnel. A hidden member comes back by answering an epoch, a
+round of the mesh-wide liveness check (roll call). So this module also sends hidden peers the newest epoch.
 
-A node that has just started would show hidden members for another `hideAfter`, and pick neighbours among them. So it
-asks a few live members which ephemeral members they have pruned, and for how long (`PRUNED_EPHEMERALS`). It prunes
-those at once. A false reply has effect only until the next epoch. Times are monotonic seconds. `rings` are hash rings.
+A node that has just started would show hidden members for another `hideAfter`, and pick hash-ring neighbours among
+them. So it asks a few live members which ephemeral members they have pruned, and for how long (`PRUNED_EPHEMERALS`). It
+prunes those at once. A false reply has effect only until the next epoch. Times are monotonic seconds.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ DIALLING_NODES = 2
 """The number of nodes that try to reach each hidden peer in an interval, on average."""
 ASKED_MEMBERS = 4
 MAX_REQUESTERS = 1024
-"""The most members whose requests are rate-limited."""
+"""The size limit of the table of per-requester token buckets."""
 ASKING_SECONDS = 60.0
 """How long after its start this node asks, and believes the answers."""
 _ENTRY = struct.Struct(f">{PREFIX_BYTES}sI")
@@ -111,7 +111,7 @@ class HiddenMembers:
         if any(member.is_ephemeral for member in self._recipients.members.table.values()):
             self._asking_until = now + ASKING_SECONDS
         self._prune_listed(self._dead_for, now)
-        # A node that has just joined has not heard from anybody else yet.
+        # A node that has just joined has heard only from the peer that admitted it by countersigning its certificate.
         admitter = own.certified.countersigner
         return self.ask_for_pruned(admitter, now) if admitter is not None else []
 

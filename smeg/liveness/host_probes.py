@@ -1,8 +1,8 @@
 """Schedules ICMP pings through the tunnel to a client whose daemon is silent, to notice when its host fails, too.
 
 One reply does not prove that the host stays up: a suspending laptop still answers briefly. So the host is probed for as
-long as its daemon is silent, which is for ever on a peer without a gossip connection to it. This module counts the
-unanswered probes. The caller sends them, and reports replies once the daemon is declared down. Times are monotonic.
+long as its daemon is silent, and indefinitely if this peer cannot gossip with it. This module counts the unanswered
+probes. The caller sends them, and reports replies once the daemon is declared down. Times are monotonic.
 """
 
 from __future__ import annotations

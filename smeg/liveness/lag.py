@@ -32,7 +32,7 @@ MAX_COUNTED_PAUSE = 2.0
 class _Delay(NamedTuple):
     ended_at: float
     seconds: float
-    overload_seconds: float
+    overload_seconds: float  # The part that counts towards an overload: see `MAX_COUNTED_PAUSE`.
 
 
 class LagMonitor:
@@ -42,7 +42,7 @@ class LagMonitor:
         self._delays: deque[_Delay] = deque()
         self._paused_seconds = 0.0
         """The part of the present wait for the barrier that does not count towards an overload."""
-        self._two_longest = [0.0, 0.0]
+        self._two_longest = [0.0, 0.0]  # Of `_delays`, in seconds, the longest first.
         self._lost_working_time = 0.0
         self.is_overloaded: bool | None = None
         """None until the first `update`."""

@@ -25,7 +25,7 @@ IDLE_INTERVALS = 24
 IDLE_AFTER_INTERVALS = 6
 """Intervals without a change after which the mesh is idle."""
 ISOLATED_INTERVALS = (1.1, 1.3)
-"""The range of random intervals without an epoch after which an isolated peer starts one."""
+"""An isolated peer starts an epoch if none has come for a random number of intervals in this range."""
 
 
 class Leadership:

@@ -45,14 +45,14 @@ class MemberRtts:
             return []
         self._needs_report = False
         slow = {curve: rtt for curve, rtt in self._rtts.items() if rtt.smoothed >= MIN_REPORTED_RTT}
-        all_slow = len(slow) == len(self._rtts)
-        least = min(slow.values(), key=lambda rtt: rtt.smoothed) if slow and all_slow else UNKNOWN_RTT
+        fastest = min(self._rtts.values(), key=lambda rtt: rtt.smoothed, default=UNKNOWN_RTT)
+        estimate_for_new_links = fastest if fastest.smoothed >= MIN_REPORTED_RTT else UNKNOWN_RTT
         out = []
         for mesh in self._address_book.meshes():
             holders = self._address_book.members_by_curve(mesh, slow)
             members = {member.key: slow[curve] for curve, member in holders.items()}
             tunnels = {member.certified.wireguard: slow[curve] for curve, member in holders.items()}
-            out.append(m.RttsMeasured(mesh, members, tunnels, least))
+            out.append(m.RttsMeasured(mesh, members, tunnels, estimate_for_new_links))
         return out
 
 

@@ -64,7 +64,7 @@ class _Outage(Struct):
     quick_retries: int = QUICK_RETRIES
 
     def add_to_round(self, endpoint: Endpoint, outcome: Outcome) -> Endpoint | None:
-        """Record an outcome. If it completes the round and no endpoint accepted, return an endpoint that refused."""
+        """Record an outcome. Once all endpoints have one (a round) and none accepted, return any that refused."""
         self.round_outcomes[endpoint] = outcome
         if not self.dialled_endpoints or any(each not in self.round_outcomes for each in self.dialled_endpoints):
             return None

@@ -41,12 +41,12 @@ class MonitoredMember(Struct, eq=False):
     ping_at: float = inf
     pings: int = 0
     """The pings since the last sign of life."""
-    first_ping_left_by: float = inf
+    first_ping_left_by: float = inf  # A time by which the first of these pings had left the send queue.
     is_unresponsive: bool = False
     """Whether a timeout has passed since its last sign of life, even if this node's own link may be down."""
     timed_out: bool = False
     """Whether its current timeout is over, and this node's own link is not the cause."""
-    was_heard: bool = False
+    was_heard: bool = False  # Whether any heartbeat has come since the monitoring began.
     lag: float = 0.0
     """The seconds by which it expects to be late, according to its last heartbeat."""
     host_last_seen: float = -inf

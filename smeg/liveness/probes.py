@@ -101,6 +101,7 @@ class Probes:
         return per_member * max(0, len(self.monitored) - FEW_MONITORED)
 
     def _is_primary_for(self, key: NodeKey, members: Members) -> bool:
+        # All observers get heartbeats if a member runs release 0.1, or if either side is a client.
         if members.has_v0_1_member or not (members.rings.is_peer(self._own) and members.rings.is_peer(key)):
             return True
         return self._own in members.rings.observers(key, self._states.offline)[:PRIMARY_OBSERVERS]
@@ -146,7 +147,7 @@ class Probes:
         """Another observer has heard nothing from this monitored member for `silence` seconds."""
         self.monitored[key].expect_answer(silence, now)
         alerted = [each for each in self.monitored.values() if not each.is_primary and each.waiting_since is not None]
-        if len(alerted) > 1:
+        if len(alerted) > 1:  # Two missed members at once suggest a mass failure.
             self._start_all_timers(now)
 
     def _start_all_timers(self, now: float) -> None:
@@ -222,7 +223,7 @@ class Probes:
         return found
 
     def _may_time_out(self, is_cut_off: bool) -> list[tuple[NodeKey, MonitoredMember]]:
-        """While this node's link may be down (`is_cut_off`), only members without a control target time out."""
+        """While this node's link may be down (`is_cut_off`), a member times out only if no other can test that link."""
         return [
             (key, member)
             for key, member in self._pinged.items()

@@ -1,4 +1,4 @@
-"""Builds the messages that tell other actors which members are alive, and whether this node is isolated.
+"""Builds the messages that tell other actors which members are alive or lagging, and whether this node is isolated.
 
 A member is *down* if its host answers but its daemon does not. Unlike a pruned member, it keeps its tunnels. The *roll
 call* is a mesh-wide liveness check in numbered rounds (epochs).
@@ -21,13 +21,13 @@ from smeg.model.timeouts import MAX_LAG, decode_announced_lag
 from smeg.schedule import Schedule
 
 SILENCE_SECONDS = 10.0
-"""A node whose monitored members are silent tries other peers. A reachable one answers within this time."""
+"""A node that hears nobody for so long is isolated. Meanwhile it pings other peers, and a reachable one answers."""
 
 
 class Reachability(Enum):
     """The state of the members from which this node could hear: on a client the peers, and on a peer all members."""
 
-    ALONE = auto()
+    ALONE = auto()  # There are no such members.
     ALIVE = auto()
     SILENT = auto()
     """All are pruned, or the monitored members do not answer pings."""
@@ -47,8 +47,7 @@ class LivenessReports:
         self._first_contact: m.FirstContact | None = None
         self._heard_at = inf
         """When a member was last heard, or first could have been. Infinite while there is no other member."""
-        self._is_isolated = False
-        self._reported_isolation: bool | None = None
+        self._is_isolated: bool | None = None  # None until the first report.
         self._reported_lag: int | None = None
 
     def member_heard(self, now: float) -> list[Message]:
@@ -71,14 +70,14 @@ class LivenessReports:
         """Report when this node stops hearing any member, and when it hears a member again."""
         self._heard_at = inf if others is Reachability.ALONE else min(self._heard_at, schedule.now)
         isolated_at = self._heard_at + SILENCE_SECONDS
+        before = self._is_isolated
         if schedule.now < isolated_at:
             self._is_isolated = False
             if others is Reachability.SILENT:
                 schedule.wake_at(isolated_at)
-        elif others is Reachability.SILENT:
-            # This lasts until a member is heard, even if new peers, whose timeouts have just begun, seem alive.
-            self._is_isolated = True
-        before, self._reported_isolation = self._reported_isolation, self._is_isolated
+        else:
+            # Isolation lasts until a member is heard, even if new peers, whose timeouts have just begun, seem alive.
+            self._is_isolated = before or others is Reachability.SILENT
         return [m.IsolationChanged(self._mesh, self._is_isolated)] if self._is_isolated != before else []
 
     def report_peer_lag(self, peers: Iterable[MonitoredMember]) -> list[Message]:

@@ -81,7 +81,7 @@ class RollCall:
         return self._member_lists[0]
 
     def set_members(self, ranks: Ranks, members: Ranks) -> None:
-        """Answers refer to the list `ranks`. Only its `members` have to answer, and new ones only later epochs."""
+        """Index bitmaps by the list `ranks`. Its subset `members` has to answer, a new member from the next epoch."""
         if ranks is self.ranks and members is self._expected_members:
             return
         if ranks is not self.ranks:
@@ -93,15 +93,14 @@ class RollCall:
             self._exempt_so_far(ranks.bits(joined))
 
     def _switch_list(self, ranks: Ranks) -> None:
-        moves = ranks.since(self.ranks)
+        moves = ranks.since(self.ranks)  # Maps the old ranks to the new ones.
         self._member_lists = [ranks, *[known for known in self._member_lists if known is not ranks][: KEPT_LISTS - 1]]
         for each in self._epochs.values():
             each.answered, each.exempt = moves.translate(each.answered), moves.translate(each.exempt)
 
     def exempt(self, key: NodeKey) -> None:
         """Exempt a member that is back from answering the epochs so far."""
-        if (rank := self.ranks.rank(key)) is not None:
-            self._exempt_so_far(1 << rank)
+        self._exempt_so_far(self.ranks.bits((key,)))
 
     def _exempt_so_far(self, bits: int) -> None:
         for each in self._epochs.values():
