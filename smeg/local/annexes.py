@@ -39,13 +39,12 @@ MAX_LIVE_ANNEXES = MAX_ANNEXES - MAX_TOMBSTONES
 def non_route_bodies(advertised: m.AdvertisementsChanged) -> dict[str, bytes]:
     """By label, the non-empty bodies with the routing state other than routes."""
     bodies = {
-        ipv4.LABEL: ipv4.encode_number(advertised.number) if advertised.number else b"",
+        ipv4.LABEL: ipv4.encode_number(advertised.number) if advertised.number else b"",  # Its IPv4 host number.
         # Even an empty list of subnets asks all members to have IPv4 addresses.
         shares.LABEL: shares.annex_body(advertised.shares) if advertised.shares or advertised.ipv4_for_all else b"",
-        # How long this node has held disputed addresses, its upstream exit nodes, and prefixes it cannot forward to.
-        seniority.LABEL: seniority.body(advertised.held_for),
-        exit_chains.LABEL: exit_chains.body(advertised.chain),
-        withheld_offers.LABEL: withheld_offers.body(advertised.withheld),
+        seniority.LABEL: seniority.body(advertised.held_for),  # How long this node has held disputed addresses.
+        exit_chains.LABEL: exit_chains.body(advertised.chain),  # Its upstream exit nodes.
+        withheld_offers.LABEL: withheld_offers.body(advertised.withheld),  # The prefixes that it cannot forward to.
     }
     return {label: body for label, body in bodies.items() if body}
 
@@ -65,7 +64,7 @@ class OwnAnnexes:
         """This node's annexes as the local replica of the mesh's documents has them."""
         self.has_changes = False
         self._sign_at = 0.0
-        self._left_out = 0
+        self._routes_left_out = 0
 
     def begin(self, record: OwnRecordWriter, on_disk: Iterable[Annex], now: float) -> None:
         self._writer = AnnexWriter(self._mesh, self._identity, record, on_disk)
@@ -130,7 +129,7 @@ class OwnAnnexes:
         bodies = {label: body for label, body in self._bodies.items() if body} | non_route_bodies(advertised)
         routes, certificates_of_bridges = advertised.advertisements, advertised.foreign_proofs
         chosen = select_advertisements(self._mesh, routes, certificates_of_bridges, MAX_LIVE_ANNEXES - len(bodies))
-        self._left_out = chosen.left_out
+        self._routes_left_out = chosen.left_out
         bodies |= bodies_of_advertisements(self._mesh, chosen.advertisements, chosen.foreign_proofs, self._identity)
         documents = self._writer.sign_changes(bodies)
         if documents:
@@ -139,8 +138,8 @@ class OwnAnnexes:
 
     def problems(self) -> list[Problem]:
         problems = list(self._writer.problems) if self._writer is not None else []
-        if self._left_out:
-            message = f"this node has too many routes to advertise in the mesh: {self._left_out} are left out"
+        if self._routes_left_out:
+            message = f"this node has too many routes to advertise in the mesh: {self._routes_left_out} are left out"
             problems.append(TOO_MANY_ROUTES.problem(message))
         return problems
 

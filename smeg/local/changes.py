@@ -12,8 +12,7 @@ the user gets the error. If the store does not respond, the request is repeated,
 The mesh's files (keys and local state) change one at a time, so timers that change them wait (`is_writing_files`).
 Commands wait until all earlier changes have completed (`blocks_commands`).
 
-Annexes, the signed documents that a node publishes beside its record, and most fields of that record need no `Change`
-of their own: `publisher.py` commits those.
+Annexes and most fields of this node's record need no `Change` of their own: `publisher.py` commits those.
 """
 
 from __future__ import annotations
@@ -58,7 +57,7 @@ class _PendingChange(Struct):
     files_before: StoredMesh
     replies: list[m.Reply]
     """Sent if the change succeeds."""
-    send_at: float = 0.0
+    send_at: float = 0.0  # When to send it to the store; 0 means at once.
     failure: Problem | None = None
 
 

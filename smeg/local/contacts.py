@@ -35,7 +35,7 @@ LONGEST_INTRODUCTION_INTERVAL = 8.0
 
 class StoredContacts(Behaviour):
     def __init__(self, context: MeshContext) -> None:
-        self._directory = context.directory  # The member table.
+        self._directory = context.directory
         self._committer = context.committer  # Writes changes to disk. `stored` is the saved state.
         self._refresh_at: float | None = None
         self._refreshed_at = -MIN_REFRESH_INTERVAL

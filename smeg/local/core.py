@@ -5,7 +5,6 @@ is a member and its signed record is on disk, and `MeshStopped` when the node ha
 
 Each background task is a `Behaviour`; the one called `alarms` notices when this node has left or was removed.
 The `Committer` writes changes to disk before they are gossiped. The `Publisher` signs this node's record and annexes.
-The record's `presence` report says when it last saw other members. A *dial-back* tests whether it accepts connections.
 """
 
 from __future__ import annotations
@@ -69,7 +68,7 @@ class Mesh(Scheduled):
         self._origin = origin
         self._token = token
         self._handshake: JoinHandshake | None = None
-        """Exists exactly while the state is `JOINING`."""
+        """Never None while the state is `JOINING`."""
         self._join_began_at: float | None = None
         self._early_links: list[m.LinkFailed | m.LinkAccepted] = []
         """The results of the first connection attempt, if they arrive before the WireGuard interface is ready."""
@@ -112,9 +111,9 @@ class Mesh(Scheduled):
                 self._handshake.contact_reached(message)
             case State.JOINING, m.KeyQueried() if self._handshake is not None:
                 self._handshake.key_queried(message, now)
-            case _, m.Received(channel=m.Channel.DIAL_BACK) | m.DialledBack():
+            case _, m.Received(channel=m.Channel.DIAL_BACK) | m.DialledBack():  # Reachability tests, as in AutoNAT.
                 return self._behaviours.role.handle_dial_back(message, now)
-            case State.ACTIVE, m.StoppedForGood():
+            case State.ACTIVE, m.StoppedForGood():  # An ephemeral member leaves when its daemon shuts down.
                 self._committer.commit(self._behaviours.leaving.leave({"mesh": self._context.mesh}))
             case _, m.Saved():
                 return self._committer.saved(message.request_id, now)
@@ -275,9 +274,9 @@ class Mesh(Scheduled):
         return OwnRecordWriter(self._context.mesh, self._context.keys.identity, wanted, certified)
 
     def _save_first_record(self, now: float, rules: tuple[bytes, ...] = ()) -> list[Message]:
-        """Save the files, certificates, record and access rules. Report any endpoints typed in an invitation code."""
+        """Save the files, the certificate chain (`admission`), the record and the access rules."""
         self._lifecycle.enter(State.SAVING)
-        self._behaviours.presence.begin(now)
+        self._behaviours.presence.begin(now)  # Puts into the record when this node last saw other members.
         self._behaviours.role.update_record()
         writer, stored = self._publisher.writer, self._committer.stored
         # After a restore from a backup, signing is paused until this node has learned its newest record from others.
@@ -295,7 +294,7 @@ class Mesh(Scheduled):
         retry = self._origin is Origin.RESUMED and is_record_new
         saved = self._first_record_saved
         self._committer.commit(Change(files=stored, documents=documents, retry=retry, on_saved=saved, on_failed=failed))
-        return self._behaviours.contacts.report_code_endpoints()
+        return self._behaviours.contacts.report_code_endpoints()  # Where invitation codes were redeemed.
 
     def _first_record_saved(self, now: float) -> list[Message]:
         self._lifecycle.enter(State.SYNCING)

@@ -1,9 +1,9 @@
 """Answers queries about a mesh's members, admins and invitations, and about which members are up.
 
-It mostly caches the updates of the Membership and Heartbeat actors. Some nodes are not in `members`: *hidden* ones
-are offline ephemeral members, *quarantined* ones joined with an overused token, and *forgotten* ones were removed by
-`forget` until they return. A `Contact` is a peer's gossip key (ZeroMQ CURVE) and endpoints, for bootstrapping.
-An *offline* member is either pruned ("dead" in field names), or only its daemon is down. `rings` are hash rings.
+It mostly caches the updates of the Membership and Heartbeat actors. Some nodes are not in `members`: *hidden* ones are
+offline ephemeral members, *quarantined* ones joined with an overused token, and *forgotten* ones were removed by
+`forget` until they return. A `Contact` is a peer's gossip key (ZeroMQ CURVE) and endpoints, for bootstrapping. An
+*offline* member is either pruned ("dead" in field names), or only its daemon is down.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ class MemberDirectory:
         self.mesh_name = mesh_name
         self.former_members = FormerMembers()
         self.members = Members()
-        self.with_hidden = self.members
+        self.with_hidden = self.members  # `members` and the hidden ones.
         self.is_catching_up = False
         """Whether the initial sync is still running, after this node has joined or lost its database."""
         self._offline: frozenset[NodeKey] = frozenset()
@@ -152,6 +152,7 @@ class MemberDirectory:
         return self.is_up(member.key) and member.key[:PREFIX_BYTES] not in self.dead_before_start
 
     def random_peers(self, limit: int, random: Random) -> tuple[NodeKey, ...]:
+        """A sample of the other live peers on the hash rings."""
         live = [key for key in self.members.rings.peers if key != self.own and key not in self._offline]
         return tuple(random.sample(live, min(limit, len(live))))
 

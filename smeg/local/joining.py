@@ -197,13 +197,10 @@ class JoinHandshake:
             self._rules += [admin.document.raw, raw] if admin is not None else [raw]
         elif isinstance(parsed, Remove):
             self._serials.note_removal(parsed)
-        # A node's record, its leave and its annexes (further documents beside the record) share one counter.
         own = self._keys.node
-        if (
-            isinstance(parsed, Record | Leave | Annex)
-            and parsed.node == own
-            and self._verifier.is_signed_by(parsed, own)
-        ):
+        if not isinstance(parsed, Record | Leave | Annex):  # These documents of a node share one counter.
+            return
+        if parsed.node == own and self._verifier.is_signed_by(parsed, own):
             self._earlier_counter = max(self._earlier_counter, parsed.counter)
 
     def _finish_if_countersigned(self) -> None:
@@ -236,7 +233,7 @@ def join_again(
 ) -> list[Message]:
     """Handle a token for a mesh that this node is already in. Its contacts reconnect a node that has lost all members.
     A short code was redeemed at a working endpoint (`given_at`, `Contact.found`), so that contact is saved."""
-    alarms.check_member()  # Raises `LocalError` if this node has left or was removed.
+    alarms.check_member()  # Raises `LocalError` if the membership is no longer valid, as after its expiry.
     stored, publisher, arguments = context.committer.stored, context.publisher, request.arguments
     token = read_token(str(arguments.get("token", "")), str(arguments.get("given_at", "")))
     held, grant = publisher.certified.grant, token.invite.grant

@@ -1,5 +1,4 @@
-"""Loads this node's own state in a mesh from the stored documents: its certificates, its newest record, its
-annexes (the signed documents that it publishes beside its record), and whether it has left."""
+"""Finds this node's certificates, newest record, annexes and leave among the stored documents of a mesh."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
 """Decides when this node's record (its signed name, endpoints and role) and annexes are re-signed, and commits them.
 
-An annex is a signed document that a node publishes beside its record. Background tasks set the wanted contents through
-`Publisher.writer` and `Publisher.annexes`. Both are gossiped to every member, so rapid changes are batched.
+Background tasks set the wanted contents through `Publisher.writer` and `Publisher.annexes`. Both are gossiped to every
+member, so rapid changes are batched.
 
 A *conflict* is a newer document of this node that this daemon has not written. A second daemon may then be running with
 a copy of the state folder, and the two would supersede each other's documents for ever. So this node backs off
@@ -167,7 +167,7 @@ class ConflictBackoff:
     def __init__(self, mesh_name: str) -> None:
         self._mesh_name = mesh_name
         self._startup_ends_at: float | None = None
-        self._backoff = Backoff(None, FIRST_PAUSE, LONGEST_PAUSE, ALARM_DURATION)
+        self._backoff = Backoff(first=FIRST_PAUSE, longest=LONGEST_PAUSE, reset_after=ALARM_DURATION)
         self._last_conflict_at: float | None = None
         self.paused_until = 0.0
         """Until then only a changed relay is published, without which a client is unreachable."""

@@ -1,5 +1,5 @@
-"""Signs this node's record in one mesh: the gossiped document with its name, endpoints, role and profile
-(alias, description and services). The node's annexes are further signed documents that it publishes beside the record.
+"""Signs this node's record in one mesh: the gossiped document with its name, endpoints, role and profile (alias,
+description and services).
 
 The record with the highest counter (sequence number) wins, so the counter never decreases. Background tasks set the
 fields that they own, and `publisher.py` decides when to call `sign_if_changed`.
@@ -29,7 +29,7 @@ from smeg.model.membership.members import Members
 from smeg.replacing import replace
 
 COUNTER_JUMP = 2**20
-"""After a loss of the database, the counter jumps by a random multiple of this. A higher record is superseded later."""
+"""After a loss of the database, the counter jumps by a random multiple of this. If too low, it is raised later."""
 
 
 def contents_of(record: Record) -> OwnRecord:
@@ -61,16 +61,16 @@ class OwnRecordWriter:
 
     @property
     def role(self) -> Role:
-        return Role.CLIENT if self.wanted.client else self.certified.role
+        return Role.CLIENT if self.wanted.client else self.certified.role  # `client` is the reason, or empty.
 
     def resume(self, record: Record) -> None:
-        """Keep the learned fields of the record on disk. `collision` counts the moves to another overlay address."""
+        """Continue from the record on disk, and keep the fields that were found at run time."""
         self.raise_counter(record.counter)
         self.wanted = replace(
             self.wanted,
             gossip=record.gossip,
             wireguard=record.wireguard,
-            collision=record.collision,
+            collision=record.collision,  # Counts the moves to another overlay address.
             floor=record.floor,
             lease_end=record.lease_end,
             tally=record.tally,

@@ -69,12 +69,12 @@ class SettingSigner:
         or, if it `confirms` a trial, only what the trial superseded. `trial_begins` is a result of `mesh_time`."""
         number = self._next_number(state, is_permanent=trial_begins is None)
         if confirms is not None:
-            seen = join_vector([*confirms.seen.items(), confirms.id])
+            superseded = join_vector([*confirms.seen.items(), confirms.id])  # `seen` is its version vector.
         else:
             admin, _ = self._authority.admin()
             unreplicated = [(admin.document.hash, last)] if (last := self._last.get(state.name)) else []
-            seen = join_vector([*vector_of(state.versions).items(), *unreplicated])
-        return self._sign(state.name, number, value(number), _causal_context(state, seen), trial_begins)
+            superseded = join_vector([*vector_of(state.versions).items(), *unreplicated])
+        return self._sign(state.name, number, value(number), _causal_context(state, superseded), trial_begins)
 
     def sign_for_token(self, name: str, value: bytes, token: TokenSummary) -> tuple[bytes, ...]:
         """Sign the only version of a setting for a new invitation token. Both are garbage-collected together."""
@@ -112,6 +112,7 @@ class SettingSigner:
         self._last = {name: number for name, number in self._last.items() if replicated.get(name, 0) < number}
 
     def _next_number(self, state: MergedState, is_permanent: bool = False, copy_of: SettingChange | None = None) -> int:
+        """The next odd or even version number, whichever slot is less harmful to overwrite."""
         signer = node_key(self._authority.admin()[1])
         first = max(state.highest_number, self._last.get(state.name, 0)) + 1
 
@@ -124,7 +125,7 @@ class SettingSigner:
             # Of two superseded changes, the older one is overwritten.
             return harm, replaced.number if harm is _Harm.LOSES_SUPERSEDED_CHANGE else 0
 
-        return min(first, first + 1, key=cost)  # These two numbers cover both slots.
+        return min(first, first + 1, key=cost)
 
 
 def _causal_context(state: MergedState, seen: VersionVector) -> CausalContext:

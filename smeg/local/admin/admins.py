@@ -50,7 +50,7 @@ def _admin_row(directory: MemberDirectory, admin: AdminCertificate) -> commands.
 
 
 def _newest_certificates(directory: MemberDirectory) -> list[AdminCertificate]:
-    return list({admin.key: admin for admin in directory.admins}.values())
+    return list({admin.key: admin for admin in directory.admins}.values())  # A key's last one is its newest.
 
 
 @handles(commands.ADMIN_ADD)
@@ -142,6 +142,7 @@ class _Removal(NamedTuple):
 
 
 def _sign_removal(context: MeshContext, admin: AdminCertificate, undo: int) -> _Removal:
+    """The admin's documents stay valid, except those of the last `undo` seconds. With 0, their dates do not matter."""
     signer, secret = _signer(context.authority)
     directory, wall = context.directory, context.wall()
     certificates = directory.certificates_of(admin)
@@ -191,7 +192,6 @@ def set_root_key(context: MeshContext, root: Secret | None) -> Change[commands.R
 
 def _parse_key(text: str) -> Secret:
     try:
-        # The argument is the base64 text from the key's file.
         secret = a2b_base64(text, strict_mode=True)
     except ValueError:
         secret = b""

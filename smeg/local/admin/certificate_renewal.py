@@ -1,8 +1,9 @@
 """Signs new certificates for members, on an admin: after half of a certificate's lifetime, when a member rotates its
 WireGuard key, and when `grant` changes a member's permissions.
 
-The admin offers the certificates, a few at a time, in an annex: a signed document that is gossiped beside its record. A
-member adopts its certificate from there, and refers to it in its next record. The offer is then withdrawn.
+The admin offers the certificates, a few at a time, in an annex. A member adopts its certificate from there, and refers
+to it in its next record. The admin then withdraws it. After a key rotation, `former` is the old key, valid during the
+`overlap`.
 
 The longest-serving admin that is up does the renewals. It skips offline nodes, which have half a lifetime to return.
 While no admin is up, members stay although their certificates expire (`smeg/membership/presence.py`).
@@ -49,7 +50,7 @@ def _parse_annex(body: bytes) -> tuple[bytes, ...]:
 
 
 def offered_certificates(body: bytes, containing: bytes = b"") -> Iterator[bytes]:
-    """The documents in an annex that contain the bytes `containing`. `reads_bytes` finds none in a malformed one."""
+    """The documents in an annex that contain the bytes `containing`. Empty if the annex is malformed."""
     return (raw for raw in _parse_annex(body) if containing in raw)
 
 
@@ -197,7 +198,7 @@ class CertificateRenewer(Behaviour):
         return sum(len(each.document.raw) for each in (certificate, *others)) <= ANNEX_BYTES
 
     def _try_offer(self, certificate: NodeCertificate) -> bool:
-        """Offer a certificate if it fits, and return whether it does. A lone one always does, or it would expire."""
+        """Offer a certificate if the annex has room or no other one. If this returns False, a later check retries."""
         has_room = self._pending.keys() <= {certificate.key} or self._fits(certificate)
         if has_room:
             self._pending[certificate.key] = certificate

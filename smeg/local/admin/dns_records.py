@@ -136,9 +136,10 @@ class DnsRecordCommands:
     def _write(
         self, key: str, record: DnsRecord | None, servers: _Texts = (), denied: _Texts = (), warnings: _Texts = ()
     ) -> Change[commands.ChangedName]:
-        """Write the record, or a tombstone for None. An unchanged entry is signed only to resolve a conflict."""
+        """Write the record, or a tombstone for None. An unchanged entry is signed only to resolve a conflict.
+        `servers`, `denied` (the members that may not reach them) and `warnings` only go into the response."""
         merged = self._directory.facts.settings.merged_names
-        overrode_concurrent_write = key in merged.lost
+        overrode_concurrent_write = key in merged.lost  # The keys for which a write has lost a conflict.
         is_changed = key not in merged.writes or merged.writes[key].record != record or overrode_concurrent_write
         response = commands.ChangedName(
             name=self._full_name(key),
@@ -183,7 +184,7 @@ def members_denied_access(context: MeshContext, server: dns_records.DnsServer) -
     if rules.text is None or address is None:
         return []
     access = rules.access(known_entities(facts))
-    evaluator = Evaluator(access, asked=())  # It numbers the *sides* (ends of connections) like `access.entities`.
+    evaluator = Evaluator(access, asked=())  # A `side` is the source or destination of a connection.
     target = next(iter(evaluator.sides_at(ip_network(address), is_source=False)), None)
     if target is None:
         return []

@@ -125,21 +125,17 @@ def _sign_eviction(context: MeshContext, effects: EvictionEffects, reason: str) 
     by, serial, invite = admin.document, target.certified.serial, target.certified.joined_with
     exempt = key_prefixes(effects.exempt_keys)
     sealed = seal_evict(mesh, target.key, serial, by, secret, staying=exempt, reason=reason, invite=invite, at=wall)
-    permanent_exempt, closes_invite = _keys_to_list(effects)
+    # Closing the node's invitation requires a list of all its users. If they are too many, it stays open, and peers
+    # only refuse to admit more nodes with it.
+    with_invite_users = key_prefixes(effects.exempt_keys | effects.other_invite_users)
+    closes_invite = len(with_invite_users) <= MAX_LIST_ENTRIES
+    permanent_exempt = with_invite_users if closes_invite else exempt
     eviction = read_as_eviction(sealed)
     permanent = seal_permanent_eviction(mesh, eviction, by, secret, permanent_exempt, closed=closes_invite, at=wall)
     signed = [by, sealed, permanent]
     if (earlier := _replaced_eviction(context.directory, target.key)) is not None:
         signed.append(seal_permanent_eviction(mesh, earlier, by, secret, earlier.staying, earlier.closed, at=wall))
     return [each.raw for each in signed]
-
-
-def _keys_to_list(effects: EvictionEffects) -> tuple[frozenset[bytes], bool]:
-    """The key prefixes that a permanent eviction lists, and whether it closes the node's invitation, for which it has
-    to list all its users. If they are too many, it stays open, and peers only refuse to admit more nodes with it."""
-    with_invite_users = key_prefixes(effects.exempt_keys | effects.other_invite_users)
-    fits = len(with_invite_users) <= MAX_LIST_ENTRIES
-    return with_invite_users if fits else key_prefixes(effects.exempt_keys), fits
 
 
 def _replaced_eviction(directory: MemberDirectory, node: NodeKey) -> NodeEviction | None:
@@ -202,7 +198,7 @@ def _is_exempt(certified: CertifiedNode, target: Member) -> bool:
 
 
 def _is_other_invite_user(certified: CertifiedNode, target: Member) -> bool:
-    """Whether this is another node's unrenewed certificate from the invitation of `target`, but independent of it."""
+    """Whether another node got this unrenewed certificate by the same invitation, with `target` not in its chain."""
     if certified.invite is None or certified.invite != target.certified.joined_with or certified.node == target.key:
         return False
     return all(each.countersigner != target.key for each in certified.with_ancestors())

@@ -1,9 +1,8 @@
 """Signs an admin's eviction of a device, which may belong to any peer.
 
 It is published in two formats (`smeg/model/devices/evictions.py`): as a mesh-wide setting, which outlasts the admin's
-membership, and in an annex, a signed document that the admin's node publishes beside its record. Release 1.3 and older
-read only the annex. The `directory` is the in-memory view of the mesh, and its `facts` are derived from the mesh's
-documents. The `committer` saves and publishes a `Change`, and with `retry` repeats a failed write.
+membership, and in an annex of the admin's node. Release 1.3 and older read only the annex. After an upgrade from such a
+release, a background task signs the missing settings.
 """
 
 from __future__ import annotations
@@ -69,7 +68,8 @@ class DeviceEvictionUpgrade(Behaviour):
             return []
         in_annex, _ = read_evictions(context.mesh, context.publisher.annexes.body(LABEL))
         missing = in_annex - directory.facts.settings.evicted_devices - self._signed
-        if missing and not directory.is_catching_up and context.authority.is_admin():
+        has_initial_sync = not directory.is_catching_up
+        if missing and has_initial_sync and context.authority.is_admin():
             for key in sorted(missing):
                 context.committer.commit(Change(documents=_sign_setting(context, key), retry=True))
             self._signed |= missing

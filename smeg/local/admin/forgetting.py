@@ -5,7 +5,7 @@ publishes a newer record. So a machine that was only switched off or partitioned
 and is back (`RejoinIfForgotten`). The members that it had admitted stay, and its token keeps its use count.
 
 Older releases ignore the document, and still list these members as dead. Every kind of removal that they understand
-would also revoke the token. `rings` are the hash rings of the peers.
+would also revoke the token.
 """
 
 from __future__ import annotations
@@ -68,7 +68,7 @@ def _sign_forgetting(context: MeshContext, targets: list[Member], wall: int) -> 
 
 
 def _check_connected(directory: MemberDirectory) -> None:
-    """Refuse on a client that reaches no peer. If it forgot all peers, it could never reconnect."""
+    """Refuse on a client that reaches no peer on the hash rings. If it forgot all peers, it could never reconnect."""
     own = directory.members.get(directory.own)
     if own is not None and own.role is Role.CLIENT and not any(map(directory.is_up, directory.members.rings.peers)):
         message = f"this node reaches no peer of {directory.mesh_name}, so it cannot tell who is offline"
@@ -76,7 +76,7 @@ def _check_connected(directory: MemberDirectory) -> None:
 
 
 def _dead_before(directory: MemberDirectory, cutoff: int) -> list[Member]:
-    """The members that have been dead since `cutoff` (Unix seconds) or longer, including hidden (ephemeral) ones."""
+    """The members that have been dead since `cutoff` (Unix seconds) or longer, including unlisted ephemeral ones."""
     members = directory.with_hidden
     return [members[key] for key, since in directory.dead_since.items() if since <= cutoff and key in members]
 

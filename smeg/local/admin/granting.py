@@ -1,7 +1,7 @@
 """Handles `grant` and `revoke`, by which an admin changes a member's role, permissions and tags, or a device's tags.
 
 The role and the permissions (`Grant`) are in the member's certificate, so the admin offers the member a new one in an
-annex, a signed document that it gossips. Tags, by which access rules select members, are a mesh-wide setting.
+annex. Tags, by which access rules select members, are a mesh-wide setting.
 """
 
 from __future__ import annotations
@@ -53,7 +53,7 @@ class GrantCommands:
         documents, all_tags = _retag_member(context, member, arguments)
         needs_certificate = after != before
         changed = needs_certificate or bool(documents)
-        # The offer takes effect by itself, so it comes after everything that may refuse the command.
+        # An offered certificate cannot be rolled back, so this comes after everything that may refuse the command.
         if needs_certificate:
             full_lifetime_end = max(after.expires, context.wall() + CERTIFICATE_LIFETIME)
             self._renewer.offer(member, replace(after, expires=min(full_lifetime_end, admin.grant.expires)))
@@ -103,7 +103,7 @@ def _retag_member(context: MeshContext, member: Member, arguments: GrantRequest)
 def changed_grant(before: Grant, arguments: GrantRequest) -> Grant:
     """Add or revoke the requested `prefixes` and `exit` permission, and set the `role`. Raises `LocalError`."""
     try:
-        requested = [parse_mapped(prefix) for prefix in arguments.get("prefixes", ())]
+        requested = [parse_mapped(prefix) for prefix in arguments.get("prefixes", ())]  # IPv4 becomes IPv4-mapped.
     except ValueError as error:
         raise LocalError("bad-argument", str(error), _HELP_HINT) from error
     change = _revoke if arguments.get("revoke") is True else _add

@@ -1,10 +1,9 @@
 """Signs the ids of all entries in the mesh's audit log (`smeg.membership.history`) every ten minutes, on an admin.
-Other members use these lists to notice a withheld entry. `facts` is the state derived from signed documents."""
+Other members use these lists to notice a withheld entry."""
 
 from __future__ import annotations
 
-from collections import defaultdict
-from collections.abc import Iterable
+from collections.abc import Collection
 
 from smeg import messages as m
 from smeg.core import Message
@@ -38,17 +37,15 @@ class HistoryLists(Behaviour):
         if isinstance(message, m.HistoryKnown) and context.lifecycle.active and context.authority.is_admin():
             self._sign_changed_lists(message.entries)
 
-    def _sign_changed_lists(self, entries: Iterable[bytes]) -> None:
+    def _sign_changed_lists(self, entries: Collection[bytes]) -> None:
         """Shard the 8-byte entry ids over `HISTORY_LISTS` lists, and sign each list that has changed."""
         context = self._context
-        shards: defaultdict[int, set[bytes]] = defaultdict(set)
-        for entry in entries:
-            shards[1 + entry[0] % HISTORY_LISTS].add(entry)
         admin, secret = context.authority.admin()
         for shard in range(1, HISTORY_LISTS + 1):
             before = context.directory.facts.settings.documents.get(history_list_key(admin.key, shard))
+            in_shard = {entry for entry in entries if 1 + entry[0] % HISTORY_LISTS == shard}
             # If there are too many entries, all admins choose the same ones.
-            chosen = frozenset(sorted(shards[shard])[:MAX_LIST_ENTRIES])
+            chosen = frozenset(sorted(in_shard)[:MAX_LIST_ENTRIES])
             if chosen != (before.entries if isinstance(before, HistoryList) else frozenset()):
                 serial = max(context.wall(), before.serial + 1 if before is not None else 0)
                 document = seal_history_list(context.mesh, admin.document, secret, shard, serial, chosen)

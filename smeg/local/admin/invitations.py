@@ -6,7 +6,6 @@ its creation time. Every node knows the invitations that were used, and an admin
 An admin *closes* a cancelled or expired token by signing the list of the nodes that have joined with it. So nobody
 can join with it later, even if the admitting peer backdates its countersignature. When the last user is gone, a signed
 cutoff time *retires* (garbage-collects) the token; `exempt_new_token` lists a new token as an exception to that cutoff.
-Ephemeral members that are offline are *hidden* from lists.
 """
 
 from __future__ import annotations
@@ -75,6 +74,7 @@ def usable_tokens(context: MeshContext, invites: Collection[bytes | None]) -> li
 
 
 def _token_rows(context: MeshContext, invites: Mapping[bytes, InviteCertificate]) -> list[TokenRow]:
+    """`used_by` leaves out ephemeral members that have been offline for long (`is_hidden`)."""
     directory = context.directory
     users, uses, cancelled = _current_users(directory), directory.use_counts(), _cancelled(directory)
     rows: list[TokenRow] = [

@@ -12,7 +12,7 @@ from smeg.model.addressing.ipv4 import NONE, PRIVATE, SETTING, parse_mesh_networ
 
 @handles(SET_IPV4)
 def set_ipv4(context: MeshContext, arguments: SetIpv4Request) -> Change[SignedIpv4Network]:
-    wanted = arguments.get("range", "")
+    wanted = arguments.get("range", "")  # Empty keeps the network. `NONE` keeps it, but not for all members.
     current = context.facts.settings.ipv4
     try:
         network = parse_mesh_network(wanted) if wanted not in ("", NONE) else current.network

@@ -34,7 +34,7 @@ class MemberConfirmer(Behaviour):
         self._directory = context.directory
         self._invited_at_last_check: set[NodeKey] = set()
         self._check_at: float | None = None
-        """None until the members are current."""
+        """None until the first member list arrives."""
         self._just_quarantined: set[NodeKey] = set()
         """Nodes that have gone from member to quarantine since the last `act`."""
 

@@ -2,7 +2,7 @@
 
 Rules can be applied *on trial* (commit-confirmed): unless an admin confirms them in time, every member rolls back to
 the previous rules, and `setting_copies.py` re-signs those under a higher version number (`sign_copy`). Every node also
-gossips which version it enforces in an annex, a signed document beside its node record.
+gossips which version it enforces in an annex. `SignedRules.until` is the end of the trial in Unix seconds, or 0.
 """
 
 from __future__ import annotations
@@ -94,13 +94,13 @@ class MeshRules(Behaviour):
         return overwritten
 
     def _are_rules_missing(self) -> bool:
-        return self._directory.facts.settings.are_rules_lost
+        return self._directory.facts.settings.are_rules_lost  # The mesh has rules, but this node has lost them.
 
     def _checked_rules(self, state: MergedState, text: str, meshes: Mapping[str, str]) -> SignedRules:
         """Raises `LocalError` if the rules have errors. `meshes` has the names of this node's meshes by id."""
         entities = known_entities(self._directory.facts.at(self._wall()))
-        former = map(node_id, self._directory.all_known_nodes())
-        checked = check_proposal(text, entities, meshes, rules_of(state.setting), former)
+        past_and_present_ids = map(node_id, self._directory.all_known_nodes())
+        checked = check_proposal(text, entities, meshes, rules_of(state.setting), past_and_present_ids)
         if checked.mistakes:
             lines = [f"line {line}: {message}" for line, message in checked.mistakes[:MAX_ERRORS_SHOWN]]
             raise LocalError("bad-rules", "\n".join(lines), "fix this; until then the current rules stay in force")
@@ -128,7 +128,7 @@ class MeshRules(Behaviour):
         trial_begins: int | None = None,
     ) -> Change[AppliedRules]:
         """Sign the rules. Unchanged ones are signed only to resolve a conflict, or if they are missing here."""
-        current, overridden_changes = state.setting, state.lost
+        current, overridden_changes = state.setting, state.lost  # The winner and the losers of concurrent changes.
         if rules.equals_but_for_version(rules_of(current)) and not (overridden_changes or self._are_rules_missing()):
             unchanged = _response(current.version if current is not None else 0)
             return Change(response={**unchanged, "already": True, "changed": False})

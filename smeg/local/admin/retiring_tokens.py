@@ -2,7 +2,7 @@
 
 Tokens are grouped by expiry into periods of 90 days. For each period the admin signs a cutoff time, `ExpiredTokens`:
 tokens that expired before it are invalid, except those listed as `in_use`. That would lock out any user that the admin
-does not know, so the daemon first has to be well connected for a while. *Hidden* members are offline ephemeral ones.
+does not know, so the daemon first has to be well connected for a while.
 """
 
 from __future__ import annotations
@@ -65,7 +65,8 @@ class TokenRetirement(Behaviour):
     def _poll_due_periods(self) -> dict[TokenSummary, set[bytes]]:
         """Refresh the tokens. Returns the `in_use` set of each due period, keyed by the newest token to retire."""
         directory = self._directory
-        if not directory.with_hidden.all_support_retiring or not self._context.authority.is_admin():
+        all_members = directory.with_hidden  # Including offline ephemeral ones.
+        if not all_members.all_support_retiring or not self._context.authority.is_admin():
             return {}
         retired = directory.retired_tokens()
         self._tokens = {token for token in self._tokens | self._known_tokens() if token not in retired}

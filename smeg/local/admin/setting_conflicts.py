@@ -23,6 +23,7 @@ def mesh_and_signers(directory: MemberDirectory) -> MeshAndSigners:
 
 
 def signers(directory: MemberDirectory, concurrent: Iterable[ChangeVersion]) -> list[str]:
+    """The name of the admin that signed each of these changes."""
     issuers = (directory.issuers.get(each.change.by) for each in concurrent)
     holders = (directory.member_of(each) if isinstance(each, AdminCertificate) else None for each in issuers)
     return [each.record.name if each is not None else "an admin" for each in holders]

@@ -2,9 +2,10 @@
 
 Current releases merge concurrent versions by version vectors, but release 1.2 takes the highest number. So an admin
 signs a *copy* of the winner under a higher number: after an unconfirmed trial (commit-confirmed change), after
-concurrent changes, and after a rollback. The copy also records which concurrent changes were dated in the future, so
-that members with different clocks pick the same winner. A change that has lost is reported in `status`.
-For settings whose concurrent versions are combined, the admin signs the combined value (a *merge*) for release 1.2.
+concurrent changes, and after a rollback. The copy also records which concurrent changes were dated in the future
+(`future_verdicts`), so that members with different clocks pick the same winner. A change that has lost is reported in
+`status`. For settings whose concurrent versions are combined, the admin signs the combined value (a *merge*) for
+release 1.2.
 """
 
 from __future__ import annotations
@@ -74,23 +75,21 @@ class SettingCopies(Behaviour):
 
     def _states_to_check(self) -> dict[str, MergedState]:
         """Empty if this node is no admin. Most settings have a single change, and need no attention."""
-        all_states = self._directory.facts.settings.merged_states
-        states = {
-            name: each for name, each in all_states.items() if name in LATEST_WINS_SETTINGS or not _is_simple(each)
-        }
+        merged = self._directory.facts.settings.merged_states
+        states = {name: each for name, each in merged.items() if name in LATEST_WINS_SETTINGS or not _is_simple(each)}
         return states if states and self._context.authority.is_admin() else {}
 
     def _due_copies(self, states: Mapping[str, MergedState]) -> Iterator[Callable[[], SignedVersion]]:
         for state in (states[name] for name in LATEST_WINS_SETTINGS if name in states):
-            verdicts = self._future_verdicts(state)
+            verdicts = self._future_dated(state)
             # Decide only by what will be signed, or admins with different clocks would override each other for ever.
             decided = state.with_verdicts(verdicts)
             winner_has_highest_number = decided.is_legacy_compatible
             if verdicts != state.future_verdicts or not winner_has_highest_number:
                 yield partial(self._signer.sign_copy, decided)
 
-    def _future_verdicts(self, state: MergedState) -> dict[ChangeId, bool]:
-        """Whether each concurrent change is dated in the future, once an admin has checked it by the others' clocks."""
+    def _future_dated(self, state: MergedState) -> dict[ChangeId, bool]:
+        """Whether each concurrent change is future-dated. This node judges only after comparing clocks with members."""
         clock, verdicts = self._directory.facts.settings.clock, dict(state.future_verdicts)
         if clock.is_checked and len(state.concurrent) > 1:
             for id_ in (each.change.id for each in state.concurrent):
@@ -105,7 +104,7 @@ class SettingCopies(Behaviour):
     def _delay(self, states: Mapping[str, MergedState]) -> float:
         """Seconds to wait before signing. The admin that began a trial rolls it back at once."""
         admin, _ = self._context.authority.admin()
-        highest_versions = (state.settings[0] for state in states.values())
+        highest_versions = (state.settings[0] for state in states.values())  # `until` is set only for a trial.
         has_own_trial = any(each.by == admin.document.hash and summary(each).until for each in highest_versions)
         if has_own_trial:
             return 0.0
@@ -114,5 +113,6 @@ class SettingCopies(Behaviour):
 
 
 def _is_simple(state: MergedState) -> bool:
+    """Whether a setting has only one signed version, which is no copy."""
     causal_context = state.settings[0].causal_context
     return len(state.settings) == 1 and (causal_context is None or not causal_context.is_copy)

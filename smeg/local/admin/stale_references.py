@@ -46,7 +46,8 @@ class _StaleReferences:
         if not signed.names:
             return
         hosts = [each for each in known_entities(facts) if each.kind in (Kind.MEMBER, Kind.DEVICE)]
-        staying = [each for each in hosts if each.via.isdisjoint(self._removed)]  # `via`: itself, or a device's peers.
+        # `via` has the nodes through which a host is reached: a member itself, or the peers of a device.
+        staying = [each for each in hosts if each.via.isdisjoint(self._removed)]
         stale = stale_names(signed, staying)
         if stale == stale_names(signed, hosts):
             return

@@ -1,4 +1,4 @@
-"""Formats and parses short invitation codes like `7-amber-fox@203.0.113.7`, and tracks which ones are valid.
+"""Creates, parses and expires short invitation codes like `7-amber-fox@203.0.113.7`, and picks their addresses.
 
 A code stands for a token, which is too long to type. The number says which code is meant and is no secret. The words
 are the password: there are 65,536 combinations, and a code is invalid after three attempts, right or wrong. The address
@@ -155,10 +155,6 @@ def lan_endpoint(endpoints: list[Endpoint], published: Endpoint) -> Endpoint | N
 def easiest_endpoint(endpoints: list[Endpoint]) -> Endpoint | None:
     """The address of a machine that is easiest to type: a DNS name, else IPv4, else IPv6."""
     usable = [each for each in endpoints if is_dialable(each.host)]
-
-    def typing_effort(endpoint: Endpoint) -> int:
-        if ":" in endpoint.host:
-            return 2
-        return 1 if re.fullmatch(r"[0-9.]+", endpoint.host) else 0
-
-    return min(usable, key=typing_effort, default=None)
+    ipv4 = [each for each in usable if re.fullmatch(r"[0-9.]+", each.host)]
+    names = [each for each in usable if each not in ipv4 and ":" not in each.host]
+    return next(iter(names or ipv4 or usable), None)

@@ -77,7 +77,7 @@ class Outcome(Enum):
 
     @staticmethod
     def in_record(record: Record) -> Outcome:
-        """A record's `client` is its reason for being one. A peer that is not diallable gives none: assume NEITHER."""
+        """The outcome that a node has published in `client`. An undiallable peer publishes none, so assume NEITHER."""
         if not record.diallable:
             return Outcome.NEITHER
         return next((outcome for outcome in Outcome if outcome.value == record.client), Outcome.DIALLABLE)

@@ -59,7 +59,7 @@ class OwnRole(Behaviour):
         """Restore the test results from the saved record. They hold until a new test contradicts them."""
         if record is not None:
             public = (endpoint.host for endpoint in record.gossip if not is_private(endpoint.host))
-            self._nat_address = next(filter(self._may_be_behind, public), None)
+            self._nat_address = next(filter(self._may_be_behind_nat, public), None)
             self._reachability.resume(Outcome.in_record(record), self._nat_address)
 
     def update(self, message: Message, now: float) -> None:
@@ -123,11 +123,11 @@ class OwnRole(Behaviour):
         if self._port_mapping is not None and self._port_mapping.endpoints is not None:
             return self._port_mapping.endpoints
         address = self._nat_address
-        if address is None or not self._may_be_behind(address):
+        if address is None or not self._may_be_behind_nat(address):
             return None
         return Endpoint(address, self._settings.gossip[0].port), Endpoint(address, self._interface.listen_port)
 
-    def _may_be_behind(self, nat_address: str) -> bool:
+    def _may_be_behind_nat(self, nat_address: str) -> bool:
         """Whether this host has addresses of the same IP version as `nat_address`, and all of them are private."""
         own = [endpoint.host for endpoint in self._settings.gossip if (":" in endpoint.host) == (":" in nat_address)]
         return bool(own) and all(map(is_private, own))

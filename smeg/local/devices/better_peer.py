@@ -13,7 +13,8 @@ def better_peer(directory: MemberDirectory, own: Record, can_serve: bool = True)
     """The name of an online peer that devices can reach more easily than this node, or of any suitable one if this node
     refuses devices (not `can_serve`). Public peers are preferred, then older certificates. Empty if there is none."""
     peers = [each for each in directory.members.values() if each.key != directory.own and _is_suitable(directory, each)]
-    is_reachable = own.diallable and own.client in ("", CHOSEN, METERED)  # Why it is a client; empty for a peer.
+    # `client` is the reason for being a client, and empty for a peer. `CHOSEN` and `METERED` are configured reasons.
+    is_reachable = own.diallable and own.client in ("", CHOSEN, METERED)
     if can_serve and is_reachable:
         if not all(is_private(endpoint.host) for endpoint in own.wireguard):
             return ""

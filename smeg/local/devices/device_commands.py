@@ -1,8 +1,8 @@
 """Handles the commands that add, renew, disable and remove this peer's devices (`Device`).
 
-The list of devices is saved first, as `statics`. Then it is gossiped in an annex, a signed document beside this node's
-record, and the devices are added to the WireGuard interface. A device without `details` comes from the older command
-`export --static`. A device may have a backup peer (`spare`), and a `proof` that its key holder has chosen this peer.
+The list of devices is saved first, as `statics`. Then it is gossiped in an annex, and the devices are added to the
+WireGuard interface. A device without `details` comes from the older command `export --static`. A device may have a
+backup peer (`spare`), and a `proof` that its key holder has chosen this peer.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ class DeviceCommands:
         self._context = context
         self._served = served
         self._committer = context.committer
-        self._labels: frozenset[str] = frozenset()
+        self._labels: frozenset[str] = frozenset()  # Of the last annexes, so that obsolete ones are withdrawn.
 
     def announce(self) -> list[Message]:
         """Publish the saved devices, and request tunnels for them."""

@@ -39,24 +39,20 @@ def prepare_config(context: MeshContext, arguments: PrepareDeviceRequest, old: D
         response["better_peer"] = peer
     if old is not None:
         response["wireguard"] = wireguard_text(old.wireguard)
-    backup_name = arguments.get("spare")
+    backup_name = arguments.get("spare")  # None keeps the old backup peer, and "" removes it.
     if old is not None and old.details is not None:
         response["exit"] = old.details.exit
         if old.details.disabled:
             response["warnings"].append(f"{name} stays disabled until you run `smeg-cli device enable {name}`")
-        if backup_name is None and old.details.spare:
-            backup_name = _previous_backup_id(context, NodeKey(old.details.spare), response["warnings"])
+        old_backup = NodeKey(old.details.spare)  # Empty if there was none.
+        if backup_name is None and old_backup in context.directory.members:
+            backup_name = node_id(old_backup)
+        elif backup_name is None and old_backup:
+            response["warnings"].append("the spare peer is no longer a member, so there is no second file; see --spare")
     if backup_name:
         backup = find_backup_peer(context, backup_name, old)
         response["spare"], response["spare_id"] = describe_backup_peer(backup), node_id(backup.key)
     return response
-
-
-def _previous_backup_id(context: MeshContext, backup: NodeKey, warnings: list[str]) -> str | None:
-    if backup in context.directory.members:
-        return node_id(backup)
-    warnings.append("the spare peer is no longer a member, so there is no second file; see --spare")
-    return None
 
 
 def _others_with_name(context: MeshContext, name: str) -> list[str]:
@@ -69,7 +65,7 @@ def _others_with_name(context: MeshContext, name: str) -> list[str]:
 
 
 def with_config_file(context: MeshContext, details: DeviceDetails, arguments: AddDeviceRequest) -> DeviceDetails:
-    """Record the inputs of the config files in `details`, which has its backup peer. A request without
+    """Record the inputs of the config files in `details`, whose backup peer must be set already. A request without
     `domain` describes no file, and records nothing. Raises `LocalError`."""
     if "domain" not in arguments:
         return details

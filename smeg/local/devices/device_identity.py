@@ -1,6 +1,4 @@
-"""Gives a device what access rules select it by: a verified key, an IPv4 address and tags.
-
-Each peer saves its devices as `statics`, and publishes them in `annexes`, signed documents beside its node record."""
+"""Gives a device what access rules select it by: a verified key, an IPv4 address and tags."""
 
 from __future__ import annotations
 
@@ -36,7 +34,8 @@ def with_verified_key(context: MeshContext, details: DeviceDetails, text: str | 
 def with_address(context: MeshContext, details: DeviceDetails) -> DeviceDetails:
     """The details of a new device of this node, with a free IPv4 address. Raises `LocalError`."""
     directory = context.directory
-    others = (*context.committer.stored.statics, *listed_by_anybody(directory.facts.annexes))
+    own_saved_devices = context.committer.stored.statics
+    others = (*own_saved_devices, *listed_by_anybody(directory.facts.annexes))
     network, random_number = context.facts.network, int.from_bytes(details.wireguard)
     address = choose_address(context.mesh, network, directory.own, directory.members, others, random_number)
     return replace(details, ipv4=str(address), added=context.setting_signer.mesh_time())  # The members' median time.

@@ -1,7 +1,7 @@
 """Carries a device's IPv4 address, tags and access rules over to its new key, for `smeg-cli device renew`.
 
 Admins sign tags and rules for a device's key, so that no peer can transfer them to another device. Therefore only an
-admin can renew a device that has tags, or that the rules name. `context.directory` has the members and their settings.
+admin can renew a device that has tags, or that the rules name.
 """
 
 from __future__ import annotations
@@ -76,11 +76,10 @@ def _rules_with_new_key(context: MeshContext, old: Device, new: Device) -> Signe
     old_id, new_id = wireguard_text(old.wireguard), wireguard_text(new.wireguard)
     if not any(old_id in ids for rules in (current, after_rollback) for ids in rules.names.values()):
         return None
-    is_on_trial, has_concurrent_edit = current.until != 0, bool(state.lost)  # The edits that lost a conflict.
-    if is_on_trial:
+    if current.until:  # The end of the trial; 0 for confirmed rules.
         message = f"nothing was changed: the rules have to be signed again for {old.name}, but they are on trial"
         raise LocalError("rules-on-trial", message, "run `smeg-cli rules confirm` or `smeg-cli rules undo` first")
-    if has_concurrent_edit:
+    if state.lost:  # The edits that have lost against a concurrent one.
         message = f"nothing was changed: the rules name {old.name}, and two admins have changed them at the same time"
         raise LocalError("bad-rules", message, "resolve that conflict first: see `smeg-cli status`")
     names = {name: tuple(new_id if each == old_id else each for each in ids) for name, ids in current.names.items()}

@@ -1,8 +1,8 @@
 """Decides which devices this node has tunnels for: its own, and those for which it is the backup peer (`spare`).
 
-Of a device's primary and backup peer, the one with the higher epoch is active, and the other is on standby. When the
-device connects to the standby peer, that peer takes over by raising its epoch. Epochs and handshake times are gossiped
-and saved in an annex, a signed document beside the node record. It changes on each connect or disconnect, or hourly.
+Of a device's primary and backup peer, the one with the higher epoch (a takeover counter) is active, and the other is on
+standby. When the device connects to the standby peer, that peer takes over by raising its epoch. Epochs and handshake
+times are gossiped and saved in an annex. It changes on each connect or disconnect, or hourly.
 """
 
 from __future__ import annotations
@@ -119,11 +119,11 @@ class ServedDevices(Behaviour):
                 epoch = min(active_epoch + 1, MAX_EPOCH)
             else:
                 self._schedule_update(now + TAKEOVER_INTERVAL_SECONDS)
-        at = self._seen.handshakes.get(key, last.at)
+        at = self._seen.handshakes.get(key, last.at)  # In Unix seconds; 0 if there was no handshake.
         remaining = at + DISCONNECTED_AFTER_SECONDS - wall if 0 < at <= wall else 0
         if remaining > 0:
             self._schedule_update(now + remaining)
-        return HandshakeReport(epoch, at, remaining > 0)
+        return HandshakeReport(epoch, at, connected=remaining > 0)
 
     def _schedule_update(self, at: float) -> None:
         self._update_at = at if self._update_at is None else min(self._update_at, at)

@@ -1,8 +1,8 @@
 """Brings a node up to date after a restore from a backup, and fences off the machine that the backup came from.
 
-Other members have this node's newest record, and its annexes: the signed documents that it publishes beside the record.
-So a restored node (`StoredMesh.stale`) publishes nothing until it has received these, and copies its profile and
-devices from them. It then publishes its restore time. A daemon that sees a later one than its own stops the mesh.
+Other members have this node's newest record and annexes. So a restored node (`StoredMesh.stale`) publishes nothing
+until it has received these, and copies its profile and devices from them. It then publishes its restore time. A daemon
+that sees a later one than its own stops the mesh.
 """
 
 from __future__ import annotations

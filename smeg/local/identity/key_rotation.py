@@ -1,8 +1,8 @@
 """Rotates this node's WireGuard key, for `smeg-cli rotate-key`. Its gossip key (ZeroMQ CURVE) stays the same.
 
-The node generates a key (`planned`) and gossips a certificate request in an annex, a signed document beside its record.
-An admin's daemon signs the certificate. When `own_certificate.py` finds it, the node saves it with both keys and
-restarts the mesh's actors from the disk, so a crash is harmless. During the overlap each key has its own interface.
+The node generates a key (`planned`) and gossips a certificate request in an annex. An admin's daemon signs the
+certificate. When `own_certificate.py` finds it, the node saves it with both keys and restarts the mesh's actors from
+the disk, so a crash is harmless. For a while (the *overlap*) both keys are valid, each on its own interface.
 
 If the old key (`former`) was stolen, the user can end the overlap early, by a certificate that omits that key.
 """

@@ -84,7 +84,7 @@ class MembershipAlarms(Behaviour):
 
     @property
     def removed(self) -> bool:
-        return self._verdict in (Verdict.REMOVED, Verdict.ENDED)
+        return self._verdict in (Verdict.REMOVED, Verdict.ENDED)  # `ENDED`: an ephemeral member timed out.
 
     def check_member(self) -> None:
         """Raise `LocalError` if this node has lost its membership but still runs the mesh, which it has to leave before
@@ -110,15 +110,10 @@ class MembershipAlarms(Behaviour):
             self._warning = None
         elif schedule.is_due(self._check_at):
             self._check_at = schedule.now + CHECK_INTERVAL
-            directory = self._context.directory
-            time_limited = directory.is_time_limited(certified)
-            self._warning = self._admin_warning(wall) or expiry_warning(
-                self._name,
-                certified.expires,
-                wall,
-                time_limited=time_limited,
-                outdated=directory.names_of_outdated_members(),
-            )
+            time_limited = self._context.directory.is_time_limited(certified)  # It is meant to end at its expiry.
+            outdated = self._context.directory.names_of_outdated_members()
+            warning = expiry_warning(self._name, certified.expires, wall, time_limited=time_limited, outdated=outdated)
+            self._warning = self._admin_warning(wall) or warning
         return []
 
     def _admin_warning(self, wall: int) -> Problem | None:

@@ -1,5 +1,4 @@
-"""Adopts a renewed certificate for this node as soon as an admin offers one in an annex, a signed document that the
-admin gossips beside its node record (`smeg/local/admin/certificate_renewal.py`).
+"""Adopts a renewed certificate for this node as soon as an admin offers one in an annex (`certificate_renewal.py`).
 
 The certificate is saved and published with a new node record that has its hash (`credential`). If it certifies a new
 WireGuard key (`StoredMesh.planned`), `key_rotation.py` takes over. The gossip key (ZeroMQ CURVE) stays the same.
@@ -45,7 +44,6 @@ class OwnCertificate(Behaviour):
         self._directory = context.directory
         self._publisher = context.publisher
         self._committer = context.committer
-        self._verifier = context.verifier
         self._check_at: float | None = None
 
     def update(self, message: Message, now: float) -> None:
@@ -87,7 +85,7 @@ class OwnCertificate(Behaviour):
         """Roll back to the old certificate because the new one could not be saved, and retry later. The role
         follows, because it is recomputed before the next record is published."""
         stored = self._committer.stored
-        self._publisher.writer.certified = verify_admission(stored.id, stored.admission, self._verifier)
+        self._publisher.writer.certified = verify_admission(stored.id, stored.admission, self._context.verifier)
         self._check_at = now + RETRY_AFTER
         return []
 
@@ -103,7 +101,7 @@ class OwnCertificate(Behaviour):
         return (offered.node, offered.curve) == (current.node, current.curve) and offered.wireguard in wireguard_keys
 
     def _last_renewed_at(self) -> int:
-        saved = map(self._verifier.read, self._committer.stored.admission)
+        saved = map(self._context.verifier.read, self._committer.stored.admission)
         certificates = (each for each in saved if isinstance(each, NodeCertificate))
         return max((renewed_at(each) for each in certificates if each.key == self._publisher.certified.node), default=0)
 
@@ -114,8 +112,8 @@ class OwnCertificate(Behaviour):
         bodies = (annex.body for annex in annexes_with_label(self._directory.facts.annexes, LABEL).values())
         for raw in (raw for body in bodies if body for raw in offered_certificates(body, own_key)):
             with suppress(RemoteError):
-                certificate = self._verifier.read(raw)
+                certificate = self._context.verifier.read(raw)
                 if isinstance(certificate, NodeCertificate) and certificate.issuer in admins:
                     admission = admins[certificate.issuer].document.raw, raw
-                    certified = verify_admission(self._committer.stored.id, admission, self._verifier)
+                    certified = verify_admission(self._committer.stored.id, admission, self._context.verifier)
                     yield _Offer(renewed_at(certificate), admission, certified)

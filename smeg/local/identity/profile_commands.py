@@ -1,7 +1,7 @@
 """Sets this node's profile (alias, description and services) from commands and from the configuration.
 
 The profile is a field of the node's signed record, so each change publishes a new record. Every member derives DNS
-names from it (`smeg/names/index.py`). `facts` is the state derived from signed documents.
+names from it (`smeg/names/index.py`).
 """
 
 from __future__ import annotations
@@ -40,8 +40,8 @@ class OwnProfile(Behaviour):
         self._context = context
         self._settings = settings
         self._claimed_alias = ""
-        """A configured alias that no other member had when it was checked."""
-        self._apply_at: float | None = 0.0
+        """A configured alias that no other member had when it was checked. Empty if there is none."""
+        self._apply_at: float | None = 0.0  # At once after the start. None while the configuration is in force.
         self._problem: Problem | None = None
 
     def resume(self, record: Record | None) -> None:

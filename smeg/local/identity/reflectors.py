@@ -1,5 +1,5 @@
 """Chooses the *reflectors*: members that mirror this daemon's challenges to any other daemon with the same keys
-(`duplicate_identity.py`). `rings` are the hash rings of the peers.
+(`duplicate_identity.py`).
 
 They are taken from the members that this node's failure detector monitors. A duplicate monitors the same members, so
 they are connected to both daemons. There may be no such member, as for the only peer of a mesh. So the duplicate is
@@ -67,7 +67,8 @@ class ReflectorChoice(Behaviour):
         contacts = tuple(self._reflectors)
         own_endpoints = publisher.writer.wanted.gossip  # Those for this node's next record.
         direct = tuple(each for each in self._foreign_endpoints if each not in own_endpoints)
-        if direct and self._context.directory.members.rings.is_peer(self._context.directory.own):
+        hash_rings = self._context.directory.members.rings
+        if direct and hash_rings.is_peer(self._context.directory.own):
             # A duplicate has this node's own CURVE key (ZeroMQ's transport key).
             contacts += (Contact(publisher.certified.curve, direct),)
         return [m.DuplicateCheckContacts(stored.id, contacts, stored.restored, publisher.record.counter)]

@@ -1,5 +1,4 @@
-"""Encodes when a node's state was last restored from a backup. The node publishes this time in an annex, a signed
-document that it gossips under a label.
+"""Encodes the annex in which a node publishes when its state was last restored from a backup.
 
 If two machines have copies of one state, the one that was restored later wins, and the other one stops.
 """
