@@ -39,7 +39,8 @@ def seal_evict(
     closed: bool = False,
     at: int = 0,
 ) -> Document:
-    """Sign a `NodeEviction`. `staying` has at most `MAX_LIST_ENTRIES` entries."""
+    """Evict `node`, which joined with `invite`. The nodes that it admitted lose their membership, and with `closed` so
+    do the other users of `invite`. `staying` has the key prefixes of the exceptions, at most `MAX_LIST_ENTRIES`."""
     fields = admin_fields(node, serial, admin, staying, reason) | invite_fields(invite, closed)
     return seal(Kind.REMOVE, mesh, {"at": at, **fields} if at else fields, seed)
 
@@ -108,8 +109,7 @@ def seal_history_list(
 def seal_permanent_eviction(
     mesh: str, eviction: NodeEviction, by: Document, seed: Secret, staying: frozenset[bytes], closed: bool, at: int = 0
 ) -> Document:
-    """Sign a copy of an eviction that no later eviction of the same node replaces. `staying` has the key prefixes of
-    the nodes that remain members. With `closed`, all others that used the same invitation lose their membership."""
+    """Sign a copy of an eviction that no later eviction of the same node replaces. See `seal_evict`."""
     subject, invite = eviction.subject, eviction.invite
     fields = per_admin_fields(subject, by, seed, serial=eviction.serial, at=at, listed=staying, invite=invite)
     return seal(Kind.REMOVE, mesh, fields | invite_fields(invite, closed), seed)
@@ -163,7 +163,7 @@ def admin_fields(
 def per_admin_fields(
     subject: NodeKey, by: Document, seed: Secret, *, serial: int, at: int, listed: Iterable[bytes], invite: bytes = b""
 ) -> dict[str, object]:
-    """Like `admin_fields`, for a document that is stored under the `per_admin_key` of its subject."""
+    """Like `admin_fields`, with a storage key that is derived from `subject`, `invite` and the signer."""
     key = remove_keys.per_admin_key(subject, invite, node_key(seed))
     return {"evicted": encode(subject), "at": at, **admin_fields(key, serial, admin=by, listed=listed)}
 

@@ -1,8 +1,7 @@
 """Signs and parses certificates: the chain root → admin → invite → node, and the countersignature that admits a node.
 
 Each names its issuer by hash, and can only narrow what the issuer allows. `smeg/membership/chain.py` verifies them.
-
-A new field goes into the certificate's class, the `new_…` function that writes it, and `read_certificate`.
+A new field goes into the certificate's class, the function that signs it, and `read_certificate`.
 """
 
 from __future__ import annotations
@@ -130,7 +129,7 @@ class Renewal(Struct, frozen=True):
     """Hash of the invitation with which the node has joined. It is written and read only together with `host`."""
     host: bytes = b""
     """The key of the countersigner (the peer that admitted the node); empty if no peer did."""
-    former: FormerKey | None = None
+    former: FormerKey | None = None  # Set if the renewal has replaced the WireGuard key.
 
 
 class NodeCertificate(Struct, frozen=True):

@@ -1,7 +1,4 @@
-"""Extracts a join token from pasted text, where it may be wrapped, indented, quoted in a mail or JSON, or among words.
-
-`tokens.py` then parses the token.
-"""
+"""Extracts a join token from pasted text, where it may be wrapped, indented, quoted in a mail or JSON, or in prose."""
 
 from __future__ import annotations
 
@@ -14,6 +11,7 @@ from smeg.text_decoding import with_straight_quotes
 
 TOKEN_PREFIX = "smeg1."
 SEPARATOR = " "
+_LENGTH_FIELD_END = len(TOKEN_PREFIX) + 4  # The length field lies in the first base64 group of four characters.
 HEADER_BYTES = 8
 """Bytes before the content: its length and its checksum."""
 _INVISIBLE = re.compile("\x1b\\[[0-9;?]*[A-Za-z~]|[\xad\u200b-\u200f\u2060\ufeff]")
@@ -33,7 +31,7 @@ def normalise_pasted(text: str) -> str:
 
 def extract_token(text: str) -> str:
     """The token in a text, without anything around it. If there is no whole one, the part that looks most like a token.
-    Several different tokens are joined by `SEPARATOR`. This never raises: the parser reports all errors."""
+    Several different tokens are joined by `SEPARATOR`. This never raises: `tokens.py` reports all errors."""
     words = _words(normalise_pasted(text))
     if tokens := _complete_tokens(words):
         return SEPARATOR.join(tokens)
@@ -53,12 +51,12 @@ def _words(text: str) -> list[str]:
 
 
 def _complete_tokens(words: list[str]) -> list[str]:
-    """The distinct tokens in these words. A token may span several, but must end with one, or it may be damaged."""
+    """The distinct tokens in these words. A token may span several words, but counts only if it ends where one does."""
     joined, word_ends = "".join(words), set(accumulate(map(len, words)))
     tokens = []
     for candidate in re.finditer(re.escape(TOKEN_PREFIX), joined):
         start = candidate.start()
-        length = token_length(joined[start : start + len(TOKEN_PREFIX) + 4])
+        length = token_length(joined[start : start + _LENGTH_FIELD_END])
         if length is not None and start + length in word_ends:
             tokens.append(joined[start : start + length])
     return list(dict.fromkeys(tokens))
@@ -79,7 +77,7 @@ def _decoded_token(encoded: str) -> str:
 
 def token_length(token: str) -> int | None:
     """The length of a token in characters, according to its length field. None if that field is incomplete."""
-    first_group = token[len(TOKEN_PREFIX) : len(TOKEN_PREFIX) + 4]
+    first_group = token[len(TOKEN_PREFIX) : _LENGTH_FIELD_END]
     if not token.startswith(TOKEN_PREFIX) or re.fullmatch(r"[A-Za-z0-9_-]{4}", first_group) is None:
         return None
     content_bytes = int.from_bytes(urlsafe_b64decode(first_group)[:2], "big")

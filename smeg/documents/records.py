@@ -46,7 +46,7 @@ MAX_PARTS = 16
 """The most documents into which an admin splits a longer list or value."""
 EPHEMERAL_LEASE_SECONDS = DAY
 """The lease of an ephemeral member: from its admission, or a renewal of its record, until `Record.lease_end`."""
-NO_SPONSOR = NodeKey(b"")
+NO_SPONSOR = NodeKey(b"")  # The `CertifiedNode.sponsor` of a node without a permanent countersigner.
 _RELEASE_VERSION = re.compile(r"[0-9][0-9a-z.+-]{0,31}")
 
 
@@ -186,6 +186,8 @@ class CertifiedNode:
 
 
 class Member(Struct, frozen=True):
+    """A node's newest record, together with its verified certificate and its overlay address."""
+
     key: NodeKey
     record: Record
     certified: CertifiedNode
@@ -268,7 +270,7 @@ def seal_record(mesh: str, own: OwnRecord, counter: int, credential: bytes, seed
         "keepalive": own.keepalive,
         "protocol": own.protocol,
     }
-    # The wire format keeps the released field names "namesakes", "ends" and "attendance".
+    # On the wire, `earlier_holders` is "namesakes", `lease_end` is "ends", and `presence_report` is "attendance".
     via, earlier_holders = [encode(key) for key in own.via], [encode(key) for key in own.earlier_holders]
     omitted_if_empty = {"via": via, "floor": own.floor, "client": own.client, "namesakes": earlier_holders}
     fields |= {name: value for name, value in omitted_if_empty.items() if value}

@@ -25,6 +25,7 @@ from smeg.documents.keys import (
     base64,
     check_ed25519,
     from_base64,
+    from_base64_or_empty,
     sign,
     verify,
 )
@@ -155,10 +156,7 @@ class Fields:
 
     def octets(self, name: str, length: int) -> bytes:
         value = self.body.get(name)
-        try:
-            data = from_base64(value) if isinstance(value, str) and len(value) <= 2 * length + 4 else b""
-        except ValueError:
-            data = b""
+        data = from_base64_or_empty(value) if isinstance(value, str) and len(value) <= 2 * length + 4 else b""
         if len(data) != length:
             raise self._malformed(name, f"{length} bytes in base64")
         return data

@@ -25,7 +25,7 @@ MAX_COUNTS = 96
 SPONSOR_GROUPS = 32
 """Sponsors are told apart by their keys modulo this number, so one invitation cannot fill a tally."""
 INVITE_PREFIX_BYTES = 6
-LAST_DAY = 0xFFFF
+LAST_DAY = 0xFFFF  # The latest day that fits into a packed count. It also stands for an unknown expiry.
 _MAX_USES = 0xFFFFFFFF
 _HEADER = struct.Struct(">Q")
 _ENTRY = struct.Struct(f">{INVITE_PREFIX_BYTES + 1}sIH")
@@ -104,7 +104,8 @@ def build_tally(
     """Count the uses before a time. `deadlines` has those of the invitations that are still stored, by `count_key`."""
     earlier_days: dict[bytes, int] = {}
     for tally in earlier:
-        earlier_days |= {key: min(each.last_day, earlier_days.get(key, LAST_DAY)) for key, each in tally.counts.items()}
+        for key, count in tally.counts.items():
+            earlier_days[key] = min(count.last_day, earlier_days.get(key, LAST_DAY))
     last_days = earlier_days | {key: last_day(deadline) for key, deadline in deadlines.items()}
     uses = uses_by_count_key(credentials, earlier, before)
     counts = {key: Count(number, last_days.get(key, LAST_DAY)) for key, number in uses.items()}

@@ -1,7 +1,7 @@
-"""Packs the summary of a join token that decides when the token's documents are garbage-collected.
+"""Packs the hash, issuer and deadline of a join token, which decide when documents about it are garbage-collected.
 
-Members do not store the invitation of an unused token, so the token's tags and its revocation repeat this summary.
-`smeg/membership/retired_tokens.py` evaluates it.
+Members do not store the certificate (*invitation*) of an unused token. So the documents that revoke a token, or assign
+its ACL tags, carry this summary. `smeg/membership/retired_tokens.py` evaluates it.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from smeg.documents.records import PREFIX_BYTES
 from smeg.documents.signing import encode
 
 PERIOD_SECONDS = 90 * DAY
-"""An admin signs one `ExpiredTokens` for the deadlines in each such period, so that its lists have enough room."""
+"""An admin lists its expired tokens that still have users. To bound its size, a list covers one period of deadlines."""
 _PACKED = struct.Struct(f">{PREFIX_BYTES}s{PREFIX_BYTES}sQ")
 
 

@@ -36,14 +36,14 @@ MESH_NAME = re.compile(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?\Z")
 
 @dataclass(frozen=True, slots=True)
 class Contact:
-    """A member's last known endpoints, by which a node finds the mesh again if it loses its database."""
+    """A member that a node dials to join the mesh, or to find it again after losing its database."""
 
     curve: bytes
     """The member's CURVE key (ZeroMQ's transport key), 32 bytes."""
     endpoints: tuple[Endpoint, ...]
     """The endpoints that the member publishes."""
     found: Endpoint | None = None
-    """The endpoint at which the member was found: the one in a short invitation code, if it responded there."""
+    """The endpoint in a one-time code such as `7-amber-fox@203.0.113.7`, if the member has responded there."""
 
     @property
     def dial_endpoints(self) -> tuple[Endpoint, ...]:
@@ -99,7 +99,7 @@ def _checksum(content: bytes) -> bytes:
 def read_token(text: str, given_at: str = "") -> Token:
     """Read the token in `text`, whatever a mail, a terminal or an editor put around it. Raises `LocalError`.
 
-    If a short invitation code fetched the token, `given_at` is the code's endpoint, where the first contact was found.
+    `given_at` is the endpoint in the one-time code that fetched the token, or empty. It belongs to the first contact.
     """
     content = _decode_content(extract_token(text))
     try:

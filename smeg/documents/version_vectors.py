@@ -49,7 +49,7 @@ class CausalContext(Struct, frozen=True):
     seen: VersionVector = field(default_factory=dict)
     is_copy: bool = False
     original: SettingChange | None = None
-    """The change that a copy repeats. None if the copy has an empty value, or the merged tags of several changes."""
+    """The change that a copy repeats. None if the copy unsets the value, or merges the ACL tags of several changes."""
     last_conflicting_number: int = 0
     """The highest version number that was signed concurrently with another admin's change."""
     in_future: Mapping[ChangeId, bool] = field(default_factory=dict)
@@ -62,8 +62,8 @@ def has_seen(seen: VersionVector, change: ChangeId) -> bool:
 
 
 def causal_context_as_json(causal_context: CausalContext) -> dict[str, Any]:
-    verdicts = causal_context.in_future.items()
-    checked = [{"by": encode(by), "version": number, "future": future} for (by, number), future in verdicts]
+    checks = causal_context.in_future.items()
+    checked = [{"by": encode(by), "version": number, "future": future} for (by, number), future in checks]
     content: dict[str, Any] = {
         "seen": _vector_as_json(causal_context.seen),
         "copy": causal_context.is_copy,
@@ -107,7 +107,7 @@ def _read_original(fields: Fields, number_limit: int) -> SettingChange:
     by, number = _read_id(fields, number_limit)
     at, seen = fields.integer("at", 0, MAX_TIME), _read_vector(fields, number)
     hash_, is_legacy = fields.octets("hash", PREFIX_BYTES), fields.flag("old")
-    return SettingChange(by, number, at, seen, hash_, is_legacy, fields.optional_digest("admin"))
+    return SettingChange(by, number, at, seen, hash_, is_legacy, admin=fields.optional_digest("admin"))
 
 
 def _read_vector(fields: Fields, number_limit: int) -> VersionVector:
