@@ -1,4 +1,4 @@
-"""Maps the CURVE keys of gossip connections to members, authorises senders by that, and finds members' endpoints.
+"""Maps the CURVE keys of gossip connections to members, authorises senders by key, and finds members' endpoints.
 
 A connection authenticates one CURVE (ZeroMQ transport) key, and that key alone determines the sender of a message. A
 connection serves all meshes, so membership is checked per mesh. A non-member may only ask to join, or respond to a
@@ -71,7 +71,8 @@ class AddressBook:
         self._reflectors.pop(message.mesh, None)
         for curve, member in self.members_by_curve(message.mesh, before).items():
             # A token or a stored contact is older than the record that has withdrawn one of its endpoints.
-            withdrawn, key = set(before[curve].record.gossip) - set(member.record.gossip), (message.mesh, curve)
+            withdrawn = set(before[curve].record.gossip) - set(member.record.gossip)
+            key = message.mesh, curve
             self._dialled[key] = tuple(each for each in self._dialled[key] if each not in withdrawn)
 
     def mesh_stopped(self, mesh: str) -> None:
@@ -169,8 +170,7 @@ class AddressBook:
 
     def target_of_member(self, mesh: str, key: NodeKey) -> ConnectionTarget:
         """How to reach a member. Raises `RemoteError` (`unknown-member`)."""
-        members = self._members.get(mesh)
-        member = members.get(key) if members is not None else None
+        member = self._members[mesh].get(key) if mesh in self._members else None
         if member is None:
             raise RemoteError("unknown-member", "the message is for a node that is no longer a member")
         # A node that only acts as a client, although its certificate allows the peer role, may still be dialled.

@@ -49,8 +49,8 @@ class MembershipEnded(RemoteError):
 
 
 class Admission:
-    """Answers joining nodes. The constructor takes this node's secret CURVE key (ZeroMQ's transport key), the methods
-    the joiner's public one. The owner updates `clock_error`, `credential` and `tokens_since`. `wall` is Unix time."""
+    """Answers joining nodes. `curve` is a ZeroMQ CURVE key: this node's secret one in the constructor, and elsewhere
+    the joining node's public one. `wall` returns Unix time. The owner keeps the public attributes up to date."""
 
     def __init__(self, store: DocumentStore, identity: Secret, curve: Secret, wall: Callable[[], int]) -> None:
         self._chain = store.chain
@@ -85,8 +85,7 @@ class Admission:
         """The payloads for a node that was admitted. They contain, in this order:
 
         - the access rules (ACL), so that the node enforces them from its first tunnel on;
-        - its last record and annex (the documents that a node publishes) and the removals of an earlier membership,
-          because its sequence numbers have to continue above theirs;
+        - the last record, annex and removals of an earlier membership, whose sequence numbers the node has to exceed;
         - its certificates.
         """
         parts = (each for each in self._replica.admin_documents.values() if isinstance(each, SettingPart))

@@ -3,7 +3,7 @@
 An *issuer* is an admin certificate or an invitation. A *credential* is the document that admits a node: the
 countersignature of a peer, or a node certificate that an admin has signed itself. The *ancestors* of a credential are
 the documents that are needed to verify it: its issuers, and the credential of its countersigner with all its ancestors.
-Documents are identified by their hashes.
+Documents are identified by their hashes. A node's `parent` is its countersigner. All ancestors are always stored, too.
 """
 
 from __future__ import annotations
@@ -26,6 +26,7 @@ from smeg.documents.records import CertifiedNode, Record
 from smeg.documents.removes import AdminDocument, Remove
 from smeg.documents.verifier import Verifier
 
+Issuer = AdminCertificate | InviteCertificate
 KEEP_EXPIRED_INVITES = 12 * 3600
 """Seconds for which an unused invitation is kept after its deadline, unless an admin has revoked it."""
 
@@ -34,7 +35,7 @@ class CertificateStore:
     def __init__(self, mesh: str, verifier: Verifier) -> None:
         self.mesh = mesh
         self._verifier = verifier
-        self.issuers: Map[bytes, AdminCertificate | InviteCertificate] = Map()
+        self.issuers: Map[bytes, Issuer] = Map()
         self.credentials: Map[bytes, CertifiedNode] = Map()
         """The node that each credential admits."""
         self._countersignatures: Map[bytes, bytes] = Map()
@@ -52,7 +53,7 @@ class CertificateStore:
     def __contains__(self, certificate: bytes) -> bool:
         return certificate in self.issuers or certificate in self.credentials or certificate in self._countersignatures
 
-    def issuer(self, certificate: bytes) -> AdminCertificate | InviteCertificate | None:
+    def issuer(self, certificate: bytes) -> Issuer | None:
         """The admin certificate or invitation whose own hash is `certificate`."""
         return self.issuers.get(certificate)
 
@@ -154,7 +155,7 @@ class CertificateStore:
 
     # The subclass calls these after it has verified a certificate.
 
-    def _store_issuer(self, certificate: AdminCertificate | InviteCertificate) -> None:
+    def _store_issuer(self, certificate: Issuer) -> None:
         self.issuers = self.issuers.set(certificate.document.hash, certificate)
         self._unsaved[certificate.document.hash] = certificate.document.raw
 
@@ -208,7 +209,7 @@ class CertificateStore:
         return hashes
 
     def drop_expired_invites(self, wall: int, revoked: Collection[bytes]) -> list[bytes]:
-        """Drop expired invitations that no node has used, and return their hashes."""
+        """Drop the unused invitations that have expired at the Unix time `wall`, and return their hashes."""
         return self.drop_unused_invites(
             lambda invite: invite.deadline + (0 if invite.document.hash in revoked else KEEP_EXPIRED_INVITES) < wall
         )

@@ -29,7 +29,7 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import NO_SPONSOR, CertifiedNode
 from smeg.documents.verifier import Verifier, check_mesh
 from smeg.errors import RemoteError
-from smeg.membership.certificate_store import CertificateStore, parents
+from smeg.membership.certificate_store import CertificateStore, Issuer, parents
 from smeg.replacing import replace
 
 EXTRA_CREDENTIALS = 64
@@ -146,7 +146,7 @@ class Chain(CertificateStore):
         if not isinstance(invite, InviteCertificate):
             raise RemoteError("malformed", "the request to join has no invitation")
         self.verify_invite(invite, attached)
-        self._check_node(certificate, invite)
+        self._check_issued_by(certificate, invite)
         return invite
 
     def _verify_and_store(self, certificate: Certificate) -> None:
@@ -162,14 +162,13 @@ class Chain(CertificateStore):
                 admin = self.issuers.get(certificate.issuer)
                 if not isinstance(admin, AdminCertificate):
                     raise RemoteError("malformed", "no admin issued this invitation")
-                self._check_signature(certificate, admin.key)
-                certificate.grant.check_within(admin.grant)
+                self._check_issued_by(certificate, admin)
                 self._store_issuer(certificate)
             case NodeCertificate():
                 issuer = self.issuers.get(certificate.issuer)
                 if issuer is None:
                     raise RemoteError("malformed", "neither an admin nor an invitation issued this node certificate")
-                self._check_node(certificate, issuer)
+                self._check_issued_by(certificate, issuer)
                 if isinstance(issuer, AdminCertificate):
                     self._store_node(_certified_by_admin(certificate))
                 else:
@@ -177,7 +176,7 @@ class Chain(CertificateStore):
             case Countersignature():
                 self._verify_and_store_countersignature(certificate)
 
-    def _check_node(self, certificate: NodeCertificate, issuer: AdminCertificate | InviteCertificate) -> None:
+    def _check_issued_by(self, certificate: InviteCertificate | NodeCertificate, issuer: Issuer) -> None:
         self._check_signature(certificate, issuer.key)
         certificate.grant.check_within(issuer.grant)
 
@@ -247,7 +246,7 @@ def _drop_order(certified: CertifiedNode) -> list[tuple[int, bytes]]:
 
 
 def _certified_by_admin(certificate: NodeCertificate) -> CertifiedNode:
-    """A certificate that an admin has renewed still tells how the node first joined."""
+    """A renewal records how the node first joined: with which `invite`, and which peer (`host`) countersigned."""
     renewal = certificate.renewal
     original_countersigner = NodeKey(renewal.host) if renewal and renewal.host else None
     former_wireguard_key = renewal.former if renewal else None

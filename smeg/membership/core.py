@@ -1,21 +1,22 @@
 """The sans-I/O state machine of the Membership actor: accepts signed documents, gossips them and publishes the members.
 
-The documents are certificates, admins' decisions, each node's *record* (its name and endpoints), and its *annexes*:
-further data that it signs, such as its *host number*, the host part of its IPv4 address.
+The documents are certificates, admins' decisions, and each node's record (its name and endpoints) and annexes.
 
 1. A document arrives by gossip (`Received`), or this node has signed and saved it (`Publish`).
 2. `document_store.py` verifies and merges it, and `roster.py` recomputes the members.
 3. A new document goes to disk (`DocumentsLearned`), and to the gossip neighbours (`rumours.py`). An eviction also goes
    directly to the evicted node.
 4. When the inbox is empty, `snapshots.py` sends the changed state to the other actors (`MembersChanged`,
-   `FactsChanged`), with dead ephemeral members *hidden*. A burst of updates is batched (`join_bursts.py`).
+   `FactsChanged`). It leaves out (*hides*) dead ephemeral members. A burst of updates is batched (`join_bursts.py`).
 
 Gossip can be lost, so replicas are also reconciled by anti-entropy, called a *repair* (`repair.py`): periodically
 (`repair_rounds.py`), and when heartbeats carry a different digest (`DigestDiffers`). A non-member may ask to join
 (`admission.py`) or present its certificates (`introductions.py`). A node with an empty replica gets a full state
-transfer (`state_transfer.py`). A node fails closed if its database lacks a document on its *manifest*, a list that is
-stored elsewhere (`recovery.py`). `gc_driver.py` garbage-collects ephemeral members that were gone before a replicated
-time, the *horizon*, and *retired* (expired, unused) tokens. `is_collected` says that this node itself was dropped.
+transfer (`state_transfer.py`). That may begin with the *host numbers* in use, the host parts of IPv4 addresses.
+
+A node fails closed if its database lacks a document on its *manifest*, a list that is stored elsewhere (`recovery.py`).
+`gc_driver.py` garbage-collects the ephemeral members that were gone before a replicated time, the *horizon*. It also
+drops *retired* tokens, which have expired and have no users.
 
 Failure detection is not done here. No unverified document is ever sent. Hash rings define the gossip topology.
 """
@@ -154,7 +155,7 @@ class Membership(Scheduled):
         is_round_due = schedule.is_due(self._rounds.due_at)  # This timer also serves to poll the wall clock.
         for dropped in (self._gc.follow_horizon(schedule.now, is_round_due), self._gc.follow_retired_tokens()):
             if dropped is not None:
-                out += self._apply_side_effects(dropped, None, schedule.now)
+                out += self._apply_side_effects(dropped, sender=None, now=schedule.now)
         if is_round_due:
             out += self._run_periodic_round(schedule.now)
         self._duplicate_identity_alarm.expire(self.store.replica.records, schedule)
@@ -165,7 +166,7 @@ class Membership(Scheduled):
         return out + self._announce_snapshots(schedule)
 
     def _announce_snapshots(self, schedule: Schedule) -> list[Message]:
-        self._snapshots.is_collected = self._gc.is_collected
+        self._snapshots.is_collected = self._gc.is_collected  # Whether this node itself was garbage-collected.
         # While a batch for the clients is queued, announce the old digest, or all clients would begin repairs. The
         # exception is a batch with this node's documents: a command may be waiting until all members have them.
         self._snapshots.lagging_digest = None if self._has_own_documents_queued else self._client_rumours.lagging_digest
@@ -198,7 +199,8 @@ class Membership(Scheduled):
             documents = self.store.replica.admin_documents.values()
             revoked = {document.invite for document in documents if isinstance(document, Revocation)}
             changes.obsolete += self.store.chain.drop_expired_invites(self._wall(), revoked)
-        return self._apply_side_effects(changes, None, now) + self._gossip(changes, None, now, is_own=True)
+        out = self._apply_side_effects(changes, sender=None, now=now)
+        return out + self._gossip(changes, sender=None, now=now, is_own=True)
 
     def _receive(self, message: m.Received, now: float) -> list[Message]:
         """Raises `RemoteError`."""
@@ -253,7 +255,7 @@ class Membership(Scheduled):
         out += self._apply_side_effects(changes, message.sender, now)
         if part is not None:
             transfer.add_part(curve_key, part, changes.waiting, now)
-        elif transfer.add_unnumbered(curve_key, len(message.payload), bool(changes.annexes), now):
+        elif transfer.add_unnumbered(curve_key, len(message.payload), has_annexes=bool(changes.annexes), now=now):
             # Releases 0.1 to 1.2 do not number the parts. The response to this request marks the end of the transfer.
             out += self._send_to_curve(curve_key, m.Channel.MEMBERSHIP, [pack(PayloadKind.ROOT_DIGEST, [EMPTY])])
         return out + self._announce_first_members(now)

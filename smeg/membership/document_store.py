@@ -5,11 +5,11 @@ The documents of one message are handled as a batch, whether they come from this
 1. Each document is parsed, and must name this mesh (`smeg/documents/verifier.py`).
 2. Its signature is verified, and so is the signer's certificate chain up to the mesh's root key (`chain.py`). A node's
    *credential* is the certificate or countersignature that admitted it.
-3. It is merged into the CRDT (`replica.py`). That holds each node's *record* (its name and endpoints), its *annexes*
-   (further data that it signs), its leave, and the documents of admins.
-4. `roster.py` recomputes the members. `StoreChanges.changed` has the accepted documents by node, or `[]` after a drop.
+3. It is merged into the CRDT (`replica.py`). That holds each node's record, annexes and leave, and admins' documents.
+4. `roster.py` recomputes the members. `StoreChanges.changed` lists the accepted documents of each affected node. The
+   list is empty if documents were only dropped.
 
-For compatibility, every admin document is sent as a `Remove`, like a leave. Its `node` is then often just a hash.
+`Remove` is the base class of leaves and all admin documents. Its `node` is the storage key, which need not be a node's.
 A document that fails a check is counted by its error code and dropped; the rest of the batch is still processed.
 """
 
@@ -183,6 +183,7 @@ class DocumentStore:
         return changes
 
     def _is_retired_token(self, token: TokenSummary | None) -> bool:
+        """No token counts as retired while a member runs a release that would keep its documents."""
         return token in self.roster.removals.retired and self.roster.members.all_support_retiring
 
     def _drop_unneeded_credentials(self, changes: StoreChanges) -> None:

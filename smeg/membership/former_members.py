@@ -42,7 +42,7 @@ class FormerMembers:
         return {name for name, _ in self._former.values()}
 
     def explain(self, text: str, mesh: str) -> LocalError | None:
-        """The error for a command that names a former member, or None. `mesh` is the mesh's name."""
+        """The error to show if `text` is the name or id prefix of a former member. `mesh` is the mesh's name."""
         candidates = (Candidate(node, node_id(node), (name,)) for node, (name, _) in self._former.items())
         matches = NameResolver(candidates, MIN_ID_PREFIX).meanings(text)
         if not matches:

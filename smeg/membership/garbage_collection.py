@@ -86,8 +86,7 @@ class GarbageCollector:
         certified, roster = self._roster.certified(node), self._roster
         if certified is None or certified.role is not Role.PEER or roster.removals.is_orphaned(certified):
             return False
-        is_evicted = any(eviction.revokes(certified) for eviction in self._replica.evictions(node))
-        return not is_evicted and roster.verdict(node, time) is not Verdict.QUARANTINED
+        return not roster.is_evicted(certified) and roster.verdict(node, time) is not Verdict.QUARANTINED
 
     def signers(self, tally: Tally) -> list[NodeKey]:
         return sorted(node for node, other in self.trusted.items() if other == tally)

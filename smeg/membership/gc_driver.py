@@ -6,8 +6,7 @@ and not in the future) is the GC *horizon* (`garbage_collection.py`). Leases and
 A cutoff precedes this host's time, the median, and the lease ends of all live members, so a wrong clock only delays GC.
 
 Each peer checks at a random moment whether a tally is due, and the first two sign it. Times called `now` or `…_at` are
-monotonic seconds, and all others are seconds since 1970. An even number of clocks has two medians. This host's offset
-from the nearer one is `estimate`, and from the earlier one `upper_bound`. It `is_checked` once that is reliable.
+monotonic seconds, and all others are seconds since 1970. A *retired* token has expired and has no users.
 """
 
 from __future__ import annotations
@@ -61,6 +60,8 @@ class GcDriver:
         self._must_rejoin = False
 
     def _clock_offset(self, now: float) -> ClockOffset:
+        """How far this host's clock is ahead. An even number of clocks has two medians: `estimate` is the offset from
+        the nearer one, and `upper_bound` from the earlier one. `is_checked` says whether they are reliable."""
         return self._clocks.offset(self._wall(), now, len(self._store.roster.members) - 1)
 
     def likely_time(self, now: float) -> int:
@@ -87,7 +88,7 @@ class GcDriver:
         return store.collect_garbage(self._own, self._wall())
 
     def follow_retired_tokens(self) -> StoreChanges | None:
-        """Drop the documents of retired (expired and unused) tokens. None if nothing has changed."""
+        """Drop the documents of retired tokens. None if nothing has changed."""
         roster = self._store.roster
         inputs = self._store.replica.admin_documents, roster.members.all_support_retiring
         if not roster.removals.retired or inputs == self._last_retirement_inputs:
@@ -124,7 +125,7 @@ class GcDriver:
 
     def _is_alone(self, own: Member, offline: frozenset[NodeKey]) -> bool:
         members = self._store.roster.members
-        partners = members.rings.peers if own.role is Role.CLIENT else members  # `rings`: the hash rings of the peers.
+        partners = members.rings.peers if own.role is Role.CLIENT else members  # A client gossips only with peers.
         return all(key in offline for key in partners if key != self._own)
 
     def _needs_rejoin(self, own: Member) -> bool:
@@ -143,18 +144,18 @@ class GcDriver:
         if not is_member_peer or members.has_member_without_gc or not offset.is_checked:
             return None
         max_cutoff = _round_down_to_step(self._wall() - max(offset.upper_bound, 0) - RETENTION_SECONDS)
-        if not self._is_check_due(max_cutoff, now):
+        if not self._poll_check_timer(max_cutoff, now):
             return None
         self._check_at = None
-        live = (member for key, member in members.table.items() if key not in offline and member.is_ephemeral)
+        live = (member for key, member in members.items() if key not in offline and member.is_ephemeral)
         lease_ends = (member.record.lease_end for member in live if member.record.lease_end)
         cutoff = min([max_cutoff, *map(_round_down_to_step, lease_ends)])
         # Check again if a member's lease holds the horizon back: that member may soon be declared dead.
         self._last_tally_inputs = (max_cutoff, self._gc.trusted) if cutoff == max_cutoff else None
         return self._tally_to_publish(cutoff, own)
 
-    def _is_check_due(self, max_cutoff: int, now: float) -> bool:
-        """Start the timer if the latest possible cutoff or the trusted tallies have changed, and poll it."""
+    def _poll_check_timer(self, max_cutoff: int, now: float) -> bool:
+        """Start the timer if `max_cutoff` or the trusted tallies have changed. Returns whether it has run out."""
         if self._check_at is None and (max_cutoff, self._gc.trusted) != self._last_tally_inputs:
             jitter = min(MAX_DELAY_SECONDS, MIN_DELAY_SECONDS + len(self._store.roster.members))
             self._check_at = now + MIN_DELAY_SECONDS + self._random.uniform(0, jitter)

@@ -77,7 +77,6 @@ def entries(store: DocumentStore) -> list[HistoryEntry]:
 
 
 def _node_entries(store: DocumentStore) -> Iterator[HistoryEntry]:
-    """The entries for nodes that were admitted, were changed, or left."""
     for node in store.replica.records:
         certified = store.roster.certified(node)
         if certified is None:
@@ -90,7 +89,8 @@ def _node_entries(store: DocumentStore) -> Iterator[HistoryEntry]:
         yield HistoryEntry(at, HistoryEvent.ADMITTED, about=node, by=signer, ephemeral=ephemeral)
         renewal = store.chain.node_certificate(certified).renewal
         if renewal is not None:
-            detail = _describe_grant(certified.grant) + (", new WireGuard key" if renewal.former is not None else "")
+            has_new_key = renewal.former is not None
+            detail = _describe_grant(certified.grant) + (", new WireGuard key" if has_new_key else "")
             yield HistoryEntry(renewal.at, HistoryEvent.CHANGED, about=node, by=admin.key, detail=detail)
         if (leave := store.replica.leaves.get(node)) is not None:
             yield HistoryEntry(leave.at, HistoryEvent.LEFT, about=node, by=node, ephemeral=ephemeral)

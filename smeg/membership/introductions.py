@@ -4,7 +4,7 @@ A node introduces itself after a join or restart (`smeg/local/contacts.py`), and
 the receiver may not know it. The response has all documents of the mesh if the sender's replica is empty, or if the
 sender was unknown and its replica differs. A former member instead gets the documents that ended its membership, which
 `store.roster`, the table of members, finds. A record names its *credential*: the certificate that admitted its node.
-The sender may not be a member, so it is identified by `curve`, its public CURVE key (ZeroMQ's transport key).
+The sender need not be a member, so it is identified by `curve`, its public CURVE key (ZeroMQ's transport key).
 """
 
 from __future__ import annotations
@@ -68,13 +68,13 @@ class IntroductionResponder:
         curve, limits = member.certified.curve, self._limits
         if state := limits.answer(curve, lambda: self._transfer.payloads_for(member), now):
             return state
-        # The full state is over the limit. Send the taken IPv4 host numbers, so that the member can choose its own.
+        # The full state is over the limit. Send the IPv4 addresses in use, so that the member can choose its own.
         # Listing them scans all members' data, so that is limited, too.
         return self._transfer.host_numbers_payloads(member) if limits.try_begin_repair(curve, now) else []
 
 
 def current_records(store: DocumentStore, documents: Iterable[bytes]) -> list[Record]:
-    """The records among these documents that are the newest of their nodes."""
+    """The records among `documents` that are the newest of their nodes. The store has counted the malformed ones."""
     records = []
     for raw in documents:
         with suppress(RemoteError):
@@ -108,10 +108,10 @@ def notice_of_eviction(store: DocumentStore, eviction: NodeEviction) -> list[m.S
 def proof_of_gc(store: DocumentStore) -> list[bytes]:
     """The payloads that prove to an ephemeral member why it was garbage-collected: the record of one peer that has
     signed the *horizon*, the time before which absent ephemeral members are dropped."""
-    one_signer = store.gc.signers(store.gc.horizon)[:1]
-    records = [store.replica.records[node] for node in one_signer if node in store.replica.records]
-    documents = (raw for each in records for raw in (*store.chain.ancestry([each.credential]), each.raw))
-    return list(chunks(PayloadKind.DOCUMENTS, documents))
+    signers = store.gc.signers(store.gc.horizon)
+    if not signers or (record := store.replica.records.get(signers[0])) is None:
+        return []
+    return list(chunks(PayloadKind.DOCUMENTS, [*store.chain.ancestry([record.credential]), record.raw]))
 
 
 def introduced_member(store: DocumentStore, records: Iterable[Record], curve: bytes) -> Member | None:

@@ -65,8 +65,8 @@ class NameConflictCheck:
         is_catching_up: bool = False,
         absent: Callable[[], Mapping[NodeKey, Member]] = lambda: {},
     ) -> tuple[NodeKey, ...] | None:
-        """Run a check if one is due, and return the earlier holders for this node's record; otherwise None. `absent`
-        returns the nodes that are not among `members`, but may return."""
+        """Run a check if one is due, and return the earlier holders for this node's record; otherwise None.
+        `is_catching_up` is true during the initial sync. `absent` gives the former members that may come back."""
         if self._name != name:
             self._name, self._nodes_before_name = name, None
             self._check_times = [schedule.now + delay for delay in CHECK_DELAYS]
@@ -81,7 +81,7 @@ class NameConflictCheck:
         if is_due:
             del self._check_times[0]
         if is_first_complete_view:
-            self._nodes_before_name = frozenset((*members.table, *absent()))
+            self._nodes_before_name = frozenset((*members.table, *absent()))  # `table` is a faster, unordered view.
         return (*self._holders_among(members.table, name), *self._holders_among(absent(), name))[:MAX_EARLIER_HOLDERS]
 
     def _holders_among(self, nodes: Mapping[NodeKey, Member], name: str) -> list[NodeKey]:

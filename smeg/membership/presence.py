@@ -1,8 +1,8 @@
 """Decides from presence reports which members stay although their certificates have expired.
 
 While an admin's daemon is up, it renews the certificates of all members that are up, and a member whose certificate
-expires loses its membership. Without an admin, every certificate expires within a year. Then the members vouch for each
-other: once a month, each member reports in its record which of the next few members, in the order of keys, it sees
+expires loses its membership. Without an admin, every certificate expires within a year. Then presence reports decide:
+once a month, each member reports in its record which of the next few members, in the order of keys, it sees
 (`smeg/local/identity/presence_reports.py`). A membership ends after a year of reported absence.
 
 The day on which a node was seen is the earlier of two claims: that of the reporter, and that of the node that was seen.
@@ -19,12 +19,12 @@ from math import inf
 
 from msgspec import Struct
 
-from smeg.documents.certificates import CERTIFICATE_LIFETIME, AdminCertificate, InviteCertificate
+from smeg.documents.certificates import CERTIFICATE_LIFETIME, AdminCertificate
 from smeg.documents.keys import NodeKey
 from smeg.documents.presence_reports import DAY, KEY_PREFIX_BYTES, PresenceReport, read_presence_report
 from smeg.documents.records import CertifiedNode, Record
 from smeg.membership.admins import Admins, is_founder
-from smeg.membership.certificate_store import CertificateStore
+from smeg.membership.certificate_store import CertificateStore, Issuer
 from smeg.membership.replica import Replica
 
 YEAR = CERTIFICATE_LIFETIME // DAY
@@ -147,7 +147,7 @@ class PresenceEvidence:
         return read_presence_report(self._records[node].presence_report)
 
     def _add_report(self, reporter: NodeKey, report: PresenceReport, node: NodeKey) -> None:
-        day = report.seen.get(node[:KEY_PREFIX_BYTES], 0)
+        day = report.seen.get(node[:KEY_PREFIX_BYTES], 0)  # 0 if the report skips the node.
         if day < report.day:
             self._absences[node].append(_Absence(reporter, max(day, report.since), report.day))
         if day:
@@ -212,7 +212,7 @@ def _reported_nodes(nodes: list[NodeKey], index: int, report: PresenceReport) ->
         yield node
 
 
-def is_time_limited(certified: CertifiedNode, admin: AdminCertificate | InviteCertificate | None) -> bool:
+def is_time_limited(certified: CertifiedNode, admin: Issuer | None) -> bool:
     """Whether a membership ends with its certificate, because an admin has limited it to less than half of the usual
     term although the admin's own certificate allowed more."""
     # A serial number is the time of signing, or later if a clock was ahead.

@@ -5,7 +5,7 @@ access. A loss ends when the user accepts it, or when both of these hold:
 
 1. Every document of the manifest is present, or a later one under its key. This check is local, so members that are out
    of date, or that cannot report their own loss (releases 0.1 to 1.5), cannot defeat it.
-2. If the database was damaged: this node's replica equals that of an intact member (`Repair.is_matched_by`). That
+2. If the database was damaged: this node's replica equals that of an *intact* member, which has lost nothing. That
    covers what the manifest does not list, such as the uses of tokens.
 
 Until then the node admits nobody, and has no tunnel to a node whose eviction is missing. If the access rules (ACL) are
@@ -178,7 +178,7 @@ def _entries(documents: Mapping[NodeKey, AdminDocument]) -> Iterator[ManifestEnt
 
 
 def _topic(document: AdminDocument) -> Topic | None:
-    """None for the lists that admins' daemons sign automatically, and for removals of dead members."""
+    """A document's category in the manifest. None if it is not listed: automatic lists and removals of dead members."""
     match document:
         case SettingPart():
             prefix, colon, _ = document.setting.partition(":")

@@ -299,7 +299,6 @@ def _split(packed: bytes, entry_bytes: int, max_entries: int, name: str) -> list
 
 
 def _read_annex_ids(items: list[bytes]) -> tuple[NodeKey, frozenset[bytes]]:
-    """The node in a message, and the ids of its annexes."""
     node, ids = expect(items, KEY_BYTES, None)
     return NodeKey(node), frozenset(_split(ids, _ANNEX_ID_BYTES, MAX_ANNEXES, name="list of annexes"))
 

@@ -30,8 +30,8 @@ INTRODUCTION_FRACTION = 0.25
 METERED_FACTOR = 60
 """Multiplies the interval of a client on a metered link. Its heartbeats show whether its replica differs."""
 IDLE_FACTOR = 6
-"""After this many intervals without a change, only one round in this many takes place. Heartbeats show whether replicas
-differ. A client is idle after its first round, because the rounds of all clients meet at a few peers."""
+"""An idle node runs only one round in this many, because heartbeats show whether replicas differ. A peer is idle after
+this many intervals without a change. A client is idle after its first round, because a few peers serve all clients."""
 RECOVERY_INTERVAL = 2.0
 """The longest interval while this node has lost documents, in seconds. Only a repair can show that all are back."""
 
@@ -46,9 +46,9 @@ class RepairRounds:
         self._interval = interval
         self.due_at: float | None = None
         self._intact_since = 0.0
-        """When this node started, or last lacked documents."""
+        """When this node started, or last was not *intact*: its database had lost documents."""
         self.changed_at = 0.0
-        """When documents, or the states of members, last changed."""
+        """When documents, or the liveness of members, last changed. The owner of this object sets it."""
 
     def start(self, now: float) -> None:
         self._intact_since = now
@@ -77,7 +77,7 @@ class RepairRounds:
         out: list[Message] = [m.SendMember(store.mesh, m.Channel.MEMBERSHIP, partner, each) for each in payloads]
         own = store.roster.members.get(self._own)
         is_sampled = self._random.random() < INTRODUCTION_FRACTION and self._may_miss_lost_record(members, partner)
-        is_expired_ephemeral = own is not None and 0 < own.record.lease_end < wall
+        is_expired_ephemeral = own is not None and 0 < own.record.lease_end < wall  # Permanent members have 0.
         if own is not None and (is_sampled or is_offline or is_expired_ephemeral):
             # If the partner has lost its database, or has missed or dropped this node's record, it treats this node as
             # a non-member and ignores the messages above.

@@ -19,7 +19,7 @@ and idempotent: replicas that have received the same documents are equal, in wha
 exception is the removal of an admin, after which `reselect` restores replaced documents. A replica keeps one per key
 (`fallbacks`), and which one depends on the order of arrival. Anti-entropy then spreads the newest restored one.
 
-Annexes (labelled data that a node signs) are bounded in two ways. Only a node's `MAX_ANNEXES` newest are stored, and
+Annexes are bounded in two ways. Only a node's `MAX_ANNEXES` newest are stored, and
 its record has a low-water mark (`floor`) that voids all annexes with lower counters. Both rules drop the oldest first,
 so replicas still converge. If a node lowers its mark or rejoins, replicas can differ until the next anti-entropy round.
 

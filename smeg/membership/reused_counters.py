@@ -29,19 +29,21 @@ class ReusedCounter(Struct, frozen=True):
 
 class ReusedCounterAlarm:
     def __init__(self) -> None:
-        self._latest: dict[NodeKey, tuple[ReusedCounter, float]] = {}
-        """By node: the latest reuse, and when it was seen."""
+        self._latest: dict[NodeKey, ReusedCounter] = {}
+        self._seen_at: dict[NodeKey, float] = {}
 
     @property
     def problem(self) -> Problem | None:
-        return max(self._latest.values(), key=lambda each: each[1])[0].problem if self._latest else None
+        newest = max(self._latest.values(), key=lambda reuse: self._seen_at[reuse.node], default=None)
+        return newest.problem if newest is not None else None
 
     def add(self, reuse: ReusedCounter, now: float) -> None:
-        self._latest[reuse.node] = reuse, now
+        self._latest[reuse.node] = reuse
+        self._seen_at[reuse.node] = now
 
     def expire(self, records: Mapping[NodeKey, Record], schedule: Schedule) -> None:
         """Clear the alarms that have timed out, or whose node's counter has jumped (see `COUNTER_SKIP`)."""
-        for node, (reuse, seen_at) in list(self._latest.items()):
+        for node, reuse in list(self._latest.items()):
             has_duplicate_stopped = node in records and records[node].counter >= reuse.counter + COUNTER_SKIP // 2
-            if has_duplicate_stopped or schedule.is_due(seen_at + ALARM_SECONDS):
-                del self._latest[node]
+            if has_duplicate_stopped or schedule.is_due(self._seen_at[node] + ALARM_SECONDS):
+                del self._latest[node], self._seen_at[node]

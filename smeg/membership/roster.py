@@ -78,8 +78,7 @@ class Roster:
         self._evicted_or_orphaned: Map[NodeKey, None] = Map()
         """Used as a persistent set. It includes the nodes that were evicted once and are members again."""
         self._invite_uses: Map[bytes, int] = Map()
-        """By invitation hash: the number of users that are neither evicted nor orphaned. `joined_with` holds that hash
-        for good. `invite` holds it only until an admin renews the node, which then can no longer be quarantined."""
+        """By invitation hash: the number of nodes that joined with it, and are neither evicted nor orphaned."""
         self._key_claims: Map[bytes, tuple[NodeKey, ...]] = Map()
         """By WireGuard or CURVE key: the nodes whose certificates name it."""
 
@@ -109,6 +108,7 @@ class Roster:
             return Verdict.ORPHANED
         if self._loses_key_conflict(certified):
             return Verdict.KEY_CONFLICT
+        # A renewal by an admin clears `invite`, so it prevents quarantine. The use still counts, under `joined_with`.
         if self._is_over_use_limit(certified.invite) and not self.removals.is_confirmed(node):
             return Verdict.QUARANTINED
         if self.removals.forgotten_by(self._replica.records[node]) is not None:
@@ -130,9 +130,9 @@ class Roster:
         leave = self._replica.leaves.get(node)
         if leave is not None and leave.covers(certified.serial, self._replica.records[node].counter):
             return True
-        return self._is_evicted(certified)
+        return self.is_evicted(certified)
 
-    def _is_evicted(self, certified: CertifiedNode) -> bool:
+    def is_evicted(self, certified: CertifiedNode) -> bool:
         return any(eviction.revokes(certified) for eviction in self._replica.evictions(certified.node))
 
     def _loses_key_conflict(self, certified: CertifiedNode) -> bool:
@@ -264,17 +264,17 @@ class Roster:
 
     def departures(self, before: Members, wall: int) -> tuple[tuple[NodeKey, str], ...]:
         """The nodes in `before` that are no longer members, each with the reason: `leave`, `evict`, or its verdict."""
-        # `ranks` is the interned, sorted list of keys, so identity means that the keys are the same.
-        if before.ranks is self.members.ranks or not before:
+        old, new = before.ranks, self.members.ranks  # Sorted key lists. They are interned, so equal ones are identical.
+        if old is new or not before:
             return ()
-        nodes = (before.ranks.keys[rank] for rank in self.members.ranks.since(before.ranks).gone)
+        nodes = (old.keys[index] for index in new.since(old).gone)
         return tuple((node, self._departure_reason(node, wall)) for node in nodes)
 
     def _departure_reason(self, node: NodeKey, wall: int) -> str:
         verdict, certified = self.verdict(node, wall), self.certified(node)
         if certified is None or verdict is not Verdict.REMOVED:
             return str(verdict.value)
-        return Action.EVICT.value if self._is_evicted(certified) else Action.LEAVE.value
+        return Action.EVICT.value if self.is_evicted(certified) else Action.LEAVE.value
 
     def proof_of_removal(self, node: NodeKey, curve: bytes) -> list[AdminDocument]:
         """The admin documents that have ended a node's membership. Empty unless `curve` is that node's CURVE key."""

@@ -1,10 +1,10 @@
 """Spreads documents by rumour mongering: a document that is new to this node is forwarded once to its neighbours.
 
 Known documents are not forwarded, so each rumour dies out. Anti-entropy (`repair.py`) recovers missed ones.
-*Statements* are all documents but certificates, including *annexes*: the labelled data that a node signs.
+*Statements* are all documents but certificates. A *credential* is the certificate that admitted a node.
 
 Peers get rumours at once, because they forward them. A peer's clients get them in batches, at an interval that grows
-with the number of clients. After an idle period, the first rumour reaches them at once. `Rings` are hash rings.
+with the number of clients. After an idle period, the first rumour reaches them at once. Admins' decisions are *urgent*.
 """
 
 from __future__ import annotations

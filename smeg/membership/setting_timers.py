@@ -31,7 +31,7 @@ class _ChangeTimes(Struct):
 
 
 class SettingTimers:
-    """`wall` gives seconds since 1970."""
+    """Tracks when each change of a setting was signed, arrived and times out. `wall` returns Unix time."""
 
     def __init__(self, clocks: Clocks, wall: Callable[[], int]) -> None:
         self._clocks = clocks
@@ -42,17 +42,16 @@ class SettingTimers:
     def poll(self, documents: Mapping[NodeKey, AdminDocument], mesh_size: int, schedule: Schedule) -> SettingsClock:
         """Update the timers and return their state. The first call must have the documents from disk."""
         wall = self._wall()
-        offset = self._clocks.offset(wall, schedule.now, mesh_size - 1)
+        offset = self._clocks.offset(wall, schedule.now, other_members=mesh_size - 1)  # How far this clock is ahead.
         if documents is not self._documents:
             self._track_changes(documents, wall, schedule.now)
         self._expire_trials(wall - offset.upper_bound, schedule)
         latest_plausible = wall - offset.estimate + TOLERATED_SKEW_SECONDS
-        latest_on_arrival = {
-            key: latest_plausible - (schedule.now - each.arrived) for key, each in self._changes.items()
-        }
+        # A timestamp is judged as of its arrival, so that a wrong one does not become plausible as time passes.
+        limits = {key: latest_plausible - (schedule.now - each.arrived) for key, each in self._changes.items()}
         return SettingsClock(
             expired_trials=frozenset(key for key, each in self._changes.items() if each.has_timed_out),
-            in_future=frozenset(key for key, each in self._changes.items() if each.signed_at > latest_on_arrival[key]),
+            in_future=frozenset(key for key, each in self._changes.items() if each.signed_at > limits[key]),
             is_checked=offset.is_checked and len(self._changes) > 1,  # A single change has no competitor to rank.
             ahead=offset.estimate,
         )
@@ -70,7 +69,8 @@ class SettingTimers:
         self._documents, self._changes = documents, {}
         for name in LATEST_WINS_SETTINGS:
             for id_, version in merged_state_of(name, documents.values()).changes.items():
-                at, deadline = version.change.at, summary(version.setting).until or None
+                at = version.change.at
+                deadline = summary(version.setting).until or None  # `until` is 0 without a trial.
                 # A stored trial dated in the future counts as over. It would otherwise begin anew at each restart.
                 has_timed_out = is_from_disk and deadline is not None and at > wall
                 self._changes[name, id_] = known.get((name, id_)) or _ChangeTimes(at, deadline, now, has_timed_out)

@@ -1,8 +1,8 @@
 """Builds snapshots of a mesh's members, settings and digest for this node's other actors, whenever they change.
 
-The *facts* are all state that follows from the signed documents, including *annexes*, the data that nodes publish
-beside their records. The *authority* is the admins and certificates. The *loss* is what the database has lost. A node's
-*verdict* is its membership status, such as *quarantined* (its token was overused) or *forgotten* (by an admin).
+`MembersChanged` has the members, `AuthorityChanged` the admins and certificates, and `FactsChanged` both and the rest.
+A node's *verdict* is its membership status, such as *quarantined* (its token was overused) or *forgotten* (an admin
+removed it as dead). A *loss* describes documents that the database has lost. *Tallies* count the uses of tokens.
 """
 
 from __future__ import annotations
@@ -89,7 +89,7 @@ class SnapshotPublisher:
             gone = members_message.gone if are_members_new else ()
             self._last = m.FactsChanged(self._mesh, facts, authority, members_message, gone)
             out.append(self._last)
-        begin, end = self._last.facts.validity
+        begin, end = self._last.facts.validity  # The Unix times between which the facts hold.
         if isfinite(begin) or isfinite(end):
             schedule.wake_at(schedule.now + min(CLOCK_CHECK_SECONDS, end - wall))
         return out

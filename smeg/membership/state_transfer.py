@@ -5,7 +5,7 @@ arrives, and an IPv4 address seems to be free. So the sender puts the current me
 (`PartHeader`). The receiver uses these members at once, and holds all others back until it has everything.
 
 Releases 0.1 to 1.2 do not number the parts, and send removals after all records. From their state only the sender
-itself is used at once, and the other members after the removals. *Annexes* are data that nodes sign beside a record.
+itself is used at once, and the other members after the removals. A removal is a leave or an eviction.
 """
 
 from __future__ import annotations
@@ -91,8 +91,8 @@ class StateTransfer:
         self.taken_host_numbers: frozenset[int] | None = None
         """The taken host numbers that a sender has listed; None once the state is complete."""
         self._transfers: dict[bytes, _Transfer] = {}
-        self._interrupted_at: float | None = None
-        self._overdue_at: float | None = None
+        self._interruption_deadline: float | None = None
+        self._overdue_deadline: float | None = None
 
     # Sending.
 
@@ -138,7 +138,7 @@ class StateTransfer:
     def set_taken_host_numbers(self, numbers: frozenset[int], now: float) -> None:
         if self.initial_sync is not InitialSync.COMPLETE:
             self.taken_host_numbers = numbers
-            self._overdue_at = None
+            self._overdue_deadline = None
             self._note_progress(now)
 
     def may_contain_former_members(self, part: PartHeader | None) -> bool:
@@ -146,7 +146,7 @@ class StateTransfer:
         return self.initial_sync.is_awaited and (part is None or part.index >= part.member_parts)
 
     def pop_out_of_order(self, sender: bytes, part: PartHeader) -> list[bytes]:
-        """Take the buffered documents, which may depend on this part, unless no later part has arrived before it."""
+        """If this part arrives late, take the buffered documents, because it may have their certificates."""
         transfer = self._transfers.get(sender)
         if transfer is None or part.index > max(transfer.received_indexes, default=0):
             return []
@@ -178,7 +178,7 @@ class StateTransfer:
         return is_first_payload
 
     def end_unnumbered(self, sender: bytes) -> None:
-        """Call this for any other message from `sender`. The state is queued all at once, so that follows its end."""
+        """Call this for any other message from `sender`. A state is queued at once, so such a message marks its end."""
         if self._sends_unnumbered(sender):
             self.mark_complete()
 
@@ -196,16 +196,16 @@ class StateTransfer:
     def _note_progress(self, now: float) -> None:
         if self.initial_sync.is_awaited:
             self.initial_sync = InitialSync.UNDER_WAY
-            self._interrupted_at = now + INTERRUPTED_AFTER
+            self._interruption_deadline = now + INTERRUPTED_AFTER
 
     def check_timeouts(self, schedule: Schedule) -> None:
         """Mark the sync as interrupted or overdue. The timers start once this node has the record it needs to ask."""
         if self.initial_sync is InitialSync.UNDER_WAY:
-            if self._interrupted_at is None and self._own in self._store.replica.records:
+            if self._interruption_deadline is None and self._own in self._store.replica.records:
                 self._note_progress(schedule.now)
-            if schedule.is_due(self._interrupted_at):
+            if schedule.is_due(self._interruption_deadline):
                 self.initial_sync = InitialSync.INTERRUPTED
-                self._overdue_at = self._overdue_at or schedule.now + OVERDUE_AFTER
-        if self.initial_sync is InitialSync.INTERRUPTED and schedule.is_due(self._overdue_at):
+                self._overdue_deadline = self._overdue_deadline or schedule.now + OVERDUE_AFTER
+        if self.initial_sync is InitialSync.INTERRUPTED and schedule.is_due(self._overdue_deadline):
             self.initial_sync = InitialSync.OVERDUE
             self.may_lack_removals = False
