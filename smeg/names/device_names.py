@@ -24,7 +24,6 @@ from smeg.names.zone_meshes import Name
 from smeg.replacing import replace
 
 _ZONE_UPDATES = (m.FactsChanged, m.LivenessChanged, m.RoutesChanged)
-"""Updates of the state derived from a mesh's signed documents, of its members' liveness, and of its routes."""
 _BRIDGE_UPDATES = (m.MeshStarted, m.AdvertisementsChanged)
 _LatestUpdates = dict[str, dict[type[Message], Message]]
 """By mesh id and message type."""
@@ -56,6 +55,8 @@ class _DeviceZone(Zone):
 
 
 class VisibleNames:
+    """Answers the queries of the devices in the first of `meshes`. The other meshes are bridged to that one."""
+
     def __init__(self, meshes: tuple[m.MeshStarted, ...], apex: Name) -> None:
         self.meshes = meshes
         self.zone = _DeviceZone(meshes, apex)
@@ -83,6 +84,8 @@ class VisibleNames:
 
 
 class NamesForDevices:
+    """Keeps the latest state of all meshes, and builds the `VisibleNames` of a mesh on demand."""
+
     def __init__(self, apex: Name) -> None:
         self._apex = apex
         self._latest: _LatestUpdates = {}

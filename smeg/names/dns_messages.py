@@ -36,7 +36,7 @@ from smeg.names.zone import Data, LookupResult, ServiceLocation, Target, Texts, 
 from smeg.names.zone_meshes import Name
 from smeg.rate_limits import TokenBucket
 
-CONTACT: Name = ("nobody", "invalid")
+CONTACT: Name = ("nobody", "invalid")  # The mailbox in the SOA record.
 TTL = 5
 """Seconds for which answers may be cached, including negative ones. Short, because a member may fail at any moment."""
 MAX_UDP_SIZE = 1232

@@ -43,12 +43,13 @@ class ExternalDomains:
 
     def mesh_of(self, name: str) -> str | None:
         """The id of the mesh that may define this name on this host."""
-        return self.accepted.get(closest(name, self.accepted) or "")
+        domain = closest(name, self.accepted)
+        return None if domain is None else self.accepted[domain]
 
     def find(self, name: str) -> DnsRecord | None:
         """The DNS record that covers `name`, in the mesh of `mesh_of`."""
-        dns_records = self.dns_records.get(self.mesh_of(name) or "")
-        found = dns_records.covering(f"{name}.") if dns_records is not None else None
+        mesh = self.mesh_of(name)
+        found = self.dns_records[mesh].covering(f"{name}.") if mesh is not None and mesh in self.dns_records else None
         return None if found is None or self.is_endpoint(name) else found
 
     def is_endpoint(self, name: str) -> bool:
@@ -67,6 +68,7 @@ class ExternalDomains:
         return specific if len(specific) <= MAX_DOMAINS else outermost(accepted)
 
     def _accepted_domains_of(self, mesh: str, record: DnsRecord) -> Iterator[str]:
+        """A record's `base` is its name without `*.`. Unless it `is_exact`, it also covers the names below that."""
         if self.mesh_of(record.base) == mesh:
             yield record.base
         elif not record.is_exact:

@@ -1,7 +1,6 @@
 """Defines the servers to which `query_routing.py` forwards a DNS query, and rewrites their answers.
 
-In each class, `rewrite_answer` takes the server's answer, or None after a timeout, and returns the response. It never
-raises.
+Each `rewrite_answer` takes the server's answer, or None after a timeout, and returns the response. It never raises.
 
 A split DNS server answers with addresses in its own LAN, which may overlap the requester's LAN. So A records are
 translated into the 1:1 NAT range that stands for the server's LAN. That invalidates DNSSEC records, which are dropped.
@@ -53,7 +52,7 @@ class ToUpstream(Struct, frozen=True):
 
 
 class _FilteredQuery(Struct, frozen=True):
-    """The query of a container, a device or an exit node's user. The answer must not leak the `hidden` meshes."""
+    """The query of a container, a device or an exit node's user. `hidden` has the meshes that it must not see."""
 
     query: dns.message.Message
     hidden: HiddenMeshes = HiddenMeshes()
@@ -90,6 +89,8 @@ def _nxdomain_to_nodata(query: dns.message.Message, answer: bytes) -> bytes:
 
 
 class ToSplitDns(Struct, frozen=True):
+    """Forwards to the servers that an admin of `mesh` has set for the split DNS `domain`."""
+
     query: dns.message.Message
     mesh: NamedMesh
     domain: DnsRecord

@@ -6,7 +6,7 @@
 
 Other tools sort the file, remove its comments, and join or split its lines. So each line is recognised on its own:
 by its comment, or by an address in one of this node's meshes together with a name in their zone, or because this daemon
-has written that name with that address. Everything else in the file belongs to others and stays as it is.
+has written that name with that address. Everything else in the file is *foreign*, and stays as it is.
 
 Releases 0.1 and 1.1 wrote their lines without `OWN_COMMENT`, between the comments `BEGIN` and `END`.
 """
@@ -115,9 +115,8 @@ def writable_addresses(addresses: Iterable[Address], clashing: Collection[Networ
 
 def writable_entries(networks: Collection[Network], names: Iterable[HostEntry]) -> list[HostEntry]:
     """Keep the private addresses outside `networks`, which clash with the host's own. Drop entries left empty."""
-    return [
-        (label, mesh, kept) for label, mesh, addresses in names if (kept := writable_addresses(addresses, networks))
-    ]
+    entries = ((label, mesh, writable_addresses(addresses, networks)) for label, mesh, addresses in names)
+    return [(label, mesh, addresses) for label, mesh, addresses in entries if addresses]
 
 
 def _line(address: Address, names: str) -> bytes:

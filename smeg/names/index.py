@@ -36,7 +36,7 @@ ServiceKey = tuple[str, str]
 
 
 class DeviceIndex:
-    """The devices of one mesh, by name and by address."""
+    """The devices of one mesh, by name and address. One that a backup peer serves is listed under its primary peer."""
 
     def __init__(self) -> None:
         self._devices: Devices = {}
@@ -110,9 +110,8 @@ class MeshNames:
         if claimants := self._aliases.get(label):
             return (alias_holder(self.members, claimants, self._pruned),)
         # `name_keepers` resolves a name conflict: it selects the members that had the name first.
-        claimants = self._names.get(label, set())
-        alive = [key for key in claimants if key not in self._pruned]
-        return tuple(sorted(name_keepers(self.members, alive or claimants))[:MAX_MEMBERS])
+        claimants = self._prefer_alive(self._names.get(label, ()))
+        return tuple(sorted(name_keepers(self.members, claimants))[:MAX_MEMBERS])
 
     def is_dead(self, key: NodeKey) -> bool:
         return key in self._pruned
@@ -125,7 +124,7 @@ class MeshNames:
         return {protocol for _, protocol in self._services}
 
     def canonical(self, key: NodeKey) -> str:
-        """The best label that resolves only to this member."""
+        """The first of a member's alias, name and id that resolves only to that member."""
         return self._best_label(key, self._sole_holder)
 
     def canonical_labels(self, keys: Collection[NodeKey]) -> dict[NodeKey, str]:

@@ -2,7 +2,7 @@
 
 A DNS record targets a member or a `SubnetHost`: a host in a subnet that a member shares. A *site* labels that subnet,
 and has a mapped subnet (1:1 NAT), through which the host is reachable even if its real address is ambiguous.
-IPv6 addresses come first in every tuple. IPv4 addresses are *shown* (served) only if the mesh has IPv4 for all.
+IPv6 addresses come first in every tuple. IPv4 addresses are *shown* (served) only if all members are to have one.
 """
 
 from __future__ import annotations
@@ -21,9 +21,9 @@ from smeg.names.index import MeshNames
 
 class NamedMesh:
     def __init__(self, mesh_id: str, for_devices: bool = False) -> None:
-        """`for_devices`: answer with mapped addresses even for this node's own subnets, which devices are not in."""
+        """With `for_devices`, even this node's own subnets get mapped addresses, because devices are outside them."""
         self.id = mesh_id
-        self.name = ""
+        self.name = ""  # The zone sets this and the next two when the mesh starts, before any lookup.
         self.interface = ""
         self.own_address = ""
         self.facts = MeshFacts.without_documents(mesh_id)

@@ -78,10 +78,10 @@ class Device(Struct, frozen=True):
     names: VisibleNames
     hidden: HiddenMeshes
     peer_id: str
-    host: m.DeviceServices
+    host: m.DeviceServices  # How this host forwards the internet traffic of devices.
     has_exit: bool
     """Whether the device sends all its traffic to this host."""
-    has_device_dns: bool = False
+    has_device_dns: bool = False  # Whether `deviceDns` is configured.
 
 
 class ExitUser(Struct, frozen=True):

@@ -12,11 +12,11 @@ from smeg.model.settings.setting_kinds import abridged_list
 
 
 def incomplete_name_warnings(facts: MeshFacts, record: DnsRecord, mesh_name: str, zone: str) -> Iterator[str]:
-    """Warn about names like `git.web` and `wiki.home`: external, but probably meant to be in the mesh's zone.
-    `facts` are the mesh's current members and settings."""
+    """Warn about names like `git.web` and `wiki.home`: external, but probably meant to be in the mesh's zone."""
     if not record.is_external:
         return
-    typed, tld = record.key.removesuffix("."), record.base.rpartition(".")[2]
+    typed = record.key.removesuffix(".")  # `key` is the name as in a zone file. `base` lacks its `*.` and final dot.
+    tld = record.base.rpartition(".")[2]
     if tld in facts.settings.dns_records.labels or any(tld in names_of(each) for each in facts.members.values()):
         fqdn = f"{typed}.{mesh_name}.{zone}"
     elif tld == mesh_name and "." in record.base:

@@ -1,7 +1,7 @@
 """Schedules test lookups that check whether the host's resolver finds the mesh's names, and interprets failures.
 
 Each domain is checked once after a change. A failure is reported only if it repeats, because a resolver may just be
-starting. A failed lookup may leak to an external server, so retries back off exponentially.
+starting. A failed lookup may leak to an external server, so retries back off exponentially. Times are monotonic.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ _MAX_EXPONENT = 20
 
 
 class _DomainState(Struct):
-    due_at: float | None
+    due_at: float | None  # None after a success.
     failures: int = 0
     """Failed lookups in a row since the last change."""
     failed_at: float = 0.0
@@ -36,8 +36,6 @@ class _DomainState(Struct):
 
 
 class ResolverChecks:
-    """Times are monotonic seconds."""
-
     def __init__(self) -> None:
         self._domains: dict[str, _DomainState] = {}
         self.results: dict[str, CheckResult] = {}
@@ -61,7 +59,8 @@ class ResolverChecks:
         if (state := self._domains.get(domain)) is None:
             return
         if result is CheckResult.FOUND:
-            self._domains[domain], self.results[domain] = _DomainState(None), result
+            self._domains[domain] = _DomainState(due_at=None)
+            self.results[domain] = result
             return
         state.due_at = now + min(FIRST_RETRY * 4 ** min(state.failures, _MAX_EXPONENT), LONGEST_RETRY)
         state.failures, state.failed_at = state.failures + 1, now

@@ -43,7 +43,7 @@ _ADDRESS_LABELS = 32
 """Labels of an address in `ip6.arpa`: one for each hexadecimal digit."""
 _PREFIX_LABELS = 16
 _IPV4_ZONE_LABELS = 4
-"""Labels of the zone of a /16: `B.A.in-addr.arpa`."""
+"""Labels of the zone of a mesh's /16: `B.A.in-addr.arpa`."""
 _MAX_TXT_STRING = 255
 
 
@@ -142,7 +142,7 @@ class Zone(ZoneMeshes):
         record = mesh.dns_records.covering(key) if len(name) > 1 else None
         if record is not None and (record.is_exact or not found.exists):
             found = self._with_addresses(mesh.addresses_of(record.target))
-        sites = (site for site, _ in mesh.facts.sites.ranges)
+        sites = (site for site, _ in mesh.facts.sites.ranges)  # The locations of the subnets that have 1:1 NAT.
         if not found.exists and (key in mesh.dns_records.parents or key in sites):
             # Resolvers take NXDOMAIN to mean that there are no names below, either (RFC 8020).
             return LookupResult(self.apex)
@@ -252,8 +252,7 @@ def reverse_zone(prefix: IPv6Network) -> Name:
 
 
 def _reverse_ipv4_zone(network: IPv4Network) -> Name:
-    """The zone of a mesh's /16 in `in-addr.arpa`."""
-    return tuple(network.network_address.reverse_pointer.split("."))[2:]
+    return reverse_name(network.network_address)[-_IPV4_ZONE_LABELS:]
 
 
 def _address_records(addresses: tuple[IPv4Address | IPv6Address, ...]) -> dict[str, tuple[Data, ...]]:

@@ -32,7 +32,7 @@ class ZoneMeshes:
         self.started: dict[str, NamedMesh] = {}
         """The meshes that have started, by id, in the order of their start."""
         self._short_names: Mapping[str, str] = {}
-        self._routed_ipv4: Mapping[str, IPv4Network] = {}
+        self._routed_ipv4: Mapping[str, IPv4Network] = {}  # By mesh id: the network that this host routes into it.
         self._update_count = 0
         self.version = 0
         """Incremented when an answer changes. It is the SOA serial, and invalidates cached answers."""
@@ -154,7 +154,7 @@ class ZoneMeshes:
     def _is_in_force(self, mesh: NamedMesh, record: DnsRecord) -> bool:
         if not record.is_external:
             return True
-        is_accepted = self.mesh_of_external_name(tuple(record.base.split("."))) == mesh.id
+        is_accepted = self.mesh_of_external_name(tuple(record.base.split("."))) == mesh.id  # `base` is its FQDN.
         return is_accepted and self.external.find(record.base) is not None
 
     def all_dns_records(self) -> Iterator[tuple[NamedMesh, DnsRecord]]:
@@ -181,6 +181,6 @@ def is_check_name(name: Name) -> bool:
     return bool(name) and name[0].startswith(CHECK_LABEL_PREFIX)
 
 
-def reverse_name(address: IPv6Address) -> Name:
-    """The name of an address in `ip6.arpa` (RFC 3596, 2.5)."""
+def reverse_name(address: IPv4Address | IPv6Address) -> Name:
+    """The name of an address in `in-addr.arpa` or `ip6.arpa` (RFC 3596, 2.5)."""
     return tuple(address.reverse_pointer.split("."))
