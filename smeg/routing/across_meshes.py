@@ -35,8 +35,8 @@ def bridged_by_others(meshes: Collection[RoutedMesh]) -> frozenset[tuple[str, st
 
 
 def with_names(advertisement: Advertisement, own_name: str, meshes: Mapping[str, RoutedMesh]) -> Advertisement:
-    """Add this node's name to the last hop, and that of the mesh which it *crosses* towards the prefix (`hop.mesh`,
-    empty for an originator). They are for display in meshes that know neither."""
+    """Add two names to this node's hop, the last of each route, for display in other meshes: that of this node, and
+    that of the mesh into which it forwards. A hop's `mesh` is empty if its node originates the prefix."""
     routes = []
     for route in advertisement.routes:
         *before, last = route.hops
@@ -48,7 +48,7 @@ def with_names(advertisement: Advertisement, own_name: str, meshes: Mapping[str,
 def hop_proofs(
     own: NodeKey, into: str, advertisements: Iterable[Advertisement], meshes: Mapping[str, RoutedMesh]
 ) -> dict[tuple[str, NodeKey], tuple[bytes, ...]]:
-    """The certificates that prove the hops of advertisements to the members of `into`, by mesh and bridge."""
+    """By mesh and bridge: the certificates that prove to the mesh `into` that each hop is a member of its meshes."""
     proofs: dict[tuple[str, NodeKey], tuple[bytes, ...]] = {}
     for route in (route for advertisement in advertisements for route in advertisement.routes):
         for mesh, node in memberships(route, into):
@@ -65,7 +65,7 @@ def own_chain(own: NodeKey, policy: RoutePolicy, meshes: Mapping[str, RoutedMesh
     """The chain of exit nodes to which this node forwards the traffic that it receives as an exit node."""
     if not policy.is_chained_exit:
         return ExitChain()
-    if not policy.general.exit:
+    if not policy.general.exit:  # `general` is the policy for all meshes.
         return ExitChain(is_open=True)  # No exit node is named, so the chain may continue at any.
     # The configuration may give a name. If that means different nodes in different meshes, the highest id counts.
     resolved_ids = [mesh.received.configured_exit_id for mesh in meshes.values() if mesh.received.configured_exit_id]

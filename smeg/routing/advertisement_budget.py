@@ -31,8 +31,8 @@ class Selection(Struct, frozen=True):
 def select_advertisements(
     into: str, advertisements: Mapping[IPv6Network, Advertisement], foreign_proofs: Certificates, max_annexes: int
 ) -> Selection:
-    """Select the advertisements for the mesh `into` that fit into `max_annexes` annexes, the signed documents that
-    a node publishes. Each advertisement takes one, and so does each certificate in `foreign_proofs` that it needs."""
+    """Select the advertisements for the mesh `into` that fit into `max_annexes` annexes.
+    Each advertisement takes one, and so does each certificate in `foreign_proofs` that it needs."""
     selected: dict[IPv6Network, Advertisement] = {}
     proofs: dict[tuple[str, NodeKey], tuple[bytes, ...]] = {}
     certificates: set[bytes] = set()

@@ -1,5 +1,4 @@
-"""Encodes route advertisements as annexes, the signed and labelled documents that a node publishes. There is one for
-each prefix, and one for each certificate that proves a hop.
+"""Encodes route advertisements as annexes: one label for each prefix, and one for each certificate of a hop.
 
 The bridges on the routes have most of their issuers in common, so each certificate has its own annex, and is published
 only once. This module checks only the syntax; `member_advertisements.py` verifies the signatures.
@@ -66,7 +65,6 @@ def is_certificate(label: str) -> bool:
 
 
 def is_for_routes(label: str) -> bool:
-    """Whether an annex with this label advertises a prefix, or holds a certificate for a hop."""
     return label.startswith((_ADVERTISEMENT_LABEL_PREFIX, _CERTIFICATE_LABEL_PREFIX))
 
 
@@ -107,8 +105,8 @@ def originated_networks(node: NodeKey, annexes: Mapping[str, Annex]) -> list[IPv
     """The subnets that a member originates itself: neither routes into other meshes nor the default route."""
     found = []
     for prefix, annex in sorted(advertised(annexes).items()):
-        with suppress(RemoteError):
-            first = read_advertisement(prefix, annex).routes[0].hops[0]
-            if prefix.prefixlen and not first.mesh and first.node == node:
+        with suppress(RemoteError):  # `member_advertisements.py` reports malformed advertisements.
+            origin = read_advertisement(prefix, annex).routes[0].hops[0]  # Only a bridge's hop names a mesh.
+            if prefix.prefixlen > 0 and not origin.mesh and origin.node == node:
                 found.append(prefix)
     return found

@@ -1,8 +1,7 @@
-"""Resolves conflicts over *claims*: the host number of this node's IPv4 address, and its mapped subnets (1:1 NAT).
+"""Resolves conflicts over *claims*: the host part of this node's IPv4 address, and its mapped subnets (1:1 NAT).
 
-If a competitor has the same claim in its annexes, the signed documents that a node publishes, the newer claim yields
-(`smeg/model/addressing/seniority.py`). The *holder* is the node to which the other members route. The first row that
-applies decides:
+If another member publishes the same claim, the newer claim yields (`smeg/model/addressing/seniority.py`). The *holder*
+is the claimant to which the other members route. The first row that applies decides:
 
 | If | This node |
 |---|---|
@@ -53,7 +52,7 @@ class _Claim(Struct):
 
 
 class Conflict(Struct, frozen=True):
-    claim: str
+    claim: str  # Such as "number 7" or "range 10.9.0.0/24".
     competitors: Collection[NodeKey]
     holder: NodeKey | None
     """The competitor that is the holder; None if none of them is."""
@@ -68,7 +67,7 @@ class OwnClaims:
 
     def begin(self, claim: str, wall: int) -> None:
         """Record a user-configured claim with its start time, as it may be much newer than the membership."""
-        self._claims[claim] = _Claim(None, configured_at=wall)
+        self._claims[claim] = _Claim(since=None, configured_at=wall)
 
     def inherit(self, claim: str, members: Members, own: Mapping[str, Annex], wall: int, now: float) -> None:
         """Record a claim from this node's published annexes (`own`), unless it is known. An automatic claim is as
@@ -88,7 +87,7 @@ class OwnClaims:
 
     def set_claims(self, claims: Collection[str], is_synced: bool, now: float) -> None:
         """Replace the set of current claims. `is_synced`: whether this node has all documents of the mesh."""
-        self._claims = {claim: self._claims.get(claim) or _Claim(None) for claim in claims}
+        self._claims = {claim: self._claims.get(claim) or _Claim(since=None) for claim in claims}
         for state in self._claims.values():
             if state.since is None and is_synced:
                 state.since = now

@@ -2,11 +2,11 @@
 
 `handle` stores the latest inputs of each mesh in its `RoutedMesh`. Then `act` takes these steps:
 
-1. `_update_mesh` verifies the advertisements in the members' annexes (their signed documents), and passes the usable
+1. `_update_mesh` verifies the advertisements that the members publish in their annexes, and passes the usable
    ones to the `PathVector`. Those of a dead member are dropped, so the failure of a bridge acts as a withdrawal.
 2. The `PathVector` chooses the shortest routes, with a hold-down before a longer one to prevent loops. It splits a
    prefix with several originators into `2**shard_bits` subnets, for load balancing.
-3. `_update_offers` withholds this node's *offers* (its subnets and exit node service) that do not work.
+3. `_update_offers` withholds this node's offers that do not work: its exit node service, or its subnets (`shares`).
 4. `RoutesChanged` gives the routes to the WireGuard device actor, which installs them in WireGuard and the kernel.
 5. `AdvertisementsChanged` gives this node's own advertisements to `smeg.local`, which signs and publishes them. It also
    has *proofs*, the certificates of the bridges on these routes, and the host `number` of this node's IPv4 address.
@@ -70,7 +70,7 @@ class RoutingTable(Scheduled):
         self.path_vector.set_chained_exit(policy.is_chained_exit)
         self._changed_meshes: set[str] = set()
         self._early_reports: dict[str, m.AdvertisementsChecked] = {}
-        """Reports for meshes that are not known yet, because a restarted actor gets its inputs in any order."""
+        """The Host actor's checks of offers in meshes that are not known yet. Inputs may arrive in any order."""
         self._mesh_prefixes: frozenset[IPv6Network] = frozenset()
         self._expiry_at: float | None = None
         self._bridged_by_others: frozenset[tuple[str, str]] = frozenset()
@@ -166,7 +166,7 @@ class RoutingTable(Scheduled):
             if prefix == DEFAULT_ROUTE and self._policy.is_chained_exit:
                 # Exit chains have their own loop detection, and a hold-down would drop the users' packets.
                 continue
-            with suppress(RemoteError):
+            with suppress(RemoteError):  # Other nodes cannot have used a malformed advertisement.
                 distance = read_advertisement(prefix, annex).length - 1
                 self.path_vector.restore_distance(prefix, distance, now + WITHDRAWAL_SECONDS)
 
@@ -188,7 +188,7 @@ class RoutingTable(Scheduled):
     def _set_policies(self) -> None:
         ambiguous = ambiguous_names(self._meshes.values(), self._policy.meshes)
         for mesh, routed in self._meshes.items():
-            policy = self._policy.of(mesh, "" if mesh in ambiguous else routed.name)
+            policy = self._policy.of(mesh, name="" if mesh in ambiguous else routed.name)  # Without a name, by id only.
             if policy != routed.policy:
                 routed.policy = policy
                 self._changed_meshes.add(mesh)
@@ -248,7 +248,7 @@ class RoutingTable(Scheduled):
 
     def _update_offers(self) -> set[IPv6Network]:
         """Decide in each mesh which offers to withhold. Returns the prefixes for which that has changed."""
-        exit_failure = ""
+        exit_failure = ""  # Why this node cannot be an exit node; empty if it can.
         if self._lacks_upstream_exit() and not self._policy.or_direct:  # `or_direct` turns the kill switch off.
             exit_failure = LOOP if any(routed.received.looping for routed in self._meshes.values()) else NO_EXIT
         chain = own_chain(self._own, self._policy, self._meshes)

@@ -35,10 +35,9 @@ class FaultyExits:
 
     def update(self, received: ReceivedAdvertisements, with_ipv4: Collection[NodeKey]) -> None:
         """Refresh the health of the exit nodes. `with_ipv4` are the members that have an IPv4 address."""
-        exits = {
-            node: received.members[node].record for node, routes in received.usable().items() if DEFAULT_ROUTE in routes
-        }
-        # Members publish in annexes (signed documents) why they withhold a route. If it is advertised, it is impaired.
+        advertisers = (node for node, routes in received.usable().items() if DEFAULT_ROUTE in routes)
+        exits = {node: received.members[node].record for node in advertisers}
+        # Members publish the faults of their offers. An exit node with a fault that still advertises is impaired.
         reasons = withheld_offers(received.members, received.annexes) if exits else {}
         self.impaired = {node: reasons[node][DEFAULT_ROUTE] for node in exits if DEFAULT_ROUTE in reasons.get(node, ())}
         self._names = {node: record.name for node, record in exits.items()}

@@ -29,14 +29,10 @@ class _Proof:
         for certificate_hash, certificate in published.items():
             # Either kind is a credential: it admits a node to the mesh.
             if isinstance(certificate, Countersignature | NodeCertificate):
-                self._verify_chain(certificate_hash, published)
+                with suppress(RemoteError):  # It is invalid, or its issuer is missing. The others may still be valid.
+                    self._keep_longest_valid(self.chain.verify_credential(certificate_hash, published))
 
-    def _verify_chain(self, certificate_hash: bytes, published: Mapping[bytes, Certificate]) -> None:
-        try:
-            certified = self.chain.verify_credential(certificate_hash, published)
-        except RemoteError:
-            # The certificate is invalid, or its issuer is missing. The other certificates may still be valid.
-            return
+    def _keep_longest_valid(self, certified: CertifiedNode) -> None:
         known = self.certified_nodes.get(certified.node)
         if known is None or known.expires < certified.expires:
             self.certified_nodes[certified.node] = certified
@@ -48,14 +44,12 @@ mesh have to be verified again."""
 
 
 class ForeignMembers:
-    """The members of other meshes that one bridge's certificates prove."""
-
     def __init__(self, certificates: Iterable[bytes], verifier: Verifier) -> None:
         by_mesh = _by_mesh(certificates, verifier)
         self._proofs = {mesh: _cached_proof(mesh, published, verifier) for mesh, published in by_mesh.items()}
 
     def grant(self, mesh: str, node: NodeKey, wall: int) -> Grant | None:
-        """The permissions of a node in a mesh; None if no certificate proves that it is a member at this time."""
+        """The permissions of a node in a mesh; None if no certificate proves its membership at Unix time `wall`."""
         proof = self._proofs.get(mesh)
         certified = proof.certified_nodes.get(node) if proof is not None else None
         return certified.grant if certified is not None and certified.expires > wall else None
@@ -84,7 +78,7 @@ def _cached_proof(mesh: str, published: Mapping[bytes, Certificate], verifier: V
 def _by_mesh(certificates: Iterable[bytes], verifier: Verifier) -> dict[str, dict[bytes, Certificate]]:
     found: dict[str, dict[bytes, Certificate]] = {}
     for raw in certificates:
-        with suppress(RemoteError):
+        with suppress(RemoteError):  # A route that needs a malformed certificate is rejected and reported later.
             parsed = verifier.read(raw)
             if isinstance(parsed, Certificate):
                 found.setdefault(parsed.document.mesh, {})[parsed.document.hash] = parsed

@@ -1,6 +1,6 @@
 """Finds the IPv4 destinations at members of release 1.2, which do not know the addresses of devices (such as phones).
 
-A device's peer masquerades its packets to these destinations.
+A device's peer masquerades its packets to these destinations. An update looks only at the members that have changed.
 """
 
 from __future__ import annotations
@@ -18,8 +18,6 @@ from smeg.prefixes import Network, without_holes
 
 
 class LegacyDestinations:
-    """Updated incrementally, from the members that have changed."""
-
     def __init__(self) -> None:
         self._members = Members()
         self._addresses: Mapping[NodeKey, IPv6Network] = {}

@@ -1,6 +1,4 @@
-"""Verifies one member's route advertisements in one mesh, incrementally and with a rate limit.
-
-A member publishes each advertisement and each certificate as an annex, a signed document with a label as its name.
+"""Verifies the route advertisements and certificates in one member's annexes, incrementally and with a rate limit.
 
 As in BGPsec, every hop of a route is signed. Each advertisement is parsed and its signatures are verified only once;
 later changes need only lookups, of the hops' certificates and the allowed prefixes. A token bucket delays the checks of

@@ -1,10 +1,14 @@
 """Allocates this node's IPv4 address and mapped subnets in one mesh, and selects the router for each shared subnet.
 
-A node publishes its address as a host *number* within the mesh's network, in its annexes (its signed documents). A
-*range* is a mapped subnet: addresses that are 1:1 NATed to a shared subnet. It is an `IPv4Network` if the user has
-configured it, and an `int`, the third octet in the mesh's network, if it is allocated here. A number or a range
-of 0 means none. A new node *claims* either only once it knows those of the others, and `claims.py` resolves the
-conflicts that remain. A *site* is a name that tells equal subnets at different locations apart.
+A node publishes these in its annexes:
+
+- Its *number*, the host part of its address in the mesh's network. 0 means none.
+- Its *shares*, the subnets for which it is a router. A share's *location* is its subnet together with its *site*, a
+  name that tells equal subnets in different places apart.
+- The *range* of each share: the mapped subnet that is 1:1 NATed to it. It is an `IPv4Network` if the user has
+  configured it, the third octet in the mesh's network if it is allocated here, and 0 if there is none.
+
+A new node *claims* a number or a range only once it knows those of the others. `claims.py` resolves any conflicts.
 
 Unless an admin has enabled IPv4 for all, a member has an address only while it uses or is an IPv4 exit node, any member
 shares a subnet or asks for IPv4, or a device has an IPv4 address.
@@ -46,7 +50,7 @@ class MeshIpv4:
         self._network = ipv4.derived_network(mesh)
         self.number = 0
         self.configured = ConfiguredAddress(mesh, own)
-        self._former_number = 0
+        self._fallback_number = 0
         """The number from before the configured one was taken. The node falls back to it after losing a conflict."""
         self.shares: tuple[Share, ...] = ()
         """The subnets that this node is configured to share, with their ranges."""
@@ -56,9 +60,9 @@ class MeshIpv4:
         """The user's filter for the subnets of other members."""
         self.refused: frozenset[IPv4Network] = frozenset()
         """The configured subnets that this node's certificate does not allow."""
-        self.initial_sync = InitialSync.COMPLETE
+        self.initial_sync = InitialSync.COMPLETE  # It `is_awaited` while a new node still fetches the documents.
         self.taken_numbers: frozenset[int] | None = None
-        """The numbers known to be taken before the initial sync is complete: see `MembersChanged`."""
+        """The numbers in use, if a member has listed them during the initial sync."""
         self._claims = OwnClaims(own)
         self._yielded: set[str] = set()
         """The claims that this node has given up, while its annexes still have them."""
@@ -167,7 +171,7 @@ class MeshIpv4:
 
     def _choose_ranges(self, facts: MeshFacts, wanted: Collection[Share], now: float) -> None:
         """Set `shares` to the `wanted` subnets that the certificate allows, each with a range if it can get one."""
-        grant = facts.members.table[self._own].certified.grant
+        grant = facts.members[self._own].certified.grant
         allowed = [share for share in wanted if subnets.may_share(grant, share)]
         self.refused = frozenset(share.network for share in wanted) - {share.network for share in allowed}
         if not allowed:
@@ -200,7 +204,7 @@ class MeshIpv4:
         claim = range_claim(share.range)
         # Another router of this site may hold the range for both.
         if not competitors or subnets.range_holders({**by_node, self._own: ()})[share.range] == share.location:
-            return self._claims.try_keep(Conflict(claim, (), None), members, facts.annexes, now)
+            return self._claims.try_keep(Conflict(claim, competitors=(), holder=None), members, facts.annexes, now)
         if all(each.range != share.range for each in by_node.get(self._own, ())):
             # This share is not published now, so the others do not know its range. It is lost once another takes it.
             return False
@@ -232,11 +236,11 @@ class MeshIpv4:
             self.number = 0
         knows_taken = self.taken_numbers is not None or not self.initial_sync.is_awaited
         if knows_taken and self.number != self.configured.number and self.configured.is_free(self._taken(facts), now):
-            self._former_number, self.number = self.number, self.configured.number
+            self._fallback_number, self.number = self.number, self.configured.number
             self._claims.begin(number_claim(self.number), wall)
         if knows_taken and not self.number:
-            automatic = ipv4.choose_number(self._own, self._former_number, self._taken(facts))
-            self.number = automatic or ipv4.choose_number(self._own, 0, {*valid_numbers.values()})
+            automatic = ipv4.choose_number(self._own, self._fallback_number, self._taken(facts))
+            self.number = automatic or ipv4.choose_number(self._own, previous=0, taken={*valid_numbers.values()})
             if not self.number:
                 self._unmet_problems.append(problems.ipv4_full(self._network))
         # A competitor with the same number gets no route, because the address is still this host's.

@@ -2,7 +2,7 @@
 
 An offer is withheld, so that another member takes over, if the host has no route to it, if the host's setup for it or
 the uplink's health check has failed, or if a chained exit node has lost its upstream exit node (`NO_EXIT`, `LOOP`).
-IPv4 subnets are IPv4-mapped here. `DEFAULT_ROUTE` is the exit node service, which is advertised even if *impaired*.
+IPv4 subnets are IPv4-mapped here. `DEFAULT_ROUTE` is the exit node service, which is *impaired* if it works in part.
 
 With `policy.awaits_host`, a new offer waits until the Host actor reports that it is set up. One from before a restart
 does not, because the kernel still has the previous daemon's setup. An offer that was set up stays until it fails, even
@@ -41,7 +41,7 @@ class UplinkHealth:
 
     def reachable_prefixes(self, policy: RoutePolicy) -> frozenset[IPv6Network]:
         """The IPv6 prefixes that this node originates (`policy.behind`) and is known to reach now."""
-        if policy.probed and self.uplink_answers is not True:
+        if policy.probed and self.uplink_answers is not True:  # `probed` says that the uplink has a health check.
             return frozenset()
         return policy.behind - self.lost
 
@@ -63,7 +63,7 @@ class OwnOffers:
         """The offers not to advertise: the `failures`, and those that have not been checked yet."""
 
     def inherit(self, own: Mapping[str, Annex]) -> None:
-        """Adopt the offers in this node's annexes, the signed documents that it published before its restart."""
+        """Adopt the offers in the annexes that this node published before its restart."""
         ipv4_subnets = shares.read_annex(own[shares.LABEL].body) if shares.LABEL in own else ()
         published = frozenset((*advertised(own), *(ipv4.mapped(share.network) for share in ipv4_subnets)))
         self._ready_offers |= published - self._report.failed
@@ -73,7 +73,7 @@ class OwnOffers:
         self._ready_offers = (self._ready_offers | report.checked) - report.failed
 
     def update(self, policy: RoutePolicy, health: UplinkHealth, exit_failure: str) -> frozenset[IPv6Network]:
-        """Reassess all offers, and return the changes of `withheld`. `exit_failure`: why the exit node fails, or ""."""
+        """Update `withheld`, and return the offers that enter or leave it. `exit_failure` is a reason, or empty."""
         wanted = policy.offers
         of_exit = {DEFAULT_ROUTE: exit_failure} if exit_failure else {}
         # Quoted, because other hosts display the reason, where "this host" would seem to mean them.

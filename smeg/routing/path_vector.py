@@ -5,7 +5,8 @@ path. A route that crosses one of this node's own meshes is a loop, and is ignor
 short routes share the load (`smeg.model.routes.load_balancing`):
 
 - A mesh's prefix has `PARTS` equal *parts*, and a `mask` has a bit for each. Every part gets one route. A node's
-  *position* is the part with its address; a hop's `near` and `far` are its positions towards and away from the prefix.
+  *position* is the part with its address. A bridge has one in each mesh: `near` is that on the side of the prefix, and
+  `far` that on the other side.
 - A prefix that several members originate is split into subprefixes (*shards*), spread over them by rendezvous hashing.
 
 Packets never loop as long as a change propagates within `HOLD_DOWN`. A node's *distance* to a prefix is the length of

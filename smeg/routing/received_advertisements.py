@@ -1,6 +1,5 @@
 """Keeps the verified and filtered route advertisements of one mesh's members, like BGP's Adj-RIB-In after policy.
 
-Members publish advertisements and the certificates for their hops as annexes, which are signed, labelled documents.
 An advertisement counts if its author is a live member, every hop is signed by a certified member
 (`member_advertisements.py`), and the user's import filter accepts it. For default routes, the policy accepts only the
 configured exit node (`resolve_exit`), and no exit node that uses this one (`find_loops`).
@@ -41,7 +40,9 @@ and that update takes time to spread."""
 
 
 class ReceivedAdvertisements:
-    """What all but `own` advertise. Set `members` and `annexes`, then call `resolve_exit`, `find_loops`, `update`."""
+    """The advertisements in the annexes of all members but `own`.
+
+    After a change, set `members` and `annexes`, then call `resolve_exit`, `find_loops` and `update` in this order."""
 
     def __init__(self, mesh: str, own: NodeKey, verifier: Verifier) -> None:
         self._mesh = mesh
@@ -78,6 +79,7 @@ class ReceivedAdvertisements:
         others = map(self.members.get, nodes - {self._own})
         exits = [each for each in others if each is not None and each.certified.grant.exit]
         matches = [each.key for each in exits if matches_exit(policy.exit, node_id(each.key), each.record.name)]
+        # An id prefix beats a name, so that no member can take over by naming itself after another's id.
         if (owner := owner_of_id(self.members.ranks.keys, policy.exit)) is not None:
             matches = [node for node in matches if node == owner]
         if matches:

@@ -1,7 +1,7 @@
 """Holds the routing state of one mesh: received advertisements, selected routes, and this node's own advertisements.
 
-An *offer* is a subnet or the exit node service (`DEFAULT_ROUTE`) that this node is configured to advertise. It is
-*forbidden* where the export filter or this node's certificate does not allow it, and *withheld* while it does not work.
+An offer is *forbidden* where the export filter or this node's certificate (its `Grant`) does not allow it, and
+*withheld* while it does not work. `DEFAULT_ROUTE` stands for the exit node service, and a `Share` is an IPv4 subnet.
 """
 
 from __future__ import annotations
@@ -129,7 +129,8 @@ class RoutedMesh:
         self.ipv4.imports, self.ipv4.configured.address = self.policy.imports, self.policy.ipv4_address
         own_changed, routes_changed = self.ipv4.update(self.facts, self.received.pruned, wanted, needed, wall, now)
         if self._device_ipv4:
-            routes_changed |= self._legacy.update(self.facts.members, self.ipv4.addresses(), self.ipv4.routes(()))
+            subnet_routes = self.ipv4.routes(exits=())
+            routes_changed |= self._legacy.update(self.facts.members, self.ipv4.addresses(), subnet_routes)
         self.must_publish |= own_changed
         self._must_send_routes |= own_changed or routes_changed
 
@@ -253,9 +254,8 @@ class RoutedMesh:
         self.unsent_routes.clear()
         own_only = {prefix: own for prefix, own in self._own_table_routes.items() if self._routes.get(prefix) != own}
         routes = _flatten({**self._routes, **self._device_routes})
-        ipv4 = self.ipv4.routes(
-            exits=[route.via for route in self._routes.get(DEFAULT_ROUTE, ()) if route.prefix == DEFAULT_ROUTE]
-        )
+        exits = [route.via for route in self._routes.get(DEFAULT_ROUTE, ()) if route.prefix == DEFAULT_ROUTE]
+        ipv4 = self.ipv4.routes(exits)
         if self._dns_fallback is not None:
             ipv4_server, ipv6_server = EXIT_DNS_IPS
             ipv4 += (Route(mapped_host(int(ipv4_server)), self._dns_fallback),)

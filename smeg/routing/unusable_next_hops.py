@@ -13,8 +13,8 @@ from smeg.documents.keys import NodeKey
 
 class UnusableNextHops:
     def __init__(self, mesh: str) -> None:
-        self._liveness = m.LivenessChanged(mesh, None, frozenset())
-        self._tunnels = m.TunnelsPolled(mesh, {})
+        self._liveness = m.LivenessChanged(mesh, leader=None, pruned=frozenset())
+        self._tunnels = m.TunnelsPolled(mesh, silent={})
         self._shut_down: frozenset[NodeKey] = frozenset()
 
     @property
@@ -23,10 +23,11 @@ class UnusableNextHops:
 
     def set_liveness(self, liveness: m.LivenessChanged) -> None:
         self._liveness = liveness
-        self._shut_down &= liveness.down
+        self._shut_down &= liveness.down  # The members whose daemon is down.
 
     def set_tunnels(self, tunnels: m.TunnelsPolled) -> bool:
-        """Returns whether a member became unusable. Ignores older failures, as a relay or TCP may bypass them."""
+        """Returns whether a member became unusable. A direct tunnel that already was `silent` (unresponsive) at the
+        last poll does not count, because the member may be reached through a relay or over TCP instead."""
         before, self._tunnels = self._tunnels, tunnels
         newly_unresponsive = tunnels.silent.keys() - before.silent.keys()
         unusable = (self._liveness.down & (newly_unresponsive | tunnels.silent_through_relay)) - self._shut_down
