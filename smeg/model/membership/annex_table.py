@@ -7,6 +7,7 @@ only a few share subnets, serve devices or advertise routes. The label index fin
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from typing import Self
 
 from immutables import Map
 
@@ -19,13 +20,21 @@ Annexes = Mapping[NodeKey, Mapping[str, Annex]]
 
 
 class AnnexTable(TrackedMap[NodeKey, Map[str, Annex]]):
-    """Nodes without annexes have no entry. Derive tables only by `with_annexes`: `change` does not keep `by_label`."""
+    """Invariant: `by_label` has the same annexes as the table, and neither has an empty entry."""
 
     def __init__(self) -> None:
         super().__init__()
         self.by_label: Map[str, Map[NodeKey, Annex]] = Map()
 
-    def with_annexes(self, node: NodeKey, changed: Mapping[str, Annex | None]) -> AnnexTable:
+    def change(self, changed: Mapping[NodeKey, Map[str, Annex] | None]) -> Self:
+        """A copy with all annexes of these nodes replaced, or removed for None. It keeps `by_label` up to date."""
+        result = self
+        for node, annexes in changed.items():
+            removals = dict.fromkeys(self.get(node, ()))
+            result = result.with_annexes(node, {**removals, **(annexes or {})})
+        return result
+
+    def with_annexes(self, node: NodeKey, changed: Mapping[str, Annex | None]) -> Self:
         """A copy with these annexes of a node added or replaced. The value None removes an annex, which must exist."""
         of_node: Map[str, Annex] = self.get(node, Map())
         by_label = self.by_label
@@ -34,7 +43,7 @@ class AnnexTable(TrackedMap[NodeKey, Map[str, Annex]]):
             of_node = of_node.delete(label) if annex is None else of_node.set(label, annex)
             by_node = by_node.delete(node) if annex is None else by_node.set(node, annex)
             by_label = by_label.set(label, by_node) if by_node else by_label.delete(label)
-        result = self.change({node: of_node or None})
+        result = super().change({node: of_node or None})
         if result is not self:
             result.by_label = by_label
         return result
