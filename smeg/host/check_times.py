@@ -1,4 +1,4 @@
-"""Schedules the reconciliation of the host with its desired state. All times are monotonic seconds."""
+"""Schedules the *checks*, which reconcile the host with its desired state. All times are monotonic seconds."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Computes the addresses and the internet egress of the devices (such as phones) that connect to this host.
+"""Computes the addresses, internet egress and source NAT of the devices (such as phones) that connect to this host.
 
 | The host | The traffic and the DNS queries of a device with `--exit` |
 |---|---|
@@ -55,8 +55,8 @@ def with_devices(mesh: MeshOnHost, devices: Collection[Device]) -> MeshOnHost:
 
 
 def with_ipv4_numbering(mesh: MeshOnHost, devices: Collection[Device], routing: m.RoutesChanged | None) -> MeshOnHost:
-    """Devices are numbered from the last quarter of the mesh's IPv4 network; those from `export --static` have a
-    network of their own. They need NAT towards members that are too old to route their addresses (`legacy_ipv4`)."""
+    """Set the devices' IPv4 network: the last quarter of the mesh's, or a separate one for `export --static`. Also set
+    the destinations that need NAT, because their release cannot route device addresses (`legacy_ipv4`)."""
     if not devices:
         return replace(mesh, device_network=None, routed_devices=(), device_nat_destinations=())
     has_static_export = any(device.details is None for device in devices)
@@ -95,10 +95,11 @@ def blocked_problem(layout: Layout) -> Problem | None:
 
 
 def _why_blocked(layout: Layout, mesh: MeshOnHost) -> tuple[str, str] | None:
-    """Why the devices have no internet access, and the hint's key; None if they have. A spare peer is a backup."""
+    """Why the devices have no internet access, and the hint's key; None if they have. "Spare" means backup."""
     egress = device_services(layout, mesh)
     is_in_other_mesh = egress.exit_interface not in ("", mesh.interface)
-    if mesh.foreign_devices and is_in_other_mesh and not may_use_other_mesh_exit(layout, mesh):
+    is_backup_peer = bool(mesh.foreign_devices)  # These devices were added by another peer.
+    if is_backup_peer and is_in_other_mesh and not may_use_other_mesh_exit(layout, mesh):
         return "this host is only their spare peer, and uses an exit node in another mesh", "only_backup_peer"
     if egress.is_direct or egress.exit_interface:
         return None

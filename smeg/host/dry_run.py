@@ -15,12 +15,11 @@ class DryRunRulesTable:
         self._targets: Targets | None = None
 
     def block_if_missing(self) -> None:
-        """Deny all connections, unless the table exists."""
         if not self._exists:
-            self.enforce((Target((), is_self=True),))
+            self.enforce((Target((), is_self=True),))  # This host as a destination, with no allowed source.
 
     def enforce(self, targets: Targets | None) -> None:
-        """Allow exactly this access, or everything for None."""
+        """Allow only `targets`, the destinations with their permitted sources. None allows everything."""
         self._exists, self._targets = True, targets
 
     def remove(self) -> None:

@@ -49,7 +49,6 @@ class ExpectedRoute(Struct, frozen=True):
     packet: Packet
     goal: Goal
     network: Network | None = None
-    """The network of which the packet is a sample."""
 
     @property
     def reroute_mark(self) -> int:

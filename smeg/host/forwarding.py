@@ -91,7 +91,7 @@ class ForwardingPlan(Struct, frozen=True):
         return [name for name in not_ours if forwards(self._baseline, name, family)]
 
     def _enables_outer_links(self, family: int) -> bool:
-        """Whether smegmesh turns forwarding on for `outer_links`. It need not if the global setting is on for good."""
+        """Whether smegmesh turns forwarding on for `outer_links`. It need not if the global setting stays on anyway."""
         if self._baseline.get(GLOBAL_FORWARDING[family]) == _ON:
             return False
         if family == 4:
@@ -107,7 +107,7 @@ class ForwardingPlan(Struct, frozen=True):
 
     @property
     def _keeps_global_ipv6_on(self) -> bool:
-        """Whether global IPv6 forwarding is turned on for good, so that it outlasts the daemon."""
+        """Whether global IPv6 forwarding is enabled permanently, so that it outlasts the daemon."""
         meshes = self.layout.meshes
         between = any(mesh.forwards_between_members for mesh in meshes) and self._lacks_per_link_ipv6
         is_needed = bool(meshes) and (between or self._is_ipv6_router_by_config)

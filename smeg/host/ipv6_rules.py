@@ -6,7 +6,7 @@ expected, and stays until the kernel's table is empty.
 | Priority | Packets | Action | Why |
 |---|---|---|---|
 | 21245 | from a non-mesh address or public LAN of this host | go to the end | They are unrelated to the meshes. |
-| 21246 | from a mesh address of this node | `own_table` | Own packets may use a different bridge than forwarded ones. |
+| 21246 | from a mesh address of this node | the interface's `own_table` | Forwarded packets may use another bridge. |
 | 21247 | unmarked | `OVERLAY_TABLE` | It has the mesh routes while they must not be in the main table. |
 | 21248 | all | main table, no default route | The host's routes come before those of the meshes. |
 | 21249 | gossip | main table | Nodes find each other outside the meshes. |

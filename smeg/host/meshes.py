@@ -1,7 +1,4 @@
-"""Collects the other actors' messages into the inputs of `plan.py`, which include whether the kill switch is on.
-
-`FactsChanged` brings a mesh's members and their annexes, the signed documents that a node publishes beside its record.
-"""
+"""Collects the other actors' messages into the inputs of `plan.py`, including whether the kill switch is on."""
 
 from __future__ import annotations
 
@@ -58,16 +55,16 @@ class _Mesh(Struct):
     def set_routes(self, routes: m.RoutesChanged) -> None:
         self.missing_inputs -= {m.RoutesChanged}
         self.routes = routes
-        numbered = with_ipv4_numbering(_with_routes(self.on_host, routes), self.devices, routes)
-        self.on_host = with_devices(numbered, self.devices)
+        with_ipv4 = with_ipv4_numbering(_with_routes(self.on_host, routes), self.devices, routes)
+        self.on_host = with_devices(with_ipv4, self.devices)
         self.used_exits = tuple(route.via for route in routes.routes if route.prefix == DEFAULT_ROUTE)
 
     def set_devices(self, devices: tuple[Device, ...], served_elsewhere: Collection[bytes]) -> None:
         self.missing_inputs -= {m.DevicesServed}
         self.devices = devices
         standby = frozenset(host_prefix(overlay_address(self.on_host.id, key)) for key in served_elsewhere)
-        numbered = with_ipv4_numbering(replace(self.on_host, standby_devices=standby), devices, self.routes)
-        self.on_host = with_devices(numbered, devices)
+        with_ipv4 = with_ipv4_numbering(replace(self.on_host, standby_devices=standby), devices, self.routes)
+        self.on_host = with_devices(with_ipv4, devices)
 
 
 class HostMeshes:
@@ -112,7 +109,7 @@ class HostMeshes:
                 mesh = self._mesh(message.mesh)
                 mesh.on_host = replace(mesh.on_host, interface=message.interface)
                 self.interfaces |= {message.interface, message.former_interface} - {""}
-            case m.FilterWanted() if message.filter is not None:  # Only its arrival matters here.
+            case m.FilterWanted() if message.filter is not None:  # The mesh's access rules are known now.
                 self._mesh(message.mesh).missing_inputs -= {m.FilterWanted}
             case m.RoutesChanged():
                 self._mesh(message.mesh).set_routes(message)
@@ -171,7 +168,8 @@ class HostMeshes:
             return None
         blocks_ipv4 = self.settings.exit.use is True
         has_devices = any(mesh.on_host.devices for mesh in self._meshes.values())
-        blocks_devices = blocks_ipv4 and has_devices and not self.settings.exit.local_names
+        dns_bypasses_exit = self.settings.exit.local_names
+        blocks_devices = blocks_ipv4 and has_devices and not dns_bypasses_exit
         return exit_gone(self.last_exit, blocks_ipv4, blocks_devices)
 
     def _knows_withheld_exit(self) -> bool:
@@ -199,11 +197,12 @@ def _with_routes(mesh: MeshOnHost, routing: m.RoutesChanged) -> MeshOnHost:
     fallback_dns = next(host_prefix(each) for each in EXIT_DNS_IPS if each.version == 6)  # An exit node's DNS server.
     parts_of_meshes = (route.prefix for route in routing.routes if route.overlay)  # Reached through bridges.
     bridged = {part.supernet(new_prefix=min(OVERLAY_BITS, part.prefixlen)) for part in parts_of_meshes} - {mesh.overlay}
+    ipv4_subnets = routing.beyond  # The subnets that other members share.
     return replace(
         mesh,
         address=routing.address,
         has_ipv4_exit=any(route.prefix == ipv4.ALL_IPV4 for route in routing.ipv4),
-        remote_subnets=(*routing.beyond, *collapsed(subnets - {fallback_dns}, 6)),  # `beyond` is IPv4.
+        remote_subnets=(*ipv4_subnets, *collapsed(subnets - {fallback_dns}, 6)),
         has_dns_fallback=fallback_dns in subnets,
         bridged=tuple(sorted(bridged)),
         local_subnets=routing.shares,

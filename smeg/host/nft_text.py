@@ -45,7 +45,6 @@ def is_quotable(interface: str) -> bool:
 
 
 def chain(name: str, rules: Iterable[str]) -> str:
-    """The text of a chain. Empty rules are left out."""
     lines = "".join(f"    {rule}\n" for rule in rules if rule)
     return f"  chain {name} {{\n{lines}  }}\n"
 

@@ -54,7 +54,6 @@ class ApplyResult(Struct, frozen=True):
 
     @property
     def is_worth_retrying(self) -> bool:
-        """Whether something has failed that may work at the next attempt."""
         is_retryable = self.table_error and nft_remedy(self.table_error) != "nft_missing"
         return bool(is_retryable or self.boot_problem or self.routing_problems or self.blocked_openings)
 

@@ -34,7 +34,7 @@ from smeg.model.settings.enforced_rules import FallbackPolicy, differ_only_in_re
 from smeg.rules.entities import Entity, KnownEntities, Network
 from smeg.rules.named_members import NamedMembers
 from smeg.rules.senders import Senders, senders
-from smeg.rules.signed_rules import SignedRules, rules_of
+from smeg.rules.signed_rules import DENY_ALL, SignedRules, rules_of
 from smeg.rules.targets import Targets, targets
 from smeg.schedule import Schedule, Scheduled
 
@@ -43,12 +43,10 @@ PAUSE_AFTER_UPDATE = 5.0
 REPORTS_PER_SECOND = 500.0
 """Members report new rules after a random delay, so that a whole mesh sends about this many reports a second."""
 DryRunTables = Callable[[str], DryRunRulesTable]
-"""Returns the in-memory table of an interface."""
-_DENY_ALL = None  # As the filter in `FilterWanted`, while the rules are unknown.
 
 
 class _Enforcement(NamedTuple):
-    version: int = 0
+    version: int = 0  # 0 if the mesh has no rules, or this node has lost them.
     error: str = ""
     fallback: FallbackPolicy = FallbackPolicy.OPEN
     """The filtering that applies instead, if the rules could not be loaded."""
@@ -102,8 +100,8 @@ class _Mesh(Struct):
         before, self.facts, self.has_facts = self.facts, facts, True
         if facts.settings is not before.settings:
             self.is_outdated, self.paused_until = True, 0.0
-        same_members = facts.members is before.members and before.is_valid_at(facts.wall)
-        if not self.is_outdated:
+        same_members = facts.members is before.members and before.is_valid_at(facts.wall)  # Nothing has expired.
+        if not self.is_outdated:  # The members' reports (step 5) do not affect the table.
             self.is_outdated = not (same_members and differ_only_in_reports(before.annexes, facts.annexes))
 
     @property
@@ -113,9 +111,9 @@ class _Mesh(Struct):
 
     @property
     def rules(self) -> SignedRules:
-        """The rules to enforce. `text` is None if the mesh has none. Lost rules are empty, which denies everything."""
+        """The rules to enforce. `text` is None if the mesh has none."""
         settings = self.facts.settings
-        return SignedRules("") if settings.are_rules_lost else rules_of(settings.rules.setting)
+        return DENY_ALL if settings.are_rules_lost else rules_of(settings.rules.setting)
 
 
 class Rules(Scheduled):
@@ -178,7 +176,7 @@ class Rules(Scheduled):
         if not is_new or (mesh.knows_rules and mesh.rules.text is None):
             return []
         if self._dry_run is None:
-            return [m.FilterWanted(mesh.id, interface, _DENY_ALL, former_interface=former_interface)]
+            return [m.FilterWanted(mesh.id, interface, filter=None, former_interface=former_interface)]  # Deny all.
         self._dry_run(interface).block_if_missing()
         return []
 

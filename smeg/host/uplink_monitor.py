@@ -60,7 +60,7 @@ def _counting_rules(buckets: tuple[str, ...]) -> list[str]:
 
 
 class UplinkMonitor:
-    """Times are monotonic seconds."""
+    """Decides from the counters whether the uplink `is_down`. Times are monotonic seconds."""
 
     def __init__(self) -> None:
         self.is_down = False

@@ -61,7 +61,6 @@ class CounterCheck:
         self.problems, self._drops, self._raw_counters = [], DropMonitor(), None
 
     def act(self, schedule: Schedule) -> None:
-        """When a poll is due, read the counters and update `problems`."""
         if not self._is_monitoring or not schedule.is_due(self._next_poll_at):
             return
         now = schedule.now

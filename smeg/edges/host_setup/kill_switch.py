@@ -30,7 +30,7 @@ from smeg.problems.host import KILL_SWITCH_NOT_REMOVED
 from smeg.replacing import replace
 
 LIFTED_FILE = "exit.nft.lifted"
-"""The name of the saved table while the kill switch is lifted, so that the next boot does not load it."""
+"""The name of the saved table while the kill switch is *lifted* (temporarily off). A boot does not load it."""
 
 
 def is_kill_switch_on() -> bool:
@@ -59,7 +59,7 @@ def remove_kill_switch(folder: Path) -> None:
 
 
 def lift_kill_switch(folder: Path) -> bool:
-    """Turn off the kill switch. Returns whether it was saved for the next boot. Raises `LocalError`."""
+    """Turn off the kill switch, and keep its saved table. Returns whether there was one. Raises `LocalError`."""
     table = _read_if_exists(folder / BOOT_FILE)
     if table is not None:
         write_file(folder / LIFTED_FILE, table, PRIVATE_FILE)

@@ -57,7 +57,7 @@ class OwnedTables:
         if removal:
             error = self._run(removal)
             if error:
-                self.close()
+                self.close()  # The next `ensure` of each other table loads it again.
 
     def close(self) -> None:
         """Stop the holder, which makes the kernel delete the tables."""

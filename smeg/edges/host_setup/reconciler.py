@@ -102,7 +102,6 @@ class HostReconciler:
 
 
 def is_kill_switch_saved(folder: Path) -> bool:
-    """Whether a daemon has saved a kill switch in this state folder."""
     return (folder / BOOT_FILE).exists()
 
 

@@ -25,7 +25,7 @@ from smeg.model.settings.enforced_rules import FallbackPolicy
 _LEGACY_EXIT_TABLE = "smeg-exit"
 _LEGACY_EXIT_NODE_TABLE = "smeg-offer"
 _LEGACY_KILL_SWITCH_CHAIN = "last"
-_ABSENT = ""
+_ABSENT = ""  # As the body of a table, this removes the table.
 _REWRITE_TEST = "table inet smeg-test-of-rewriting { chain test { ip daddr set ip daddr & 0.0.0.255 | 192.0.2.0; }; }"
 
 
@@ -65,7 +65,7 @@ class Tables:
         return error
 
     def ensure_rules(self, interface: str, wanted: Filter | None, former_interface: str = "") -> str:
-        """Load an interface's access rules (None if unknown), and remove its table from before a key rotation."""
+        """Load an interface's access rules (None if unknown). `former_interface` is the one before a key rotation."""
         if wanted is None:
             return self._ensure_interim_rules(interface, former_interface)
         self._replaced_by.pop(table_name(interface), None)  # It is in use again, so the next rotation must remove it.
@@ -101,7 +101,7 @@ class Tables:
         error = table.ensure(table_body(pausing_filter([interface, former_interface]))) or self._load(name, wanted)
         if error:
             self._maybe_in_use.add(interface)
-            table.ensure(_ABSENT)
+            table.ensure(_ABSENT)  # Stop dropping packets. If this fails too, the first error is the one to report.
         return error
 
     def _is_in_kernel(self, name: str) -> bool:

@@ -35,8 +35,8 @@ def _verify(predicted: Trace) -> Trace:
     is_refused = bool(predicted["steps"]) and not lookup.interface
     if misses_mesh or is_refused:
         return _misrouted_trace(trace, packet, lookup)
-    ends_at_dummy_interface = lookup.interface == SINK_INTERFACE
-    leaves_directly = lookup.kind == "unicast" and not _enters_mesh(lookup) and not ends_at_dummy_interface
+    ends_at_kill_switch = lookup.interface == SINK_INTERFACE  # A dummy interface.
+    leaves_directly = lookup.kind == "unicast" and not _enters_mesh(lookup) and not ends_at_kill_switch
     if is_for_mesh:
         trace["notes"] += (str(_explain(sample, route)) for sample, route in other_lookups if not _enters_mesh(route))
     elif leaves_directly:
