@@ -82,7 +82,7 @@ def member_timeout(shortest: float, lag: float, rtt: float = 0.0) -> float:
 
 
 def heartbeat_turns(clients: int) -> int:
-    """The n for a peer with this many clients to send each client only every n-th heartbeat."""
+    """Returns n, where a peer with this many clients sends each of them only every n-th heartbeat."""
     return min(MAX_TURNS, 1 + clients // CLIENTS_PER_TURN)
 
 

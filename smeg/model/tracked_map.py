@@ -34,7 +34,6 @@ class TrackedMap(Mapping[K, V]):
 
     @classmethod
     def of(cls, entries: Mapping[K, V]) -> TrackedMap[K, V]:
-        """Convert a mapping. A `TrackedMap` is returned as it is."""
         return entries if isinstance(entries, TrackedMap) else cls(entries)
 
     def change(self, changed: Mapping[K, V | None]) -> Self:

@@ -50,7 +50,7 @@ def _scalar(value: str) -> str:
 
 def _insert_entry(text: str, entry: str) -> str | None:
     """The text with the entry at the end of `allow`, in the same YAML style. None if `allow` is not a list."""
-    root = compose(text, MAX_TEXT, lambda *mistake: None)
+    root = compose(text, MAX_TEXT, lambda *mistake: None)  # Errors are ignored: the caller parses the result.
     pairs: list[tuple[Node, Node]] = root.value if isinstance(root, MappingNode) else []
     key, rules = next((pair for pair in pairs if pair[0].value == "allow"), (None, None))
     if key is None or rules is None:

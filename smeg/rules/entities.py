@@ -1,9 +1,7 @@
 """Lists the entities that access rules refer to: members, devices, shared subnets, other meshes and the internet.
 
 A shared IPv4 subnet has a *site*, the label of its location. Two sites may use the same *real* prefix, so the subnet
-also has a *mapped* prefix (1:1 NAT). `MeshFacts` is the state that follows from a mesh's signed documents,
-including the annexes, which a node publishes beside its record, for example to advertise routes. Its `numbers.kept`
-are the host numbers of the members' IPv4 addresses, after conflicts are resolved.
+also has a *mapped* prefix (1:1 NAT). `MeshFacts.numbers.kept` has the host part of each member's IPv4 address.
 """
 
 from __future__ import annotations

@@ -36,8 +36,8 @@ def would_block(
 
 
 def _refuses(signed: SignedRules, connection: Incoming, own: NodeKey, entities: Sequence[Entity]) -> bool:
-    evaluator = Evaluator(signed.access(entities), asked=())  # No names need placeholders for unknown entities.
-    # A side is one end of a connection: an entity, and its address.
+    evaluator = Evaluator(signed.access(entities), asked=())  # Only addresses are looked up, and no names.
+    # `sides_at` returns the entities at an address, with its owner first.
     source = next(iter(evaluator.sides_at(connection.client, is_source=True)), None)
     destination = next(iter(evaluator.sides_at(connection.server, is_source=False)), None)
     if source is None or destination is None or not _is_filtered_here(source.entity, destination.entity, own):

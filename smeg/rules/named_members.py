@@ -30,13 +30,13 @@ class NamedMembers:
         """Stands for all members that the rules do not name."""
 
     def relevant(self, members: Mapping[NodeKey, Entity], others: Sequence[Entity]) -> tuple[Entity, ...]:
-        """Entities that yield the same packet filter as all `members` and `others` (devices, subnets, the internet).
-        It examines only the members that have changed since the last call."""
+        """Record the members that have changed since the last call, and return entities that yield the same packet
+        filter as all `members` and `others` (devices, subnets, the internet)."""
         self._update_named(members)
         kept = self._named.union((self._own,), *(entity.via for entity in others))
         has_devices = any(entity.kind is Kind.DEVICE and entity.is_protected_by(self._own) for entity in others)
         if has_devices:
-            # This node protects (filters for) a device, and its egress filter lists each member that one may reach.
+            # This node filters a device's outgoing packets, which needs the address of every member.
             kept = set(members)
         if self._representative in kept or self._representative not in members:
             self._representative = next((key for key in members if key not in kept), None)

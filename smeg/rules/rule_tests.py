@@ -3,7 +3,7 @@ a test's two *sides*, its source and its destination, may stand for many entitie
 
 - A test fails at the first pair of entities that contradicts it.
 - If a side is a set, such as a group or a tag, pairs of an entity with itself are skipped.
-- A pair that no rule can block, such as a host and its own device, only warns, unless the test is about one host.
+- A pair that no rule can block, such as a host and its own device, is a warning. It fails a test of that host alone.
 """
 
 from __future__ import annotations

@@ -19,8 +19,8 @@ from smeg.rules.targets import Target
 
 Destinations = frozenset[Network]
 Chain = Target
-"""An egress chain has the form of an ingress chain: `networks` selects the packets, here by their source, and
-`everything` and `services` have the addresses that are allowed at the other end."""
+"""The filter for one sender, whose addresses are `networks`. It may reach the destinations in `everything` on all
+ports, and those in `services` on single services. Ingress filters (`Target`) have the same form, in reverse."""
 
 
 class Senders(Struct, frozen=True):

@@ -173,8 +173,8 @@ def check(
 
 
 def with_parts_of_mapped_subnets(signed: SignedRules, entities: Sequence[Entity]) -> SignedRules:
-    """The rules, with each mapped (1:1 NAT) subnet bound in `names` to itself and its parts: 10.9.0.0/24 also to
-    10.9.0.5, if they name both. Members work out such containment by themselves only for real prefixes."""
+    """Bind the name of each mapped (1:1 NAT) subnet also to the narrower prefixes in it that the rules name, so that a
+    rule for 10.9.0.0/24 covers 10.9.0.5. Members derive such containment only for unmapped prefixes."""
     networks = {name: network for name in signed.used_names if (network := as_network(name)) is not None}
     with_parts = with_named_networks(entities, {network: name for name, network in networks.items()})
     subnets = (entity for entity in with_parts if entity.kind is Kind.NETWORK)

@@ -1,7 +1,6 @@
 """Evaluates whether the access rules allow one connection, for `smeg-cli why` and the tests in a rules file.
 
-The packet filter sees addresses, not names. This module adds the consequences to `Access`, which relates entities
-(members, devices and networks) by name:
+`Access` relates entities (members, devices, networks) by name, but the packet filter sees addresses. Therefore:
 
 - An address belongs to one member, device or shared subnet (`ownership.py`). Other public addresses are the internet.
 - A source has the access of its owner, and of every *part* (a narrower prefix in the rules) that contains its address.
@@ -220,7 +219,7 @@ class Evaluator:
 
     @cached_property
     def _batchable(self) -> Bitmap:
-        """The members that share no shadowed subnet."""
+        """The members whose access follows from the bitmaps alone, because they share no shadowed subnet."""
         at_shadowed_sites = {key for entity in self._access.entities if entity.is_shadowed for key in entity.via}
         return self._access.where(lambda entity: entity.kind is Kind.MEMBER and not entity.via & at_shadowed_sites)
 

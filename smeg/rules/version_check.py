@@ -13,7 +13,7 @@ HINT = "see the current rules with `smeg-cli rules show`, or replace them with `
 
 
 def base_version_conflict(state: MergedState, version: int | None) -> str | None:
-    """Why no admin can apply rules that are based on this version. None if some admin can."""
+    """The error if the base `version` does not exist, or is ambiguous after concurrent changes. Otherwise None."""
     if version is None:
         return None
     current = state.setting.version if state.setting is not None else 0

@@ -18,7 +18,7 @@ from smeg.model.tracked_map import TrackedMap, changed_keys
 
 
 class HostNumbers:
-    """Immutable. `HostNumbers()` is empty, and `after` derives the others."""
+    """Immutable. `HostNumbers()` is empty, and `after` returns an updated copy. Only that new copy is mutated."""
 
     def __init__(self) -> None:
         self._members = Members()

@@ -1,9 +1,9 @@
 """Assigns IPv4 addresses to members without coordination, and embeds them in the IPv6 prefixes that routing uses.
 
 Each mesh has an IPv4 /16, derived from the mesh id unless an admin has set another. A member that needs an address
-picks a 15-bit *host number*, its offset in the lower half of that network. It publishes the number in an annex, a
-signed document that it gossips under `LABEL`. If two members publish the same number, `seniority.py` decides who keeps
-it. The upper half is for the 1:1 NAT of shared subnets, and for devices.
+picks a 15-bit *host number*, its offset in the lower half of that network. It publishes the number in the annex
+`LABEL`; 0 means none. If two members publish the same number, `seniority.py` decides who keeps it. The upper half is
+for the 1:1 NAT of shared subnets, and for devices.
 
 Routes and interface state hold IPv4 prefixes as IPv4-mapped IPv6 prefixes (RFC 4291, section 2.5.5.2). Only the
 WireGuard backends tell the families apart.
@@ -121,8 +121,8 @@ def resolve_numbers(published: Mapping[NodeKey, int], members: Members, annexes:
 
 def _break_ties(conflicts: Mapping[int, list[NodeKey]], members: Members, annexes: Annexes) -> dict[int, NodeKey]:
     """The winner of each contested number: the node that has held it longest, and then the one with the lowest key."""
-    has_claims = any(seniority.LABEL in annexes[node] for nodes in conflicts.values() for node in nodes)
-    if not has_claims or not seniority.is_supported(members):
+    has_durations = any(seniority.LABEL in annexes[node] for nodes in conflicts.values() for node in nodes)
+    if not has_durations or not seniority.is_supported(members):
         return {number: min(nodes) for number, nodes in conflicts.items()}
     winners = {}
     for number, nodes in conflicts.items():

@@ -1,8 +1,7 @@
 """Serialises the details of a device created by `device add`: everything beyond its name, key and expiry.
 
-The device's peer publishes them in an annex, a signed document that it gossips under a label. There is one per device,
-so that the list of all its devices (`device_list.py`) keeps the format of release 1.2. A device from `export --static`
-has no details. *File* means the device's WireGuard config file, and *spare* its backup peer, with a file of its own.
+The device's peer publishes one annex per device, so that its device list keeps the format of release 1.2. A device from
+`export --static` has none. *File* means the WireGuard config file, and *spare* the backup peer, which has its own file.
 """
 
 from __future__ import annotations
@@ -65,7 +64,7 @@ def body(details: DeviceDetails) -> bytes:
 
 @reads_json(LABEL_PREFIX, DeviceDetails, otherwise=None, cached=4096)
 def read_body(details: DeviceDetails) -> DeviceDetails | None:
-    """Parse an annex body. None if a field has control characters, because the fields are shown to users."""
+    """Validate the annex body that the decorator has decoded. None if a displayed field has control characters."""
     file = details.file or FileInputs()
     texts = (details.ipv4, file.domain, file.endpoint, file.spare_endpoint, file.spare_address, *file.networks)
     options = file.options or FileOptions()

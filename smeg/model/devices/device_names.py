@@ -26,7 +26,8 @@ def device_candidates(devices: Devices, members: Members) -> Iterator[Candidate[
     for address, (serving, device) in devices.items():
         peer = members[device.primary_peer or serving]
         peer_names = *names_of(peer), node_id(peer.key), node_id(peer.key)[:SHORT_ID_LENGTH]
-        yield Candidate(address, "", (device.name, str(address), *(f"{device.name}.{name}" for name in peer_names)))
+        qualified_names = (f"{device.name}.{name}" for name in peer_names)
+        yield Candidate(address, id="", names=(device.name, str(address), *qualified_names))
 
 
 def describe_device(devices: Devices, members: Members, address: IPv6Address) -> str:

@@ -1,7 +1,6 @@
 """Writes and reads the evictions of devices (plain WireGuard clients). Each has two forms, and either suffices.
 
-- A setting of the mesh has the WireGuard key of the device in its name. Like all documents of admins, the setting stays
-  in force after its admin has left.
+- A mesh-wide setting has the device's WireGuard key in its name. It stays in force after its admin has left.
 - An annex, a signed document that the admin's node gossips under `LABEL`, lists the keys. It has the admin's
   certificate and signature, and ends with the node's membership. Release 1.3 and older know only this form. It does
   not show when it was signed, so a removed admin can still use it until it is evicted (`docs/reference/security.md`).
@@ -57,9 +56,7 @@ def setting_value(name: str, reason: str) -> bytes:
 def name_and_reason(value: bytes) -> tuple[str, str]:
     """The inverse of `setting_value`. Both are empty in a value from release 1.4."""
     match = _SETTING_VALUE.fullmatch(value.decode(errors="replace"))
-    if match is None:
-        return "", ""
-    name, reason = match.groups(default="")
+    name, reason = match.groups(default="") if match else ("", "")
     return name, reason if reason.isprintable() else ""
 
 

@@ -1,4 +1,4 @@
-"""Records the inputs from which a device's WireGuard config files were generated.
+"""Defines the inputs of a device's WireGuard config files: the user's options, the networks and the chosen endpoint.
 
 A file cannot be changed once it is on the device, so members compare these inputs with the mesh's current state to tell
 when it is outdated (`smeg/answers/members/device_files.py`). The `spare_` fields are for the backup peer's file.
@@ -65,5 +65,5 @@ def best_endpoint(endpoints: Iterable[Endpoint]) -> str:
 def _rank(endpoint: Endpoint) -> tuple[bool, int]:
     try:
         return is_private(endpoint.host), ip_address(endpoint.host).version
-    except ValueError:
+    except ValueError:  # A host name.
         return False, 0

@@ -4,9 +4,8 @@ Each peer may assign only a small set of host numbers, derived from its node key
 free one, if possible one outside all other members' sets, and publishes it with a timestamp. So a peer cannot hijack
 the address of another peer's device, and the sides of a partition rarely collide.
 
-If two devices still collide, the earlier timestamp wins; the peers are trusted to report it. The address is fixed in
-the device's WireGuard config file, so the loser has only IPv6. The same holds for an address outside the
-mesh's current network.
+If two devices still collide, the earlier timestamp wins; the peers are trusted to report it. A device's config file
+fixes its address, so the loser has only IPv6, as has a device whose address is outside the mesh's current network.
 """
 
 from __future__ import annotations

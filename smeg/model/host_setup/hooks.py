@@ -66,7 +66,6 @@ class Hooks:
     """Environment variables, in addition to those for the hook, the interface and the addresses."""
 
     def of(self, hook: Hook, interface: str) -> list[Command]:
-        """The commands to run, with `%i` replaced by the interface."""
         commands = self.commands.get(hook, ())
         return [Command(tuple(word.replace("%i", interface) for word in each.words)) for each in commands]
 

@@ -1,7 +1,4 @@
-"""Defines the desired state of a host (`HostPlan`), and the inputs from which `smeg/host/plan.py` computes it.
-
-A *device* is a WireGuard client without a daemon, such as a phone. An *exit* is an exit node.
-"""
+"""Defines the desired state of a host (`HostPlan`), and the inputs from which `smeg/host/plan.py` computes it."""
 
 from __future__ import annotations
 
@@ -31,8 +28,8 @@ class HostSettings(Struct, frozen=True):
     exit: ExitOverride = field(default_factory=ExitOverride)
     shared: LocalShares = field(default_factory=LocalShares)
     forwarding: Mode = Mode.MESH
-    opens_firewalls: bool = True
-    answers_containers: bool = False
+    opens_firewalls: bool = True  # Whether smegmesh adds accept rules to other firewalls.
+    answers_containers: bool = False  # Whether the daemon serves DNS to containers.
 
 
 class MeshOnHost(Struct, frozen=True):
@@ -44,12 +41,12 @@ class MeshOnHost(Struct, frozen=True):
     address: IPv4Interface | None = None
     """This host's IPv4 address, and the IPv4 network of the mesh."""
     has_ipv4_exit: bool = False
-    """Whether an exit of this mesh carries this host's IPv4 traffic now."""
+    """Whether an exit node of this mesh carries this host's IPv4 traffic now."""
     remote_subnets: tuple[Network, ...] = ()
     """The subnets that other members share, except 1:1 NAT prefixes within the mesh's own network."""
     bridged: tuple[IPv6Network, ...] = ()
     """The other meshes that are reached through this one."""
-    local_subnets: tuple[Share, ...] = ()
+    local_subnets: tuple[Share, ...] = ()  # The IPv4 subnets that this host shares in the mesh.
     forbidden: tuple[Network, ...] = ()
     """The prefixes that this host is configured to advertise, but may not in this mesh. `::/0` stands for the exit."""
     device_network: IPv4Network | None = None
@@ -67,14 +64,14 @@ class MeshOnHost(Struct, frozen=True):
     foreign_devices: tuple[Network, ...] = ()
     """The `exit_devices` of other peers, for which this host is only the backup. Any peer can name it as a backup."""
     has_legacy_exit: bool = False
-    """Whether this host's exit runs a release that has no routes to the IPv4 addresses of the `exit_devices`."""
+    """Whether this host's exit node runs a release that has no routes to the IPv4 addresses of the `exit_devices`."""
     forwards_between_members: bool = False
     is_bridged: bool = False
     """Whether this host itself routes between this mesh and its other meshes that have this flag."""
     answers_dns: bool = False
-    """Whether the daemon serves DNS in this mesh for the users of this exit."""
+    """Whether the daemon serves DNS in this mesh for the users of this exit node."""
     has_dns_fallback: bool = False
-    """Whether DNS queries go to another exit, because the daemon of an exit in use is down."""
+    """Whether DNS queries go to another exit node, because the daemon of one in use is down."""
     mtus: tuple[tuple[IPv4Network, int], ...] = ()
     """The IPv4 destinations whose path MTU is below the MTU of the interface."""
 

@@ -65,7 +65,6 @@ class Ranks:
         self.size = (len(keys) + 7) // 8
         """The length in bytes of a bitmap of the list."""
         self.everybody = (1 << len(keys)) - 1
-        """The bitmap with the bits of all keys."""
         self._cached_changes: dict[bytes, RankChanges] = {}
         """The last result of `since`, under the tag of the earlier list."""
 
@@ -128,11 +127,10 @@ class Members(Mapping[NodeKey, Member]):
         """The members that may be peers, but say in their records that they are clients."""
         self._clients: frozenset[NodeKey] = frozenset()
         self.decrypting_relays: frozenset[NodeKey] = frozenset()
-        """The members that have to decrypt the packets that they relay."""
         self.rekeyed: frozenset[NodeKey] = frozenset()
         """The members that have replaced their WireGuard key, whether or not the former key is still valid."""
         self.metered: frozenset[NodeKey] = NOBODY
-        """The clients on metered links. Empty unless `all_support_idle_epochs`: older members would prune them."""
+        """The clients on metered links. Empty while any older member would prune them for their rare heartbeats."""
 
     @classmethod
     def of(cls, members: Mapping[NodeKey, Member]) -> Members:
@@ -220,7 +218,6 @@ class Members(Mapping[NodeKey, Member]):
 
     @property
     def has_key_collisions(self) -> bool:
-        """Whether two members claim one WireGuard key, or one address."""
         return min(len(self._by_wireguard), len(self._by_address)) < len(self._table)
 
     def at(self, address: IPv6Address) -> NodeKey | None:

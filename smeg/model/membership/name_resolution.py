@@ -41,7 +41,7 @@ class Candidate(NamedTuple, Generic[T_co]):
     id: str
     """Empty if it has none. It may be a prefix, because a text is cut to the length of the longest stored id."""
     names: tuple[str, ...] = ()
-    rank: int = 0
+    rank: int = 0  # The precedence among several matches: the lowest wins.
 
 
 class NameResolver(Generic[T_co]):
@@ -62,6 +62,7 @@ class NameResolver(Generic[T_co]):
         return self._by_name.keys()
 
     def meanings(self, text: str) -> list[T_co]:
+        """The values of the candidates that `text` matches, by the three rules above."""
         text = canonical(text)
         by_id, by_name = list(self._id_matches(text)), self._by_name.get(text, [])
         is_long_id_prefix = bool(by_id) and len(text) >= SHORT_ID_LENGTH
@@ -85,7 +86,6 @@ class NameResolver(Generic[T_co]):
 
 
 def canonical(text: str) -> str:
-    """Normalise a text for comparison with names and ids."""
     return ".".join(map(label_or_text, text.lower().split(".")))
 
 

@@ -35,7 +35,6 @@ class MeshSettings(Struct, frozen=True):
     """The settings from the daemon's configuration for this node's record in a mesh."""
 
     name: str
-    """The node's name, as others see it."""
     role: RoleSetting
     gossip: tuple[Endpoint, ...]
     """The endpoints at which others dial this host: literal addresses or DNS names."""

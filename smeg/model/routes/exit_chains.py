@@ -1,8 +1,7 @@
 """Prevents routing loops among exit nodes that send their traffic through other exit nodes.
 
-Such an exit publishes its `ExitChain` in an annex, a signed document that it gossips under `LABEL`. The chain depends
-on configuration alone, not on liveness, so all exits converge on the same result, even after concurrent commands or a
-partition. Two rules prevent loops:
+Such an exit publishes its `ExitChain` in the annex `LABEL`. The chain depends only on configuration, not on liveness,
+so all exits converge, even after concurrent commands or a partition. Two rules prevent loops:
 
 1. An exit never uses an exit whose chain contains it.
 2. An exit that may use any exit never uses one whose chain is *open* (ends in "any"), which might choose it in turn.
@@ -48,7 +47,6 @@ def chain_through(own: str, upstream: str, upstream_chain: ExitChain) -> ExitCha
 
 
 def body(chain: ExitChain) -> bytes:
-    """The body of the annex. The empty chain has none."""
     return orjson.dumps({"named": chain.named, "open": chain.is_open}) if chain != ExitChain() else b""
 
 

@@ -1,7 +1,4 @@
-"""Defines the routing configuration: what a node advertises and accepts in each mesh, and which meshes it bridges.
-
-`smeg.routing` applies it. An *exit* is an exit node, and an *offer* is a prefix configured for advertising.
-"""
+"""Defines the routing policy: what a node advertises and accepts in each mesh, and which meshes it bridges."""
 
 from __future__ import annotations
 
@@ -38,9 +35,10 @@ class PrefixFilter:
 
     def permits(self, prefix: IPv4Network | IPv6Network) -> bool:
         rules = [rule for rule in self.rules if rule.prefix.version == prefix.version]
-        containing = (rule for rule in rules if rule.prefix.prefixlen <= prefix.prefixlen)
-        verdict = next((rule.passes for rule in containing if prefix.network_address in rule.prefix), None)
-        return not any(rule.passes for rule in rules) if verdict is None else verdict
+        for rule in rules:
+            if rule.prefix.prefixlen <= prefix.prefixlen and prefix.network_address in rule.prefix:
+                return rule.passes
+        return not any(rule.passes for rule in rules)
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,7 +46,7 @@ class MeshPolicy:
     bridge: bool = False
     """Whether this node routes between this mesh and its other bridged meshes."""
     accept_defaults: bool = False
-    """Whether to use a default route through an exit of the mesh."""
+    """Whether to use a default route through an exit node of the mesh."""
     imports: PrefixFilter = PrefixFilter()
     exports: PrefixFilter = PrefixFilter()
     exit: str = ""

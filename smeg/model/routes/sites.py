@@ -1,6 +1,6 @@
 """Translates between the real address of a host in a shared subnet and the address at which members reach it.
 
-A *site* names where a subnet is, and the two form a `Location`. Its *range* has the mapped addresses (1:1 NAT).
+A *site* names where a subnet is. A `Location` is a (site, subnet) pair, and its *range* is its mapped subnet (1:1 NAT).
 """
 
 from __future__ import annotations

@@ -1,8 +1,7 @@
 """Serialises which configured prefixes (*offers*) a member is not advertising now, and why.
 
-The list is an annex, a signed document that the member gossips under `LABEL`. With it, `status` on other nodes can
-explain a missing route. IPv4 subnets are IPv4-mapped prefixes, and `::/0` stands for the exit node. An exit node that
-is listed but still advertised is degraded, and is used only as a last resort.
+The list is the annex `LABEL`, by which `status` on other nodes explains a missing route. IPv4 subnets are IPv4-mapped,
+and `::/0` is the exit node. An exit node that is listed but still advertised is degraded, and only a last resort.
 """
 
 from __future__ import annotations

@@ -1,7 +1,4 @@
-"""Reports which version of the access rules a member enforces, or why it cannot: to the mesh, and in its `status`.
-
-The report to the mesh is an annex, a signed document that the member gossips under `LABEL`.
-"""
+"""Reports which version of the access rules a member enforces, or why it cannot: in an annex, and in `status`."""
 
 from __future__ import annotations
 
@@ -24,7 +21,7 @@ from smeg.text_decoding import short_line
 
 SETTING = "rules"
 """The name of the setting with the rules that admins have signed: see `smeg.documents.signed_settings`."""
-LABEL = "rules"
+LABEL = "rules"  # The label of the annex.
 MAX_PROBLEM_CHARACTERS = 200
 
 

@@ -8,8 +8,8 @@
 4. Among concurrent changes the latest timestamp wins, but a timestamp in the future loses. If all of them are from
    release 1.2, the highest number wins, as it does in that release.
 
-The result depends only on the documents and on a `SettingsClock`. Admins sign their clocks' verdicts on timestamps and
-trials (`smeg.local.admin.setting_copies`), after which the members' clocks no longer matter.
+The result depends only on the documents and a `SettingsClock`. Clocks differ, so an admin's daemon signs a *verdict* on
+whether a change was dated in the future or a trial has ended (`smeg.local.admin.setting_copies`). It overrides clocks.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ from smeg.model.settings.rules_value import summary as value_summary
 from smeg.model.settings.setting_versions import Version, join_vector, read_versions
 from smeg.replacing import replace
 
-NamedChange = tuple[str, ChangeId]
+NamedChange = tuple[str, ChangeId]  # The name of a setting, and one of its changes.
 
 
 class SettingsClock(Struct, frozen=True):
@@ -62,7 +62,7 @@ class MergedState(Struct, frozen=True, eq=False, dict=True):
 
     name: str
     settings: Sequence[Setting]
-    removals: Collection[AdminChange]
+    removals: Collection[AdminChange]  # The removals of admins.
     clock: SettingsClock
     assumed_verdicts: dict[ChangeId, bool] | None = None
     """In a preview, these replace the signed `future_verdicts`."""

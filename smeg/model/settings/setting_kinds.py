@@ -34,7 +34,6 @@ from smeg.problems.names import DNS_RECORDS_CONFLICT
 MAX_NAMED = 5
 """Tags or names that a message lists."""
 MergedStates = Mapping[str, MergedState]
-"""By the names of the settings."""
 
 
 class MergePolicy(Enum):
@@ -47,7 +46,7 @@ class MergePolicy(Enum):
 
 
 class Importance(Enum):
-    """Which settings of a removed admin stay valid first, if the removal has no room to list them all."""
+    """The removal of an admin lists its settings that stay valid. If not all fit, they are chosen in this order."""
 
     WHOLE_MESH = auto()
     REVOCATION = auto()

@@ -73,6 +73,7 @@ class SettingsInForce(Struct, frozen=True, eq=False, dict=True):
 
     @cached_property
     def tag_documents(self) -> frozenset[bytes]:
+        """The hashes of the documents on which tags depend, to detect changes."""
         return tags.tag_documents(self.documents.values())
 
     def tags_of(self, member: Member) -> frozenset[str]:

@@ -5,8 +5,6 @@ effect at once, even while the member is offline. An evicted member that rejoins
 
 A device's tags are bound to its key, to the peer that added it, and to the time of adding. So they apply neither under
 another peer that lists the same key, nor after the device is removed and added again.
-
-`tag_merging.py` merges concurrent changes.
 """
 
 from __future__ import annotations

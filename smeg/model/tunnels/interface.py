@@ -69,7 +69,6 @@ class InterfaceState(Struct, frozen=True):
     own_routes: tuple[IPv6Network, ...] = ()
     """Like `routes`, in `Table.OWN`."""
     fwmark: int = DIRECT_MARK
-    """The mark on the packets that WireGuard sends."""
     has_misplaced_routes: bool = False
     """Whether the `routes` have to move to another table of the kernel. `SetInterface` moves them."""
 

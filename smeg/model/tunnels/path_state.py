@@ -38,7 +38,6 @@ class Agreement(Struct, frozen=True):
     """The candidate endpoints of the other end, according to itself and to relays."""
     third_peer: NodeKey | None = None
     initiates_tcp: bool = False
-    """Whether this node has initiated WireGuard over TCP."""
     is_udp_mtu_low: bool = False
     """Whether either end has initiated TCP because only small packets get through by UDP."""
     accepts_tcp: bool = False
@@ -80,7 +79,7 @@ class Cause(Enum):
     """The member refuses the handshake, and this host's clock is behind the member's."""
     REFUSED = auto()
     """WireGuard does not accept the handshake, although the clocks agree."""
-    ANSWERED = auto()
+    ANSWERED = auto()  # The test handshake has succeeded.
     UNWATCHED = auto()
     """One end cannot see arriving packets, because it lacks the capability NET_RAW."""
     NO_REPORT = auto()
@@ -89,7 +88,7 @@ class Cause(Enum):
 
 class Diagnosis(Struct, frozen=True):
     cause: Cause
-    seconds_behind: int = 0
+    seconds_behind: int = 0  # The clock offset, for `CLOCK_BEHIND`.
 
 
 NO_AGREEMENT = Agreement()
@@ -104,7 +103,6 @@ class PathState(Struct, frozen=True):
     silence: Silence | None = None
     """Set while the direct (unrelayed) tunnel to the member does not answer."""
     is_silent_through_relay: bool = False
-    """Whether the relayed tunnel does not answer."""
     roamed_to: Endpoint | None = None
     """If the member is a relay: the endpoint to which WireGuard has roamed from the configured one."""
     diagnosis: Diagnosis | None = None
