@@ -12,8 +12,8 @@ from smeg.errors import RemoteError
 
 _HEADER = struct.Struct(">BBHI")
 """The header of every response: version, opcode, result, epoch time in seconds."""
-_ADDRESS_REQUEST = b"\0\0"
-"""Version, opcode."""
+_VERSION = 0
+_ADDRESS_OPCODE = 0
 _ADDRESS_RESPONSE = struct.Struct(">4s")
 """After the header: the router's external address."""
 _OPCODES = {"UDP": 1, "TCP": 2}
@@ -36,7 +36,7 @@ class NatPmp:
 
     def open(self, port: InternalPort, external: int, seconds: int) -> Lease | None:
         """Create or renew a mapping. Returns None without a valid response. Raises `RemoteError` on a refusal."""
-        if (response := self._request(0, _ADDRESS_REQUEST, _ADDRESS_RESPONSE)) is None:
+        if (response := self._request(_ADDRESS_OPCODE, bytes((_VERSION, _ADDRESS_OPCODE)), _ADDRESS_RESPONSE)) is None:
             return None
         if (mapping := self._map(port, external, seconds)) is None:
             return None
@@ -57,14 +57,14 @@ class NatPmp:
         """The external port, and the lifetime of its mapping in seconds."""
         protocol, internal = port
         opcode = _OPCODES[protocol]
-        request = _MAPPING_REQUEST.pack(0, opcode, internal, external, seconds)
+        request = _MAPPING_REQUEST.pack(_VERSION, opcode, internal, external, seconds)
         response = self._request(opcode, request, _MAPPING_RESPONSE)
         return (response[1], response[2]) if response is not None and response[0] == internal else None
 
     def _request(self, opcode: int, request: bytes, layout: struct.Struct) -> tuple[Any, ...] | None:
         """The response's fields after the header; None without a valid one. Raises `RemoteError` on a refusal."""
         response = exchange(self._router, lambda _: request)
-        if len(response) < _HEADER.size or response[:2] != bytes((0, _RESPONSE_BIT | opcode)):
+        if len(response) < _HEADER.size or response[:2] != bytes((_VERSION, _RESPONSE_BIT | opcode)):
             return None
         _, _, result, epoch = _HEADER.unpack_from(response)
         self._epoch.observe(epoch, clock())

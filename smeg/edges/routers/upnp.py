@@ -49,12 +49,10 @@ _SOAP_ENVELOPE = (
     ' s:encodingStyle="http://schemas.xmlsoap.org/soap/encoding/"><s:Body>'
     '<u:{action} xmlns:u="{service}">{arguments}</u:{action}></s:Body></s:Envelope>\r\n'
 )
-_MAX_BYTES = 256 * 1024
-"""The size limit of a response."""
+_MAX_RESPONSE_BYTES = 256 * 1024
 _MAX_SSDP_RESPONSES = 64
 """Per search. Other devices may respond too."""
-_MAX_SERVICES = 8
-"""The most services of a router that are tried."""
+_MAX_SERVICES_TRIED = 8
 _MAX_LEASE = 2**32 - 1
 """In seconds. UPnP has four bytes for a lease."""
 _MAX_ERROR_CHARACTERS = 100
@@ -107,7 +105,7 @@ class Upnp:
         A disconnected service may report 0.0.0.0, so that address is the last choice."""
         cached = [self._service] if self._service is not None else []
         self._service = found = None
-        for service in chain(cached, islice(find_services(self._router, self._deadline), _MAX_SERVICES)):
+        for service in chain(cached, islice(find_services(self._router, self._deadline), _MAX_SERVICES_TRIED)):
             with suppress(OSError, ServiceError, ValueError):
                 response = service.call("GetExternalIPAddress", self._deadline)
                 address = IPv4Address(response.get("NewExternalIPAddress", ""))
@@ -225,7 +223,7 @@ def _discover_locations(router: str) -> list[str]:
             with suppress(TimeoutError):
                 for _ in range(_MAX_SSDP_RESPONSES):
                     udp.settimeout(seconds_until(deadline))
-                    response, (sender, _) = udp.recvfrom(_MAX_BYTES)
+                    response, (sender, _) = udp.recvfrom(_MAX_RESPONSE_BYTES)
                     lines = (line.partition(":") for line in response.decode("latin-1").splitlines())
                     found = [value.strip() for name, _, value in lines if name.strip().lower() == "location"]
                     if found and sender == router:
@@ -245,7 +243,7 @@ def _request(
         with closing(ConnectionWithDeadline(router, parts.port or 80, request_deadline)) as connection:
             connection.request(method, parts._replace(scheme="", netloc="").geturl() or "/", body, headers)
             with connection.getresponse() as response:
-                data = response.read(_MAX_BYTES)
+                data = response.read(_MAX_RESPONSE_BYTES)
         # The encoding that the XML declares is ignored, because routers name encodings that do not exist.
         text = data.decode(detect_encoding(data), "replace")
         if "<!DOCTYPE" in text:

@@ -7,7 +7,7 @@
 3. If another VPN's policy routing sends this host's DNS queries past the exit node, its DNS servers must respond.
 4. A PTR query for 127.0.0.1, which every DNS server can answer (RFC 6303), tests the exit node's upstream servers.
 
-Sockets for the exit node are bound to the mesh interface, so nothing leaks to the local network.
+Sockets for the exit node have its fwmark (`EXIT_MARK`) and are bound to the mesh interface, so nothing leaks.
 """
 
 from __future__ import annotations
@@ -54,8 +54,7 @@ Address = IPv4Address | IPv6Address
 
 class _Target(Struct, frozen=True):
     address: Address
-    interface: str = ""
-    """The interface to bind to. Empty for ordinary routing."""
+    bind_to_interface: str | None = None
 
 
 class ExitProbe:
@@ -150,8 +149,8 @@ def _mesh_target(address: Address) -> _Target:
 def _open_socket(target: _Target, kind: socket.SocketKind) -> socket.socket:
     sock = socket.socket(family_of(str(target.address)), kind | socket.SOCK_NONBLOCK)
     with closed_on_error(sock):
-        if target.interface:
-            sock.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, target.interface.encode())
+        if target.bind_to_interface:
+            sock.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, target.bind_to_interface.encode())
             sock.setsockopt(socket.SOL_SOCKET, socket.SO_MARK, EXIT_MARK)
     return sock
 

@@ -28,8 +28,7 @@ ADVERTISEMENT_TIMEOUT_SECONDS = 2.0
 _ALL_ROUTERS = "ff02::2"
 _SOLICITATION = 133
 _ADVERTISEMENT = 134
-_OPTIONS_OFFSET = 16
-"""The offset of the options in an advertisement."""
+_ADVERTISEMENT_HEADER_BYTES = 16
 _PREF64_OPTION = 38
 _MAX_ADVERTISEMENTS = 64
 
@@ -87,7 +86,7 @@ def advertised_prefixes() -> tuple[IPv6Network, ...]:
 
 def read_prefixes(advertisement: bytes) -> Iterator[IPv6Network]:
     """The NAT64 prefixes in a router advertisement, without expired ones."""
-    options = advertisement[_OPTIONS_OFFSET:]
+    options = advertisement[_ADVERTISEMENT_HEADER_BYTES:]
     while len(options) >= 2 and options[1]:
         kind, size = options[0], options[1] * 8
         if kind == _PREF64_OPTION and size == 16 and len(options) >= size:

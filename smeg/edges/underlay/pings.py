@@ -34,8 +34,7 @@ _TIMESPEC = struct.Struct("@ll")
 _SO_TIMESTAMPNS = 35
 """From asm-generic/socket.h: the kernel adds the time of arrival to each reply."""
 _MAX_PACKET = 9000
-_MAX_REPLIES = 256
-"""The most replies that are read at a time."""
+_MAX_REPLIES_PER_READ = 256
 
 
 class Echo:
@@ -119,7 +118,7 @@ class Pings:
         replies: list[tuple[IPv6Address, int, float]] = []
         if (sock := self._socket) is None:
             return replies
-        for _ in range(_MAX_REPLIES):
+        for _ in range(_MAX_REPLIES_PER_READ):
             try:
                 packet, ancillary, _, (sender, *_) = sock.recvmsg(_MAX_PACKET, socket.CMSG_SPACE(_TIMESPEC.size))
             except BlockingIOError:

@@ -15,6 +15,8 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from socket import AF_INET, AF_INET6, inet_pton
 
+from msgspec import Struct
+
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.system.interfaces import LocalNetworks, read_local_networks
 from smeg.edges.underlay import nat64
@@ -36,20 +38,25 @@ _ANY_IPV4_HOST = Endpoint("192.0.2.1", 9)
 """A documentation address (RFC 5737), used only to look up whether there is an IPv4 default route."""
 
 
+class _CachedName(Struct):
+    addresses: tuple[str, ...] = ()
+    resolved_at: float = _EXPIRED
+    ttl: float = 0.0
+
+
 class Resolver:
     """Turns published endpoints into literal ones. Times are monotonic seconds. For use from one thread."""
 
     def __init__(self) -> None:
         self._lock = threading.Lock()  # Guards the name cache, which the worker threads write.
-        self._name_cache: OrderedDict[str, tuple[float, float, tuple[str, ...]]] = OrderedDict()
-        """The lookup time, the TTL and the addresses, by host name."""
+        self._name_cache: OrderedDict[str, _CachedName] = OrderedDict()
         self._pending: set[str] = set()
         self._unresponsive: set[str] = set()
         """The names that are being re-resolved because their member does not respond."""
         self._notify: Callable[[], None] = lambda: None
         self._pool: ThreadPoolExecutor | None = None
         self._closed = False
-        self._route_cache: OrderedDict[Endpoint, tuple[float, bool]] = OrderedDict()
+        self._route_cache: OrderedDict[Endpoint, tuple[float, bool]] = OrderedDict()  # (checked at, has a route)
         self._networks = LocalNetworks(frozenset(), ())
         self._networks_read_at = _EXPIRED
 
@@ -62,8 +69,8 @@ class Resolver:
         self._route_cache.clear()
         self._networks_read_at = _EXPIRED
         with self._lock:
-            for host, (_, ttl, addresses) in self._name_cache.items():
-                self._name_cache[host] = (_EXPIRED, ttl, addresses)
+            for entry in self._name_cache.values():
+                entry.resolved_at = _EXPIRED
 
     def refresh(self, now: float) -> None:
         """Like `network_changed`, but the lookups begin at once."""
@@ -71,23 +78,22 @@ class Resolver:
         with self._lock:
             names = list(self._name_cache)
         for host in names:
-            self._cached_addresses(host, now)
+            self._get_and_refresh(host, now)
 
     def resolve_again(self, endpoints: tuple[Endpoint, ...], now: float) -> None:
         """Re-resolve these names early, because their member does not respond and may have moved."""
         hosts = {nat64.DISCOVERY_NAME, *(endpoint.host for endpoint in endpoints)}
         with self._lock:
             for host in hosts & self._name_cache.keys():
-                resolved_at, ttl, addresses = self._name_cache[host]
-                if now - resolved_at >= MIN_REFRESH_INTERVAL:
-                    self._name_cache[host] = (_EXPIRED, ttl, addresses)
+                if now - self._name_cache[host].resolved_at >= MIN_REFRESH_INTERVAL:
+                    self._name_cache[host].resolved_at = _EXPIRED
                     self._unresponsive.add(host)
-        self.endpoints(endpoints, now)
+        self.endpoints(endpoints, now)  # Starts the lookups.
 
     def unresolved(self, endpoints: tuple[Endpoint, ...]) -> tuple[Endpoint, ...]:
         """The endpoints whose names were looked up and have no address."""
         with self._lock:
-            failed = {host for host, (_, _, addresses) in self._name_cache.items() if not addresses} - self._pending
+            failed = {host for host, entry in self._name_cache.items() if not entry.addresses} - self._pending
         return tuple(endpoint for endpoint in endpoints if endpoint.host in failed)
 
     def close(self) -> None:
@@ -95,32 +101,32 @@ class Resolver:
         if self._pool is not None:
             self._pool.shutdown(wait=False, cancel_futures=True)
 
-    def _cached_addresses(self, host: str, now: float) -> tuple[str, ...]:
+    def _get_and_refresh(self, host: str, now: float) -> tuple[str, ...]:
         """Returns what is cached, and starts a lookup if that is missing or expired."""
         with self._lock:
-            resolved_at, ttl, addresses = self._name_cache.get(host, (_EXPIRED, 0.0, ()))
-            stale = now - resolved_at > ttl
+            entry = self._name_cache.get(host, _CachedName())
+            stale = now - entry.resolved_at > entry.ttl
             if stale and host not in self._pending and not self._closed and len(self._pending) < MAX_CACHED:
                 self._pending.add(host)
                 if self._pool is None:
                     self._pool = ThreadPoolExecutor(2, "resolver")
                 # The callback makes the executor log an unexpected exception.
                 self._pool.submit(self._look_up, host).add_done_callback(lambda job: job.cancelled() or job.result())
-        return addresses
+        return entry.addresses
 
     def _look_up(self, host: str) -> None:
         is_unresponsive = host in self._unresponsive
         addresses = nat64_addresses() if host == nat64.DISCOVERY_NAME else resolve_member(host, is_unresponsive)
         with self._lock:
             self._unresponsive.discard(host)
-            _, _, previous = self._name_cache.pop(host, (0.0, 0.0, None))
+            is_first_result = host not in self._name_cache
+            previous = self._name_cache.pop(host, _CachedName()).addresses
             ttl = CACHE_TIME if addresses else RETRY_AFTER
-            self._name_cache[host] = (time.monotonic(), ttl, addresses or previous or ())
+            self._name_cache[host] = _CachedName(addresses or previous, time.monotonic(), ttl)
             self._pending.discard(host)
             while len(self._name_cache) > MAX_CACHED:
                 oldest, _ = self._name_cache.popitem(last=False)
                 self._unresponsive.discard(oldest)
-        is_first_result = previous is None
         has_new_addresses = bool(addresses) and addresses != previous
         if (is_first_result or has_new_addresses) and not self._closed:
             self._notify()
@@ -133,7 +139,7 @@ class Resolver:
             if _is_literal(endpoint.host):
                 found.append(endpoint)
             else:
-                found += [Endpoint(address, endpoint.port) for address in self._cached_addresses(endpoint.host, now)]
+                found += [Endpoint(address, endpoint.port) for address in self._get_and_refresh(endpoint.host, now)]
         if self._has_route(_ANY_IPV4_HOST, now):
             return tuple(found)
         is_all_routable = all(":" in each.host or self._has_route(each, now) for each in found)
@@ -141,7 +147,7 @@ class Resolver:
 
     def _through_nat64(self, known: list[Endpoint], now: float) -> tuple[Endpoint, ...]:
         """Replace each unroutable IPv4 endpoint by its NAT64 addresses, if there are any."""
-        translators = nat64.prefixes(self._cached_addresses(nat64.DISCOVERY_NAME, now))
+        translators = nat64.prefixes(self._get_and_refresh(nat64.DISCOVERY_NAME, now))
         with self._lock:
             is_discovering = nat64.DISCOVERY_NAME not in self._name_cache
         if is_discovering and not any(self._has_route(each, now) for each in known):

@@ -24,8 +24,7 @@ _IPV4_HEADER = 20
 """Bytes of an IPv4 header. The source address is at offset 12, the destination address at 16."""
 _MAPPED_PREFIX = IPv6Address("::ffff:0:0").packed[:12]
 _ETH_P_ALL = 0x0003
-_ECHO_DATA = _IPV6_HEADER + 8
-"""The offset of the data of an echo request or reply."""
+_ECHO_DATA_OFFSET = _IPV6_HEADER + 8
 # A jump is (opcode, instructions to skip if true, instructions to skip if false, operand).
 _FILTER = (
     (LOAD_BYTE, 0, 0, 6),  # IPv6's next header.
@@ -33,10 +32,10 @@ _FILTER = (
     (LOAD_TWO_BYTES, 0, 0, _IPV6_HEADER + 4),  # The echo identifier.
     (JUMP_IF_EQUAL, 7, 0, ECHO_ID),  # If true, drop.
     (LOAD_LENGTH, 0, 0, 0),  # A load beyond the end of a packet would drop the packet.
-    (JUMP_IF_AT_LEAST, 0, 4, _ECHO_DATA + len(ROUTINE_TEST_PREFIX)),  # If false, keep.
-    (LOAD_FOUR_BYTES, 0, 0, _ECHO_DATA),
+    (JUMP_IF_AT_LEAST, 0, 4, _ECHO_DATA_OFFSET + len(ROUTINE_TEST_PREFIX)),  # If false, keep.
+    (LOAD_FOUR_BYTES, 0, 0, _ECHO_DATA_OFFSET),
     (JUMP_IF_EQUAL, 0, 2, int.from_bytes(ROUTINE_TEST_PREFIX[:4], "big")),  # If false, keep.
-    (LOAD_FOUR_BYTES, 0, 0, _ECHO_DATA + 4),
+    (LOAD_FOUR_BYTES, 0, 0, _ECHO_DATA_OFFSET + 4),
     (JUMP_IF_EQUAL, 1, 0, int.from_bytes(ROUTINE_TEST_PREFIX[4:], "big")),  # If true, drop.
     (RETURN_LENGTH, 0, 0, _IPV6_HEADER),  # Keep.
     (RETURN_LENGTH, 0, 0, 0),  # Drop.

@@ -10,8 +10,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.edges.system.sockets import family_of, underlay_socket
 
 _MAX_PACKET = 2048
-_MAX_REPLIES = 64
-"""Per socket and call of `take_replies`."""
+_MAX_REPLIES_PER_READ = 64
 
 
 class UdpProbes:
@@ -29,7 +28,7 @@ class UdpProbes:
         """Read the waiting replies, each with its source."""
         replies: list[tuple[Endpoint, bytes]] = []
         for each in self._sockets.values():
-            for _ in range(_MAX_REPLIES):
+            for _ in range(_MAX_REPLIES_PER_READ):
                 try:
                     packet, address = each.recvfrom(_MAX_PACKET)
                 except OSError:

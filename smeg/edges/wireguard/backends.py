@@ -29,24 +29,23 @@ def open_backend(kind: str, program: str, spec: InterfaceSpec) -> Backend:
         case "auto":
             return _first_that_works(program, spec)
         case "kernel":
-            return _open(KernelBackend(), spec)
+            backend: Backend = KernelBackend()
         case "userspace":
-            return _open(UserspaceBackend(program), spec)
+            backend = UserspaceBackend(program)
         case "dry-run":
-            return _open(DryRunBackend(), spec)
-    raise LocalError("bad-backend", f"there is no WireGuard backend {kind!r}", f"choose one of {', '.join(KINDS)}")
-
-
-def _open(backend: Backend, spec: InterfaceSpec) -> Backend:
+            backend = DryRunBackend()
+        case _:
+            hint = f"choose one of {', '.join(KINDS)}"
+            raise LocalError("bad-backend", f"there is no WireGuard backend {kind!r}", hint)
     backend.open(spec)
     return backend
 
 
 def _first_that_works(program: str, spec: InterfaceSpec) -> Backend:
     errors: list[LocalError] = []
-    for backend in (KernelBackend(), UserspaceBackend(program)):
+    for kind in ("kernel", "userspace"):
         try:
-            return _open(backend, spec)
+            return open_backend(kind, program, spec)
         except LocalError as error:
             if error.problem.code not in _TRY_NEXT:
                 raise

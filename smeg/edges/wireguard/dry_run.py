@@ -15,8 +15,7 @@ from smeg.interface.interface_model import InterfaceModel
 from smeg.model.tunnels.interface import InterfaceSpec, InterfaceState, Operation, PeerStats, SetInterface, Table
 from smeg.problems.interfaces import INTERFACE_GONE
 
-_FIRST_DYNAMIC_PORT = 49152
-"""The first dynamic port: RFC 6335, section 6."""
+_FIRST_DYNAMIC_PORT = 49152  # RFC 6335, section 6.
 
 
 class DryRunBackend:
@@ -52,7 +51,7 @@ class DryRunBackend:
             model.apply((operation,))
 
     def handshakes(self) -> Mapping[bytes, PeerStats]:
-        return {key: PeerStats(peer.endpoint, None, 0, 0) for key, peer in self.read().peers.items()}
+        return {key: PeerStats(peer.endpoint, age=None, received=0, sent=0) for key, peer in self.read().peers.items()}
 
     def limit_packet_sizes(self, sizes: Mapping[tuple[Table, IPv6Network], int]) -> None:
         pass

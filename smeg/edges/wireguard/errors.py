@@ -23,7 +23,6 @@ MIN_MTU = 1280
 """In bytes. With a smaller MTU, Linux disables IPv6 on an interface (RFC 8200, section 5)."""
 MAX_MTU = 65535
 GONE_ERRNOS = (errno.ENODEV, errno.ENXIO)
-"""These errors mean that the interface does not exist any more."""
 
 
 @contextmanager
@@ -78,7 +77,6 @@ def ipv6_disabled(name: str) -> LocalError:
 
 
 def check_ipv6(name: str) -> None:
-    """Raises `LocalError` with code `ipv6-disabled`."""
     if ipv6_state(name) != "on":
         raise ipv6_disabled(name)
 
@@ -93,7 +91,6 @@ def check_name(name: str) -> None:
 
 
 def check_mtu(name: str, mtu: int) -> None:
-    """Raises `LocalError` with code `bad-mtu` if the MTU is out of range."""
     if not MIN_MTU <= mtu <= MAX_MTU:
         hint = f"choose {MIN_MTU} to {MAX_MTU}; below that, the kernel turns off IPv6 on the interface"
         raise LocalError("bad-mtu", f"{name} cannot have an MTU of {mtu} bytes", hint)

@@ -25,8 +25,7 @@ _ETH_SS_FEATURES = 4
 _NAME_BYTES = 32
 _FEATURE_BLOCK = struct.Struct("=8xI4x")
 """The `active` bitmap in struct ethtool_get_features_block."""
-_IFREQ_BYTES = 40
-"""The size of struct ifreq, at most."""
+_MAX_IFREQ_BYTES = 40
 
 
 def wireguard_uses_udp_gro() -> bool:
@@ -70,5 +69,5 @@ def _ethtool(sock: socket.socket, link: str, request: bytes) -> bytes:
     """Run an ethtool ioctl. The kernel overwrites the request buffer with its response."""
     buffer = ctypes.create_string_buffer(request, len(request))
     argument = struct.pack("@16sP", os.fsencode(link), ctypes.addressof(buffer))
-    fcntl.ioctl(sock, _SIOCETHTOOL, argument.ljust(_IFREQ_BYTES, b"\0"))
+    fcntl.ioctl(sock, _SIOCETHTOOL, argument.ljust(_MAX_IFREQ_BYTES, b"\0"))
     return buffer.raw

@@ -59,14 +59,13 @@ class HostBackend(ABC):
 
     link_kind: str
     """The kind of the interfaces, as `ip -details link` shows it."""
-    notes: tuple[Problem, ...] = ()
+    notes: tuple[Problem, ...] = ()  # Warnings for `status`.
 
     def __init__(self) -> None:
         self._interface: OpenInterface | None = None
         self._watch: HostWatch | None = None
         self._allowed_ips = AllowedIps()
         self._cleanup = ExitStack()
-        """Unwound by `close`."""
 
     def open(self, spec: InterfaceSpec) -> None:
         """Create or adopt the interface. After a failure, it is removed."""
@@ -104,7 +103,7 @@ class HostBackend(ABC):
         return replace(state, peers=self._allowed_ips.load(state.peers))
 
     def program_version(self) -> str:
-        return ""
+        return ""  # Only a userspace backend runs a program.
 
     def read_link(self) -> InterfaceState:
         interface = self._require_open()
@@ -112,7 +111,7 @@ class HostBackend(ABC):
         interface.routes.sync_mtu_routes(link.index, all_routes)
         addresses, routes = interface.ip.addresses(link.index), prefixes_by_table(link.index, all_routes)
         return InterfaceState(
-            public_key=b"",
+            public_key=b"",  # `_read_wireguard` fills in the key, the port and the peers.
             listen_port=0,
             mtu=link.mtu,
             up=link.up,
@@ -121,7 +120,7 @@ class HostBackend(ABC):
             peers={},
             unmarked_routes=routes[Table.UNMARKED],  # For packets without WireGuard's fwmark.
             own_routes=routes[Table.OWN],  # For packets from the interface's own addresses.
-            has_misplaced_routes=interface.routes.has_misplaced(all_routes),
+            has_misplaced_routes=interface.routes.has_misplaced(all_routes),  # Routes in the wrong kernel table.
         )
 
     def apply(self, operations: tuple[Operation, ...]) -> None:
@@ -168,8 +167,6 @@ class HostBackend(ABC):
         if self._interface is None:
             raise INTERFACE_GONE.error("the interface is not open")
         return self._interface
-
-    # Implemented by each backend.
 
     @abstractmethod
     def _create(self, spec: InterfaceSpec, ip: RouteSocket) -> Link: ...

@@ -170,15 +170,12 @@ def _generic_request(netlink: Netlink, family: int, command: int, flags: int, bo
     return [dict(attributes(reply[HEADER_BYTES + _GENERIC_HEADER.size :])) for reply in replies]
 
 
-# Encoding.
-
-
 def _peer_attributes(operations: Iterable[SetPeer | RemovePeer]) -> Iterator[bytes]:
     """Yield the WGDEVICE_A_PEERS attribute of each message, in order."""
     batch: list[bytes] = []
     size = 0
     for operation in operations:
-        for peer in _peer_parts(operation):
+        for peer in _encode_peer_parts(operation):
             if batch and size + len(peer) > MESSAGE_BYTES:
                 yield nested(_PEERS, batch)
                 batch, size = [], 0
@@ -188,15 +185,15 @@ def _peer_attributes(operations: Iterable[SetPeer | RemovePeer]) -> Iterator[byt
         yield nested(_PEERS, batch)
 
 
-def _peer_parts(operation: SetPeer | RemovePeer) -> Iterator[bytes]:
+def _encode_peer_parts(operation: SetPeer | RemovePeer) -> Iterator[bytes]:
     match operation:
         case RemovePeer(key):
             yield nested(0, (attribute(_PEER_KEY, key), attribute(_FLAGS, U32.pack(_WGPEER_F_REMOVE_ME))))
-        case SetPeer(peer, adds):
+        case SetPeer(peer, appends_allowed_ips):
             public_key = attribute(_PEER_KEY, peer.public_key)
             header = [
                 public_key,
-                attribute(_FLAGS, U32.pack(0 if adds else _WGPEER_F_REPLACE_ALLOWEDIPS)),
+                attribute(_FLAGS, U32.pack(0 if appends_allowed_ips else _WGPEER_F_REPLACE_ALLOWEDIPS)),
                 attribute(_KEEPALIVE, U16.pack(peer.keepalive)),
                 attribute(_PRESHARED_KEY, (peer.preshared or NO_KEY).reveal()),
             ]
@@ -224,9 +221,6 @@ def _encode_endpoint(endpoint: Endpoint) -> bytes:
     if isinstance(address, IPv4Address):
         return U16.pack(AF_INET) + port + address.packed + bytes(8)
     return U16.pack(AF_INET6) + port + bytes(4) + address.packed + U32.pack(if_nametoindex(zone) if zone else 0)
-
-
-# Decoding.
 
 
 def _public_key(device: Attributes) -> bytes:

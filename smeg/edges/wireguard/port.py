@@ -124,7 +124,7 @@ class WireGuardPort:
                 if len(datagram) >= _UDP_HEADER.size:
                     source, address = _decode_addresses(host, datagram[:2], local)
                     batch = datagram[_UDP_HEADER.size :]
-                    self.local_addresses.note_arrival(source, address, batch[:4] in (DATA, RESPONSE))
+                    self.local_addresses.note_arrival(source, address, in_session=batch[:4] in (DATA, RESPONSE))
                     for payload in split_gro_batch(batch):
                         yield source, payload
 
@@ -168,8 +168,7 @@ def _decode_addresses(host: str, port: bytes, local: bytes) -> tuple[Endpoint, s
 def _attach_filter(raw: socket.socket, port: int, sessions: Sequence[int] | None) -> None:
     """Install the BPF filter. `sessions` are the receiver indices to accept, or None for all."""
     instructions = [_SKIP_IPV4_HEADER] if raw.family == socket.AF_INET else []
-    # The destination port.
-    instructions += [(_LOAD_16_BITS, 0, 0, 2), (JUMP_IF_EQUAL, 1, 0, port), _DROP]
+    instructions += [(_LOAD_16_BITS, 0, 0, 2), (JUMP_IF_EQUAL, 1, 0, port), _DROP]  # The destination port.
     # The WireGuard message type, or the magic number of a probe.
     instructions += [(_LOAD_32_BITS, 0, 0, 8)]
     for kind in (INITIATION, RESPONSE, COOKIE, MAGIC):

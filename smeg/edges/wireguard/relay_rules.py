@@ -87,7 +87,7 @@ def build_ruleset(port: int, routes: Mapping[Flow, Route], links: Mapping[Link, 
         chains[chain] = _receiver_rules(port, flow.to, route, links)
         elements[_Element(_FLOW_MAP, flow.source, _receiver_index(flow))] = chain
         headers = _IP_HEADER_BYTES[_ip_version(flow.to)] + _UDP_HEADER_BYTES
-        if any_link_uses_gro and 0 < flow.packet_bytes <= route.mtu - headers:
+        if any_link_uses_gro and 0 < flow.packet_bytes <= route.mtu - headers:  # Only bulk flows have a packet size.
             bulk_flows.setdefault(flow.source, []).append(flow)
     for sender, flows in bulk_flows.items():
         chain = _chain_name("transfer", sender)

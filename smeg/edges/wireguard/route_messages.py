@@ -1,6 +1,7 @@
 """Encodes and decodes rtnetlink messages about addresses, routes and policy routing rules, using pyroute2.
 
 `DIRECT_MARK` is the fwmark on WireGuard's own packets. An `unmarked` rule is `not fwmark DIRECT_MARK`, as in wg-quick.
+A rule's unset fields are 0 or empty, or `ANY` where 0 is a valid value. *Foreign* rules are those of other programs.
 """
 
 from __future__ import annotations

@@ -70,8 +70,6 @@ class RouteSocket:
             raise OSError(errno.EBADMSG, str(error)) from error
         return replies
 
-    # Links.
-
     def find_link(self, name: str) -> Link | None:
         with translate_errors("look for the interface", name, ignored=GONE_ERRNOS):
             return self._read_link(message(ifinfmsg, IFLA_IFNAME=name))
@@ -115,8 +113,6 @@ class RouteSocket:
             with translate_errors("bring up the interface", name):
                 self._request(rtnl.RTM_NEWLINK, CHANGE, set_up)
 
-    # Addresses.
-
     def addresses(self, index: int) -> tuple[IPv6Interface, ...]:
         """The IPv6 addresses of an interface, sorted, without the link-local ones. Empty if it is gone."""
         on_link = (each for link_index, each in self._addresses(6, index) if link_index == index)
@@ -143,8 +139,6 @@ class RouteSocket:
     def remove_address(self, link: Link, address: IPv4Interface | IPv6Interface) -> None:
         with translate_errors(f"remove the address {address}", link.name, ignored=(errno.EADDRNOTAVAIL,)):
             self._request(rtnl.RTM_DELADDR, CHANGE, codec.address_message(link.index, address))
-
-    # Routes.
 
     def routes(self, family: int = 6) -> list[KernelRoute]:
         """smegmesh's routes in all tables. The kernel filters the dump, because a router may have a million routes."""
@@ -176,8 +170,6 @@ class RouteSocket:
             return None
         neighbour = ip_address(route.get("gateway", address))
         return NextHop(route.get("oif"), neighbour, route.get(("metrics", "mtu"), 0))
-
-    # Routing rules.
 
     def rules(self, family: int = 6) -> list[RoutingRule] | None:
         """smegmesh's routing rules. None if the kernel has no policy routing."""

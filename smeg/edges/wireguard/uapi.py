@@ -81,9 +81,9 @@ def render_peers(operations: Iterable[SetPeer | RemovePeer]) -> bytes:
         match operation:
             case RemovePeer(key):
                 lines += [f"public_key={key.hex()}", "remove=true"]
-            case SetPeer(peer, adds):
+            case SetPeer(peer, appends_allowed_ips):
                 lines.append(f"public_key={peer.public_key.hex()}")
-                if not adds:
+                if not appends_allowed_ips:
                     lines.append("replace_allowed_ips=true")
                 if peer.endpoint is not None:
                     lines.append(f"endpoint={peer.endpoint}")
@@ -221,6 +221,7 @@ class _UapiSocketWithHelper(UapiSocket):
         return connection
 
 
+# Creates a `_UapiSocketWithHelper` if this process has a root helper, and otherwise a plain `UapiSocket`.
 uapi_socket = root_helper.here_or_in_helper(UapiSocket, _UapiSocketWithHelper)
 
 
