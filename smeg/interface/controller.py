@@ -56,7 +56,7 @@ class InterfaceController:
         self._monitor = monitor
         self._forwarding = host
         self._link_changes = link_changes
-        self._former = former
+        self._former_interface = former
         """The second interface that keeps this node's former WireGuard key during a key rotation."""
         self._reopen_at = inf
         self._check_at = inf
@@ -85,7 +85,7 @@ class InterfaceController:
                 return [*self._planner.take_inherited_paths()]
             case m.InterfaceFirewalled() if message.interface == self._interface.name:
                 self._awaits_firewall = False
-            case m.DuplicatePaused() if self._interface.is_open:
+            case m.DuplicatePaused() if self._interface.is_open:  # A clone of this machine was found, and has paused.
                 # The other ends may have replaced these sessions by sessions with a clone that has this node's key.
                 for key, tunnel in self._interface.read_stats().items():
                     if has_session(tunnel):
@@ -114,7 +114,7 @@ class InterfaceController:
             out += self._check_for_drift(now)
         if self._link_changes.take_due_check(schedule) and not self._interface.is_link_unchanged():
             out += self._check_for_drift(now)
-        self._former.act(schedule)
+        self._former_interface.act(schedule)
         if not self._interface.is_open:
             return out
         needs_apply = self._planner.is_outdated or self._interface.needs_apply
@@ -153,9 +153,9 @@ class InterfaceController:
             interface.name,
             backend.kind,
             state.listen_port,
-            occupied_port=0 if state.listen_port == wanted_port else wanted_port,
-            relays=self._monitor.port.is_usable,
-            former_interface=self._former.name,
+            occupied_port=0 if state.listen_port == wanted_port else wanted_port,  # 0: the wanted port was free.
+            relays=self._monitor.port.is_usable,  # Whether this node can relay for others.
+            former_interface=self._former_interface.name,
             program_version=interface.program_version(),
         )
         return [ready, *self._planner.take_inherited_paths()]
@@ -169,7 +169,7 @@ class InterfaceController:
 
     def remove(self) -> None:
         """Remove the interface, and everything else that would outlast this process."""
-        self._former.close()
+        self._former_interface.close()
         self._monitor.port.stop_relaying()
         self._interface.close()
 
@@ -201,9 +201,9 @@ class InterfaceController:
             return self._plan_failed(error.problem, now)
         self._failure = None
         if key_is_published:
-            self._former.mirror(planner.reported_state(), planner.view, now)
+            self._former_interface.mirror(planner.reported_state(), planner.view, now)
         self._monitor.plan_applied(added, now)
-        out = self._report_host_needs()
+        out = self._check_endpoints_and_report_forwarding()
         # An adopted interface may need no operations, but it is still reported once.
         if operations or not self._has_applied:
             self._has_applied = True
@@ -222,15 +222,15 @@ class InterfaceController:
 
     def _check_for_drift(self, now: float) -> list[Message]:
         self._planner.drop_expired()
-        self._former.check(now)
+        self._former_interface.check(now)
         if not self._interface.is_open:
             return []
         self._planner.choose_endpoints_again(self._interface.planned, now)
         is_as_planned = self._interface.reload()
         self._planner.is_outdated |= not is_as_planned
-        return self._report_host_needs()
+        return self._check_endpoints_and_report_forwarding()
 
-    def _report_host_needs(self) -> list[Message]:
+    def _check_endpoints_and_report_forwarding(self) -> list[Message]:
         view = self._planner.view
         self._endpoint_problems = self._planner.endpoints.check_published(view)
         return self._forwarding.report(view) if view.members else []

@@ -60,8 +60,7 @@ def member_peers(
     view: View, hops: Hops, neighbours: Sequence[Member], prefixes: Collection[Prefixes], choose: ChooseEndpoints
 ) -> dict[bytes, WgPeer]:
     """The peers for these neighbours. Each gets its IPv4 address, and what any of `prefixes` gives it."""
-    table = view.members.table
-    endpoints = choose([table[hops.relayed.get(member.key, member.key)] for member in neighbours])
+    endpoints = choose([view.members.table[hops.relayed.get(member.key, member.key)] for member in neighbours])
     # The tunnel with a relay keeps the NAT mapping open for all tunnels that it relays.
     keepalive = view.keepalive if view.needs_keepalives else 0
     peers = {}
@@ -76,12 +75,12 @@ def member_peers(
 
 
 def _gets_ipv4_directly(view: View, hops: Hops, neighbour: NodeKey) -> bool:
-    """Whether the neighbour is live and gets its packets directly. A relay that decrypts forwards only IPv6."""
+    """Whether the neighbour is live and gets its packets directly. Older relays decrypt, and forward only IPv6."""
     return neighbour not in view.pruned and hops.via(neighbour) == neighbour
 
 
 def with_other_peers(view: View, hops: Hops, peers: TrackedMap[bytes, WgPeer], tables: Tables) -> InterfaceState:
-    """The interface with these peers of members, plus devices, test keys and `rekeyed` members' former keys."""
+    """The interface with these peers, plus devices, test keys, and the old keys of members in a key rotation."""
     own = view.members[view.own]
     hole_punched = view.direct_candidates
     peers = peers.change(former_peers(view.mesh, view.members, view.rekeyed - {own.key}, hole_punched, hops, peers))
@@ -122,13 +121,14 @@ def _device_peers(view: View, taken: Collection[bytes]) -> Iterable[tuple[bytes,
         prefix = host_prefix(overlay_address(view.mesh, key))
         if key in taken or _is_member_address(prefix, view):
             continue
-        if device.details is not None:  # Only a device from `export --static` lacks `details` (its settings).
-            yield key, WgPeer(key, (*_ipv4_of_device(view, prefix), prefix), None, 0)
+        if device.details is not None:
+            yield key, WgPeer(key, (*_ipv4_of_device(view, prefix), prefix))
             continue
+        # A device from `export --static` has no settings (`details`). Its IPv4 address is derived from its key.
         address = ipv4.mapped(IPv4Network(ipv4.exported_device_address(view.mesh, key)))
-        prefixes = (address, prefix) if (view.ipv4 or view.ipv4_addresses) and address not in assigned else (prefix,)
+        gets_ipv4 = (view.ipv4 or view.ipv4_addresses) and address not in assigned
         assigned.add(address)
-        yield key, WgPeer(key, prefixes, None, 0)
+        yield key, WgPeer(key, (address, prefix) if gets_ipv4 else (prefix,))
 
 
 def _ipv4_of_device(view: View, device: IPv6Network) -> tuple[IPv6Network, ...]:
@@ -142,8 +142,8 @@ def _is_member_address(prefix: IPv6Network, view: View) -> bool:
 def _reserved_addresses(view: View) -> set[IPv6Network]:
     """The addresses of this node's devices and of members' rotated keys, which no route may claim. Another peer may
     list these keys as its devices, and a prefix for two WireGuard peers would block every change of the interface."""
-    formers = (view.members[key].certified.former for key in view.rekeyed if key in view.members)
-    keys = (*(device.wireguard for device in view.static_clients), *(each.wireguard for each in formers if each))
+    old_keys = (view.members[key].certified.former for key in view.rekeyed if key in view.members)
+    keys = (*(device.wireguard for device in view.static_clients), *(each.wireguard for each in old_keys if each))
     return {host_prefix(overlay_address(view.mesh, key)) for key in keys}
 
 

@@ -33,14 +33,14 @@ class DeviceTunnels:
 
     def __init__(self, mesh: str, interface: Interface, wall: Callable[[], int]) -> None:
         self._interface = interface
-        self._wall = wall
+        self._unix_time = wall
         self._served = m.DevicesServed(mesh, ())
         self._last_report = m.DevicesSeen(mesh, {}, {})
         self._ended: Mapping[bytes, int] = {}
-        """The devices whose earlier sessions have been ended, each with the number (epoch) of that failover."""
+        """The devices whose earlier sessions have been ended, each with its *epoch*, which counts its failovers."""
         self._received: Mapping[bytes, int] = {}
         """The bytes from each of them, at the last poll."""
-        self._handshake_limits = TokenBuckets(1 / HANDSHAKE_INTERVAL_SECONDS, HANDSHAKE_BURST, None, MAX_TRACKED)
+        self._rate_limits = TokenBuckets(1 / HANDSHAKE_INTERVAL_SECONDS, HANDSHAKE_BURST, total=None, most=MAX_TRACKED)
         self._handshake_until = -inf
 
     def set_served(self, served: m.DevicesServed) -> None:
@@ -74,13 +74,13 @@ class DeviceTunnels:
         return [] if self._last_report == before else [self._last_report]
 
     def _end_sessions(self, tunnels: Mapping[bytes, PeerStats], now: float) -> None:
-        to_handshake = {key: each.endpoint for key, each in tunnels.items() if self._handshake_limits.take(key, now)}
+        to_handshake = {key: each.endpoint for key, each in tunnels.items() if self._rate_limits.take(key, now)}
         self._interface.send_keepalives(to_handshake, restart=True)
         self._interface.reset_peers(tunnels.keys() - to_handshake.keys())  # Over the rate limit: no handshake.
 
     def _handshake_times(self, stats: Mapping[bytes, PeerStats]) -> dict[bytes, int]:
-        wall, known, times = self._wall(), self._last_report.handshakes, {}
-        for key in (device.wireguard for device in self._served.clients):
+        wall, known, times = self._unix_time(), self._last_report.handshakes, {}
+        for key in (device.wireguard for device in self._served.clients):  # The message calls the devices `clients`.
             age = stats[key].age if key in stats else None
             if age is not None and abs(wall - age - known.get(key, 0)) > JITTER_SECONDS:
                 times[key] = round(wall - age)

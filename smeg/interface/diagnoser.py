@@ -41,7 +41,7 @@ class Diagnoser:
         planner: InterfacePlanner,
         port: SharedPort,  # Sends from WireGuard's own UDP port.
         udp: UdpTester,
-        searches: EndpointSearches,
+        searches: EndpointSearches,  # Retries the handshakes of silent tunnels.
         margin: TimeoutMargin[bytes],  # Extends timeouts by the RTT to a member.
         entropy: Entropy,
         wall: Callable[[], int],
@@ -53,13 +53,13 @@ class Diagnoser:
         self._udp = udp
         self._searches = searches
         self._wall = wall
-        own = interface.public_key
-        self.initiator = Initiator(own, entropy, lambda key: margin.through_peers(self._wireguard_key(key)))
+        own_key = interface.public_key
+        self.initiator = Initiator(own_key, entropy, lambda key: margin.through_peers(self._wireguard_key(key)))
         self._responder = Responder(entropy, wall)
         self._received_steps: deque[tuple[NodeKey, steps.Step]] = deque(maxlen=MAX_WAITING)
 
     def receive(self, message: m.TestStepReceived) -> None:
-        with suppress(RemoteError):
+        with suppress(RemoteError):  # A malformed step is dropped, and its test times out.
             self._received_steps.append((message.member, steps.read(message.body)))
 
     def poll(self, stats: Stats, polled: m.TunnelsPolled, in_use: Container[NodeKey], now: float) -> list[Message]:
@@ -91,7 +91,7 @@ class Diagnoser:
 
     def _can_be_tested(self, key: NodeKey) -> bool:
         view = self._planner.view
-        is_online = key in view.members and key not in view.pruned and key not in view.down
+        is_online = key in view.members and key not in view.pruned and key not in view.down  # `down`: no daemon runs.
         return is_online and view.members[key].record.protocol >= Since.TUNNEL_TESTS
 
     def _handle_steps(self, stats: Stats, now: float) -> Iterator[tuple[NodeKey, steps.Step]]:
@@ -117,7 +117,7 @@ class Diagnoser:
         try:
             # The clock gives whole seconds, and WireGuard's own handshake may have had a later time within this second.
             packet = initiation(self._interface.private_key, wireguard, self._wall() + 1, test.entropy)
-        except RemoteError:
+        except RemoteError:  # The member's key is invalid. `was_sent` stays False.
             return
         current_endpoint = stats[wireguard].endpoint if wireguard in stats else None
         test.is_relayed = test.member in planner.relayed and self.initiator.is_stuck(test.member)

@@ -1,4 +1,7 @@
-"""Runs the hole-punching probes (`PathProbes`) of one interface: chooses whom to probe, and uses the replies."""
+"""Runs the hole-punching probes (`PathProbes`) of one interface: chooses whom to probe, and uses the replies.
+
+`planner.view` is a snapshot of the mesh. Its `direct_candidates` has the endpoints to probe (as in ICE), by member.
+"""
 
 from __future__ import annotations
 

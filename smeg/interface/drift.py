@@ -74,7 +74,7 @@ def drifted_to_relay(view: View, relayed: Iterable[NodeKey], stats: Stats, plann
 def former_keys_at_stale_relays(view: View, stats: Stats, planned: Planned) -> Corrections:
     """Corrections for members that have rotated their WireGuard key, if the former key's tunnel uses another relay than
     the new key's. Only the new key's tunnel is tested, so a failure of that other relay would go unnoticed."""
-    if not view.rekeyed:
+    if not view.rekeyed:  # The members whose former key is still valid.
         return {}
     in_use = {key: tunnel.endpoint for key, tunnel in stats.items() if tunnel.endpoint}
     corrections = {}

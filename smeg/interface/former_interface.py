@@ -66,8 +66,7 @@ class FormerInterface:
     def mirror(self, present: InterfaceState, view: View, now: float) -> None:
         """Follow the desired state of the present interface."""
         if view.own not in view.rekeyed:
-            # The members do not use the former key any more.
-            self.close()
+            self.close()  # The members do not use the former key any more.
         if self._interface is None:
             return
         if self._present_state is None:
@@ -125,7 +124,7 @@ class FormerInterface:
             )
             _, added = interface.apply(replace(wanted, peers=self._peers(interface, present, now)))
             self._to_handshake += added
-        except LocalError:
+        except LocalError:  # Retried, but not reported. Only the former address is affected.
             self._apply_at = min(self._apply_at, now + RETRY_AFTER)
 
     def _peers(self, interface: Interface, present: InterfaceState, now: float) -> Mapping[bytes, WgPeer]:
@@ -148,5 +147,5 @@ def state_for_other_key(main: InterfaceState, mesh: str, key: bytes, port: int, 
         addresses=(IPv6Interface((overlay_address(mesh, key), 128)),),
         routes=(overlay,) if is_preferred else (),
         unmarked_routes=(),  # Only `main` has the routes to shared subnets and exit nodes.
-        own_routes=(overlay,),
+        own_routes=(overlay,),  # For packets from this interface's own address.
     )

@@ -54,7 +54,7 @@ def former_peers(
             endpoint = _former_endpoint(member, current.endpoint, former.port, hops.relayed, direct_candidates)
             changed[former.wireguard] = WgPeer(former.wireguard, (former_prefix,), endpoint, current.keepalive)
             continue
-        # The next hop is a relay that decrypts the packets to this member, so it gets those to the former address, too.
+        # An older relay decrypts and routes this member's packets, so it gets those to the former address, too.
         next_hop = members.get(hops.to.get(key, key))
         relay = peer(next_hop.certified.wireguard) if next_hop is not None else None
         if relay is not None and current_prefix in relay.allowed_ips:

@@ -9,7 +9,7 @@ from smeg.paths.view import View
 
 class HostForwarding:
     def __init__(self, config: m.InterfaceConfigured) -> None:
-        self._bridges = config.bridges
+        self._is_bridge = config.bridges
         self._relays_for_peers = False
 
     def handle(self, message: Message) -> None:
@@ -17,12 +17,12 @@ class HostForwarding:
             case m.PathsChanged():
                 self._relays_for_peers = message.relays
             case m.InterfaceConfigured():
-                self._bridges = message.bridges
+                self._is_bridge = message.bridges
 
     def report(self, view: View) -> list[Message]:
         is_relay = self._relays_for_peers or bool(view.members.rings.clients)  # The hash ring of the clients.
         # Relays forward encrypted packets without IP forwarding. Only older versions need them decrypted.
         decrypts = is_relay and bool(view.members.decrypting_relays)
         has_devices = bool(view.static_clients or view.standby_keys)  # Served here, or able to fail over to this node.
-        is_needed = not view.is_client and (self._bridges or decrypts or has_devices)
-        return [m.ForwardingNeeded(view.mesh, is_needed, self._bridges)]
+        is_needed = not view.is_client and (self._is_bridge or decrypts or has_devices)
+        return [m.ForwardingNeeded(view.mesh, is_needed, self._is_bridge)]

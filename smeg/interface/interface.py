@@ -77,6 +77,7 @@ class Interface:
 
     @property
     def notes(self) -> tuple[Problem, ...]:
+        """The backend's warnings for `status`."""
         return self._host_backend.notes if self._host_backend is not None else ()
 
     def program_version(self) -> str:

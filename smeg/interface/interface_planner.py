@@ -59,7 +59,7 @@ class InterfacePlanner:
         self._wall = wall
         self._paths = m.PathsChanged(view.mesh)
         self._last_poll = m.TunnelsPolled(view.mesh, {})
-        self._preshared = m.PresharedWanted(view.mesh, 0, {})
+        self._preshared = m.PresharedWanted(view.mesh, version=0, keys={})
         self._plan_without_preshared: InterfaceState | None = None
         self._with_keys = _PeersWithKeys()
         self._planned = PlannedPeers()
@@ -79,7 +79,7 @@ class InterfacePlanner:
                 rekeyed = with_valid_former_key(members, self._wall())  # Their key from before a rotation still works.
                 self._replan_with(replace(view, members=members, rekeyed=rekeyed))
                 self._forget_relayed({key for key in members.changed_since(view.members) if key not in members}, view)
-            case m.LivenessChanged():
+            case m.LivenessChanged():  # A member is `down` if its host is up without its daemon.
                 self._replan_with(replace(view, pruned=message.pruned, down=message.down))
             case m.PathsChanged():
                 self._paths, self.is_outdated = message, True
@@ -101,7 +101,7 @@ class InterfacePlanner:
                 self._replan_with(replace(view, ipv4_addresses=message.ipv4_addresses, device_ipv4=message.device_ipv4))
             case m.InterfaceConfigured():
                 self._replan_with(replace(view, mtu=message.mtu, keepalive=message.keepalive))
-            case m.DialBacksExpected():
+            case m.DialBacksExpected():  # Temporary keys with which others test whether this node is reachable.
                 self._replan_with(replace(view, dial_back_keys=message.keys))
             case m.PresharedWanted():
                 self._preshared = message
@@ -134,7 +134,7 @@ class InterfacePlanner:
         valid, view = still_valid(self._devices, self._wall()), self.view
         served_devices = tuple(device for device in valid if device.wireguard not in self._standby)
         standby = tuple(device.wireguard for device in valid if device.wireguard in self._standby)
-        rekeyed = with_valid_former_key(self.view.members, self._wall())
+        rekeyed = with_valid_former_key(view.members, self._wall())
         if (served_devices, standby, rekeyed) != (view.static_clients, view.standby_keys, view.rekeyed):
             self._replan_with(replace(view, static_clients=served_devices, standby_keys=standby, rekeyed=rekeyed))
 
@@ -179,7 +179,7 @@ class InterfacePlanner:
             return None
         self._hops = self._planned.hops
         self._plan_without_preshared = state = endpoints.with_keepalives(state, view)
-        keys = self._preshared.keys if self._preshared.own == state.public_key else {}
+        keys = self._preshared.keys if self._preshared.own == state.public_key else {}  # Void after a key rotation.
         return replace(state, peers=self._with_keys.update(state.peers, keys))
 
     def reported_state(self) -> InterfaceState:

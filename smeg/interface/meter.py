@@ -244,7 +244,7 @@ class MeasuredPaths:
         echoes = []
         for key, path in list(self._paths.items()):
             path.expire(schedule.now)
-            path.is_idle = path.is_idle or schedule.is_due(path.used_at + USED_FOR, slack=USED_FOR / 2)
+            path.is_idle = path.is_idle or schedule.is_due(path.used_at + USED_FOR, slack=USED_FOR / 2)  # Timer slack.
             if path.is_idle:
                 if schedule.is_due(path.used_at + USED_FOR + REMEMBER_MTU_FOR):
                     del self._paths[key]

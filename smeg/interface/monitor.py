@@ -71,18 +71,18 @@ class TunnelMonitor:
         self._interface = interface
         self._planner = planner
         self._underlay = underlay
-        self._margin = TimeoutMargin[bytes]()  # Extends timeouts by the RTT to a member.
-        self._searches = EndpointSearches(interface.public_key, self._margin)
-        self._udp_tests = UdpTests(interface.private_key, entropy, wall, self._margin)
+        self._rtt_margin = TimeoutMargin[bytes]()  # Extends timeouts by the RTT to a member.
+        self._searches = EndpointSearches(interface.public_key, self._rtt_margin)
+        self._udp_tests = UdpTests(interface.private_key, entropy, wall, self._rtt_margin)
         self._probes = PathProbes(interface.private_key, entropy, lambda key, at: planner.may_use(key, at, clock()))
         self.port = SharedPort(interface.public_key, self._probes, descriptors.part(), interface.read_stats, clock)
-        self.handshakes = HandshakeStarter(interface, planner, self._searches, self._margin)
+        self.handshakes = HandshakeStarter(interface, planner, self._searches, self._rtt_margin)
         self._udp_tester = UdpTester(self._udp_tests, interface, planner, underlay, self.port, self._searches)
         self._prober = DirectProber(self._probes, interface, planner, self.port, self._udp_tests)
         self._diagnoser = Diagnoser(
-            interface, planner, self.port, self._udp_tester, self._searches, self._margin, entropy, wall
+            interface, planner, self.port, self._udp_tester, self._searches, self._rtt_margin, entropy, wall
         )
-        self._meter = PathMeter(interface, planner, underlay, self._margin)  # Measures RTT, loss and path MTU.
+        self._meter = PathMeter(interface, planner, underlay, self._rtt_margin)  # Measures RTT, loss and path MTU.
         self._devices = DeviceTunnels(self._mesh, interface, wall)
         self._wake_on = descriptors.part()  # Sets this object's share of the descriptors that the actor polls.
         self._is_idle = False
@@ -91,13 +91,12 @@ class TunnelMonitor:
         self._retry_read_at = 0.0
         self._tcp_in_last_plan: Mapping[NodeKey, Endpoint] = {}
         self._accepted_tcp_ports: Mapping[NodeKey, int] = {}
-        self._moved_at: float | None = None
+        self._address_changed_at: float | None = None
         self._outdated = OutdatedEvidence()
         self._udp_restored: frozenset[NodeKey] = frozenset()
         """Members that are reached over TCP, although UDP works again."""
-        self._detoured: set[NodeKey] = set()
-        """The peers for which both ends have agreed on a relay as the next hop (`agreed_hops`)."""
-        self._down: frozenset[NodeKey] = frozenset()
+        self._relayed_by_agreement: set[NodeKey] = set()
+        self._daemon_down: frozenset[NodeKey] = frozenset()
         self._restarted_member_until = 0.0
         """Until when a handshake is expected from a silent member whose daemon is back."""
         self._reports = TunnelReports(planner, self._searches, lambda: underlay.own_endpoints(planner.view.listen_port))
@@ -128,22 +127,23 @@ class TunnelMonitor:
                 # A member may have begun to send its packets over TCP.
                 self.poll_soon(now)
             case m.LivenessChanged():
-                if (self._down - message.down) & self._reports.last_report.silent.keys():
+                if (self._daemon_down - message.down) & self._reports.last_report.silent.keys():
                     self._restarted_member_until = now + RETURN_GRACE
                     self._poll_fast_while_connecting(now)
-                self._down = message.down
+                self._daemon_down = message.down
             case m.SleptOrMoved():
                 self._underlay.refresh(now)
-                self._moved_at = now if message.has_moved else self._moved_at
+                self._address_changed_at = now if message.has_moved else self._address_changed_at
             case m.RttsMeasured():
-                self._margin.set_rtts(message.tunnels, message.least)
+                self._rtt_margin.set_rtts(message.tunnels, message.least)  # `least`: the RTT for all other tunnels.
             case m.PeerLagChanged():
-                self._margin.set_peer_lag(message.seconds)
+                self._rtt_margin.set_peer_lag(message.seconds)
             case m.RestartTunnel() if self._interface.can_dial(message.wireguard):
                 view = self._planner.view
+                # If the member is behind NAT, only it can restart the tunnel.
                 if not view.awaits_dial_from(view.members.with_wireguard(message.wireguard)):
                     self.handshakes.restart([message.wireguard])
-            case m.LinkRestored() if self._planner.view.needs_keepalives:
+            case m.LinkRestored() if self._planner.view.needs_keepalives:  # A gossip connection is back.
                 # A NAT that has lost one mapping has probably lost the others. Peers learn the new ones from a packet.
                 self.handshakes.schedule_keepalives(self._tunnels_to_keep_open(), now)
                 # A host that was restarted has lost its session. An unanswered ping shows that.
@@ -320,9 +320,9 @@ class TunnelMonitor:
         self._udp_tests.set_tcp_members(by_tcp, now)
         self._udp_restored &= by_tcp.keys()
         # The other end may have asked for a relay, although the direct tunnel seems to work from here. So test it.
-        detoured = {key for key, hop in planner.view.agreed_hops.items() if key != hop}
-        untested = self._those_with_older_version(detoured - self._detoured - by_tcp.keys())
-        self._detoured = detoured
+        relayed = {key for key, hop in planner.view.agreed_hops.items() if key != hop}
+        untested = self._those_with_older_version(relayed - self._relayed_by_agreement - by_tcp.keys())
+        self._relayed_by_agreement = relayed
         self._searches.suspect(self._interface.peers.keys() & planner.wireguard_keys(untested).values(), now)
         new_by_tcp = planner.wireguard_keys(by_tcp.keys() - self._tcp_in_last_plan.keys())
         self._interface.reset_peers(new_by_tcp.values())
@@ -368,7 +368,7 @@ class TunnelMonitor:
         view = self._planner.view
         self._diagnoser.initiator.reset(key)
         self._prober.update(now)
-        has_moved = self._moved_at is not None and now < self._moved_at + RECENT_MOVE
+        has_moved = self._address_changed_at is not None and now < self._address_changed_at + RECENT_MOVE
         if has_moved and key in view.members and not view.state_of(key).agreement.is_udp_mtu_low:
             self._probes.suspect_stale_mapping(view.members[key].certified.wireguard, now)
 

@@ -62,15 +62,15 @@ def compute_operations(
     routes = [(table, set(link.routes_in(table)), set(wanted.routes_in(table))) for table in Table]
     added = [AddRoute(prefix, table) for table, before, after in routes for prefix in sorted(after - before)]
     removed = [RemoveRoute(prefix, table) for table, before, after in routes for prefix in sorted(before - after)]
-    # If no routes are added, old ones are removed first, because they would shadow those of another interface.
-    remove_first, remove_last = [] if added else removed, removed if added else []
     keys = sorted({*present.peers, *wanted.peers} if only is None else only)
     operations: list[Operation] = [RemovePeer(key) for key in keys if key in present.peers and key not in wanted.peers]
     operations += _set_peers(present, wanted, configured, [key for key in keys if key in wanted.peers])
     # The kernel identifies an address without its prefix length, so the old one has to be removed first.
     operations += [RemoveAddress(address) for address in sorted(set(link.addresses) - set(wanted.addresses))]
     operations += [AddAddress(address) for address in sorted(set(wanted.addresses) - set(link.addresses))]
-    return (*settings, *remove_first, *operations, *added, *remove_last)
+    if not added:  # Remove the old routes first, because they would shadow those of another interface.
+        return (*settings, *removed, *operations)
+    return (*settings, *operations, *added, *removed)
 
 
 def batches(operations: tuple[Operation, ...]) -> Iterator[tuple[Operation, ...]]:

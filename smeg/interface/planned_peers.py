@@ -31,7 +31,7 @@ from smeg.paths.hops import Hops
 from smeg.paths.recursive_routes import sorted_ipv6_ints
 from smeg.paths.view import View
 
-_ANY_PEER = None
+_ANY_PEER = None  # As a dependency: a change of any peer may affect the client.
 
 
 class PlannedPeers:
@@ -93,7 +93,7 @@ class PlannedPeers:
         changed = view.members.changed_since(last.members).union(
             moved,
             last.pruned ^ view.pruned,
-            last.down ^ view.down,
+            last.down ^ view.down,  # Members whose host is up without its daemon.
             last.silent_peers ^ view.silent_peers,  # Peers whose direct tunnel does not answer.
             changed_keys(last.agreed_hops, view.agreed_hops),  # Next hops that both ends have negotiated.
             changed_keys(last.direct_candidates, view.direct_candidates),  # Endpoints for hole punching.
@@ -119,7 +119,7 @@ class PlannedPeers:
             self._add_neighbour(view.members[key], key in hops.relayed)
         for key in affected:
             self._next_hops.pop(key, None)
-            self._dependencies.replace(key, _deciding_peers(view, key, gets_packets=key in hops.to))
+            self._dependencies.replace(key, _deciding_peers(view, key, has_next_hop=key in hops.to))
         self._next_hops.update(hops.to)
         self._relayed = self._relayed.change({key: hops.relayed.get(key) for key in affected})
         self.hops = Hops(self._neighbours.keys(), to=self._next_hops, relayed=self._relayed)
@@ -141,7 +141,7 @@ class PlannedPeers:
         return member.certified.wireguard
 
 
-def _deciding_peers(view: View, key: NodeKey, gets_packets: bool) -> tuple[NodeKey | None, ...]:
+def _deciding_peers(view: View, key: NodeKey, has_next_hop: bool) -> tuple[NodeKey | None, ...]:
     """On a peer: the peers whose changes may give this client another path.
 
     If another peer is the standby relay, a joining peer may take that role from it. That needs no update: this node
@@ -152,8 +152,8 @@ def _deciding_peers(view: View, key: NodeKey, gets_packets: bool) -> tuple[NodeK
     relays = view.paths.relays.of(client)
     if relays is None:
         return (_ANY_PEER,)
-    uses_first_choice = client.record.via[:1] == (relays.relay,)
-    return (*relays.all(), _ANY_PEER) if gets_packets and not uses_first_choice else tuple(relays.all())
+    uses_first_choice = client.record.via[:1] == (relays.relay,)  # `via` begins with the client's published relay.
+    return (*relays.all(), _ANY_PEER) if has_next_hop and not uses_first_choice else tuple(relays.all())
 
 
 class _Dependencies:

@@ -57,7 +57,7 @@ class TunnelReports:
         unproven_relayed = ({*view.agreed_hops, *view.silent_peers} - proven) & planner.relayed.keys()
         for key in sorted(unproven_relayed):
             if not self._try_pin_tcp(view.members[key], stats):
-                silent[key] = last.silent.get(key) or m.Silence(now, ())
+                silent[key] = last.silent.get(key) or m.Silence(since=now, tried=())
         unrelayed = planner.wireguard_keys(view.direct_candidates.keys() - planner.relayed.keys())
         with_handshake = {key for key, wg in unrelayed.items() if wg in stats and stats[wg].age is not None}
         return replace(

@@ -1,7 +1,7 @@
 """Computes the MTU of the kernel routes to and through the members whose path MTU is below that of the interface.
 
 Devices with a tunnel to this node (`View.static_clients`) are treated like members, under their WireGuard keys.
-`Table.OWN` is for packets from this node's own address, and `Table.UNMARKED` for those without the bypass fwmark.
+`Table.OWN` has the `own_routes`, for packets from this node's address. WireGuard's own packets skip `Table.UNMARKED`.
 """
 
 from __future__ import annotations
