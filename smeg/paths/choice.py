@@ -14,6 +14,7 @@ The interface's planner and the commands `why` and `status` all call `choose_pat
 
 WireGuard roams: it replies to where the last packet came from. If it was observed at another endpoint than it was
 given, the observed one decides. A TCP tunnel has a local port (`tcp`), which is `chosen_tcp` if this node initiated it.
+Relays forward encrypted packets (`hops.relayed`), except that older versions decrypt and route them (`hops.via`).
 """
 
 from __future__ import annotations
@@ -95,7 +96,7 @@ def choose_path(
 
 def _next_hop(member: NodeKey, view: View, hops: Hops, observed: ObservedEndpoint) -> NodeKey | None:
     """The planned next hop (the member or its relay), unless WireGuard has roamed to another one."""
-    planned, observed_at = hops.first_hop(member), observed(member)  # `hops.relayed` lacks the relays that decrypt.
+    planned, observed_at = hops.first_hop(member), observed(member)
     has_own_tunnel = hops.via(member) == member  # Otherwise a relay decrypts the packets.
     if observed_at is None or planned is None or not has_own_tunnel:
         return planned

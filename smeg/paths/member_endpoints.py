@@ -77,7 +77,7 @@ class MemberEndpoints:
         """The addresses at which nodes were reached by gossip."""
         self._choices: dict[NodeKey, _Choice] = {}
         self._pinned_to_unpublished: set[NodeKey] = set()
-        self._moved: set[NodeKey] = set()  # For `take_moved`. A first choice, or one for a new record, is no move.
+        self._changed_members: set[NodeKey] = set()  # The next result of `take_moved`.
         self._checked_members = Members()
         self._inside_overlay: set[NodeKey] = set()
         """The members of `_checked_members` that publish an endpoint inside the mesh."""
@@ -96,23 +96,23 @@ class MemberEndpoints:
         """Forget the choices for all direct paths but those to these members."""
         for key in [key for key in self._direct_choices if key not in direct_candidates]:
             del self._direct_choices[key]
-            self._moved.add(key)
+            self._changed_members.add(key)
 
     def set_code_endpoints(self, endpoints: Mapping[bytes, Endpoint], members: Members) -> bool:
         """Set where members answered a join by invitation code. Returns whether any has changed."""
         moved = {curve_key for curve_key, _ in endpoints.items() ^ self._code_endpoints.items()}
         self._code_endpoints = endpoints
-        for key in filter(None, map(members.holder, moved)):
-            self._store_and_report_move(key, None)
+        for key in filter(None, map(members.holder, moved)):  # The members with these CURVE keys.
+            self._store_and_mark_changed(key, None)
         return bool(moved)
 
     def pin(self, member: Member, endpoint: Endpoint) -> None:
         """Use this endpoint until the member publishes others."""
-        self._store_and_report_move(member.key, _Choice(member.direct_endpoints, endpoint, is_pinned=True))
+        self._store_and_mark_changed(member.key, _Choice(member.direct_endpoints, endpoint, is_pinned=True))
 
-    def _store_and_report_move(self, key: NodeKey, choice: _Choice | None) -> None:
+    def _store_and_mark_changed(self, key: NodeKey, choice: _Choice | None) -> None:
         if choice != self._choices.get(key):
-            self._moved.add(key)
+            self._changed_members.add(key)
             self._store_choice(key, choice)
 
     def _store_choice(self, key: NodeKey, choice: _Choice | None) -> None:
@@ -130,7 +130,7 @@ class MemberEndpoints:
             self.pin(member, endpoint)
         elif self._direct_choices.get(member.key) != endpoint:
             self._direct_choices[member.key] = endpoint
-            self._moved.add(member.key)
+            self._changed_members.add(member.key)
 
     def note_working(
         self, answered: Collection[bytes], stats: Mapping[bytes, PeerStats], view: View, now: float
@@ -145,8 +145,8 @@ class MemberEndpoints:
         return self._last_working if self._last_working != before else ()
 
     def take_moved(self, view: View) -> set[NodeKey]:
-        """The members that may have another endpoint than at the last call, for another reason than a new record."""
-        moved, self._moved = self._moved, set()
+        """The members whose endpoint may have changed since the last call. Omits first choices and new records."""
+        moved, self._changed_members = self._changed_members, set()
         # The names in an agreement may have been resolved since.
         return moved | (view.direct_candidates.keys() - self._direct_choices.keys())
 
@@ -189,7 +189,7 @@ class MemberEndpoints:
             if before is None:
                 self._store_choice(key, choice)
             else:
-                self._store_and_report_move(key, choice)
+                self._store_and_mark_changed(key, choice)
         return has_new_endpoint
 
     def resolved_published(self, member: Member, now: float) -> tuple[Endpoint, ...]:
@@ -238,7 +238,7 @@ class MemberEndpoints:
         endpoints = () if view.awaits_dial_from(member) else self._possible_endpoints(member, view, now)
         by_tcp = view.by_tcp.get(member.key)
         latest = self._ensure_choice(member, view, now)
-        self._moved.add(member.key)
+        self._changed_members.add(member.key)
         candidates = self._resolve_and_rank(endpoints, now) if by_tcp is None else [by_tcp]
         # A tunnel that stopped answering may only need another handshake at the same endpoint, so that comes first.
         endpoint = search.choose(sorted(candidates, key=lambda each: each != latest), now)

@@ -14,13 +14,13 @@ def path_states(paths: m.PathsChanged, tcp: m.TcpTunnels, poll: m.TunnelsPolled)
     keys = {*paths.agreements, *tcp.all(), *poll.silent, *poll.silent_through_relay, *poll.roamed_relays}
     return {
         key: PathState(
-            paths.agreements.get(key, NO_AGREEMENT),
-            _local_endpoint(tcp.initiated.get(key)),
-            _local_endpoint(tcp.accepted.get(key)),
-            poll.silent.get(key),
-            key in poll.silent_through_relay,
-            poll.roamed_relays.get(key),
-            poll.diagnoses.get(key),
+            agreement=paths.agreements.get(key, NO_AGREEMENT),
+            initiated_tcp=_local_endpoint(tcp.initiated.get(key)),
+            accepted_tcp=_local_endpoint(tcp.accepted.get(key)),
+            silence=poll.silent.get(key),
+            is_silent_through_relay=key in poll.silent_through_relay,
+            roamed_to=poll.roamed_relays.get(key),
+            diagnosis=poll.diagnoses.get(key),
         )
         for key in sorted(keys)
     }

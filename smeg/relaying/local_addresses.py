@@ -38,7 +38,7 @@ class LocalAddresses:
         """Grows whenever the packets of a host arrive at another address than before."""
 
     def note_arrival(self, source: Endpoint, local: str, in_session: bool) -> None:
-        """Note that a packet has arrived at `local`. Only a packet `in_session` replaces the earlier addresses."""
+        """Note that a packet has arrived at `local`. A response or data (`in_session`) replaces earlier addresses."""
         key = source.host, source.port
         known = self._by_endpoint.get(key, ())
         if known == (local,):

@@ -87,7 +87,7 @@ class _Initiation(Struct):
 
     from_neighbour: bytes
     responder: bytes
-    """It may be further away than the neighbour that gets the packet."""
+    """The addressed member: the neighbour that gets the packet, or a member to which that neighbour relays."""
     at: float
     blocks_until: float
     """Until when an initiation in the opposite direction is dropped."""
@@ -132,7 +132,7 @@ class RelayTable:
         self._expired_at = -inf
         self.flow_changes = 0
         """Grows whenever data packets change `flows`."""
-        self._rate_limits = TokenBuckets(HANDSHAKE_RATE, HANDSHAKE_BURST, None, MAX_SENDERS)
+        self._rate_limits = TokenBuckets(HANDSHAKE_RATE, HANDSHAKE_BURST, total=None, most=MAX_SENDERS)
 
     def set_endpoints(self, tunnels: Mapping[bytes, PeerStats], relayed: Collection[bytes], now: float) -> None:
         """Update the endpoints of all peers of the interface. The endpoint of a `relayed` peer is that of another
@@ -231,7 +231,7 @@ class RelayTable:
         is_repeated = key in self._initiations or key in self._sessions
         if neighbour == sender or is_repeated or self._crosses(member, sender, now):
             return None
-        self._initiations[key] = _Initiation(sender, member, now, now + CROSSING_WINDOW)
+        self._initiations[key] = _Initiation(sender, responder=member, at=now, blocks_until=now + CROSSING_WINDOW)
         return self._endpoints.get(neighbour)
 
     def _find_receiver(self, packet: bytes) -> bytes | None:

@@ -65,7 +65,7 @@ class Reports:
                 self.members = message.members
                 self.relays = Relays(self.members, self.pruned, self.daemon_down)
             case m.RttsMeasured():
-                self.margin.set_rtts(message.members, message.least)
+                self.margin.set_rtts(message.members, message.least)  # `least`: the RTT for all other members.
             case m.PeerLagChanged():
                 self.margin.set_peer_lag(message.seconds)
             case m.LivenessChanged():
@@ -177,8 +177,8 @@ class PathContext(Reports):
         return member is not None and bool(on_local_networks(member.record.gossip, self.own_endpoints))
 
     def is_own_port_forwarded_to_peer(self) -> bool:
-        """Whether this node seems to share a NAT router with all diallable peers, and one of them publishes a public
-        endpoint with the same port number as this node's WireGuard. The router then forwards that port to the peer."""
+        """Whether this node seems to share a NAT router with all peers that accept connections, and one of them
+        publishes a public endpoint with this node's WireGuard port. The router then forwards that port to the peer."""
         live_peers = (self.members[key] for key in self.members.rings.peers if self.is_live_peer(key))
         published: list[Endpoint] = []
         for peer in (each for each in live_peers if each.record.diallable):

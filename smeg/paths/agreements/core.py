@@ -110,7 +110,7 @@ class Paths(Scheduled):
             case m.TunnelsUsed():
                 self._context.update(message)
                 return [out for key in sorted(message.members) for out in self._note_traffic(key, now)]
-            case m.SendTestStep():
+            case m.SendTestStep():  # A message of the protocol that diagnoses a failed tunnel.
                 return self._send_by_all_routes(self._router.new_message(Kind.TEST, message.member, message.body))
             case m.InterfaceApplied():
                 self._evictions.interface_peers = message.plan.peers
@@ -141,7 +141,7 @@ class Paths(Scheduled):
         inherited, self._inherited = self._inherited, None
         self._detours.resume({key: hop for key, hop in inherited.hops.items() if key != hop}, now)
         self._reported = None
-        return self._direct.resume(inherited.dialled, now)
+        return self._direct.resume(inherited.dialled, now)  # `dialled`: the endpoints of the hole-punched paths.
 
     def _note_traffic(self, key: NodeKey, now: float) -> list[Message]:
         return [*self._direct.note_traffic(key, now), *self._unfit_relays.request_other_relay(key, now)]
@@ -159,7 +159,8 @@ class Paths(Scheduled):
         if schedule.is_due(self._relay_role_ends_at):
             self._relay_role_ends_at = None
         avoided = self._unfit_relays.poll_avoided(schedule)
-        report = m.PathsChanged(self._mesh, agreements, self._relay_role_ends_at is not None, unusable_relays=avoided)
+        is_relay = self._relay_role_ends_at is not None
+        report = m.PathsChanged(self._mesh, agreements, relays=is_relay, unusable_relays=avoided)
         if report != self._reported:
             self._reported = report
             out.append(report)
@@ -182,7 +183,7 @@ class Paths(Scheduled):
                 self._router.note_first_hop(message, sender, now)
             if message.to == context.own:
                 return [*self._correct_sequence_number(message, now), *self._deliver(message, sender, now)]
-        except RemoteError:
+        except RemoteError:  # Malformed or forged.
             return []
         if self._router.awaits_endpoint(message) and len(self._awaiting_endpoint) < MAX_WAITING:
             self._awaiting_endpoint.append((message, payload))
@@ -192,7 +193,7 @@ class Paths(Scheduled):
     def _correct_sequence_number(self, message: PathMessage, now: float) -> list[Message]:
         """If the author's sequence numbers have gone back, tell it where to continue."""
         context, author = self._context, message.author
-        if message.kind in WITHOUT_OWN_NUMBER:
+        if message.kind in WITHOUT_OWN_NUMBER:  # Their `number` is not one of the author's sequence numbers.
             return []
         highest = self._router.numbers.note_number(author, message.number, now)
         if highest is None or context.members[author].record.protocol < Since.TUNNEL_TESTS:
@@ -252,7 +253,7 @@ class Paths(Scheduled):
             return []
         try:
             with_source = message.forwarded(context.endpoint_of(message.author) if message.hops == 0 else None)
-        except RemoteError:
+        except RemoteError:  # The hop limit is reached.
             return []
         if between_peers:
             self._relay_role_ends_at = now + RELAY_ROLE_SECONDS

@@ -126,7 +126,7 @@ class Detours:
         return out
 
     def _end_pauses_if_new_tcp_relay(self) -> None:
-        """A node without UDP finds no relay until it has a tunnel over TCP. That peer can relay, so ask at once."""
+        """A node without UDP finds no relay until a tunnel over TCP answers (is not `silent`). Then ask at once."""
         by_tcp = frozenset(key for key in self._context.tcp.initiated if key not in self._context.silent)
         if by_tcp - self._tcp_relays:
             for detour in self._detours.values():
@@ -163,7 +163,7 @@ class Detours:
         return schedule.is_due(max(detour.paused_until, detour.changed_at + delay))
 
     def _choose_relay(self, key: NodeKey, detour: Detour) -> NodeKey | None:
-        """A peer that this node reaches, and that was not tried yet. Relays that need not decrypt come first."""
+        """A peer that this node reaches, and that was not tried yet. Those that relay without decrypting come first."""
         reachable = [peer for peer in self._context.members.rings.peers if peer != key and self._context.reaches(peer)]
         untried = [peer for peer in reachable if peer not in detour.failed_relays]
         end_to_end = [peer for peer in untried if peer not in self._context.members.decrypting_relays]

@@ -29,7 +29,6 @@ REQUEST_INTERVAL = 0.5
 MAX_ASKED = 128
 """The most members that are asked at once."""
 MAX_REMEMBERED = 64
-"""The most evictions whose answers are remembered."""
 
 
 def eviction_id(wireguard: bytes) -> int:
@@ -69,8 +68,10 @@ class EvictionChecks:
         )
         if now < check.ask_at:
             return progress, []
-        asked = sorted(waiting - {context.own}, key=lambda key: (key <= check.last_asked, key))[:MAX_ASKED]
-        check.ask_at, check.last_asked = now + REQUEST_INTERVAL, asked[-1] if asked else b""
+        round_robin = sorted(waiting - {context.own}, key=lambda key: (key <= check.last_asked, key))
+        asked = round_robin[:MAX_ASKED]
+        check.ask_at = now + REQUEST_INTERVAL
+        check.last_asked = asked[-1] if asked else b""
         requests = (PathMessage(Kind.EVICTION_QUERY, context.own, key, eviction) for key in asked)
         return progress, [out for request in requests for out in self._router.send_via_relays(request)]
 

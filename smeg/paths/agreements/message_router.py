@@ -1,6 +1,6 @@
 """Builds and signs the messages of path negotiation, and chooses the members that they travel through.
 
-An *undiallable* peer is behind NAT. `detours` has the relays between peers. `message.hops` counts the forwardings.
+An *undiallable* peer is behind NAT. `context.detours` maps a peer without a direct tunnel to the peer that relays.
 """
 
 from __future__ import annotations
@@ -50,7 +50,7 @@ class MessageRouter:
         if context.own not in context.members:
             return []
         own_relays = context.client_relays(context.own)
-        is_client = own_relays is not None or context.has_no_relay
+        is_client = own_relays is not None or context.has_no_relay  # The latter: a client without a live peer.
         if is_client:
             hops = [own_relays.relay] if own_relays is not None and not context.is_isolated else []
             return [*hops, addressee] if context.is_on_same_lan(addressee) else hops
@@ -63,7 +63,7 @@ class MessageRouter:
     def _hops_to_client(self, message: PathMessage, relay: NodeKey) -> list[NodeKey]:
         """The first peer that has the message sends a copy to each peer to which the client may be connected."""
         context, addressee = self._context, message.to
-        its_peers = {relay, *context.members.rings.upstream(addressee, context.pruned)}  # Its peers on the hash rings.
+        its_peers = {relay, *context.members.rings.upstream(addressee, context.pruned)}  # By consistent hashing.
         is_own_message = message.author == context.own
         if is_own_message and context.members[context.own].is_undiallable_peer and len(its_peers) > 1:
             # Only another peer can tell the client where this node's packets come from.
@@ -89,7 +89,7 @@ class MessageRouter:
         return context.endpoint_of(author.key) is None
 
     def new_message(self, kind: Kind, to: NodeKey, body: bytes = b"") -> PathMessage:
-        """Build a message, which takes the next sequence number. One with a body offers no path, so no endpoints."""
+        """Build a message with the next sequence number. It lists this node's endpoints, unless it has a body."""
         endpoints = () if body else self._context.own_endpoints
         return PathMessage(kind, self._context.own, to, self.numbers.next_for(to), endpoints, body=body)
 

@@ -83,10 +83,11 @@ class KeyNegotiator:
         self._inherited: Mapping[bytes, Secret] = {}
         """The keys that the previous daemon has left on the interface. Kept until the members are known."""
         self._failing_since: dict[NodeKey, float] = {}
-        """The members whose tunnels do not complete a handshake, directly or through a relay."""
+        """The members whose tunnels are *silent*: they complete no handshake, directly or through a relay."""
         self._deferred: dict[NodeKey, tuple[PathMessage, NodeKey]] = {}
         """The last comparison that each member asked for before the interface was ready, and its last hop."""
-        self._wanted = m.PresharedWanted(context.mesh, 0, {})
+        self._wanted = m.PresharedWanted(context.mesh, version=0, keys={})
+        """The keys for the interface with the public key `own`. `PresharedApplied.wanted` acknowledges a version."""
 
     def note_applied(self, message: m.PresharedApplied) -> None:
         if self._applied is None:
@@ -137,8 +138,7 @@ class KeyNegotiator:
                 inherited = self._inherited.get(member.certified.wireguard)
                 if inherited is not None and (state := self._ensure_state(node)) is not None:
                     state.use_key(inherited, now)
-                    # The age of this key is unknown.
-                    state.agreed_at = None
+                    state.agreed_at = None  # The age of this key is unknown.
         self._inherited = {}
         self._wanted = replace(self._wanted, own=own.certified.wireguard)
         return True
@@ -147,8 +147,12 @@ class KeyNegotiator:
         now = schedule.now
         if not self._try_initialise(now):
             return []
-        context, deferred, self._deferred = self._context, self._deferred, {}
-        out = [each for node in deferred if node in context.members for each in self.receive(*deferred[node], now)]
+        context = self._context
+        deferred, self._deferred = self._deferred, {}
+        out: list[Message] = []
+        for message, sender in deferred.values():
+            if message.author in context.members:
+                out += self.receive(message, sender, now)
         self._track_failing_tunnels(now)
         self._drop_obsolete_states(now)
         out += self._publish_wanted_keys()  # First, so that `_are_keys_applied` accounts for changed keys.
@@ -162,7 +166,7 @@ class KeyNegotiator:
                 out += [*self._confirm(node, state), *self._advance(node, state, now)]
                 retry_at = state.paused_until if state.needs_sync and self._are_keys_applied() else None
                 schedule.wake_at(retry_at if state.pending is None else state.pending.until)
-        return [*out, *self._publish_wanted_keys(), *self._report()]  # `_advance` may have dropped a key.
+        return [*out, *self._publish_wanted_keys(), self._report()]  # `_advance` may have dropped a key.
 
     def _track_failing_tunnels(self, now: float) -> None:
         context = self._context
@@ -309,8 +313,7 @@ class KeyNegotiator:
         state.note_keys_equal(now)
         state.pending_reply = message.number, sender
         if state.key is None:
-            # The coordinator has to offer another key.
-            state.note_refusal(now)
+            state.note_refusal(now)  # Do not ask for a key for a while. It is the coordinator's turn to offer one.
 
     def _note_handshake_needed(self, state: KeyState, node: NodeKey, differs: bool) -> None:
         """Both ends will have the same key. Start a handshake if different keys have prevented one."""
@@ -359,10 +362,10 @@ class KeyNegotiator:
         self._wanted = replace(self._wanted, version=self._wanted.version + 1, keys=keys)
         return [self._wanted]
 
-    def _report(self) -> list[Message]:
+    def _report(self) -> m.PresharedKeyStatuses:
         tunnels = {
             node: state.status(self._last_handshake(state))
             for node, state in self._states.items()
             if state.key is not None or state.no_key_reason is not None
         }
-        return [m.PresharedKeyStatuses(self._context.mesh, tunnels, self._no_key_reason)]
+        return m.PresharedKeyStatuses(self._context.mesh, tunnels, self._no_key_reason)

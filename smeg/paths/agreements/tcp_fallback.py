@@ -143,13 +143,13 @@ class TcpFallback:
         if not due:
             return []
         self._round_ends_at = now + REQUEST_TIMEOUT + self._context.margin.least  # Extra seconds for slow links.
-        # Peers that the first tunnel does not reach may need TCP themselves. They all ask the lowest key, and so meet.
+        # Peers that the first tunnel does not reach may need TCP themselves. All ask the lowest key, which relays.
         one_is_enough = self._initiated and not self._is_client()
         chosen = [min(due)] if one_is_enough else self._random.sample(sorted(due), min(PEERS_ASKED, len(due)))
         return [self._request(key) for key in chosen]
 
     def _request(self, key: NodeKey) -> Message:
-        # Older versions drop a request that has a body. Only for their sake is relaying not encrypted end to end.
+        # Older versions drop a request that has a body. Relays that have to decrypt are a sign of such a version.
         may_be_old_version = self._context.relays_decrypt(key)
         announces_low_mtu = key not in self._context.silent and not may_be_old_version
         message = self._router.new_message(Kind.TCP, key, LOW_MTU_BODY if announces_low_mtu else b"")
@@ -215,8 +215,8 @@ class TcpFallback:
         ]
 
     def _has_better_path(self, key: NodeKey) -> bool:
-        """Whether the member is a peer behind NAT that will dial this peer, or to which a diallable peer can relay for
-        this client. TCP to a peer behind NAT would never return to UDP, which is tested only at published endpoints."""
+        """Whether the member is a peer behind NAT (*undiallable*) that will connect to this peer, or that this client
+        can reach through a public peer. TCP to it would never end, as UDP is tested only at published endpoints."""
         context = self._context
         if not self._is_client():
             return context.awaits_dial_from(key)

@@ -132,7 +132,7 @@ class Initiator:
 
     def take_due(self, in_use: Container[NodeKey], now: float) -> DueActions:
         """Advance the tests whose time has come, and begin new ones. Tunnels `in_use` are tested first."""
-        due = DueActions([], [], [])
+        due = DueActions(steps=[], handshakes=[], ended=[])
         for key, test in list(self._tests.items()):
             if now < test.next_at:
                 continue
@@ -145,7 +145,7 @@ class Initiator:
                 due.handshakes.append(test)
             else:
                 test.has_requested_report, test.next_at = True, self._timeout(key, now)
-                due.steps.append((key, ReportRequest(test.index, test.challenge, self.is_stuck(key))))
+                due.steps.append((key, ReportRequest(test.index, test.challenge, asks_for_reset=self.is_stuck(key))))
         due.steps += self._begin_tests(in_use, now)
         return due
 

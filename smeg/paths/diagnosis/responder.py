@@ -42,7 +42,7 @@ class Responder:
         self._wall = wall
         self._tests: dict[bytes, _Test] = {}
         self._limits = TokenBuckets(MEMBER_RATE, MEMBER_BURST, TokenBucket(TOTAL_RATE, TOTAL_BURST), MAX_INITIATORS)
-        self._reset_limits = TokenBuckets(1 / RESET_INTERVAL, 1, None, MAX_INITIATORS)
+        self._reset_limits = TokenBuckets(1 / RESET_INTERVAL, burst=1, total=None, most=MAX_INITIATORS)
 
     def poll_awaited_indexes(self, now: float) -> frozenset[bytes]:
         """Drop the expired tests, and return the sender indexes of the others."""

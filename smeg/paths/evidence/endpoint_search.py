@@ -23,7 +23,7 @@ from smeg.model.timeouts import TimeoutMargin
 from smeg.model.tunnels.interface import PeerStats, has_session
 
 FIRST_TIMEOUT = 2.0
-"""Seconds for the handshake of a new tunnel. It covers the higher key's late start (`HIGHER_KEY_WAIT`)."""
+"""Seconds for the handshake of a new tunnel. The end with the higher key starts late, but within this time."""
 RETURN_GRACE = 3.0
 """Seconds that a daemon which was down has to create its interface and complete its handshakes."""
 ATTEMPT_TIMEOUT = 1.0
@@ -126,7 +126,7 @@ class Search(Struct):
             self.unconfirmed = False
 
     def is_answered(self, tunnel: PeerStats, last: PeerStats, now: float) -> bool:
-        """Whether a handshake, or data in a session from before a sleep, ends the search. `last`: the previous poll."""
+        """Whether there is a new handshake or, for a passive search, data in the old session. `last`: the last poll."""
         exceeds_keepalives = tunnel.received > last.received + ROUTINE_KEEPALIVES * KEEPALIVE_BYTES
         has_data = exceeds_keepalives and tunnel.has_answered(last.received)
         has_new_handshake = tunnel.age is not None and now - tunnel.age > self.suspected_at - HANDSHAKE_TOLERANCE
@@ -298,10 +298,9 @@ class EndpointSearches:
             due = since + timeout + self._margin_of(key)
             can_ping = has_session(self._last_stats.get(key))
             if now >= due:
-                search = self._ensure_search(
-                    key, Search(since, next_attempt_at=now, suspected_at=now, unconfirmed=True)
-                )
+                search = Search(since, next_attempt_at=now, suspected_at=now, unconfirmed=True)
                 search.extra_handshakes = CAUTIOUS_HANDSHAKES - 1 if self._margin_of(key) or not can_ping else 0
+                self._ensure_search(key, search)
                 continue
             self._busy_poll_at = min(self._busy_poll_at, due)
             is_first_ping = now == since

@@ -44,7 +44,7 @@ class PathMtuSearch:
         self.size = mtu
         """The largest packet that gets through, in bytes. `SMALL_PROBE` if not even `MIN_MTU` does."""
         self.round_trip = 0.0
-        """The round-trip time of small packets in seconds."""
+        """The round-trip time of small packets in seconds. The caller keeps it up to date."""
         self._mtu = mtu
         self._round: _Round | None = None
         """The kind of the latest round. None before the first."""

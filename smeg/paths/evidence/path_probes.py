@@ -92,7 +92,7 @@ class PathProbes:
                 continue
             # A key that gives no shared secret is skipped. WireGuard makes no tunnel with it, either.
             with suppress(RemoteError):
-                self._members[member] = _ProbedMember(endpoints, *self._mac_keys(member), now, now)
+                self._members[member] = _ProbedMember(endpoints, *self._mac_keys(member), since=now, next_at=now)
         self.answered = {member: endpoint for member, endpoint in self.answered.items() if member in self._members}
 
     def suspect_stale_mapping(self, member: bytes, now: float) -> None:
@@ -142,7 +142,7 @@ class PathProbes:
         return None
 
     def _mac_keys(self, member: bytes) -> tuple[bytes, bytes]:
-        """The MAC keys for sending and for receiving. Raises `RemoteError`."""
+        """The MAC keys for sending and for receiving, derived from the X25519 shared secret. Raises `RemoteError`."""
         send_key = possession_proof(self._own, member, MAGIC + member)
         return send_key, possession_proof(self._own, member, MAGIC + self._public)
 

@@ -48,15 +48,16 @@ STABLE_AFTER = 60.0
 """Seconds that UDP must keep working before the return to UDP counts as a success."""
 KEEPALIVE_DELAYS = (0.05, 0.2, 1.0)
 """Seconds from a test packet until each keepalive."""
-_Stats = Mapping[bytes, PeerStats]
-"""WireGuard's statistics of each tunnel, by public key."""
+_Stats = Mapping[bytes, PeerStats]  # By WireGuard key.
 
 
 class _UdpRetry(Struct):
     next_at: float
     interval: float = RETRY_INTERVAL
     udp_works_since: float | None = None  # Also set without a test, if only large packets are lost.
-    failures: Backoff = field(default_factory=lambda: Backoff(None, 2 * RETRY_INTERVAL, LONGEST_RETRY_INTERVAL, inf))
+    failures: Backoff = field(
+        default_factory=lambda: Backoff(first=2 * RETRY_INTERVAL, longest=LONGEST_RETRY_INTERVAL, reset_after=inf)
+    )
 
 
 class UdpTests:
