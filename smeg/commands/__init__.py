@@ -11,9 +11,6 @@ For example, `smeg-cli put-alias web` uses `PUT_ALIAS` in `profile.py`:
 
 With `http`, a command is also a REST operation, and the docstrings of its fields become the OpenAPI descriptions.
 
-A new command needs a declaration here, a handler (`declaration.py` says where), a click command in `smeg/cli/`, and a
-line in `smeg/cli/main.py`. Workflows that take several requests are in `smeg/steps/`.
-
 Requests and responses are `TypedDict`s, so unknown fields pass through, and smeg-cli loads no library for them. The
 types describe the daemon of this release: use `get` for a field that an older daemon may omit.
 """

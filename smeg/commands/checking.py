@@ -1,4 +1,8 @@
-"""Validates the arguments of a request against the request type of its command."""
+"""Validates the arguments of a request against the request type of its command.
+
+Types are checked at every depth, but `Constraints` only where the argument itself is a number. The command's handler
+must validate lengths, formats and nested numbers, such as the port in the argument `service` of `set-service`.
+"""
 
 from __future__ import annotations
 
@@ -53,7 +57,7 @@ def range_error(limits: Constraints, number: float) -> str:
 
 
 def validate_arguments(command: Command[A, Any], arguments: Mapping[str, object]) -> A:
-    """Return the converted arguments, without unknown and null ones. Raises `LocalError` (`bad-argument`)."""
+    """Check types and top-level ranges, and drop unknown and null arguments. Raises `LocalError` (`bad-argument`)."""
     valid: dict[str, object] = {}
     for name, field in fields_of(command.arguments).items():
         value = arguments.get(name)

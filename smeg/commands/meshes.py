@@ -1,7 +1,7 @@
 """Declares the commands that list, create, join and leave meshes, accept the loss of documents, and run checks.
 
-A "document" is a signed entry in the mesh's replicated state. The checks are for convergence, reachability, and the
-authority that would go with a member. Field docstrings are published in the OpenAPI document; comments are not.
+A "document" is a signed entry in the mesh's replicated state. The root key is the mesh's CA key. The checks test
+convergence, open ports, and the impact of removing a member. Field docstrings are published in the OpenAPI document.
 """
 
 from typing import NotRequired, TypedDict
@@ -123,7 +123,7 @@ ACCEPT_LOSS = Command(
 )  # fmt: skip
 
 
-class LossesRequest(InMesh):  # About the admins, keys and permissions that would go with a member.
+class LossesRequest(InMesh):  # Asks what the mesh would lose if a member were removed.
     node: NotRequired[NodeRef | None]
     """The member that would be evicted. Without it, the answer is about this node leaving the mesh."""
 

@@ -22,13 +22,13 @@ class GossipStatus(TypedDict):
 
 
 class DnsStatus(TypedDict):
-    served: list[str]
+    served: list[str]  # The addresses at which the DNS server listens.
     zones: list[str]
     queries: int
     dropped: int
 
 
-class Uplink(TypedDict):
+class Uplink(TypedDict):  # The health check of an exit node's internet connection.
     reached: bool
 
 
@@ -77,7 +77,7 @@ class Status(TypedDict):
     exit: ExitStatus | None
     """Null if this node is not set to use an exit node."""
     offers: list[OwnOffer]
-    blocked_subnets: list[str]
+    blocked_subnets: list[str]  # Shared container subnets for which Docker's firewall drops the members' packets.
     """The subnets that the problem `containers-blocked` is about."""
     names: NotRequired[DnsStatus]
     uplink: NotRequired[Uplink]

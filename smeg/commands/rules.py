@@ -1,9 +1,8 @@
 """Declares the commands that show, check, apply and query a mesh's access rules (ACL).
 
 Rules "on trial" are commit-confirmed: they are rolled back unless an admin confirms them in time. "Lost" rules were
-overridden by another admin's concurrent change. After the daemon's start, a command that `requires` the `members` waits
-until they are loaded, and one that requires the `documents`, the mesh's replicated state, is refused until that has
-been synced. Commands with `access="viewers"` are also open to users with read-only access.
+overridden by another admin's concurrent change. A command that requires the `documents`, the mesh's replicated state,
+is refused until that has been synced. `viewers` are users with read-only access.
 """
 
 from typing import Annotated, NotRequired, TypedDict
@@ -18,7 +17,7 @@ MAX_RULES_VERSION = 10**15 - 1
 
 class EnforcingMember(NodeName):
     alive: bool
-    state: str
+    state: str  # With `cannot`, `problem` has the reason.
     """Whether the member enforces the newest rules: `enforced`, `not yet`, `off` or `cannot`."""
     version: int
     problem: str

@@ -15,7 +15,8 @@ ValueFormat = Literal[
 
 
 class Constraints:
-    """Metadata for `Annotated`. `low` and `high` bound a number or, in the REST API, the length of a string or list."""
+    """Metadata for `Annotated`. `low` and `high` bound a number, or the length of a string or list. The REST API
+    enforces both. The daemon's `validate_arguments` enforces only the bounds of top-level numbers."""
 
     def __init__(
         self, format: ValueFormat = "", low: int | None = None, high: int | None = None, example: object = None

@@ -51,6 +51,6 @@ class EndedSignIns(Changed):  # The response to turning the web UI off, or to si
     ended: list[SignInRow]
 
 
-class RemovedSignIns(EndedSignIns):  # The response to revoking the sign-ins of one machine ("the same machine").
+class RemovedSignIns(EndedSignIns):  # The response to revoking the sign-ins of one member or device.
     unchecked: list[SignInRow]
     """The remaining sign-ins whose machines the daemon could not name. They may belong to the same machine."""
