@@ -58,7 +58,7 @@ def check_config_text(text: str, name: str, meshes: Mapping[str, str] | None = N
 def default_config_file() -> Path:
     """The configuration file of this user's smeg-node, or root's if only that exists."""
     own = trusted_config_files(os.geteuid() == 0)
-    return next(filter(os.path.exists, (*own, *trusted_config_files(True))), own[0])
+    return next(filter(os.path.exists, (*own, *trusted_config_files(root=True))), own[0])
 
 
 def load_config(file: Path | None) -> Config:

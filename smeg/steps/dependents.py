@@ -15,8 +15,8 @@ def dependency_warnings(member_list: MemberList) -> Iterator[str]:
     if own is None:
         return
     others = [row for row in member_list["members"] if not row["self"] and row["state"] != "pruned"]
-    # The first entry of `via` is a client's relay.
-    if clients := [row["name"] for row in others if own["node"] in (peer["node"] for peer in row["via"][:1])]:
+    # The first entry of `via` is a client's relay. `statics` lists the devices, and `spare` is a device's backup peer.
+    if clients := [row["name"] for row in others if row["via"] and row["via"][0]["node"] == own["node"]]:
         has_other_peer = any(row["role"] == "peer" and row["state"] == "alive" for row in others)
         consequence = "they have to move to another peer" if has_other_peer else "no other peer is online"
         yield f"clients in {mesh} use this machine as their relay, and {consequence}: {first_few(clients)}"

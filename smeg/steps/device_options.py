@@ -28,7 +28,8 @@ def read_options(request: ConfigFileOptions, previous: ChosenOptions) -> FileOpt
     with _option_errors("dns", "write addresses such as 192.168.1.1, `mesh` for the peer, or only `none`"):
         words = _split_values(request.get("dns", previous["dns"]), MAX_DNS_SERVERS)
         dns = (NO_DNS,) if words == [NO_DNS] else tuple(map(_dns_server, words))
-    return FileOptions(networks, endpoint, request.get("mtu") or previous["mtu"] or 0, dns)
+    mtu = request.get("mtu") or previous["mtu"] or 0  # Like an empty value of the other options, 0 means the default.
+    return FileOptions(networks, endpoint, mtu, dns)
 
 
 def _split_values(texts: Iterable[str], limit: int) -> list[str]:

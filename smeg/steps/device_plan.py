@@ -124,7 +124,8 @@ class FilePlan(Struct, frozen=True, dict=True):
 
     @cached_property
     def _mesh_networks(self) -> list[Network]:
-        """The IPv4 network, and the prefix of all meshes. With `RANGES` or an endpoint in that, only this mesh's."""
+        """The mesh's IPv4 network, and `fd00::/8`, which covers all meshes. This mesh's own prefix replaces `fd00::/8`
+        if the user has chosen `RANGES`, or if an endpoint lies in `fd00::/8`."""
         candidates = [] if RANGES in self.options.networks else [ip_network(ALL_MESHES)]
         all_meshes = disjoint_from(candidates, self.endpoint_addresses)
         own = [each for each in self.requested_networks if is_within(ip_network(self.peer["address"]), [each])]
@@ -179,5 +180,5 @@ class FilePlan(Struct, frozen=True, dict=True):
     @property
     def fqdn(self) -> str:
         """The device's DNS name. It includes the peer's name if the device's own name is ambiguous."""
-        peer_label = [self.peer["name"]] if self.device["namesakes"] else []
+        peer_label = [self.peer["name"]] if self.device["namesakes"] else []  # Other machines with the same name.
         return ".".join((self.device["name"], *peer_label, self.peer["domain"]))

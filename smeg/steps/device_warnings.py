@@ -25,7 +25,7 @@ def private_endpoint_warning(endpoint: Endpoint) -> str:
 
 def default_endpoint_warning(device: PreparedDevice, command: str) -> str:
     """A warning if the device may not reach its default endpoint, else empty. `command` adds it on another peer."""
-    endpoint, peer = parse_endpoint(device["endpoint"]), device.get("better_peer")
+    endpoint, peer = parse_endpoint(device["endpoint"]), device.get("better_peer")  # A publicly reachable peer.
     if not peer:
         return private_endpoint_warning(endpoint)
     if is_private(endpoint.host):
@@ -39,7 +39,7 @@ def endpoint_warnings(plan: FilePlan) -> Iterator[str]:
     """The reasons why the device may not connect at all. The user should see them before the device is added."""
     if not plan.options.endpoint and (warning := default_endpoint_warning(plan.device, _command_to_add(plan))):
         yield warning
-    for endpoint in plan.endpoints[1:]:  # That of the backup peer, if there is one.
+    for endpoint in plan.endpoints[1:]:  # That of the backup ("spare") peer, if there is one.
         if is_private(endpoint.host):
             yield f"the spare peer at {endpoint} is reached only from its own network; set `publicEndpoint` there"
     for endpoint, addresses in plan.addresses.items():
@@ -62,8 +62,7 @@ def other_warnings(plan: FilePlan) -> Iterator[str]:
     """The warnings that do not prevent a connection: name conflicts, disabled forwarding and a too large MTU."""
     device = plan.device
     yield from device["warnings"]
-    if device["namesakes"]:
-        others = " and of ".join(device["namesakes"])
+    if others := " and of ".join(device["namesakes"]):  # The other machines with the same name.
         yield f"{device['name']} is also the name of {others}; to reach this device, use {plan.fqdn}"
     if not plan.host["forwards_ipv6"]:
         yield (

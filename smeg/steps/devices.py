@@ -1,7 +1,7 @@
 """Adds, renews and removes devices (plain WireGuard clients, such as phones), and builds their wg-quick config files.
 
 A device connects to the peer that added it, and can have a second file for a backup peer (`spare` in the JSON).
-Older names in the JSON call a device a "static" or a "client". The older command `export --static` comes last.
+"Static" is the older word for a device, which error codes and the command `export --static` still use.
 """
 
 from __future__ import annotations
@@ -297,7 +297,6 @@ def new_static_device(
     """Add a device for the older command `export --static`. Yields its name, address and expiry, and its config file.
     That holds the only copy of the private key, so the device is removed again if the `with` block raises."""
     key = new_secret(os.urandom)
-    # The daemon gets only the public key.
     public = wireguard_text(x25519_public(key))
     plan = ask(PLAN({"mesh": mesh}))
     zone = DEFAULT_ZONE

@@ -1,6 +1,6 @@
 """Gathers the facts for `smeg-cli doctor`: from the host, the daemon, and members that probe this host's ports.
 
-`smeg/answers/doctor/checks.py` turns them into findings. `run_checks` runs all checks, and `up` runs two singly.
+`smeg/answers/doctor/checks.py` turns them into findings. `smeg-cli up` reuses the firewall and LAN-only checks.
 """
 
 from __future__ import annotations
@@ -48,7 +48,6 @@ class Checkup(TypedDict):
 
 
 def run_checks(ask: Ask, config_file: Path | None) -> Checkup:
-    """The results of all checks, and whether none of them found an error."""
     results: list[Finding] = []
     try:
         config = load_config(config_file)

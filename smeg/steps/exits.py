@@ -33,8 +33,8 @@ _CHECK_TIMED_OUT = Problem("exit-no-answer", "the test of the exit node timed ou
 class UsedExits(Changed):
     exits: list[str]
     """Names."""
-    or_direct: bool
-    local_names: bool
+    or_direct: bool  # Whether the kill switch is off.
+    local_names: bool  # Whether queries to the LAN's DNS server bypass the exit node.
     works: bool | None
     """Whether the exit has answered; null if that cannot be tested."""
     problem: ProblemRow | None
@@ -59,8 +59,10 @@ def use_exit(
     if exit_list.get("offers"):
         hint = "choose an exit node that does not route through this host, or run `smeg-cli exit offer --stop` first"
         check_no_loop(exit_list, str(ask(STATUS({}))["node"]), [row["node"] for row in chosen], hint)
-    choice: UseExitRequest = {"use": True, "node": "", "or_direct": or_direct, "local_names": local_names}
-    saved = ask(EXIT_USE({**choice, "node": chosen[0]["node"], "name": chosen[0]["name"]} if node else choice))
+    request = UseExitRequest(use=True, node="", or_direct=or_direct, local_names=local_names)  # "" is any exit node.
+    if node:
+        request["node"], request["name"] = chosen[0]["node"], chosen[0]["name"]
+    saved = ask(EXIT_USE(request))
     test = _wait_until_it_works(ask, seconds)
     return {
         "exits": sorted({row["name"] for row in chosen}),
@@ -151,9 +153,9 @@ def advertise_exit(ask: Ask) -> bool:
 def check_not_withheld(exit_list: ExitList, node: str | None) -> None:
     """Raises `LocalError` if every exit node that matches `node` (None matches all) withholds its route."""
     named_ids = _exit_ids_named(exit_list, node or "")
-    withheld = [row for row in exit_list.get("withheld", ()) if not node or row["node"] in named_ids]
-    others = [row for row in withheld if row["state"] != "self"]
-    if others and not any(not node or row["node"] in named_ids for row in exit_list["exits"]):
-        name, reason = others[0]["name"], others[0]["reason"]
+    is_available = any(not node or row["node"] in named_ids for row in exit_list["exits"])
+    others = [row for row in exit_list.get("withheld", ()) if row["state"] != "self"]
+    if not is_available and (withheld := [row for row in others if not node or row["node"] in named_ids]):
+        name, reason = withheld[0]["name"], withheld[0]["reason"]
         hint = f"run `smeg-cli status` on {name}, and this command again when that is fixed"
         raise LocalError("no-exit", f"{name} is not available as an exit node: {reason}", hint)

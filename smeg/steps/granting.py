@@ -46,8 +46,8 @@ def name_for_command(ask: Ask, mesh: str, node: str) -> str:
 def hint_with_admins(ask: Ask, mesh: str, hint: str) -> str:
     """Insert the names of the mesh's admins into a hint, if the daemon reports them."""
     with suppress(SmegError):
-        for row in ask(STATUS({"mesh": mesh})).get("meshes", ()):
-            return with_admin_names(hint, row.get("admins", ()))
+        if rows := ask(STATUS({"mesh": mesh})).get("meshes"):
+            return with_admin_names(hint, rows[0].get("admins", ()))
     return hint
 
 

@@ -31,7 +31,7 @@ class GraphNode(TypedDict):
     kind: str
     label: str
     state: str
-    marks: list[str]
+    marks: list[str]  # For a member: some of `self`, `leader`, `bridge` and `exit`.
 
 
 class GraphFields(TypedDict):

@@ -1,7 +1,7 @@
 """Turns the members of a mesh into an inventory for Ansible, and into service discovery targets for Prometheus.
 
 Failed members are included, because a machine that is missing from the list raises no alert. Quarantined members (those
-that joined with an overused token) are left out.
+whose join token was used more often than allowed) are left out.
 
 Ansible evaluates templates in inventory variables, so free text from members is never put into them.
 """

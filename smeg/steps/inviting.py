@@ -42,7 +42,7 @@ def new_code(ask: Ask, permissions: AdmissionArguments, control_socket: Path | N
     group can serve codes on the same port at the same time.
     """
     endpoints = _own_endpoints(ask, permissions["mesh"])
-    advertised = easiest_endpoint(endpoints)
+    advertised = easiest_endpoint(endpoints)  # The easiest to type: a DNS name, else IPv4, else IPv6.
     if advertised is None:
         hint = "set publicEndpoint in the configuration, or create a token with `smeg-cli invite --output FILE`"
         raise LocalError("no-endpoint", "this node does not know an address where others can reach it", hint)
@@ -68,7 +68,7 @@ def _uses_port_mapping(ask: Ask) -> bool:
 def may_be_admin(ask: Ask, mesh: str) -> bool:
     """False only if this node is certainly no admin. Check it before inviting: the daemon logs each failed command."""
     admin_list = ask(ADMIN_LIST({"mesh": mesh}))
-    # An admin whose node is unknown may be this one.
+    # `root` says that this node has the mesh's root (CA) key. An admin whose node is unknown may be this node.
     return admin_list["root"] or any(admin["self"] or not admin["node"] for admin in admin_list["admins"])
 
 
@@ -90,7 +90,6 @@ def private_address_note(ask: Ask, code: Code) -> str:
 
 
 def fetch_tokens(ask: Ask, mesh: str, everything: bool) -> Tokens:
-    """The daemon's response to `list-tokens`: all tokens, or only the valid ones."""
     result = ask(LIST_TOKENS({"mesh": mesh}))
     rows = [row for row in result.get("tokens", []) if everything or row.get("state") == "valid"]
     return {**result, "tokens": rows}

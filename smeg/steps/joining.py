@@ -19,4 +19,4 @@ def join_arguments(ask: Ask, invitation: str | Code) -> JoinMeshRequest:
     # A code works only once, so check first that the daemon runs.
     ask(STATUS({}))
     token, endpoint = fetch_token(invitation)
-    return {"token": token, "given_at": str(endpoint)}
+    return {"token": token, "given_at": str(endpoint)}  # The endpoint at which the inviter has answered.

@@ -85,7 +85,7 @@ def parse_ping_summary(output: str) -> PingSummary:
 
 
 def ping_all(addresses: Mapping[str, str], timeout: float, source: str = "::") -> list[str]:
-    """Ping each of `addresses` (by name) once, in parallel. Returns the names that replied."""
+    """Ping each value of `addresses` once, in parallel. Returns the keys of those that replied."""
     with ThreadPoolExecutor(MAX_PINGED) as pool:
         times = pool.map(lambda address: ping_once(address, timeout, source), addresses.values())
         return [name for name, seconds in zip(addresses, times, strict=True) if seconds is not None]

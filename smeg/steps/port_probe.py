@@ -64,7 +64,7 @@ def probe_port(ask: Ask, connection: Connection, verdict: Allowed) -> PortProbeR
         return {**result, "notes": notes + trace["notes"], "problem": trace["problem"], "hint": trace.get("hint", "")}
     if all(each["result"] == "answers" for each in result["tried"]):
         return {**result, "notes": notes}
-    is_member = all(step["mesh"] for step in trace["steps"])
+    is_member = all(step["mesh"] for step in trace["steps"])  # No hop leaves the meshes.
     # For a member, a note already names the cause: the kernel routes one of its addresses outside the mesh.
     hint = "" if is_member and trace["notes"] else _failure_hint(verdict, result["tried"], is_member)
     return {**result, "notes": notes + trace["notes"], "hint": hint}
@@ -100,7 +100,7 @@ def _try_connect(address: str, port: int) -> ConnectAttempt:
 
 
 def _failure_hint(verdict: Allowed, attempts: Sequence[ConnectAttempt], is_member: bool) -> str:
-    """The possible causes if at least one attempt has failed. The sender cannot tell them apart."""
+    """The possible causes of the failed attempts. May ping a member, to tell a filtered port from a dead host."""
     target = verdict["to"] if is_member else attempts[0]["address"]
     results = {each["result"] for each in attempts}
     if not verdict["allowed"]:

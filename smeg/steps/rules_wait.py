@@ -15,6 +15,7 @@ LOAD_TIMEOUT_SECONDS = 20.0
 STALE_PROBLEM_SECONDS = 2.0
 """For this long, a problem in `status` may still be about the previous rules."""
 _LOAD_FAILURE_CODES = ("rules-open", "rules-closed", "rules-outdated")
+"""Loading has failed, and the firewall has failed open, has failed closed, or has kept the previous rules."""
 
 
 def await_rules_loaded(ask: Ask, mesh: str, version: int) -> Problem | None:

@@ -37,6 +37,7 @@ def share_warnings(
 
 def _default_route_warning(network: Network, routes: Collection[ListedRoute]) -> Iterator[Problem]:
     """Warn if only a default route (or a full-tunnel VPN) leads to the subnet. In a cloud, that may be intended."""
+    # Ignore smegmesh's own routes, including the default route of last resort on the dummy `SINK_INTERFACE`.
     non_mesh = (each for each in routes if not each.interface.startswith(MESH_PREFIX))
     foreign = (each for each in non_mesh if each.interface != SINK_INTERFACE and not each.is_own)
     usable = [each for each in foreign if each.kind in ("unicast", "local")]
@@ -75,7 +76,7 @@ def _more_specific_warning(network: Network, rows: Collection[ShareRow]) -> Iter
     """Warn if the subnet lies within a wider shared subnet, and would take its traffic by longest prefix match."""
     covering: dict[Network, list[ShareRow]] = {}
     for row in rows:
-        for wider in (ip_network(each) for each in (row["network"], row["range"]) if each):
+        for wider in (ip_network(each) for each in (row["network"], row["range"]) if each):  # Real and mapped subnet.
             if network.network_address in wider and wider.prefixlen < network.prefixlen:
                 covering.setdefault(wider, []).append(row)
     is_new = not any(ip_network(row["network"]) == network for row in rows)

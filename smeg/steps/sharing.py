@@ -75,8 +75,8 @@ def share_network(
     in_meshes = [row for row in existing["shares"] if any(row["mesh"] == mesh["name"] for mesh in meshes)]
     routes = routes_to([ip_network(net)]) if shares_namespace_with_daemon(status.get("meshes", ())) else []
     warnings = share_warnings(networks, site_label, [row for row in in_meshes if row["node"] != own_id], routes)
-    own_sites = [row["site"] or site_label for row in in_meshes if (row["node"], row["network"]) == (own_id, net)]
-    is_new = site_label not in own_sites
+    own_rows = [row for row in in_meshes if row["node"] == own_id and row["network"] == net]
+    is_new = not any(row["site"] == site_label or not row["site"] for row in own_rows)  # IPv6 subnets have no site.
     warn(warnings, is_new)
 
     permitted = _obtain_permission(ask, meshes, own_id, networks)
@@ -146,7 +146,7 @@ def _await_rows(ask: Ask, wanted: Mapping[str, object], count: int) -> tuple[lis
     """Poll `shares` until `count` rows have the `wanted` fields. Returns the matching advertised and withheld rows."""
 
     def matches(row: Mapping[str, object]) -> bool:
-        return all(row.get(key, value) == value for key, value in wanted.items())
+        return all(row[key] == value for key, value in wanted.items() if key in row)  # Withheld rows have fewer fields.
 
     withheld_deadline = time.monotonic() + WITHHELD_TIMEOUT
     for _ in poll_for(PUBLISH_TIMEOUT):

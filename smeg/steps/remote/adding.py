@@ -81,7 +81,7 @@ class _StatusOutput(DaemonReport, frozen=True, kw_only=True):
 
 
 class _ConfigCheckOutput(Struct):
-    set: dict[str, str]
+    set: dict[str, str]  # The settings that differ from the defaults.
 
 
 def mesh_to_add_to(local: LocalNode, text: str) -> MeshName:
@@ -219,7 +219,7 @@ class AddJob:
         run_up = partial(self._machine.cli, _UpOutput, *arguments, stdin=token, seconds=_UP_SECONDS)
         address = self._public_endpoint()
         with suppress_codes("usage"):
-            # This machine pings first. Its NAT would drop the new node's ping, and the tunnel would fall back to TCP.
+            # The new node must not ping first: the local NAT would drop that, and the tunnel would fall back to TCP.
             up = run_up("--no-ping", *([f"--public-endpoint={address}"] if address else []))
             if address:
                 self._notes.append(f"it is behind NAT, so its publicEndpoint is now {address}")
@@ -263,7 +263,7 @@ class AddJob:
         """The `publicEndpoint` to set, if any. An existing value is never overwritten."""
         connection = self._machine.connection
         address = address_behind_nat(connection.dialled, connection.accepted_at)
-        if address is None or self._request.is_for_clients or may_be_overlay(address):
+        if address is None or self._request.is_for_clients or may_be_overlay(address):  # It may be inside a VPN.
             return None
         with suppress_codes("config-unreadable"):
             if "publicEndpoint" in self._machine.cli(_ConfigCheckOutput, "config", "check").set:

@@ -27,7 +27,7 @@ _GZIP_LEVEL = 1
 class Build:
     manifest: Manifest
     path: Path
-    """A tar file, as the sources always are, or a folder."""
+    """A tar file, or the folder of this machine's installation."""
     is_sources: bool = False
     """Whether the other machine has to build it. Then the manifest's `hash` and `processor` (CPU) do not apply."""
 
@@ -69,7 +69,7 @@ class Builds:
         raise LocalError("package-needed", message, hint)
 
     def tar_file(self, build: Build) -> Path:
-        """A build as a tar file. The only folder, this machine's installation, is packed once. Raises `LocalError`."""
+        """A build as a tar file. This machine's installation is packed on first use. Raises `LocalError`."""
         if not build.path.is_dir():
             return build.path
         with self._pack_lock:

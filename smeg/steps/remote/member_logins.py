@@ -53,7 +53,7 @@ class MemberLogins:
 def unambiguous_names(listing: MemberList, records: Sequence[NameRow], zone: str) -> dict[str, str]:
     """The members' names by id, without names that also match another member, a device ("static") or a DNS record."""
     rows, devices = listing["members"], listing["statics"]
-    resolver = NameResolver([
+    resolver = NameResolver([  # A lookup returns each match's first argument: a node id, or else a placeholder.
         *(Candidate(row["node"], id=row["node"], names=(row["name"], row["alias"])) for row in rows),
         *(Candidate("a device", id="", names=(device["name"],)) for device in devices),
         *(Candidate(row["node"] or "a machine", "", names=(row["name"].removesuffix(f".{zone}"),)) for row in records),

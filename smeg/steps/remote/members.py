@@ -37,7 +37,7 @@ def address_of(mesh: str, member: MemberRow) -> IPv6Address:
     """Derive a member's address from the mesh id and its key, so that the daemon cannot redirect ssh to another host.
     Raises `LocalError` if the daemon reports a different address."""
     with suppress(ValueError):
-        for collision in range(MAX_COLLISION + 1):
+        for collision in range(MAX_COLLISION + 1):  # After an address collision, a counter changes the hash.
             address = overlay_address(mesh, b64decode(member["wireguard"]), collision)
             if str(address) == member["address"]:
                 return address

@@ -36,6 +36,7 @@ _POLL_SECONDS = 1.0
 
 class Outcome(NamedTuple):
     state: Literal["upgraded", "planned", "current", "skipped", "unreachable", "failed", "untouched"]
+    """`planned`: it can be upgraded. `current`: it is up to date. `untouched`: the rollout has stopped before it."""
     detail: str
 
 
@@ -62,7 +63,7 @@ def plan(info: MachineInfo, builds: Builds) -> Outcome:
         raise LocalError("upgrade-pending", "an earlier upgrade is not confirmed", hint)
     build = builds.for_architecture(info.processor, info.release_blockers)  # Blockers rule out a self-contained build.
     new = build.manifest
-    if old.source == new.source:
+    if old.source == new.source:  # The hashes of their sources.
         return Outcome("current", f"it has {old.full_version}")
     if old.order > new.order:
         return Outcome("skipped", f"its version {old.full_version} is newer than {new.full_version}")
