@@ -1,8 +1,7 @@
 """Defines the entry point of `smeg-cli` and its table of commands. Only the module of the invoked command is imported.
 
 Each command is a click function. Most send a request from `smeg/commands/` with `CliSettings.ask`, and print the
-response with `CliSettings.show`. Mesh and node names are sent as typed, and the daemon resolves them. `program.py`
-turns every exception into a message and an exit status.
+response with `CliSettings.show`. Mesh and node names are sent as typed, and the daemon resolves them.
 """
 
 from __future__ import annotations

@@ -170,7 +170,6 @@ def size_text(value: object) -> str:
 
 
 def labelled_fields(result: Row, *names: str) -> list[tuple[str, str]]:
-    """The fields `names` of a response, as the pairs that `show_fields` takes."""
     return [(name, cell_text(result, name)) for name in names]
 
 
@@ -285,7 +284,6 @@ def _print_aligned(columns: Sequence[str], cells: list[list[str]]) -> None:
 
 
 def _with_state_colour(cell: str) -> str:
-    """Colour the state name at the start of a cell, if there is one."""
     state, gap, rest = cell.partition(" " * _GAP)
     return click.style(state, fg=_STATE_COLOURS[state]) + gap + rest if state in _STATE_COLOURS else cell
 

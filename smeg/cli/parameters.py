@@ -125,7 +125,8 @@ def _member_names(context: click.Context) -> list[str]:
 
 
 def _device_names(context: click.Context) -> list[str]:
-    return [row["name"] for response in _member_lists(context) for row in response.get("statics", ())]
+    devices = (row for response in _member_lists(context) for row in response.get("statics", ()))
+    return [device["name"] for device in devices]
 
 
 def _token_ids(context: click.Context) -> list[str]:
@@ -198,8 +199,7 @@ class MeshArgument(click.Argument):
         """If MESH was omitted, or this node has only one mesh, complete the next argument instead."""
         later = _arguments(ctx)[1:] if self.type is MESH else []
         missing = [each for each in later if ctx.get_parameter_source(str(each.name)) is not _FROM_COMMAND_LINE]
-        is_omitted = missing != later  # The typed words have been shifted to the later arguments.
-        if is_omitted:
+        if missing != later:  # MESH was omitted, so the typed words have been shifted to the later arguments.
             return missing[0].shell_complete(ctx, incomplete) if missing else []
         if missing and len(_known_meshes(ctx)) <= 1:
             return missing[0].shell_complete(ctx, incomplete) or super().shell_complete(ctx, incomplete)

@@ -23,7 +23,7 @@ def print_qr_code(text: str) -> None:
     code, window = segno.make(text, error="l", micro=False), get_terminal_size()
     margin = min(_MARGIN_MODULES, max(1, (window.columns - len(code.matrix)) // 2))
     rows = [list(row) for row in code.matrix_iter(border=margin)]
-    pairs = zip_longest(rows[::2], rows[1::2], fillvalue=rows[0])
+    pairs = zip_longest(rows[::2], rows[1::2], fillvalue=rows[0])  # The first row is blank margin.
     lines = ["".join(_BLOCKS[upper][lower] for upper, lower in zip(*pair, strict=True)) for pair in pairs]
     click.echo("\n".join(f"{_WHITE_ON_BLACK}{line}{_RESET}" if uses_colour() else line for line in lines))
     if sys.stdout.isatty() and (len(rows) > window.columns or len(lines) > window.lines):

@@ -63,5 +63,7 @@ def _terminal_width(stream: TextIO) -> int | None:
     with suppress(OSError, ValueError):
         if stream.isatty():
             chosen = os.environ.get("COLUMNS", "")
-            return (int(chosen) if chosen.isdecimal() else 0) or os.get_terminal_size(stream.fileno()).columns or None
+            if chosen.isdecimal() and int(chosen) > 0:
+                return int(chosen)
+            return os.get_terminal_size(stream.fileno()).columns or None
     return None

@@ -87,7 +87,7 @@ def use(settings: CliSettings, file: Path, passphrase_file: str | None) -> None:
     ciphertext = backups.read_encrypted(file, "root export")
     mesh, key = _parse_root_file(backups.decrypt_with_passphrase(ciphertext, passphrase_file), file)
     result = settings.ask(ROOT_USE({"mesh": mesh, "root": key}))
-    settings.ask(ROOT_EXPORTED({"mesh": mesh}))
+    settings.ask(ROOT_EXPORTED({"mesh": mesh}))  # The file is a copy of the key, so `root forget` may delete it.
     show_done(settings, result, f"the root key of {result.get('mesh')} is on this node")
     if settings.machine_format is None:
         report("next", f"when you are done: `smeg-cli root forget {result.get('mesh')}`")

@@ -129,8 +129,7 @@ def apply(settings: CliSettings, mesh: str, file: str, trial: int | None, replac
 
 
 def _try_apply(settings: CliSettings, file: str, arguments: ApplyRulesRequest, yes: bool) -> int | None:
-    """Validate, preview and apply the rules from the file `file`. Returns the exit status, or None if the text has
-    errors, so that `edit` can reopen the editor."""
+    """Validate, preview and apply the rules. Returns the exit status, or None if their text has errors."""
     mesh = arguments["mesh"]
     result = check_rules(settings, mesh, arguments["text"])
     if result["mistakes"] or settings.machine_format is None:
@@ -164,10 +163,10 @@ def _await_and_show(
 ) -> int:
     """Wait until this host has loaded the new rules, then call `show(result, is_loaded)`. Returns the exit status."""
     problem = await_rules_loaded(settings.ask, mesh, result["version"])
+    fields = {} if problem is None else {"problem": problem_fields(problem)}
+    settings.show({**result, **fields}, lambda _: show(result, problem is None))
     if problem is None:
-        settings.show(result, lambda _: show(result, True))
         return 0
-    settings.show({**result, "problem": problem_fields(problem)}, lambda _: show(result, False))
     report("problem", problem.message)
     report("hint", problem.hint)
     return UNHEALTHY

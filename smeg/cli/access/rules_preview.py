@@ -47,12 +47,13 @@ def show_changes(result: CheckedRules) -> None:
 def _sentence(row: RulesChange, verb: str) -> str:
     who = "everybody" if row["from"] == "all" else row["from"]
     where = {"all": "every machine", "internet": "the internet"}.get(row["to"], row["to"])
-    everything, _, exceptions = row["services"].partition(" but ")
+    everything, _, exceptions = row["services"].partition(" but ")  # The daemon writes "everything but PORTS".
     if everything != "everything":
         what = f"{row['services']} on {where}"
     else:
         what = f"access to {where}, except for {exceptions}" if exceptions else f"all access to {where}"
-    return f"{who} {verb}{'' if ' and ' in who else 's'} {what}"
+    is_plural = " and " in who
+    return f"{who} {verb if is_plural else verb + 's'} {what}"
 
 
 def warn_of_lockout(result: CheckedRules) -> None:

@@ -6,7 +6,6 @@ from __future__ import annotations
 import os
 import sys
 from collections.abc import Callable
-from pathlib import Path
 from typing import Any, TypeVar
 from urllib.parse import quote, urlsplit
 
@@ -15,7 +14,7 @@ import click
 from smeg.answers.shared.wording import first_few
 from smeg.cli.daemon.service_start import serve_api
 from smeg.cli.output import local_time, show_table
-from smeg.cli.parameters import MESH, only_mesh
+from smeg.cli.parameters import FILE, MESH, only_mesh
 from smeg.cli.program import report, show_done, with_settings
 from smeg.cli.qr import print_qr_code
 from smeg.cli.settings import CliSettings
@@ -40,14 +39,11 @@ def _store_option(context: click.Context, parameter: click.Parameter, value: obj
 
 
 def _api_options(command: _F) -> _F:
-    for option in (
-        click.option("--token-file", type=click.Path(path_type=Path), metavar="FILE", expose_value=False,
-                     callback=_store_option, help="The file with the API token, if you run smeg-api yourself."),
-        click.option("--port", type=BoundedInt(1, 65535), expose_value=False, callback=_store_option,
-                     help="The port of smeg-api, if you run smeg-api yourself."),
-    ):  # fmt: skip
-        command = option(command)
-    return command
+    port = click.option("--port", type=BoundedInt(1, 65535), expose_value=False, callback=_store_option,
+                        help="The port of smeg-api, if you run smeg-api yourself.")  # fmt: skip
+    token_file = click.option("--token-file", type=FILE, metavar="FILE", expose_value=False, callback=_store_option,
+                              help="The file with the API token, if you run smeg-api yourself.")  # fmt: skip
+    return port(token_file(command))
 
 
 def _explicit_api_options() -> dict[str, Any]:
@@ -55,7 +51,8 @@ def _explicit_api_options() -> dict[str, Any]:
 
 
 def _api(settings: CliSettings) -> ApiClient:
-    default_file = state_folder(default_folders(os.geteuid() == 0, os.environ)[0]) / "api.token"
+    state_dir, _ = default_folders(os.geteuid() == 0, os.environ)
+    default_file = state_folder(state_dir) / "api.token"
     file = _explicit_api_options().get("token_file", API_TOKEN_FILE if api_service() else default_file)
     return ApiClient(_explicit_api_options().get("port", API_PORT), file, settings.timeout_or(_TIMEOUT_SECONDS))
 
@@ -107,8 +104,8 @@ def _show_link(response: WebLink) -> None:
     report("done", f"open this link on a member or device of {mesh}; it works once, for {minutes} min")
     risk = "a device's peer or spare peer can hijack that device's session"
     report("note", f"the web UI is plain HTTP inside the tunnels, so {risk}")
-    if response["closed_for"]:
-        report("warning", f"the access rules block port {port} of this machine for {first_few(response['closed_for'])}")
+    if blocked := response["closed_for"]:
+        report("warning", f"the access rules block port {port} of this machine for {first_few(blocked)}")
         report("hint", "allow the port with `smeg-cli rules edit`")
     if unchecked := response["unchecked"]:
         report("note", f"the access rules may block port {port} for {unchecked} machines that were not checked")
@@ -125,7 +122,7 @@ def list_sign_ins(settings: CliSettings) -> None:
 def _show_state(state: WebState) -> None:
     if rows := state["sign_ins"]:
         cells = [(r["id"], r["name"], r["address"], local_time(r["created"]), local_time(r["expires"])) for r in rows]
-        show_table(("ID", "NAME", "ADDRESS", "SIGNED IN", "ENDS"), cells, ("ADDRESS",))
+        show_table(("ID", "NAME", "ADDRESS", "SIGNED IN", "ENDS"), cells, optional=("ADDRESS",))
     else:
         report("note", "no browser is signed in; `smeg-cli web` prints a link")
     urls = " and ".join(state["pages"])

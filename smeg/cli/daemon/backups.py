@@ -1,6 +1,7 @@
 """Implements `smeg-cli backup` and `restore`, which save the state folder to one encrypted file and restore it.
 
 A running daemon creates the archive itself, so that it is consistent. Otherwise the state folder is read directly.
+`as_owner` runs a function as the daemon's user if that user owns the folder. Its `result` is the return type.
 """
 
 from __future__ import annotations

@@ -75,7 +75,8 @@ def _updated_text(path: Path, values: Mapping[str, str], mesh: MeshName | None) 
         updated = with_keys(text, {name: value}) if mesh is None else _with_mesh_key(path, text, mesh, name, value)
         if (config := parse(updated, str(path), default_config())) != current:
             text, current = updated, config
-    return (None if text in (before, _HEADER) else text), current
+    is_unchanged_or_empty = text in (before, _HEADER)
+    return None if is_unchanged_or_empty else text, current
 
 
 def _with_mesh_key(path: Path, text: str, mesh: MeshName, name: str, value: str) -> str:

@@ -22,7 +22,7 @@ _START_TIMEOUT_SECONDS = 30.0
 
 
 def daemon_answers(settings: CliSettings) -> bool:
-    """Whether the daemon responds. With --socket, an absent daemon raises `LocalError` like any other error."""
+    """Whether the daemon responds. With --socket, its absence raises `LocalError`: smeg-cli cannot start that one."""
     absent_codes = DAEMON_ABSENT if settings.socket is None else ()
     with suppress_codes(*absent_codes):
         settings.ask(STATUS({}))

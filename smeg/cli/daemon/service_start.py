@@ -40,7 +40,7 @@ def install(settings: CliSettings, api: bool) -> None:
 def restart(settings: CliSettings) -> None:
     """Restart smeg-node, for example after an upgrade. No packet is lost."""
     require_root("restart this machine's smeg-node")
-    should_restart = not is_down()
+    should_restart = not is_down()  # After `smeg-cli down`, only `up` may start the daemon.
     if should_restart:
         restart_daemon(settings)
     if (api := api_service()) and api.is_running:

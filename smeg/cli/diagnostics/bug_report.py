@@ -7,7 +7,7 @@ from pathlib import Path
 import click
 
 from smeg.cli.daemon.process import node_service
-from smeg.cli.parameters import config_option
+from smeg.cli.parameters import FILE, config_option
 from smeg.cli.program import show_done, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.edges.system.user_files import PRIVATE, new_file
@@ -15,7 +15,7 @@ from smeg.steps.bug_report import LAST_LINES, bug_report
 
 
 @click.command()
-@click.argument("file", type=click.Path(path_type=Path))
+@click.argument("file", type=FILE)
 @config_option
 @with_settings
 def report(settings: CliSettings, file: Path, config_file: Path | None) -> None:

@@ -49,5 +49,5 @@ def _show_convergence(convergence: Convergence) -> None:
         report("done", f"all {checked} members that were checked are up to date{unchecked_note}")
         return
     report("lacking", f"{agreeing} of {checked} members that were checked are up to date{unchecked_note}")
-    for row in convergence.get("lacking", []):
+    for row in convergence.get("lacking", []):  # The members whose state digest differs from this node's.
         report("lacking", str(row.get("name")))

@@ -176,7 +176,6 @@ def show_allowed(result: Allowed) -> None:
 
 
 def _show_port_test(result: PortProbeResult) -> None:
-    """Print the verdict of the access rules, and then the outcome of the test connections."""
     show_allowed(result)
     for each in result["tried"]:
         outcome = f"{each['result']}: {each['error']}" if each["error"] else each["result"]

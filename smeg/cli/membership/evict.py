@@ -56,7 +56,7 @@ def evict(settings: CliSettings, mesh: str, node: str, reason: str, with_guests:
     warn_of_losses(settings, mesh, node, yes)
     start = time.monotonic()
     result = settings.ask(EVICT({"mesh": mesh, "node": node, "reason": reason, "with_guests": with_guests}))
-    progress = _await_applied(settings, mesh, result.get("tunnels", ()), start) if wait else None
+    progress = _await_applied(settings, mesh, keys=result.get("tunnels", ()), start=start) if wait else None
     seconds = round(time.monotonic() - start, 2)
     wait_fields = {**(progress or {}), "seconds": seconds} if wait else {}
     settings.show({**result, **wait_fields}, lambda _: _show_eviction(mesh, node, result, progress, seconds))
@@ -142,8 +142,8 @@ def _show_forgotten(arguments: ForgetRequest, result: Forgotten) -> None:
         report("note", "nobody was forgotten; `smeg-cli members --wide` shows how long members have been offline")
     if result["admins"]:
         report("note", f"offline admins stay until `smeg-cli admin remove`: {_truncated_names(result['admins'])}")
-    if result["older"]:
-        report("note", f"older versions keep listing them as offline: upgrade {_truncated_names(result['older'])}")
+    if old_members := result["older"]:  # Their release does not support `forget`.
+        report("note", f"older versions keep listing them as offline: upgrade {_truncated_names(old_members)}")
     for warning in result.get("warnings", ()):
         report_with_hint("warning", warning)
 

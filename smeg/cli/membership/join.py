@@ -1,7 +1,7 @@
 """Implements `smeg-cli join-mesh`, which joins a mesh with a token, or with a short one-time code that stands for one.
 
 A token is read from a file, standard input or the terminal, and never from arguments or the environment. Only the
-daemon validates it. An error may quote the argument, but `program.py` redacts tokens from every message that it prints.
+daemon verifies it. An error may quote the argument, but `program.py` redacts tokens from every message that it prints.
 """
 
 from __future__ import annotations
@@ -12,6 +12,7 @@ import select
 import sys
 import termios
 import time
+import tty
 from contextlib import ExitStack
 
 import click
@@ -44,8 +45,6 @@ _LOOKS_LIKE_TOKEN = re.compile(r"smeg\d+\..*|[A-Za-z0-9_=-]{100,}", re.DOTALL)
 _CONTAINS_TOKEN = re.compile(r"smeg\d+\.")
 _CONTROL_D = b"\x04"  # Ends the input.
 _CONTROL_U = b"\x15"  # Discards the input so far.
-_LFLAG_INDEX = 3
-"""The index of `lflag` in the attributes of a terminal."""
 
 
 @click.command("join-mesh")
@@ -66,7 +65,7 @@ def join_mesh(settings: CliSettings, file: str | None) -> None:
     settings.show(membership, show_membership)
     if "other_tags" in membership:
         report_other_tags(membership["mesh"]["name"], membership["other_tags"], settings.ask)
-    if not membership.get("already"):
+    if not membership.get("already"):  # No peer checks the token of an existing member, so it may really have expired.
         report_clock_skew(request["token"])
 
 
@@ -96,9 +95,7 @@ def report_other_tags(mesh: str, tags: OtherTags | None, ask: Ask) -> None:
 
 
 def report_clock_skew(token: str) -> None:
-    """Warn if, by this host's clock, a token that a peer has just accepted is outside its validity period.
-
-    No peer checks the token of a node that is a member already, so that one may really have expired."""
+    """Warn if, by this host's clock, a token that a peer has just accepted is outside its validity period."""
     try:
         invite = read_token(token).invite
     except LocalError:
@@ -155,7 +152,7 @@ def _prompt() -> bytes:
         cleanup.callback(os.close, terminal)
         saved, attributes = termios.tcgetattr(terminal), termios.tcgetattr(terminal)
         # In canonical mode, the terminal would truncate a long token to 4095 characters.
-        attributes[_LFLAG_INDEX] &= ~(termios.ECHO | termios.ICANON)
+        attributes[tty.LFLAG] &= ~(termios.ECHO | termios.ICANON)
         termios.tcsetattr(terminal, termios.TCSADRAIN, attributes)
         cleanup.callback(termios.tcsetattr, terminal, termios.TCSAFLUSH, saved)  # Also discards unread input.
         click.echo("Token: ", nl=False, err=True)

@@ -20,7 +20,7 @@ from smeg.problems.tunnels import NO_PEER
 
 
 def handle_mesh_name_conflict(settings: CliSettings, token: str) -> None:
-    """Warn of each mesh with the token's name. Those without other members are left to `smeg-cli up`."""
+    """Warn of each other mesh with the token's name. Skip those without other members: `smeg-cli up` handles them."""
     try:
         invitation = read_token(token)
     except LocalError:
@@ -43,7 +43,7 @@ def _warn_and_offer_to_leave(settings: CliSettings, mesh: MeshRow, invitation: T
         f"MEMBER.{name}.smeg do not work"
     ))  # fmt: skip
     if is_isolated and sys.stdin.isatty() and sys.stderr.isatty():
-        warn_of_losses(settings, mesh["id"], node=None, yes=True)
+        warn_of_losses(settings, mesh["id"], node=None, yes=True)  # Warns if this node is the mesh's last admin.
         if confirm(f"Leave the old mesh {name} ({short_id}) first?"):
             keys = settings.ask(LEAVE_MESH({"mesh": mesh["id"]})).get("keys")
             report("done", sanitise(f"left the old mesh {name}" + (f"; its keys are kept in {keys}" if keys else "")))

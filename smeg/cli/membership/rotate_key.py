@@ -39,7 +39,7 @@ def rotate_key(settings: CliSettings, mesh: str, overlap: int, end_old: bool) ->
     if end_old:
         _end_overlap(settings, mesh, deadline)
         return 0
-    # Choose the members first: the rotation restarts this node's actors for the mesh, and so its failure detector.
+    # Choose the members to ping now, because the rotation resets the failure detector.
     members = dict(list(_members_not_offline(settings, mesh).items())[:MAX_PINGED])
     rotation = settings.ask(ROTATE_KEY({"mesh": mesh, "overlap": overlap}))
     _await_new_address(settings, rotation, deadline)
@@ -100,7 +100,7 @@ def _show_rotation(result: Rotated, row: MeshRow, unreachable: list[str]) -> Non
     report("done", f"this node is at {result.get('address')} in {result.get('mesh')}")
     if overlap := int(result.get("overlap") or 0):
         until = local_time(int(time.time()) + overlap)
-        report("note", f"{result.get('former')} works until {until}, too")
+        report("note", f"{result.get('former')} works until {until}, too")  # `former` is the old address.
     note = f"the new interface is {row.get('interface')}"
     if row.get("role") != "client":
         note += f", with UDP port {row.get('port')}: open that port in your firewall, too"

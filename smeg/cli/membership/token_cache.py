@@ -38,7 +38,7 @@ def join_request_for(ask: Ask, invitation: str | Code) -> JoinMeshRequest:
             if path.exists() and not _has_expired(path):
                 ensure_private_folder(path.parent)
                 cached = orjson.loads(path.read_bytes())
-                return {"token": cached["token"], "given_at": cached["given_at"]}
+                return {"token": cached["token"], "given_at": cached["given_at"]}  # The inviter's endpoint.
     return join_arguments(ask, invitation)
 
 

@@ -105,7 +105,7 @@ def _member_fields(row: MemberRow) -> Fields:
     permissions = ["be an exit node"] if row["rights"]["exit"] else []
     permissions += [f"share {subnet}" for subnet in subnets]
     return {
-        "former address": former,
+        "former address": former,  # After a key rotation, the old address works for a while.
         "alias": row["alias"],
         "description": row["description"],
         "tags": ", ".join(row["tags"]),
@@ -150,7 +150,7 @@ def path_fields(row: PathFields) -> dict[str, str]:
     age, size = row.get("path_age", row.get("silent")), row.get("packet_size")  # `silent`: seconds without a response
     return {
         "path": path_with_rtt(row),
-        "lost earlier": loss_text(row) and f"{loss_text(row)} of the test pings that smeg-node sent recently",
+        "lost earlier": f"{loss} of the test pings that smeg-node sent recently" if (loss := loss_text(row)) else "",
         "reason": _reason_text(str(row.get("reason") or "")),
         "since": "" if age is None else ago(age),
         "path mtu": f"{size} bytes" if size else "",

@@ -1,8 +1,8 @@
 """Implements `smeg-cli members`, which prints a table of a mesh's members and devices (`statics` in the JSON).
 
-A row's `state` is the failure detector's verdict, or `quarantined` if the member joined with an overused token. Its
-`condition` is the same, except that it is `unreachable` if packets do not reach a live member. Its `presence` is
-online, offline or disabled.
+A row's `state` comes from the failure detector. It is `daemon-down` if only the host answers, and `quarantined` if the
+member's token was used more often than allowed. Its `condition` is the same, except that it is `unreachable` if packets
+do not reach a live member. Its `presence` is online, offline or disabled.
 """
 
 from __future__ import annotations
@@ -94,7 +94,7 @@ def _show_overview(result: MemberList) -> None:
         has_path = row.get("presence") not in ("offline", "disabled")
         state_and_path = f"{state:{width}}  {path}".rstrip() if has_path else state
         lines.append([name, cell_text(row, address_field), state_and_path, _tags(row)])
-    # Until the table fits, each (column, minimum width) is applied in turn, so that no column is cut short at once.
+    # Each (column, minimum width) is applied in turn until the table fits. A width of 0 drops the column.
     truncations = (("TAGS", 16), (heading, 27), ("NAME", 24), ("TAGS", 8), (heading, 27 if has_room else 17),
                    ("NAME", 12), ("TAGS", 0), (heading, 7), ("NAME", 6))  # fmt: skip
     show_truncated_table(["NAME", address_field.upper(), heading, "TAGS"], lines, truncations)
@@ -149,14 +149,9 @@ def _footnotes(rows: Sequence[MemberRow]) -> Iterator[str]:
         names = names_of(row for row in clients if cell_text(row, "role_reason") == reason)
         yield f"client because {reason}: {names}"
     for row in rows:
-        if row.get("former_address"):
+        if row.get("former_address"):  # After a key rotation, the old address works for a while.
             until = local_time(row.get("former_until"))
             yield f"{cell_text(row, 'name')} is also at its former address until {until}: {row['former_address']}"
-
-
-def _admitted_by(row: MemberRow) -> str:
-    admitter = row.get("admitted_by")
-    return cell_text(admitter, "name") if isinstance(admitter, Mapping) else ""
 
 
 def _preshared_key_age(row: MemberRow) -> str:
@@ -176,7 +171,9 @@ def _path_words(row: PathFields) -> list[str]:
 
 def path_with_rtt(row: PathFields) -> str:
     words, round_trip = _path_words(row), row.get("round_trip_ms")
-    return " ".join([*words, f"{round_trip:.3g} ms"] if words and isinstance(round_trip, int | float) else words)
+    if words and isinstance(round_trip, int | float):
+        words.append(f"{round_trip:.3g} ms")
+    return " ".join(words)
 
 
 def loss_text(row: PathFields) -> str:
@@ -203,7 +200,7 @@ _MEMBER_COLUMNS: Mapping[str, Cell[MemberRow]] = {
     "HANDSHAKE": lambda row: ago(row.get("handshake_age")),
     "RECEIVED": lambda row: size_text(row.get("received")),
     "SENT": lambda row: size_text(row.get("sent")),
-    "ADMITTED BY": _admitted_by,
+    "ADMITTED BY": lambda row: cell_text(row.get("admitted_by") or {}, "name"),
     "PRESHARED KEY": _preshared_key_age,
     "IPV4": "ipv4",
     "VERSION": "version",

@@ -37,7 +37,6 @@ def query_mesh(settings: CliSettings, mesh: str, expression: str) -> None:
 
 
 def _show_result(result: Any) -> None:
-    """Print a result: lists of objects as a table, and other values on a line each."""
     rows = result if isinstance(result, list) else [result]
     if rows and all(isinstance(row, dict) for row in rows):
         columns = list(dict.fromkeys(name for row in rows for name in row))

@@ -54,7 +54,7 @@ def status(settings: CliSettings, mesh: str | None) -> int:
     try:
         result = settings.ask(STATUS({"mesh": mesh}))
     except LocalError as error:
-        if error.problem.code in (*DAEMON_ABSENT, "down"):
+        if error.problem.code in (*DAEMON_ABSENT, "down"):  # The code `down` follows `smeg-cli down`.
             # Imported late: it loads pyroute2, which takes longer than the rest of this command.
             from smeg.cli.network.kill_switch import warn_of_kill_switch
 

@@ -63,6 +63,7 @@ def watch(settings: CliSettings, mesh: str | None, last: int, count: int | None,
             shown += 1
             if shown == count:
                 return
+        # `since` is a sequence number. It is valid only for the daemon process that `run` identifies.
         arguments = {"mesh": mesh, "run": response.get("run"), "since": response.get("next")}
         time.sleep(every)
 

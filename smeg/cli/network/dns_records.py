@@ -1,7 +1,7 @@
 """Implements `smeg-cli name`, which manages a mesh's DNS records and split DNS domains.
 
 A host resolves records outside the mesh's own zone only after its owner has accepted their domain (`name accept`).
-A "site" tells equal subnets at different locations apart. Addresses in forwarded DNS responses are mapped to the site.
+A "site" tells equal subnets at different locations apart. Forwarded DNS answers are rewritten for its 1:1 NAT.
 """
 
 from __future__ import annotations

@@ -49,6 +49,7 @@ def await_names(daemon: DaemonClient, members: Collection[str], mesh: str) -> li
         fqdn_only = status.get("long_names", ())
         short_names = {name for name in members if fqdns[name] not in fqdn_only and name != status["name"]}
         if any(note["code"] == RESOLVED_FALLBACK.code for note in status.get("notes", [])):
+            # The daemon cannot use systemd-resolved, and writes the hosts file instead.
             config = replace(config, hosts_file=config.hosts_file or HOSTS_FILE)
         missing_fqdns, missing_short = _missing_names(config, fqdns.values(), short_names)
         fqdns_timed_out = bool(missing_fqdns) and time.monotonic() >= fqdn_deadline
@@ -91,12 +92,12 @@ def _uses_systemd_resolved(config: Config) -> bool:
 
 def await_record(daemon: DaemonClient, mesh: str, name: str) -> list[str]:
     """Wait until the daemon has checked whether this host resolves the DNS record `name`. Returns warnings, and never
-    raises, because the record has been added either way. Its state is `unchecked` until then, and `active` if it
-    resolves. It is `undecided` while the daemon checks whether the short name is free."""
+    raises, because the record has been added either way."""
     try:
         for _ in poll_for(_RECORD_TIMEOUT):
             records = daemon.ask(LIST_NAMES({"mesh": mesh}))
             state = next((row["state"] for row in records["names"] if row["name"] == name), "unchecked")
+            # An `active` record resolves. It is `undecided` while the daemon checks whether its short name is free.
             is_short_name_pending = state == "active" and name in records.get("undecided", ())
             if state != "unchecked" and not is_short_name_pending:
                 break
@@ -123,7 +124,7 @@ def await_record_checks(daemon: DaemonClient, mesh: str) -> NameList:
 
 def _missing_names(config: Config, fqdns: Collection[str], short: Collection[str]) -> tuple[set[str], set[str]]:
     """The FQDNs and the short names that smeg-node does not provide yet, by DNS or in the hosts file."""
-    if not config.hosts_file:
+    if not config.hosts_file:  # The daemon serves the short names under a search domain, `_short.smeg` by default.
         missing_short = {name for name in short if not _resolves(f"{name}.{SHORT_LABEL}.{config.dns_zone}")}
         return {name for name in fqdns if not _resolves(name)}, missing_short
     words: set[str] = set()

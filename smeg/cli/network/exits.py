@@ -1,4 +1,7 @@
-"""Implements `smeg-cli exit`, which routes this host's internet traffic through an exit node, or makes it one."""
+"""Implements `smeg-cli exit`, which routes this host's internet traffic through an exit node, or makes it one.
+
+`or_direct` turns the kill switch off, and `withheld` lists the exit nodes that have withdrawn their default route.
+"""
 
 from __future__ import annotations
 
@@ -8,7 +11,7 @@ import click
 
 from smeg.argument_limits import LONGEST_PAUSE
 from smeg.cli.output import TERMINAL_STATE_NAMES, local_time, show_table
-from smeg.cli.parameters import NODE, Duration
+from smeg.cli.parameters import FILE, NODE, Duration
 from smeg.cli.program import UNHEALTHY, report, report_error, report_with_hint, shared_options, show_done, with_settings
 from smeg.cli.settings import DAEMON_ABSENT, CliSettings
 from smeg.commands.exits import EXIT_OFFER, EXIT_USE, EXITS, Advertiser, ExitList
@@ -39,15 +42,15 @@ def list_(settings: CliSettings) -> None:
 def _show_exits(result: ExitList) -> None:
     chosen = set(result["uses_exits"])
 
-    def line(row: Advertiser, is_used: bool, remark: str) -> list[str]:
+    def line(row: Advertiser, remark: str, is_used: bool = False) -> list[str]:
         selection = "chosen" if row["node"] in chosen else ""
         state = "this machine" if row["state"] == "self" else TERMINAL_STATE_NAMES.get(row["state"], row["state"])
         return [row["name"], row["mesh"], state, "in use" if is_used else selection, remark]
 
-    lines = [line(row, row["used"], "" if row["ipv4"] else "carries only IPv6") for row in result["exits"]]
-    lines += [line(row, False, f"not available: {row['reason']}") for row in result["withheld"]]
+    lines = [line(row, "" if row["ipv4"] else "carries only IPv6", is_used=row["used"]) for row in result["exits"]]
+    lines += [line(row, f"not available: {row['reason']}") for row in result["withheld"]]
     if lines:
-        show_table(("EXIT", "MESH", "STATE", "USE", "REMARK"), sorted(lines), ("MESH",))
+        show_table(("EXIT", "MESH", "STATE", "USE", "REMARK"), sorted(lines), optional=("MESH",))
     else:
         report("note", "no other member is an exit node; to set one up, run `smeg-cli exit offer` on that machine")
     if result["offers"]:
@@ -98,7 +101,7 @@ def _show_used(result: UsedExits) -> None:
 @exit_.command()
 @click.option("--for", "seconds", type=Duration(LONGEST_PAUSE), metavar="TIME",
               help="Pause only for this long, such as 5m.")  # fmt: skip
-@click.option("--config", "file", type=click.Path(path_type=Path), metavar="FILE",
+@click.option("--config", "file", type=FILE, metavar="FILE",
               help="The configuration file, if smeg-node is not running. Default: the file that smeg-node "
                    "reads.")  # fmt: skip
 @with_settings

@@ -1,6 +1,7 @@
-"""Implements `smeg-cli export`, which writes a wg-quick configuration for this node's interface, or for a new device.
+"""Implements `smeg-cli export`, which writes a wg-quick file for this node or a new device, and `delete-static`.
 
-The private key never crosses the control socket. It is read from the state folder, which needs the permission to do so.
+"Static" is the older word for a device. This node's private key is read from the state folder, because the daemon never
+sends it over the control socket.
 """
 
 from __future__ import annotations
@@ -86,18 +87,16 @@ def _export_device(
 ) -> None:
     if output is None and not qr and settings.machine_format is None and sys.stdout.isatty():
         raise click.UsageError("private keys are not printed on a terminal: add --output FILE or --qr, or use a pipe")
-    adding_device = new_static_device(settings.ask, mesh, name, expires, dns)  # It is added only by the `with`.
     if output is not None:
-        with new_file(output, PRIVATE) as write, adding_device as (device, text):
+        with new_file(output, PRIVATE) as write, new_static_device(settings.ask, mesh, name, expires, dns) as added:
+            device, text = added
             write(text)
         message = f"{name} is now in {mesh}; its configuration is in {output}"
         show_done(settings, {**device, "file": str(output)}, message)
     else:
-        with adding_device as (device, text):
-            if settings.machine_format is not None:
-                settings.write({**device, "configuration": text})
-            elif not qr:
-                click.echo(text, nl=False)
+        with new_static_device(settings.ask, mesh, name, expires, dns) as (device, text):
+            if settings.machine_format is not None or not qr:
+                settings.show({**device, "configuration": text}, lambda _: click.echo(text, nl=False))
     if qr and settings.machine_format is None:
         print_qr_code(text)
         report("hint", "the code contains the private key: anyone who scans it can connect as this device")
@@ -116,7 +115,7 @@ def delete_static(settings: CliSettings, mesh: str, name: str) -> None:
 def private_key(plan: InterfacePlan, config_file: Path | None) -> str:
     """Read the private key of the interface that `plan` describes, in base64. Raises `LocalError` or `RemoteError`."""
     mesh = plan["mesh"]["id"] if "mesh" in plan else ""
-    if not mesh.isalnum():
+    if not mesh.isalnum():  # The id becomes part of a path.
         hint = "use the same release of smeg-cli and smeg-node"
         raise RemoteError("bad-reply", "smeg-node did not say which mesh this is", hint)
     path = load_config(config_file).state_dir / "meshes" / mesh / "wireguard.key"

@@ -44,7 +44,7 @@ def _turn_off(config: Config) -> bool:
     state_folder = config.state_dir
     refuse_links(state_folder)
     before = read_exit_override(state_folder)
-    # The next daemon's key `exitUse` is not known here, so a wildcard turns off whichever exit node it names.
+    # `turned_off` is the value of the configuration key `exitUse` to override. It may change, so use a wildcard.
     after = ExitOverride(use=False, offer=before.offer, turned_off=ANY_EXIT_USE)
     write_exit_override(state_folder, after)
     remove_file(state_folder / LIFTED_FILE)  # The nftables table that `down --direct` has set aside for `up`.

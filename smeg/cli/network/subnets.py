@@ -1,7 +1,7 @@
 """Implements `smeg-cli share`, `unshare` and `shares`, which manage subnet routers.
 
 In responses, `range` is the mapped subnet (1:1 NAT), and `withheld` are subnets that are configured but not advertised.
-A *site* is the location of a shared subnet.
+A *site* names the location of a shared subnet. If sites have equal subnets, the name that sorts first has priority.
 """
 
 from __future__ import annotations
@@ -127,7 +127,7 @@ def _show_shares(result: ShareList) -> None:
         "MESH": "mesh",
         "STATE": "state",
     }
-    show_rows(result.get("shares", []), columns, ("SITE",))
+    show_rows(result.get("shares", []), columns, optional=("SITE",))
     for row in result.get("shares", []):
         if row.get("both_ways"):
             report("note", f"{row['network']} at {row['name']} is shared both ways in {row['mesh']}")

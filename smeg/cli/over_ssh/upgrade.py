@@ -108,8 +108,8 @@ def _split_port(text: str) -> tuple[str, int | None]:
 
 
 def _reject_former_names(daemon: DaemonClient, member_list: MemberList, texts: Sequence[str]) -> None:
-    """Keep the name of a former member from being taken for another member's id prefix. Only the daemon knows those
-    names, so it is asked about each id prefix, and raises `LocalError` for such a name."""
+    """Raise `LocalError` if a text matches a member's id prefix, but is also the name of a member that has left. Only
+    the daemon knows those names, and its command `identify` fails for them."""
     for text in texts:
         if find_members(member_list["members"], [text])[0]["node"].startswith(text.lower()):
             with suppress_codes("unknown-command"):

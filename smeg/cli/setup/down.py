@@ -2,6 +2,7 @@
 
 `down` writes a marker file that keeps the daemon from starting, and stops the daemon. The systemd service stays
 enabled, because the unit that restores the exit node's kill switch at boot is enabled together with it.
+`as_owner` runs a function as the daemon's user if that user owns the folder. Its `result` is the return type.
 """
 
 from __future__ import annotations
@@ -124,7 +125,7 @@ def _rearm_kill_switch(config: Config) -> bool:
 def _check_restartable() -> None:
     """Raise `LocalError` if `up` could not start the running daemon again."""
     pid = listener_at(SOCKET).pid
-    if not pid or any(Path(word).name == NAME for word in arguments_of(1)):
+    if not pid or any(Path(word).name == NAME for word in arguments_of(1)):  # Another PID namespace gives pid 0.
         raise LocalError("not-the-service", "smeg-node is the main process of a container", "stop the container")
     arguments = arguments_of(pid)
     if not is_daemon_of_machine(path_option(arguments, "--config"), path_option(arguments, "--state-dir")):
@@ -158,7 +159,8 @@ def _is_kill_switch_enabled(config: Config) -> bool:
     def read() -> bool:
         if not is_kill_switch_saved(folder):
             return False
-        return not replace(config, exit=read_exit_override(folder)).exit_in_force.or_direct
+        allows_direct_fallback = replace(config, exit=read_exit_override(folder)).exit_in_force.or_direct
+        return not allows_direct_fallback
 
     return as_owner(folder, read, result=bool)
 

@@ -42,7 +42,7 @@ _T = TypeVar("_T")
 
 
 class MeshSetup(JoinedMesh):
-    did: NotRequired[Literal["made", "joined"]]
+    did: NotRequired[Literal["made", "joined"]]  # May be missing if this node was a member before (`already`).
     left: NotRequired[list[dict[str, Any]]]  # The empty meshes of the same name that this node left before it joined.
 
 
@@ -86,8 +86,8 @@ def _request_or_joined_mesh(settings: CliSettings, invitation: str | Code) -> Jo
     try:
         return token_cache.join_request_for(settings.ask, invitation)
     except LocalError as error:
-        is_used_code = error.problem.code in ("code-over", "code-unanswered")
-        if is_used_code and isinstance(invitation, Code) and (mesh := _mesh_of_inviter(settings, invitation)):
+        may_be_used_up = error.problem.code in ("code-over", "code-unanswered")  # The inviter stops serving it then.
+        if may_be_used_up and isinstance(invitation, Code) and (mesh := _mesh_of_inviter(settings, invitation)):
             return _AlreadyJoined(mesh)
         raise
 
@@ -165,7 +165,7 @@ def _mesh_of_inviter(settings: CliSettings, code: Code) -> MeshRow | None:
 
 def has_inviter(code: Code, members: Iterable[MemberRow]) -> bool:
     """Whether one of `members` has issued `code`, judging by the code's primary address. Its LAN address is ignored,
-    because many home networks use the same ones."""
+    because many home networks use the same ones. `found_at` is the endpoint in the code that this node joined by."""
     others = [row for row in members if row.get("self") is not True]
     endpoints = (str(each) for row in others for each in (row.get("found_at"), *(row.get("endpoints") or [])))
     return any(endpoint.rpartition(":")[0].strip("[]") == code.endpoint.host for endpoint in endpoints)
@@ -176,16 +176,16 @@ def find_or_create_mesh(settings: CliSettings, name: str | None, deadline: float
     or, without one, creates a mesh."""
     has_joined = name is None and _await_configured_join(settings, deadline)
     meshes = _active_meshes(settings, name)
-    if not meshes:
-        if name is None:
-            # Someone who runs the command again after an eviction expects the old mesh, not a new one.
-            check_not_evicted(settings)
-            # A daemon that systemd has started does not see the environment of this command.
-            if token := os.environ.get(TOKEN_VARIABLE, "").strip():
-                return join(settings, token, deadline)
-        created = create_mesh(partial(settings.ask, timeout=JOIN_MESH.timeout_seconds), name or DEFAULT_MESH)
-        return {"did": "made", **created, "left": []}
-    return _existing(meshes[0], has_joined)
+    if meshes:
+        return _existing(meshes[0], has_joined)
+    if name is None:
+        # Someone who runs the command again after an eviction expects the old mesh, not a new one.
+        check_not_evicted(settings)
+        # A daemon that systemd has started does not see the environment of this command.
+        if token := os.environ.get(TOKEN_VARIABLE, "").strip():
+            return join(settings, token, deadline)
+    created = create_mesh(partial(settings.ask, timeout=JOIN_MESH.timeout_seconds), name or DEFAULT_MESH)
+    return {"did": "made", **created, "left": []}
 
 
 def _existing(row: MeshRow, has_joined: bool) -> MeshSetup:

@@ -11,7 +11,6 @@ import math
 import os
 import time
 from collections.abc import Mapping
-from functools import partial
 
 import click
 
@@ -72,7 +71,8 @@ _HEADLINES = {"made": "This machine has created", "joined": "This machine has jo
 
 
 class _Setup(MeshSetup, Running, ChosenAddress):
-    """The results of the steps that change this machine."""
+    """The results of the steps that change this machine. `did` says whether it has created or joined the mesh,
+    `already` that it was a member before, and `left` lists the empty meshes of the same name that it has left."""
 
 
 class _Result(_Setup):
@@ -169,14 +169,14 @@ def up(
     setup["changed"] |= not membership.get("already")
     wants_invite = not (no_invite or was_down)
     result = _collect_result(settings, setup, reached, silent, wants_invite)
-    settings.show(result, partial(_show_result, wants_invite=wants_invite, ask=settings.ask))
+    settings.show(result, lambda _: _show_result(result, wants_invite, settings.ask))
     return UNHEALTHY if is_isolated or "ipv4_refusal" in result else 0
 
 
 def _collect_result(
     settings: CliSettings, setup: _Setup, reached: dict[str, str], silent: dict[str, str], wants_invite: bool
 ) -> _Result:
-    """Wait for the members' DNS names, and add the pings and the advice to the fields that the `setup` has returned."""
+    """Wait for the members' DNS names, create a join code if one is wanted, and assemble the command's output."""
     mesh_id, mesh_name, has_joined = str(setup["mesh"]["id"]), str(setup["mesh"]["name"]), setup.get("did") == "joined"
     name_hints = await_names(settings, list(reached.values()), mesh_name)
     await_own_name(settings, mesh_id)
@@ -226,15 +226,15 @@ def _set_ipv4_address(settings: CliSettings, mesh: MeshName, is_mesh_explicit: b
 
 def _reconfigure(settings: CliSettings, config_values: Mapping[str, str], mesh: MeshName | None = None) -> bool:
     """Write the values, and reload or restart the running daemon. Returns whether the configuration changed."""
-    is_updated = update_config(config_values, mesh)
-    if is_updated:
-        reloaded = settings.ask(RELOAD({}))
-        if reloaded.get("restart"):
-            restart_daemon(settings)
-        elif not reloaded.get("changed"):
-            hint = "change the setting in that file, then run `smeg-cli reload`"
-            raise LocalError("other-configuration", "smeg-node is running with another configuration file", hint)
-    return is_updated
+    if not update_config(config_values, mesh):
+        return False
+    reloaded = settings.ask(RELOAD({}))
+    if reloaded.get("restart"):
+        restart_daemon(settings)
+    elif not reloaded.get("changed"):
+        hint = "change the setting in that file, then run `smeg-cli reload`"
+        raise LocalError("other-configuration", "smeg-node is running with another configuration file", hint)
+    return True
 
 
 def _check_ipv6(is_running: bool) -> None:
