@@ -1,8 +1,5 @@
 """Holds the daemon's actors, and the two runtimes that run them.
 
-An actor owns either a sans-I/O state machine (a "core", `smeg/core.py`) or an I/O resource, and translates between it
-and messages. It never calls or waits for another actor.
-
 Each actor is a module or, if it has helpers, a package. `program.py` and `daemon.py` start the daemon, and
 `node/actor.py` starts its actors.
 

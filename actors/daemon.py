@@ -56,6 +56,8 @@ LEFTOVERS_BY_SIGNAL = {
 WIREGUARD_POLL_SECONDS = 5.0
 STATE_LOCK_TIMEOUT_SECONDS = 2.0
 SHUTDOWN_TIMEOUT_SECONDS = LEAVE_TIMEOUT_SECONDS + sum(timeout for _, timeout in STAGES) + 2.0
+_MainEvent = Shutdown | Reload | Problem | None
+"""A signal, or the daemon's result: its fatal problem, or None after a clean stop."""
 
 
 def production_environment(
@@ -123,7 +125,7 @@ def _exit_with_helper() -> None:
 
 
 def _reopen_log_via_helper(output: OutputFiles) -> None:
-    for stream, descriptor in enumerate(root_helper.ask_for_descriptors(ReopenLog()), start=1):
+    for stream, descriptor in enumerate(root_helper.ask_for_descriptors(ReopenLog()), start=1):  # stdout, stderr
         os.dup2(descriptor, stream)
         os.close(descriptor)
 
@@ -144,17 +146,17 @@ class _MainQueue:
     """
 
     def __init__(self) -> None:
-        self._queue: queue.SimpleQueue[Shutdown | Reload | Problem | None] = queue.SimpleQueue()
+        self._queue: queue.SimpleQueue[_MainEvent] = queue.SimpleQueue()
         self._read_end, self._write_end = os.pipe()
         os.set_blocking(self._write_end, False)
         signal.set_wakeup_fd(self._write_end, warn_on_full_buffer=False)
 
-    def put(self, event: Shutdown | Reload | Problem | None) -> None:
+    def put(self, event: _MainEvent) -> None:
         self._queue.put(event)
         with suppress(BlockingIOError):
             os.write(self._write_end, b"\0")
 
-    def get(self) -> Shutdown | Reload | Problem | None:
+    def get(self) -> _MainEvent:
         while self._queue.empty():
             os.read(self._read_end, 1024)
         return self._queue.get()

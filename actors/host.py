@@ -66,7 +66,7 @@ class HostActor(Actor):
         self._counters = CounterCheck()
         self._direct_access = DirectAccessCheck()
         self._preemption = {4: RulePreemption(), 6: RulePreemption()}
-        """By IP version. Keeps smegmesh's policy routing rules ahead of the rule of a foreign full-tunnel VPN."""
+        """By IP version. Keeps smegmesh's policy routing rules ahead of the catch-all rule of another VPN."""
         self._leftover_interfaces = mesh_interfaces()
         """The interfaces that an earlier daemon has left, until the first reconciliation."""
         self._startup_ends = runtime.now() + STARTUP_SECONDS
@@ -204,7 +204,7 @@ class HostActor(Actor):
             self.runtime.log("warning", "another program's firewall cannot be read", problem=error)
 
     def _refresh_host_state(self) -> HostFacts:
-        """Read the kernel's state. Adapt the route monitoring, and preempt any full-tunnel rule (`diversion`)."""
+        """Read the kernel's state, choose the routes to watch, and find other VPNs' catch-all rules (`diversion`)."""
         endpoints = (ip_network(packet.destination) for packets in self._tunnel_packets.values() for packet in packets)
         networks = [*monitored_networks(self._meshes.on_host()), *endpoints]
         facts = self._reconciler.refresh_facts(networks)

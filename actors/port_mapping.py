@@ -49,7 +49,7 @@ class PortMappingActor(Actor):
         self._port_by_mesh: dict[str, InternalPort] = {}
         self._request_at = inf
         self._is_busy = False
-        self._backoff = Backoff(None, FIRST_RETRY, LONGEST_RETRY, inf)
+        self._backoff = Backoff(first=FIRST_RETRY, longest=LONGEST_RETRY, reset_after=inf)
         self._first_failure: Problem | None = None
 
     def begin(self, now: float) -> Iterable[Message]:
@@ -111,7 +111,7 @@ class PortMappingActor(Actor):
         except LocalError as error:
             self._request_at = min(self._request_at, now + self._backoff.failed(now))
             self._first_failure = self._first_failure or error.problem
-            return [m.PortsMapped(mesh, None) for mesh in self._port_by_mesh]
+            return [m.PortsMapped(mesh, endpoints=None) for mesh in self._port_by_mesh]
         self._first_failure = None
         self._backoff.succeeded()
         self._request_at = min(self._request_at, now + self._mappings.seconds_until_check())

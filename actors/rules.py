@@ -15,7 +15,7 @@ class RulesActor(CoreActor):
     core: Rules
 
     def __init__(self, runtime: Runtime, own: NodeKey, dry_run: DryRunTables | None = None) -> None:
-        super().__init__(runtime, "", Rules(own, runtime.random("rules"), runtime.now, dry_run))
+        super().__init__(runtime, mesh="", core=Rules(own, runtime.random("rules"), runtime.now, dry_run))
 
     def problems_by_mesh(self) -> dict[str, list[Problem]]:
         return self.core.problems_by_mesh()

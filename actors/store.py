@@ -36,6 +36,7 @@ from smeg.schedule import Schedule
 
 RETRY_INTERVAL = 5.0
 """Seconds from a failed write until the next attempt."""
+_NO_MESH = ""
 
 
 class Disk(Protocol):
@@ -146,7 +147,7 @@ class StoreActor(Actor):
 
     def act(self, schedule: Schedule) -> Iterable[Message]:
         failures = self._write_pending(schedule.now) if schedule.is_due(self._write_at) else []
-        return [*failures, *(m.DiskFailed("", damage) for damage in self.disk.take_problems())]
+        return [*failures, *(m.DiskFailed(_NO_MESH, damage) for damage in self.disk.take_problems())]
 
     def close(self) -> None:
         if self._disk is not None:
@@ -219,7 +220,7 @@ class StoreActor(Actor):
         try:
             return [m.StateSetAside(str(self.disk.set_aside()))]
         except LocalError as error:
-            return [m.DiskFailed("", error.problem)]
+            return [m.DiskFailed(_NO_MESH, error.problem)]
 
     def _back_up(self, request_id: int, now: float) -> Iterable[Message]:
         self._write_pending(now)
@@ -243,4 +244,4 @@ class StoreActor(Actor):
         try:
             return [m.KeysWithoutBackup(self.disk.unbacked_meshes(), self.disk.unbacked_roots())]
         except LocalError:
-            return []
+            return []  # This only feeds a reminder in `status`, which keeps its last value.

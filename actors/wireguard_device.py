@@ -72,8 +72,8 @@ class WireGuardDeviceActor(Actor):
     ) -> None:
         super().__init__(runtime, mesh)
         config = settings.configured
-        empty_view = View(mesh, own, Members(), frozenset(), (), spec.listen_port, config.mtu, config.keepalive)
-        planner = InterfacePlanner(empty_view, underlay, runtime.wall, settings.worked)
+        initial_inputs = View(mesh, own, Members(), frozenset(), (), spec.listen_port, config.mtu, config.keepalive)
+        planner = InterfacePlanner(initial_inputs, underlay, runtime.wall, settings.worked)
         self._underlay = underlay
         self._interface = Interface(spec, open_backend, settings.ports)
         self._descriptors = Descriptors(self.address.watch)
@@ -118,7 +118,7 @@ class WireGuardDeviceActor(Actor):
         out = self._on_hook_finished(finished, now) if finished is not None else []
         if self._has_begun_removal:
             return out
-        # Polling consumes the timer, so wait for a `postUp` that has outlived its interface.
+        # `poll_reopen_due` is true only once, so it is not asked while the lost interface's `postUp` still runs.
         if not self._hooks.is_running and self._controller.poll_reopen_due(schedule):
             out += self._bring_up(now)
         was_open = self._interface.is_open

@@ -1,7 +1,8 @@
 """Answers `exit-check`, which `smeg-cli exit use` repeats until traffic gets through the exit node.
 
-The daemon runs the check, because its clients may lack the privileges or be in another network namespace. Cached state
+The daemon runs the check, because its callers may lack the privileges or be in another network namespace. Cached state
 shows whether an exit node is in use and the access rules allow it. Then a thread sends DNS queries through it.
+`wall` is the Unix time.
 """
 
 from __future__ import annotations
@@ -40,9 +41,8 @@ class ExitChecker:
         self._probe_slots = BoundedSemaphore(MAX_PROBES)
 
     def check(self, wall: int, done: Callable[[ExitTest], None]) -> None:
-        """Call `done` with the result, at once or from another thread. `wall` is the Unix time."""
+        """Call `done` with the result, at once or from another thread. `works` is None if no test is possible."""
         in_use = [(view, key) for view in self._cache.meshes.values() for key in self._exits_in_use(view)]
-        # A node that carries IPv4 says so in an annex, a signed document that it publishes beside its member record.
         ipv4_exits = [node_id(key) for view, key in in_use if ipv4.LABEL in view.facts.annexes.get(key, {})]
         if (result := self._result_without_probe(in_use, ipv4_exits, wall)) is not None:
             done(result)
@@ -60,7 +60,7 @@ class ExitChecker:
             return _failure(_NO_EXIT)
         denials = [problem for view, _ in in_use if (problem := self._access_problem(view, wall)) is not None]
         if len(denials) == len(in_use):
-            # `lasting` tells the client that retrying is useless.
+            # `lasting` tells the caller that retrying is useless.
             return {**_failure(denials[0]), "lasting": True}
         if not ipv4_exits:
             return {"works": None, "problem": None, "notes": [problem_row(_NOT_TESTED)]}
@@ -74,7 +74,7 @@ class ExitChecker:
 
     def _access_problem(self, view: MeshView, wall: int) -> Problem | None:
         """The problem if the access rules of a mesh deny this node the internet, or DNS through the exit node."""
-        if self._cache.node not in view.table:
+        if self._cache.node not in view.table:  # The member table.
             return None
         rules, own = self._cache.rules(view.id, wall), node_id(self._cache.node)
         if not rules.why(own, INTERNET, "")["allowed"]:

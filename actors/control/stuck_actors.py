@@ -42,15 +42,14 @@ class _Progress(Struct):
         self.last = current
 
     @property
-    def symptom(self) -> str:
-        """Empty unless the actor is stuck."""
+    def symptom(self) -> str | None:
         if self.waited_seconds >= MAX_WAIT_SECONDS:
             return f"it has waited for more than {MAX_WAIT_SECONDS:g} s"
         if self.last.cpu_seconds - self.first.cpu_seconds >= MAX_CPU_SECONDS:
             return f"it has used the CPU for more than {MAX_CPU_SECONDS:g} s"
         if self.idle_seconds >= MAX_IDLE_SECONDS:
             return f"it has hardly run for {MAX_IDLE_SECONDS:g} s"
-        return ""
+        return None
 
 
 class StuckActors:

@@ -4,7 +4,7 @@
 2. A `DnsServer` listens at each configured address, on UDP and TCP.
 3. `route_query` picks who answers: `Responder` from the zone, or, in a split DNS domain, another server.
 4. If systemd-resolved runs, `ResolvedLinks` registers this server for the meshes' zones and split DNS domains. Where
-   that would disable resolved's fallback servers, `ResolvedAvoided` requests `/etc/hosts` instead.
+   that would disable resolved's fallback servers, this actor avoids resolved, and asks for `/etc/hosts` instead.
 5. `NameCheck` looks up a name in each domain through the host's resolver, so that `status` can say whether it works.
 
 A short name is a single label, such as `web`. Split DNS domains are external to the mesh zone, and a mesh serves one
@@ -158,7 +158,7 @@ class DnsActor(Actor):
             out += self._register(self._resolved, schedule)
             if self._resolved.is_registered:
                 out += self._short_names.act(schedule)
-        # `name accept` shows the notes as soon as it sees `DomainsApplied`, so the reports come first.
+        # `smeg-cli name accept` prints its warnings once it sees `DomainsApplied`, so the reports come first.
         out.append(self._take_report(schedule))
         self._update_served_records(schedule.now)
         self._name_check.act(schedule)

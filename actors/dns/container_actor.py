@@ -1,7 +1,7 @@
 """Answers the DNS queries of this host's containers, if `containerDns` is configured.
 
 1. nftables redirects to `DNS_LISTENER_PORT` what containers send to port 53 of the address `CONTAINER_DNS`.
-2. An `ExitDnsListener` is bound to each container bridge, and one to loopback for containers in the host's network.
+2. A listener (the same class as on exit nodes) is bound to each container bridge, and to loopback for host networking.
 3. `route_query` picks who answers: the mesh zone, a split DNS server, or an upstream server.
 4. The upstream server is one of the host's resolvers (`ToResolvers`), or of those in the key `dnsUpstream`
    (`ToUpstream`). It is asked as by any other process, so the exit node and kill switch apply.

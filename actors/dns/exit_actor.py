@@ -86,12 +86,12 @@ class ExitDnsActor(Actor):
         self._hidden: dict[tuple[str, ...], HiddenMeshes] = {}
         """The meshes whose names a client must not resolve, cached by the ids of the meshes that it may see."""
         self._is_exit = is_exit
-        self._names = NamesForDevices(self._zone.apex)
+        self._device_names = NamesForDevices(self._zone.apex)
         self._device_details: dict[str, dict[Address, DeviceDetails]] = {}
         self._device_services: dict[str, m.DeviceServices] = {}  # What this host offers devices: DNS, internet.
         self._resolvers = resolvers
         self._forwarder = DnsForwarder(resolvers)
-        self._denied_networks: tuple[Network, ...] | None = None
+        self._denied_networks: tuple[Network, ...] | None = None  # Until these are known, all networks are denied.
         self._logged_errors: set[int | None] = set()
         self._resolver_health = UpstreamHealth()
         self._device_server = device_server
@@ -133,7 +133,7 @@ class ExitDnsActor(Actor):
         return []
 
     def _update_names(self, message: Message) -> None:
-        self._names.update(message)
+        self._device_names.update(message)
         if isinstance(message, m.FactsChanged):
             without_members = MeshFacts(message.facts.settings, Members(), {}, message.facts.wall)
             message = replace(message, facts=without_members)  # `_zone` needs only the meshes.
@@ -189,7 +189,7 @@ class ExitDnsActor(Actor):
         return m.ExitDnsServed(frozenset(name for index, (_, name) in wanted.items() if index in self._bound), problem)
 
     def _interfaces(self) -> dict[int, tuple[str, str]]:
-        """The mesh id and the name of each mesh interface, by index. A key rotation keeps the former one a while."""
+        """The mesh id and the name of each mesh interface, by index. After a key rotation, a mesh briefly has two."""
         found = {}
         for mesh, ready in self._ready_interfaces.items():
             for name in filter(None, (ready.interface, ready.former_interface)):
@@ -221,7 +221,7 @@ class ExitDnsActor(Actor):
             return None
         if device is None:
             return ExitUser(self._hidden_meshes(mesh), self._node, partial(self._public_server, received))
-        if (names := self._names.refresh_names(mesh)) is None:
+        if (names := self._device_names.refresh_names(mesh)) is None:
             return None
         hidden = self._hidden_meshes(*(each.mesh for each in names.meshes))
         services = self._device_services.get(mesh) or m.DeviceServices(mesh)

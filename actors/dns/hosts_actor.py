@@ -1,7 +1,7 @@
 """Writes the names of members and the admins' DNS records into `/etc/hosts`, and removes them when the daemon stops.
 
-Each member gets its FQDN and, unless that conflicts with another name, its short name (a single label), which
-then overrules the resolver. After a write, the actor tests that the names resolve, and reports the conflicts.
+Each member gets its FQDN (`long`) and, unless that conflicts with another name, its short name (a single label), which
+takes precedence over DNS. After a write, the actor tests that the names resolve, and reports the conflicts.
 """
 
 from __future__ import annotations
@@ -142,7 +142,7 @@ class HostsActor(Actor):
         addressable = [
             (mesh, each) for mesh, each in records if writable_addresses(mesh.addresses_of(each.target), overlapping)
         ]
-        # A record outside the mesh zone is in the file only if its `base` (without a wildcard) has an entry.
+        # A record outside the mesh zone is in the file only if its name without `*.` (`base`) has an entry.
         in_file = [(mesh.id, each) for mesh, each in addressable if not each.is_external or each.base in fqdns]
         self._written_records = frozenset(in_file)
         self._undecided = assignment.undecided(each.key for _, each in self._written_records if "." not in each.key)

@@ -24,7 +24,7 @@ from smeg.schedule import Schedule
 
 POLL_INTERVAL = 4.0
 """Seconds between two checks whether the resolver's configuration has changed."""
-POLL_SLACK = 2.0
+POLL_SLACK = 2.0  # Timer slack, in seconds.
 
 
 class Probe(Struct, frozen=True):
@@ -41,7 +41,7 @@ class _Lookup(Struct):
     answer: SimpleQueue[tuple[IPv4Address | IPv6Address, ...] | None] = field(default_factory=SimpleQueue)
     has_arrived: bool = False
     """Whether the query has reached the daemon's DNS server."""
-    is_outdated: bool = False
+    is_outdated: bool = False  # The network or the resolver's configuration has changed since the lookup began.
 
 
 class NameCheck:

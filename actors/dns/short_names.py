@@ -60,12 +60,12 @@ class ShortNameManager:
         """The message for `status` and for the containers' DNS. Call this once the names resolve."""
         clashes = tuple(clashes)
         # In a clash, the label also means something else on this host. Its `owner` is the meaning that has won.
-        lost = {clash.fqdn for clash in clashes if clash.owner is not m.ShortNameOwner.MEMBER}
-        in_force = {label: name.mesh for label, name in self._assignment.assigned.items() if name.long not in lost}
-        # A clash of this node's own name is harmless. Only the zone can tell which name that is just after a rename.
+        lost_fqdns = {clash.fqdn for clash in clashes if clash.owner is not m.ShortNameOwner.MEMBER}
+        served = {label: name.mesh for label, name in self._assignment.assigned.items() if name.long not in lost_fqdns}
+        # A clash of this node's own name is harmless. Ask the zone for that name, since it may have just changed.
         meshes = self._zone.started.values()
         of_others = tuple(clash for clash in clashes if not any(mesh.is_own_name(clash.label) for mesh in meshes))
-        return [m.ShortNamesDecided(self._source, of_others, self._save_problem, in_force)]
+        return [m.ShortNamesDecided(self._source, of_others, self._save_problem, served)]
 
     def close(self) -> None:
         self._lookups.close()

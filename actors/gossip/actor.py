@@ -142,7 +142,7 @@ class GossipActor(Actor):
                 self._adapt_to_role(now)
                 return self._addresses.take_changes()
             case m.MembersFoundAt():
-                # This node has joined with an invitation code, which members have served at these endpoints.
+                # Members answered at these endpoints when this node joined with a one-time code.
                 self._address_book.set_code_endpoints(message)
             case m.DialBack():
                 if error := self._dial_backs.begin(message, self._resolver.endpoints, now):
@@ -209,12 +209,12 @@ class GossipActor(Actor):
         before = {curve: self._address_book.endpoints_of(curve) for curve in self.transport.dialled()}
         self._address_book.members_changed(message)
         self._links.rtts.members_changed()
-        # A barrier reports whom it has heard. Keep the hidden (offline ephemeral) members in it, as they may return.
+        # Keep the last arrival times of hidden members (offline ephemeral ones) too, because they may return.
         self._barriers.members_changed(message.mesh, members=message.with_hidden)
         self.transport.admit(self._address_book.curves)
-        for curve, former in before.items():
+        for curve, old in before.items():
             current = self._address_book.endpoints_of(curve)
-            if former and current and current != former and (resolved := self.outbox.resolve(current, now)):
+            if old and current and current != old and (resolved := self.outbox.resolve(current, now)):
                 self.transport.update_endpoints(curve, resolved, now)
 
     def _adapt_to_role(self, now: float) -> None:

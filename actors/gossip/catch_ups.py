@@ -30,7 +30,7 @@ class FlushBarriers:
     def __init__(self, queue: SendQueue) -> None:
         self._queue = queue
         self._barriers: dict[str, _Barrier] = {}
-        self._last_heard: dict[str, dict[NodeKey, float]] = {}
+        self._last_heard: dict[str, dict[NodeKey, float]] = {}  # By mesh: arrival times for the next `CaughtUp`.
 
     @property
     def has_pending(self) -> bool:
@@ -43,7 +43,7 @@ class FlushBarriers:
         self._last_heard.setdefault(mesh, {})[member] = arrived_at
 
     def after_send(self, connections: int, now: float) -> None:
-        """Start counting reads for the barriers whose backlog is sent. `connections`: the length of one round."""
+        """Start counting reads for the barriers whose backlog is sent. Each then needs `connections` reads."""
         for barrier in self._barriers.values():
             if barrier.unread is None and self._queue.has_sent(barrier.last_number):
                 barrier.unread, barrier.sent_at = connections, now

@@ -12,8 +12,7 @@ the configuration at runtime. With a token in its configuration, the node joins 
 **Shutdown.** `stop_order.py` stops the actors in stages. Unless the next daemon takes over the tunnels, this node first
 leaves the meshes in which it is ephemeral. `Leftovers` says what stays on the host for that next daemon.
 
-Steps that have to wait for another actor are taken in `act`, which runs when the inbox is empty. An actor is identified
-by its slot: the pair of its kind and its mesh id, which is empty for daemon-wide actors.
+An actor is identified by its slot: the pair of its kind and its mesh id, which is empty for daemon-wide actors.
 """
 
 from __future__ import annotations
@@ -86,7 +85,7 @@ class Node(Actor):
         """Set while this node leaves the meshes in which it is ephemeral, before the shutdown."""
 
     def open(self) -> None:
-        """Start the daemon. Like every actor, this one begins when it gets its first registry."""
+        """Start the daemon. Like every actor, this one begins when it gets the registry of actor addresses."""
         self.address.tell(ActorRegistry(1, {(ActorKind.NODE, ""): self.address}))
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:
@@ -179,7 +178,7 @@ class Node(Actor):
                 self.runtime.log("warning", "the copied state is set aside, to join as a new member", folder=folder)
                 self._shut_down(DUPLICATE_IDENTITY.problem(f"the copied state was moved to {folder}"))
             case m.Reload() if self._factory.keys is not None:
-                return self._reloading.reload(None, now)
+                return self._reloading.reload(request_id=None, now=now)
             case m.Shutdown(m.Leftovers.NOTHING) if self._meshes.ephemeral():
                 self._meshes.leave_ephemeral()
                 self._leave_deadline = now + LEAVE_TIMEOUT_SECONDS
@@ -256,6 +255,7 @@ class Node(Actor):
     def _clean_up_host(self, meshes: Iterable[StoredMesh]) -> None:
         """Start a Host actor, which removes its tables and routes at the shutdown, after the interfaces are gone."""
         if ActorKind.HOST in self._factory.environment.optional:
+            # After a key rotation, a mesh has a second interface with its `former` key.
             names = (each.interface for mesh in meshes for each in (mesh, mesh.former) if each is not None)
             address = self._supervisor.start(self._factory.make_daemon_actor(ActorKind.HOST))
             address.tell(m.StaleInterfacesFound(frozenset(names)))

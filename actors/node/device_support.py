@@ -39,7 +39,7 @@ class DeviceSupport:
                 self._services.pop(mesh, None)
 
     def optional_actors(self) -> Iterator[ActorKind]:
-        """All optional actors of the daemon, without those for devices unless it serves DNS to some."""
+        """The optional actors to run. Those for devices are left out while no device needs DNS."""
         serves_dns = bool(self._meshes_needing_dns) and self._import_problem is None
         optional = self._factory.environment.optional
         return (kind for kind, actor in optional.items() if serves_dns or not isinstance(actor, ActorForDevices))

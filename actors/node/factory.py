@@ -65,7 +65,7 @@ class ActorFactory:
     @property
     def _gossip(self) -> m.GossipReady:
         # Before Gossip has started, no mesh is started, but interfaces of an earlier daemon are still removed.
-        return self.gossip or m.GossipReady(0, ())
+        return self.gossip or m.GossipReady(port=0, addresses=())
 
     def make_daemon_actor(self, kind: ActorKind) -> Actor:
         runtime, environment = self._runtime, self.environment
@@ -74,7 +74,7 @@ class ActorFactory:
                 return StoreActor(runtime, environment.open_disk)
             case ActorKind.ROUTING:
                 core = RoutingTable(self._own, self.config.routes, runtime.wall, environment.verifier())
-                return RoutingTableActor(runtime, "", core)
+                return RoutingTableActor(runtime, mesh="", core=core)
             case ActorKind.GOSSIP:
                 return environment.gossip(self._keys)
             case ActorKind.CONTROL:
@@ -141,7 +141,7 @@ class ActorFactory:
             fast=self.environment.fast_detection,  # Whether members send each other heartbeats.
             hide_after=self.config.hide_after,
         )
-        dead_for = {prefix: self._runtime.wall() - since for prefix, since in stored.dead_since}
+        dead_for = {key_prefix: self._runtime.wall() - since for key_prefix, since in stored.dead_since}
         return Heartbeat(stored.id, self._own, detection, self._runtime.random(f"heartbeat@{stored.id}"), dead_for)
 
     def _paths_actor(self, mesh: str) -> PathsActor:

@@ -36,7 +36,7 @@ from smeg.replacing import replace
 from smeg.schedule import Schedule
 
 _NO_INTERFACE, _NO_PORT = "", 0
-_NO_RECEIVERS = ActorRegistry(0, {})
+_NO_RECEIVERS = ActorRegistry(0, {})  # Lets an actor begin without any other actor getting its messages.
 MAX_MESHES = 64
 PORTS_TRIED = 16
 LOAD_RETRY_SECONDS = 5.0
@@ -129,16 +129,16 @@ class Meshes(dict[str, MeshEntry]):
 
     def _ports_to_try(self, stored: StoredMesh) -> tuple[int, ...]:
         """A mesh keeps the UDP port that it had first. It takes another only while that one is in use."""
-        former = _former_port(stored)
-        previous = (stored.listen_port,) if stored.listen_port not in (_NO_PORT, former) else ()
-        taken = {former, *previous}
+        old_key_port = _port_of_old_key(stored)
+        saved = (stored.listen_port,) if stored.listen_port not in (_NO_PORT, old_key_port) else ()
+        taken = {old_key_port, *saved}
         for other in self.values():
             if other.stored.id != stored.id:
-                taken |= {other.port, other.stored.listen_port, _former_port(other.stored)}
+                taken |= {other.port, other.stored.listen_port, _port_of_old_key(other.stored)}
         first = self._factory.config.wireguard_port
         free = [port for port in range(first, min(first + MAX_MESHES + PORTS_TRIED, 65536)) if port not in taken]
         # If no port is left, 0 lets the kernel choose one.
-        return (*previous, *free[:PORTS_TRIED]) or (0,)
+        return (*saved, *free[:PORTS_TRIED]) or (0,)
 
     def started(self, started: m.MeshStarted) -> list[Message]:
         """Mark the mesh as up, and answer the request that has created or joined it."""
@@ -169,7 +169,7 @@ class Meshes(dict[str, MeshEntry]):
         if entry is None or entry.phase is not MeshPhase.RUNNING:
             return []
         self._supervisor.tell((ActorKind.HEARTBEAT, mesh), m.Restarting())
-        return self._restart(entry, now, now)
+        return self._restart(entry, not_before=now, now=now)
 
     def _restart(self, entry: MeshEntry, not_before: float, now: float) -> list[Message]:
         entry.advance(MeshEvent.RESTART)
@@ -300,6 +300,6 @@ class Meshes(dict[str, MeshEntry]):
         return out
 
 
-def _former_port(stored: StoredMesh) -> int:
-    """The UDP port on which the interface with the mesh's previous key still listens."""
+def _port_of_old_key(stored: StoredMesh) -> int:
+    """After a key rotation: the UDP port on which a second interface still listens with the former key."""
     return stored.former.port if stored.former is not None else _NO_PORT

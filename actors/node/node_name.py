@@ -15,7 +15,7 @@ from smeg.edges.disk.keyfiles import PRIVATE_FILE, write_file
 from smeg.replacing import replace
 
 _OVERRIDE_FILE = "renamed"
-"""A file with the two words of an `_Override`."""
+"""Holds the new name, a space, and the name that was configured at the time of `rename`."""
 
 
 class _Override(NamedTuple):

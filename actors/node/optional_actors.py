@@ -40,7 +40,7 @@ def optional_actors(config: Config, runtime: Runtime) -> dict[ActorKind, Optiona
 
 def _enabled_actors(config: Config, runtime: Runtime) -> dict[ActorKind, OptionalActor]:
     actors = {}
-    # The networks behind this node: its IPv6 prefixes, and the IPv4 subnets from the file and from `smeg-cli share`.
+    # The subnets that this node routes: its IPv6 prefixes (`behind`), and its shared subnets as IPv4-mapped prefixes.
     networks = config.routes.behind | {mapped(share.network) for share in config.shared_in_force.ipv4}
     if config.exit_probe or networks:
         # Without an interface, no packets come for these networks, so they need no probes.

@@ -3,9 +3,6 @@
 `CoreActor` delegates to a core: a sans-I/O state machine (`smeg/core.py`). The other subclasses do I/O themselves, on a
 socket, an interface or a disk. Actors never call or wait for each other, and know nothing about threads: a runtime
 calls `receive` with one message after another. An actor that raises is closed and reported to its supervisor.
-
-A state message (`STATES`) describes something completely. It is sent only if it has changed, and is replayed to
-receivers that start later.
 """
 
 from __future__ import annotations
@@ -39,7 +36,7 @@ class Actor(Scheduled):
         self._early_messages: list[Message] = []
         """Messages that came before the first `ActorRegistry`, without which this actor cannot send."""
         self._states: dict[StateKey, Message] = {}
-        """The newest state of each kind that this actor has sent."""
+        """The newest state message of each kind that this actor has sent, to replay to receivers that start later."""
         self._reported_problems: Mapping[str, tuple[Problem, ...]] = {}
 
     # Subclasses override these methods, and `begin`, `act` and `problems`.

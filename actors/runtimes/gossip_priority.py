@@ -10,7 +10,7 @@ from enum import IntEnum
 from smeg import messages as m
 from smeg.wire import PayloadKind
 
-Outgoing = m.SendMember | m.SendNonMember | m.Spread
+Outgoing = m.SendMember | m.SendNonMember | m.Spread  # `Spread` goes to several members.
 Gossip = Outgoing | m.Received | m.HeartbeatsReceived
 
 _LIVENESS = frozenset(kind.value for kind in (PayloadKind.BEAT, PayloadKind.PING, PayloadKind.PONG))
@@ -18,7 +18,7 @@ _LIVENESS_SYNC = frozenset(kind.value for kind in (PayloadKind.REFRESH, PayloadK
 _STATE_TRANSFER = frozenset(
     kind.value for kind in (PayloadKind.FULL_STATE, PayloadKind.STATE_PART, PayloadKind.TAKEN_HOST_NUMBERS)
 )
-_REMOVE = b'"kind":"remove"'
+_REMOVE = b'"kind":"remove"'  # Recognises such a document in a payload without parsing its JSON.
 
 
 class Priority(IntEnum):

@@ -1,8 +1,4 @@
-"""Defines what a runtime provides to actors: clocks, random numbers, mailboxes and logging.
-
-`threads.ThreadedRuntime` runs each actor on a thread. `virtual.VirtualRuntime` runs all of them on one thread in
-virtual time. The same actor classes run in both.
-"""
+"""Defines what a runtime provides to actors: clocks, random numbers, mailboxes and logging."""
 
 from __future__ import annotations
 
@@ -13,7 +9,7 @@ from actors.runtimes.address import Address, Addressable
 
 
 class Runtime(Protocol):
-    """The runtime as the actors of one host see it."""
+    """The runtime of one host: `ThreadedRuntime` in the daemon, and `VirtualHost` in the simulator."""
 
     def now(self) -> float:
         """Monotonic seconds."""

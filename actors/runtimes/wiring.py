@@ -1,7 +1,6 @@
 """Defines the publish-subscribe table that routes each message type to the actors that listen to it.
 
-An actor emits a message without knowing the receivers. An `ActorRegistry` has the addresses of all running actors. The
-Node actor broadcasts a new one whenever an actor starts, fails or is told to stop.
+The Node actor broadcasts a new `ActorRegistry` whenever an actor starts, fails or is told to stop.
 """
 
 from __future__ import annotations

@@ -1,6 +1,5 @@
 """Declares all messages between actors, as immutable values.
 
-A state message describes something completely, so a newer one may replace it in an inbox (`actors/runtimes/inbox.py`).
 `mesh` is always a mesh id. Times are monotonic seconds, sizes are bytes.
 
 A new message needs a class in one of the modules below, and its receivers in `actors/runtimes/wiring.py`. This module

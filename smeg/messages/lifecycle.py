@@ -48,7 +48,7 @@ class MeshStarted(Struct, frozen=True):
     ephemeral: bool = False
     """Whether this node leaves the mesh when its daemon stops without a successor."""
     known_at: tuple[Endpoint, ...] = ()
-    """The gossip endpoints that this node had when it last heard a member before this start."""
+    """The gossip endpoints at which others know this node: those it had at its last contact, before this start."""
 
 
 class MeshStopped(Struct, frozen=True):

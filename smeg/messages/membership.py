@@ -24,9 +24,9 @@ class MembersChanged(Struct, frozen=True):
     quarantined: Mapping[NodeKey, Member] = field(default_factory=dict)
     """Nodes that are not members because more nodes have used their invite than it allows."""
     own_verdict: str = "member"
-    """Whether this node itself is a member, and if not, why: see `Verdict` in `smeg/membership/roster.py`."""
+    """This node's membership status: `member`, or the reason why it is none, such as `removed` or `expired`."""
     gone: tuple[tuple[NodeKey, str], ...] = ()
-    """The members removed since the receiver's last such message, and why: `leave`, `evict`, `hidden`, a `Verdict`."""
+    """The members removed since the receiver's last such message, with `leave`, `evict`, `hidden` or their status."""
     expired: frozenset[NodeKey] = frozenset()
     """Nodes whose certificates have expired. A node with a clock that is behind still treats them as members."""
     initial_sync: InitialSync = InitialSync.COMPLETE
@@ -57,7 +57,7 @@ class AuthorityChanged(Struct, frozen=True):
     tallies: tuple[Tally, ...] = ()
     """Signed counts of token uses. With `credentials`, they give how often each invitation was used."""
     records: Mapping[NodeKey, Record] = field(default_factory=dict)
-    """For the names of former members. Those of present members may be outdated."""
+    """Used to look up the names of nodes that have left. The records of current members may be outdated here."""
 
 
 class FactsChanged(Struct, frozen=True):
@@ -81,12 +81,12 @@ class FactsChanged(Struct, frozen=True):
 
 
 class RenewRecord(Struct, frozen=True):
-    """Sign this node's record again, with this expiry of an ephemeral member (`lease_end`) and this `tally`."""
+    """Sign this node's record again. `lease_end` is the time at which an ephemeral member expires."""
 
     mesh: str
     lease_end: int
     tally: bytes | None
-    """The packed counts of token uses. Empty withdraws them, and None leaves them unchanged."""
+    """The encoded use counts of invitations. Empty withdraws them, and None leaves them unchanged."""
 
 
 class RulesEnforced(Struct, frozen=True):

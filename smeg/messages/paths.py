@@ -1,6 +1,6 @@
 """Declares the messages about each tunnel: its path (direct, relayed or over TCP), its health and its preshared key.
 
-A tunnel is "silent" if it does not answer. Default paths follow from the members; all others are negotiated.
+A tunnel is "silent" if it does not answer. Default paths are computed from the member list; others are negotiated.
 """
 
 from __future__ import annotations
@@ -55,8 +55,8 @@ class PathsInherited(Struct, frozen=True):
 
     mesh: str
     hops: Mapping[NodeKey, NodeKey]
-    """As in `PathsChanged`."""
-    dialled: Mapping[NodeKey, tuple[Endpoint, ...]]
+    """Member → next hop. For a direct path, that is the member itself."""
+    dialled: Mapping[NodeKey, tuple[Endpoint, ...]]  # The endpoints of the direct paths.
 
 
 class PathsMeasured(Struct, frozen=True):

@@ -29,7 +29,7 @@ class RoutesChanged(Struct, frozen=True):
     shares: tuple[Share, ...] = ()
     """This node's shared IPv4 subnets with their 1:1 NAT subnets, including those not set up yet."""
     beyond: tuple[IPv4Network, ...] = ()
-    """The real addresses of the subnets behind other members, without their NAT subnets."""
+    """The subnets that other members share, by their real addresses (before any 1:1 NAT)."""
     forbidden: frozenset[IPv6Network] = frozenset()
     """The prefixes that this node's certificate or `exportRoutes` forbid it to advertise here. IPv4 is IPv4-mapped."""
     ipv4_addresses: Mapping[NodeKey, IPv6Network] = field(default_factory=dict)
@@ -45,7 +45,7 @@ class RoutesChanged(Struct, frozen=True):
 
 
 class AdvertisementsChanged(Struct, frozen=True):
-    """All routes that this node advertises into a mesh. The last hop of each is this node's, and still unsigned."""
+    """All routes that this node advertises into a mesh. Each path vector ends with this node's hop, still unsigned."""
 
     mesh: str
     advertisements: Mapping[IPv6Network, Advertisement]

@@ -86,7 +86,7 @@ class MeshForgotten(Struct, frozen=True):
 
 
 class DiskFailed(Struct, frozen=True):
-    """Reading or writing the data of a mesh has failed. The Store actor keeps running."""
+    """A read or write has failed. `mesh` is empty if it concerns no single mesh. The Store actor keeps running."""
 
     mesh: str
     problem: Problem

@@ -6,7 +6,7 @@
 - Floods: at the connection limit, the oldest *silent* connection (one without a message yet) of the *source* (IPv4
   address or IPv6 /64) with the most is cut. So a flooder loses its own connections, and a new node has time to send.
 
-`curve` is a public CURVE key (ZeroMQ's). A *key query* asks for ours; libzmq cannot answer it, so the sweep does.
+`curve` is a public CURVE key (ZeroMQ's). A *key query* asks for this node's, and `Connections.sweep` answers it.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ _PING_BYTES_RATE = 64.0
 
 class _Connection(Struct):
     started_at: float
-    """When it was accepted or, for a former member's connection, demoted. Its allowance for pings restarts too."""
+    """When it was accepted, or when its key stopped being a member. Timeouts and `_PING_BYTES_RATE` count from here."""
     address: str
     delivered: int = 0
     curve: bytes = b""

@@ -80,7 +80,7 @@ class DialBackAttempt:
 
     def poll(self, now: float) -> m.DialledBack | None:
         """Read responses and resend probes. Returns the result, or None while the test is still running."""
-        self.tcp_works |= any(True for _ in monitor_events(self.monitor, 16))
+        self.tcp_works |= any(True for _ in monitor_events(self.monitor, limit=16))
         self.udp_works |= any(map(self._read_response, self.udp_sockets.values()))
         self.ping_answered |= self.echo is not None and self.echo.poll_reply()
         if now >= self.probe_at:

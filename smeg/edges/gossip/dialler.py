@@ -203,7 +203,7 @@ class Dialler:
         target = self._by_routing_id.get(routing_id)
         if target and target.attempt and target.attempt.answered_at is None:
             target.mark_answered(target.attempt, now)
-            # libzmq reports no outcome of an attempt for which it could not open a socket.
+            # Reset the count, which stays too high if libzmq could not open a socket for an earlier attempt.
             self._connecting.pop(target.attempt.address, None)
             if target.attempt.descriptor is not None:
                 # By now the kernel has measured several round trips.

@@ -77,7 +77,8 @@ def parse(parts: Sequence[bytes]) -> Frames:
     if len(payload) > MAX_PAYLOAD_BYTES:
         raise RemoteError("too-large", f"the payload has {len(payload)} bytes, and the limit is {MAX_PAYLOAD_BYTES}")
     if channel in (HELLO, HELLO_ANSWER):
-        if mesh or len(payload) not in ((0, 4, 16) if channel == HELLO_ANSWER else (0,)):
+        has_address = channel == HELLO_ANSWER and len(payload) in (4, 16)
+        if mesh or (payload and not has_address):
             message = "a hello has no mesh id and no payload, and its answer has at most an address"
             raise RemoteError("bad-hello", message)
     elif not _MESH_ID.fullmatch(mesh):

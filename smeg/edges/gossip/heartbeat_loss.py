@@ -1,4 +1,4 @@
-"""Detects from a member's pings that this node's UDP heartbeats are being lost on the way to it.
+"""Detects from one member's pings that this node's UDP heartbeats are being lost on the way to it.
 
 A member pings after a missed heartbeat. But the heartbeat may just have been sent late, and then falling back to TCP
 would only add load. So a ping counts only if a datagram left on time since the previous ping. Times are monotonic.
@@ -19,8 +19,6 @@ MIN_PING_DELAY = 1.25 * HEARTBEAT_INTERVAL
 
 
 class LossDetector:
-    """The loss detector for one receiver."""
-
     __slots__ = ("_ping_delay", "_pinged_at", "_pings", "_sent_at", "_series_ends_at")
 
     def __init__(self) -> None:

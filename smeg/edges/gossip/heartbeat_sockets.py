@@ -3,7 +3,7 @@
 - The *listening* socket is bound to the gossip port. Datagrams to a client leave from it, because the client's NAT
   accepts only packets from the address and port that the client sent to.
 - The *sending* socket has an ephemeral port, and is never read.
-- The *return* socket has an ephemeral port too. Its datagrams create the NAT mapping for a peer's datagrams.
+- The *return* socket has an ephemeral port too. It opens a NAT mapping, and receives a peer's datagrams through it.
 """
 
 from __future__ import annotations

@@ -1,6 +1,7 @@
 """Authorises and rate-limits each received message, by its channel and its sender's ZeroMQ CURVE key (`curve`).
 
 Every message is checked, because a connection stays open when its key joins or is evicted. No payload is read.
+`head` is a message's first frame, with the routing id. Drop counters and errors call a non-member a guest or stranger.
 """
 
 from __future__ import annotations

@@ -48,7 +48,7 @@ class SocketPoller:
         self._to_check.update(sockets)
 
     def take_message(self, socket: zmq.Socket[bytes]) -> tuple[zmq.Frame, list[bytes]] | None:
-        """The next message of a ROUTER: see `RouterInbox`."""
+        """The next message of a ROUTER, if any: its routing id frame, and its other frames."""
         message = self._inboxes[socket].take()
         if message is None:
             self._to_check.discard(socket)

@@ -145,7 +145,7 @@ class Transport:
     def redial(
         self, curve: bytes, endpoints: tuple[Endpoint, ...], first: Endpoint | None, now: float
     ) -> tuple[Endpoint, ...]:
-        """Like `dial`, but ignore the backoff, and try `first` first if given. A running attempt continues. Returns the
+        """Like `dial`, but ignore the backoff, and begin at `first` if given. A running attempt continues. Returns the
         usable endpoints, in the canonical form that events use."""
         usable = self._dialler.redial(curve, endpoints, first, now)
         self._recheck_sockets()
@@ -274,7 +274,7 @@ class Transport:
         """Totals of messages, payload bytes, drops and handshakes, and the current numbers of connections."""
         counts = Counter(self._counts)
         counts.update(self._listener.counts)
-        counts.update({f"handshakes-{verdict.name.lower()}": self._zap.counts[verdict] for verdict in ZapStatus})
+        counts.update({f"handshakes-{status.name.lower()}": self._zap.counts[status] for status in ZapStatus})
         counts["connections-in"] = len(self._listener.connections)
         counts["connections-out"] = self._dialler.count_established()
         counts["connections-cut"] = self._listener.connections.cuts

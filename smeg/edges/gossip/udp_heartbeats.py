@@ -89,7 +89,7 @@ class _Inbound(Struct):
     return_path: Origin | None = None
 
 
-class _Latest(Struct, frozen=True):
+class _LatestBeat(Struct, frozen=True):
     beat: bytes
     submitted_at: float
 
@@ -104,7 +104,7 @@ class _Outbound(Struct):
     """The destination of each unacknowledged datagram, by counter."""
     destination: Destination | None = None
     """Set once the member has acknowledged a datagram."""
-    beats: dict[bytes, _Latest] = field(default_factory=dict)
+    beats: dict[bytes, _LatestBeat] = field(default_factory=dict)
     """By mesh hash."""
     sent_at: float = 0.0
     brief: bool = False
@@ -229,7 +229,7 @@ class HeartbeatChannel:
                 self._probe(outbound, list(candidates())[:batch_size], [(hashed_mesh, beat)])
             return False
         was_piggybacked = outbound.was_piggybacked(hashed_mesh, beat, now)
-        outbound.beats[hashed_mesh] = _Latest(beat, now)
+        outbound.beats[hashed_mesh] = _LatestBeat(beat, now)
         if not was_piggybacked:
             self._send_latest(outbound, outbound.destination, now)
         return True

@@ -79,7 +79,7 @@ class TunnelSockets:
         self._ports: dict[str, int] = {}
         """The port on which this host's WireGuard listens, by mesh."""
         self._requesters: dict[str, Container[NodeKey] | None] = {}
-        """The `requesters` of the last `set_members`, by mesh."""
+        """The members that have asked this node for TCP, by mesh. None stands for all members."""
         self._changed = False
         self.dropped = 0
 
@@ -89,7 +89,6 @@ class TunnelSockets:
         return self._epoll.fileno()
 
     def set_port(self, mesh: str, port: int) -> None:
-        """Set the port on which the local WireGuard listens for this mesh."""
         self._ports[mesh] = port
         for (proxy_mesh, _), proxy in self._proxies.items():
             if proxy_mesh == mesh:

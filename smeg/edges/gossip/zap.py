@@ -61,27 +61,27 @@ class AccessPolicy:
 
 
 def answer(request: Sequence[bytes], domain: bytes, decide: Decide, now: float) -> tuple[ZapStatus, list[bytes]]:
-    """Returns the verdict on a request and the reply frames, which are empty if no reply is possible. Never raises.
+    """Returns the status for a request and the reply frames, which are empty if no reply is possible. Never raises.
 
     On success, libzmq attaches the client's key, in hexadecimal, to every message of the connection as its User-Id.
     """
-    verdict, curve = ZapStatus.DENY, b""
+    status, curve = ZapStatus.DENY, b""
     match request:
         case [version, request_id, request_domain, _address, _routing_id, b"CURVE", key] if (
             version == VERSION and request_domain == domain and len(key) == KEY_BYTES
         ):
             curve = key
             try:
-                verdict = decide(curve, now)
+                status = decide(curve, now)
             except Exception:
                 # Only this handshake is denied and counted. The next one may well work.
-                verdict = ZapStatus.BROKEN
+                status = ZapStatus.BROKEN
         case [_, request_id, *_]:
             pass
         case _:
             return ZapStatus.DENY, []
-    user_id = curve.hex().encode() if verdict is ZapStatus.ALLOW else b""
-    return verdict, [VERSION, request_id, verdict.value, verdict.name.encode(), user_id, b""]
+    user_id = curve.hex().encode() if status is ZapStatus.ALLOW else b""
+    return status, [VERSION, request_id, status.value, status.name.encode(), user_id, b""]
 
 
 class ZapHandler:
@@ -127,8 +127,8 @@ class ZapHandler:
             if (message := self.inbox.take()) is None:
                 return
             head, request = message
-            # The empty frame is the envelope of a REQ socket. Only the owner of the context can leave it out.
-            verdict, reply = answer(request[1:], self._domain, self._decide, now)
-            self.counts[verdict] += 1
+            # Skip the empty delimiter frame. It needs no check, because requests come only from this process.
+            status, reply = answer(request[1:], self._domain, self._decide, now)
+            self.counts[status] += 1
             if reply:
                 self.socket.send_multipart([head.bytes, b"", *reply], zmq.NOBLOCK)
