@@ -183,8 +183,6 @@ class WireGuardDeviceActor(Actor):
 
 
 class InterfaceHooks:
-    """The hooks of one interface: which one is running, and which have failed."""
-
     def __init__(self, hooks: Hooks, interface: str) -> None:
         self._hooks = hooks
         self._interface = interface

@@ -30,8 +30,6 @@ OUTCOMES = {
 
 
 class LinkMonitor:
-    """Measures the connections to members: whether they can be established, at which host, and with which RTT."""
-
     def __init__(self, address_book: AddressBook, random: Random) -> None:
         self._address_book = address_book
         self.monitored = MonitoredLinks(address_book, random)

@@ -37,7 +37,6 @@ class OwnAddresses:
         return self._networks.is_on_link(host)
 
     def check_kernel(self, now: float) -> None:
-        """Refresh soon if the kernel reports that an address has changed."""
         if self._monitor.take_changed():
             self.refresh_at = min(self.refresh_at, now + DEBOUNCE_SECONDS)
 

@@ -38,8 +38,6 @@ _ACTORS_OF_MESH = {"mesh": ActorKind.MESH, "membership": ActorKind.MEMBERSHIP, "
 
 
 class CommandContext(Struct, frozen=True):
-    """A request, with the helpers of the Node actor that its handler may need."""
-
     request: m.Request
     now: float
     factory: ActorFactory

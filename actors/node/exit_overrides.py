@@ -34,7 +34,6 @@ def use_exit(config: Config, arguments: UseExitRequest, wall: int) -> Config:
 
 
 def _equivalent_command(config: Config) -> str:
-    """The command line that has the same effect as the configured `exitUse`."""
     words = [] if config.exit_use == ANY_EXIT else [config.exit_use]
     flags = {"--or-direct": config.exit_or_direct, "--local-names": config.exit_local_names}
     return " ".join(["smeg-cli exit use", *words, *(flag for flag, is_set in flags.items() if is_set)])

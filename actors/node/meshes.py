@@ -239,7 +239,6 @@ class Meshes(dict[str, MeshEntry]):
             self._supervisor.tell((ActorKind.MESH, entry.stored.id), m.StoppedForGood())
 
     def ephemeral(self) -> list[MeshEntry]:
-        """The meshes in which this node is ephemeral, and that still run."""
         return [entry for entry in self.values() if entry.is_ephemeral and entry.phase is MeshPhase.RUNNING]
 
     def show_ended(self, ended: EndedMesh, now: float) -> None:

@@ -80,7 +80,6 @@ class StagedStop:
         self._supervisor.stop(self._slots(kinds), deadline)
 
     def _should_release(self, kinds: tuple[ActorKind, ...]) -> bool:
-        """Whether the actors of this stage remove their external state."""
         if self.leftovers is m.Leftovers.TUNNELS:
             return TUNNEL_OWNERS.isdisjoint(kinds)
         return self.leftovers is m.Leftovers.NOTHING

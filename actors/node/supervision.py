@@ -112,7 +112,6 @@ class Supervisor:
         return child.address
 
     def tell(self, slot: Slot, message: Message) -> None:
-        """Send a message to the actor in this slot, if it is running."""
         child = self._children.get(slot)
         if child is not None and child.address is not None and child.stop_deadline is None:
             child.address.tell(message)

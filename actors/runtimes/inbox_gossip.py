@@ -89,7 +89,6 @@ class WaitingGossip:
 
 
 def _newest_first(messages: Sequence[Message]) -> Iterator[tuple[int, Gossip]]:
-    """Yield the gossip with its indexes, without join requests."""
     for index in reversed(range(len(messages))):
         if isinstance(message := messages[index], Gossip) and not _is_join(message):
             yield index, message

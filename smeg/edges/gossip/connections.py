@@ -85,7 +85,6 @@ class SilentConnections:
         return len(self._by_source.get(source, ()))
 
     def oldest_over_limit(self, source: str) -> int | None:
-        """The oldest connection of `source`, if that source is over its limit."""
         connections = self._by_source.get(source, {})
         return next(iter(connections)) if len(connections) > self._max_per_source else None
 
@@ -146,7 +145,6 @@ class Connections:
 
     @property
     def member_count(self) -> int:
-        """The number of connections that have authenticated as a member."""
         return len(self._open) - len(self._non_members)
 
     def is_connected(self, curve: bytes) -> bool:

@@ -183,7 +183,6 @@ class Dialler:
         return tuple(dict.fromkeys(usable))
 
     def routing_id(self, curve: bytes) -> bytes | None:
-        """The routing id of the established connection to `curve`, if any."""
         target = self._targets.get(curve)
         return attempt.routing_id if target is not None and (attempt := target.established) else None
 
@@ -212,7 +211,6 @@ class Dialler:
             self._events.append(Connected(target.curve, target.attempt.endpoint))
 
     def mark_used(self, routing_id: bytes, now: float) -> None:
-        """Restart the connection's idle timer."""
         if (target := self._by_routing_id.get(routing_id)) and target.attempt:
             target.attempt.used_at = now
 

@@ -25,7 +25,6 @@ class Attempt(Struct):
     address: str
     started_at: float
     connect_timeout: float = 0.0
-    """The TCP connect timeout in seconds."""
     is_redial: bool = False
     """An attempt outside the rotation of the endpoints. It changes neither their order nor the backoff."""
     has_started: bool = False
@@ -68,7 +67,6 @@ class Target(Struct):
     curve: bytes
     endpoints: tuple[Endpoint, ...]
     retry_at: float
-    """When the next attempt may start."""
     wanted_at: float
     """When a connection to this key was last asked for."""
     attempt: Attempt | None = None

@@ -52,8 +52,6 @@ BACKLOG_SECONDS = 1.0
 
 
 class Inbound(Struct, frozen=True):
-    """A message that passed the checks."""
-
     curve: bytes
     """The sender's authenticated CURVE key."""
     mesh: str
@@ -156,7 +154,6 @@ class Transport:
         return tuple(self._dialler)
 
     def update_endpoints(self, curve: bytes, endpoints: tuple[Endpoint, ...], now: float) -> None:
-        """Update the endpoints of `curve`, and reconnect if its connection leads to none of them."""
         self._dialler.update_endpoints(curve, endpoints, now)
         self._recheck_sockets()
 
@@ -168,7 +165,6 @@ class Transport:
         self._recheck_sockets(self._listener.monitor, self._dialler.monitor)
 
     def reset_backoff(self, now: float) -> None:
-        """Promptly redial every key that has no connection."""
         self._dialler.reset_backoff(now)
         self._recheck_sockets(self._dialler.monitor)
 
@@ -198,7 +194,6 @@ class Transport:
         return self._sender.reaches(curve)
 
     def is_connected_to(self, endpoint: Endpoint) -> bool:
-        """Whether an outbound connection to this endpoint is established, for any key."""
         return self._dialler.is_connected_to(endpoint)
 
     def mark_used(self, curve: bytes, now: float) -> None:

@@ -141,7 +141,6 @@ class HeartbeatChannel:
         return self._sockets.descriptor
 
     def set_polling_enabled(self, enabled: bool) -> None:
-        """While disabled, waiting datagrams do not make `descriptor` readable."""
         self._sockets.set_polling_enabled(enabled)
 
     def close(self) -> None:

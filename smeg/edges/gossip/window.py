@@ -40,7 +40,6 @@ class Window:
         self._period_began_at = 0.0
 
     def expire(self, now: float) -> None:
-        """Give up on messages older than `ACK_TIMEOUT`."""
         while self._unacknowledged and now - self._unacknowledged[0].sent_at >= ACK_TIMEOUT:
             self._bytes_in_flight -= self._unacknowledged.popleft().size
 

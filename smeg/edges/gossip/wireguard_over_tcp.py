@@ -206,7 +206,6 @@ class TunnelSockets:
         return m.TcpTunnels(mesh, ports[_State.INITIATOR], ports[_State.RESPONDER])
 
     def _get_or_open(self, mesh: str, key: NodeKey, now: float) -> _Proxy | None:
-        """Returns None if a new proxy cannot be opened."""
         if (mesh, key) in self._proxies:
             return self._proxies[mesh, key]
         if mesh not in self._ports or len(self._proxies) >= MAX_SOCKETS:
