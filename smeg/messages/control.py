@@ -37,6 +37,10 @@ class Reply:
     problem: Problem | None = None
 
 
+class ControlReady(Struct, frozen=True):
+    """This daemon has bound the control socket, which excludes any other daemon of the same user."""
+
+
 class DnsServed(Struct, frozen=True):
     """The state of the DNS server: where it listens, and how many queries it was `asked` and has `dropped`."""
 

@@ -317,10 +317,6 @@ class ListenAt(Struct, frozen=True):
     """0 for any free port."""
 
 
-class ControlReady(Struct, frozen=True):
-    """This daemon has bound the control socket, which excludes any other daemon of the same user."""
-
-
 class GossipReady(Struct, frozen=True):
     port: int
     addresses: tuple[str, ...]
