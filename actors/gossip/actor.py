@@ -30,9 +30,9 @@ from smeg.edges.gossip import events
 from smeg.edges.gossip.connections import TIMER_SLACK
 from smeg.edges.gossip.dial_back import DialBacks
 from smeg.edges.gossip.key_queries import KeyQueries
+from smeg.edges.gossip.limits import Limits
 from smeg.edges.gossip.transport import Inbound, Transport
 from smeg.edges.gossip.wireguard_over_tcp import TunnelSockets
-from smeg.edges.gossip.zmq_sockets import Limits
 from smeg.edges.system.suspend_time import suspended_seconds
 from smeg.edges.underlay.resolver import Resolver
 from smeg.errors import LocalError, Problem, RemoteError

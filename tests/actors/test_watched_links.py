@@ -17,7 +17,7 @@ from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.keys import x25519_public
 from smeg.edges.gossip.events import AddressReported, Reason
-from smeg.edges.gossip.zmq_sockets import Limits
+from smeg.edges.gossip.limits import Limits
 from tests.actors.watched_peers import (
     HOME,
     PEER,

@@ -20,7 +20,7 @@ from smeg.core import Message
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import x25519_public
 from smeg.documents.records import OwnRecord
-from smeg.edges.gossip.zmq_sockets import Limits
+from smeg.edges.gossip.limits import Limits
 from smeg.local.startup import Keys
 from smeg.model.membership.members import Members
 from tests.edges.transports import HOST, fill
@@ -37,7 +37,7 @@ DAEMON = """
 import random, sys, time
 import zmq
 from smeg.documents.endpoints import Endpoint
-from smeg.edges.gossip.zmq_sockets import Limits
+from smeg.edges.gossip.limits import Limits
 from smeg.schedule import Schedule
 from smeg.edges.gossip.transport import Transport
 from smeg.documents.keys import Secret

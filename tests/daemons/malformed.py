@@ -10,7 +10,7 @@ from contextlib import ExitStack
 
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import Secret, x25519_public
-from smeg.edges.gossip.zmq_sockets import Limits
+from smeg.edges.gossip.limits import Limits
 from smeg.messages import Channel
 from smeg.wire import PayloadKind, pack
 from tests.edges.transports import Outside, until

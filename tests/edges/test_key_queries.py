@@ -6,7 +6,7 @@ import socket
 
 from smeg.edges.gossip.connections import Connections
 from smeg.edges.gossip.key_queries import GREETING_BYTES, QUERY, open_answer, seal_answer
-from smeg.edges.gossip.zmq_sockets import Limits
+from smeg.edges.gossip.limits import Limits
 from smeg.schedule import Schedule
 from tests.helpers.nodes import GENEROUS
 

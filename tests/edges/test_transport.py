@@ -15,8 +15,8 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import new_secret
 from smeg.edges.gossip.events import Connected
 from smeg.edges.gossip.frames import MAX_PAYLOAD_BYTES
+from smeg.edges.gossip.limits import Limits
 from smeg.edges.gossip.transport import BACKLOG_SECONDS, Batch, Inbound, Transport
-from smeg.edges.gossip.zmq_sockets import Limits
 from smeg.errors import LocalError
 from smeg.model.tunnels.round_trip import UNKNOWN_RTT
 from tests.edges.transports import HOST, MESH, Outside, until

@@ -14,7 +14,7 @@ import pytest
 from smeg.documents.keys import new_secret, x25519_public
 from smeg.edges.gossip import zap
 from smeg.edges.gossip.events import Connected, InboundOpened, Reason
-from smeg.edges.gossip.zmq_sockets import Limits
+from smeg.edges.gossip.limits import Limits
 from smeg.replacing import replace
 from tests.edges.transport_checks import claim_routing_ids
 from tests.edges.transports import MESH, QUICK, Outside, server_address, until

@@ -25,8 +25,8 @@ from smeg.edges.gossip.events import (
     Reason,
     TcpConnected,
 )
+from smeg.edges.gossip.limits import Limits
 from smeg.edges.gossip.targets import RETRY_REPORT_TIMEOUT
-from smeg.edges.gossip.zmq_sockets import Limits
 from smeg.errors import LocalError
 from smeg.schedule import Schedule
 from tests.edges.transport_checks import reasons_of_failed_dials

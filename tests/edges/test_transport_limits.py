@@ -19,8 +19,8 @@ from smeg.edges.gossip import connections
 from smeg.edges.gossip.connections import SECONDS_BETWEEN_BATCH_SWEEPS, Connections
 from smeg.edges.gossip.events import Connected
 from smeg.edges.gossip.frames import MAX_PAYLOAD_BYTES
+from smeg.edges.gossip.limits import Limits
 from smeg.edges.gossip.listener import PROBLEM_HOLD_SECONDS
-from smeg.edges.gossip.zmq_sockets import Limits
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 from tests.edges.transports import HOST, MESH, QUICK, Node, Outside, drained, resident, server_address, until

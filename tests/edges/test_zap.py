@@ -15,8 +15,9 @@ from hypothesis import strategies as st
 
 from smeg.documents.keys import Secret, new_secret, x25519_public
 from smeg.edges.gossip import frames
+from smeg.edges.gossip.limits import Limits
 from smeg.edges.gossip.zap import VERSION, AccessPolicy, Decide, ZapHandler, ZapStatus, answer
-from smeg.edges.gossip.zmq_sockets import ZAP_DOMAIN, Limits, make_server
+from smeg.edges.gossip.zmq_sockets import ZAP_DOMAIN, make_server
 from smeg.errors import RemoteError
 from smeg.rate_limits import TokenBucket, TokenBuckets
 from tests.helpers.nodes import GENEROUS

@@ -11,8 +11,8 @@ import zmq
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import Secret, new_secret, x25519_public
 from smeg.edges.gossip.events import Reason
+from smeg.edges.gossip.limits import Limits
 from smeg.edges.gossip.transport import Transport
-from smeg.edges.gossip.zmq_sockets import Limits
 from smeg.schedule import Schedule
 
 

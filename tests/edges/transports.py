@@ -16,8 +16,8 @@ import zmq
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import Secret, new_secret, x25519_public
 from smeg.edges.gossip.events import Connected, ConnectFailed, Event, Reason
+from smeg.edges.gossip.limits import Limits
 from smeg.edges.gossip.transport import Inbound, Transport
-from smeg.edges.gossip.zmq_sockets import Limits
 from smeg.schedule import act_until_settled
 from tests.helpers.nodes import GENEROUS
 

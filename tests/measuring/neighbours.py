@@ -29,8 +29,8 @@ from scenarios.simulated.mesh_documents import GOSSIP_PORT
 from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey, Secret
 from smeg.documents.tokens import Contact
+from smeg.edges.gossip.limits import Limits
 from smeg.edges.gossip.transport import Transport
-from smeg.edges.gossip.zmq_sockets import Limits
 from smeg.liveness.heartbeat import BEAT_BYTES, HEARTBEAT_INTERVAL, HeartbeatMessage
 from smeg.liveness.leader import IDLE_AFTER_INTERVALS, IDLE_INTERVALS
 from smeg.liveness.member_states import MemberState, StateUpdate

@@ -21,7 +21,7 @@ from msgspec import Struct
 from smeg.edges.gossip import descriptors
 from smeg.edges.gossip.frames import MAX_PAYLOAD_BYTES
 from smeg.edges.gossip.key_queries import GREETING_BYTES, QUERY
-from smeg.edges.gossip.zmq_sockets import Limits
+from smeg.edges.gossip.limits import Limits
 from smeg.model.tunnels.round_trip import RoundTrip
 from smeg.schedule import Schedule
 

@@ -21,8 +21,9 @@ from smeg import messages as m
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import KEY_BYTES, Secret, x25519_public
 from smeg.edges.gossip.frames import MAX_FRAME
+from smeg.edges.gossip.limits import HANDSHAKE_RTTS
 from smeg.edges.gossip.proven_endpoints import ProvenEndpoints, proven_endpoints, read_underlay_view
-from smeg.edges.gossip.zmq_sockets import HANDSHAKE_RTTS, monitor_events, open_monitor
+from smeg.edges.gossip.zmq_sockets import monitor_events, open_monitor
 from smeg.edges.system.sockets import family_of, is_readable, underlay_socket
 from smeg.edges.underlay.pings import Echo
 from smeg.errors import RemoteError

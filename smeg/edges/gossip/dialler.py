@@ -20,8 +20,9 @@ from smeg.documents.keys import Secret
 from smeg.edges.gossip.descriptors import is_backing_off, local_address, round_trip, set_user_timeout
 from smeg.edges.gossip.events import ClosedIdle, Connected, ConnectFailed, Disconnected, Event, Reason, TcpConnected
 from smeg.edges.gossip.frames import HELLO_FRAMES
+from smeg.edges.gossip.limits import Limits
 from smeg.edges.gossip.targets import Attempt, Target, canonical_endpoint
-from smeg.edges.gossip.zmq_sockets import Limits, MonitorEvent, make_router, monitor_events, open_monitor, set_keepalive
+from smeg.edges.gossip.zmq_sockets import MonitorEvent, make_router, monitor_events, open_monitor, set_keepalive
 from smeg.edges.system.sockets import parse_address
 from smeg.errors import RemoteError
 from smeg.model.tunnels.round_trip import RoundTrip

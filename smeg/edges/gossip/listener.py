@@ -18,7 +18,8 @@ import zmq
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import Secret
 from smeg.edges.gossip.connections import Connections
-from smeg.edges.gossip.zmq_sockets import Limits, make_server, monitor_events, open_monitor
+from smeg.edges.gossip.limits import Limits
+from smeg.edges.gossip.zmq_sockets import make_server, monitor_events, open_monitor
 from smeg.edges.system.own_process import OPEN_FILES
 from smeg.errors import LocalError, Problem
 from smeg.problems.daemon import (

@@ -12,9 +12,9 @@ import zmq
 
 from smeg.documents.keys import KEY_BYTES
 from smeg.edges.gossip.frames import HELLO, HELLO_ANSWER, JOIN_REPLY_CHANNELS, JOIN_REQUEST_CHANNELS
+from smeg.edges.gossip.limits import Limits
 from smeg.edges.gossip.rate_limiter import MemberRateLimiter
 from smeg.edges.gossip.zap import AccessPolicy
-from smeg.edges.gossip.zmq_sockets import Limits
 from smeg.errors import RemoteError
 from smeg.rate_limits import TokenBucket, TokenBuckets
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from smeg.edges.gossip.zmq_sockets import Limits
+from smeg.edges.gossip.limits import Limits
 from smeg.messages import Channel
 from smeg.rate_limits import TokenBuckets
 

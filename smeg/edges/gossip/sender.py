@@ -14,8 +14,9 @@ import zmq
 
 from smeg.edges.gossip.dialler import Dialler
 from smeg.edges.gossip.frames import count_traffic, pack
+from smeg.edges.gossip.limits import Limits
 from smeg.edges.gossip.rate_limiter import MemberRateLimiter
-from smeg.edges.gossip.zmq_sockets import NO_WAIT, Limits
+from smeg.edges.gossip.zmq_sockets import NO_WAIT
 from smeg.errors import RemoteError
 
 _MORE_FOLLOWS = NO_WAIT | int(zmq.SNDMORE)

@@ -8,7 +8,7 @@ from msgspec import Struct
 
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.gossip.events import Reason
-from smeg.edges.gossip.zmq_sockets import Limits
+from smeg.edges.gossip.limits import Limits
 from smeg.model.timeouts import handshake_factor
 from smeg.model.tunnels.round_trip import UNKNOWN_RTT, RoundTrip
 

@@ -31,12 +31,13 @@ from smeg.edges.gossip.frames import (
     parse,
 )
 from smeg.edges.gossip.key_queries import seal_answer
+from smeg.edges.gossip.limits import Limits
 from smeg.edges.gossip.listener import Listener
 from smeg.edges.gossip.message_filter import MessageFilter, authenticated_key, peer_address
 from smeg.edges.gossip.sender import Sender
 from smeg.edges.gossip.socket_poller import SocketPoller
 from smeg.edges.gossip.zap import AccessPolicy, ZapHandler, ZapStatus
-from smeg.edges.gossip.zmq_sockets import ZAP_DOMAIN, Limits, RouterInbox, copy_small_messages
+from smeg.edges.gossip.zmq_sockets import ZAP_DOMAIN, RouterInbox, copy_small_messages
 from smeg.errors import LocalError, Problem, RemoteError
 from smeg.model.tunnels.round_trip import UNKNOWN_RTT, RoundTrip
 from smeg.rate_limits import TokenBucket

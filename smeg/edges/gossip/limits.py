@@ -1,0 +1,102 @@
+"""Defines the connection limits, rate limits and timeouts of the gossip transport (ZeroMQ with CURVE encryption)."""
+
+from __future__ import annotations
+
+from msgspec import Struct
+
+from smeg.model.tunnels.round_trip import RoundTrip
+from smeg.replacing import replace
+
+HANDSHAKE_RTTS = 4
+"""Round trips of the handshake after the TCP connect: two for the ZMTP greeting, two for CURVE."""
+_NON_GOSSIP_FILES = 192
+"""File descriptors that a daemon needs for everything but gossip."""
+_FILES_PER_OUTBOUND = 2
+"""File descriptors that libzmq needs per outbound connection."""
+
+
+class Limits(Struct, frozen=True):
+    """Times are in seconds, queue lengths in messages per connection, and sizes in bytes. Each
+    `_rate` (per second) and `_burst` pair configures a token bucket."""
+
+    max_inbound: int = 4096
+    """Inbound connections. Beyond this, even members must retry later."""
+    max_non_member_connections: int = 2048
+    """Non-member connections while no member is connected. Every two member connections lower it by one."""
+    max_outbound: int = 512
+    """Keys that this node dials at the same time."""
+    max_endpoints: int = 8
+    """Endpoints that are tried for one key. The rest are ignored."""
+    batch: int = 256
+    """Messages that one `receive` takes from each socket."""
+    send_queue: int = 512
+    receive_queue: int = 32
+    """Unread messages that libzmq keeps, so at most 2 MiB. Further messages wait in the kernel and at the sender."""
+
+    non_member_handshakes_rate: float = 20.0
+    non_member_handshakes_burst: float = 40.0
+    non_member_messages_rate: float = 2.0
+    non_member_messages_burst: float = 20.0
+    """Per non-member key. A large message costs one more token for each `non_member_message_bytes`."""
+    all_non_members_rate: float = 100.0
+    all_non_members_burst: float = 200.0
+    non_member_message_bytes: int = 4096
+    member_bytes_rate: float = 256 * 1024.0
+    member_bytes_burst: float = 16 * 1024 * 1024.0
+    """Bytes of one member's messages, plus `member_message_bytes` per message. The burst fits the full state of a mesh
+    with thousands of members, and the rate exceeds any churn. Anti-entropy repairs what is dropped."""
+    member_message_bytes: int = 4096
+    tunnel_bytes_rate: float = 32 * 1024 * 1024.0
+    tunnel_bytes_burst: float = 32 * 1024 * 1024.0
+    """Bytes of one member's messages that carry WireGuard packets."""
+
+    non_member_lifetime: float = 60.0
+    min_first_message_wait: float = 5.0
+    """The minimum timeout for an inbound connection's first message (`first_message_timeout`)."""
+    max_silent_per_address: int = 256
+    """Connections without a first message, per source address. Beyond this, the oldest is closed."""
+    max_undelivered: int = 14 * 1024 * 1024
+    """Bytes that libzmq may buffer for one connection on top of a full receive queue. Beyond this, it is closed."""
+
+    min_handshake: float = 3.0
+    """The minimum timeout of an outbound handshake (`handshake_timeout`)."""
+    max_handshake: float = 30.0
+    """The upper bound of all handshake timeouts, whatever the RTT."""
+    keepalive: float = 120.0
+    """Idle time before a TCP keepalive probe. The server side waits longer, because one side's probes suffice."""
+    user_timeout: float = 15.0
+    """The minimum TCP user timeout: how long sent data may stay unacknowledged. It grows with the RTT."""
+    connect_timeout: float = 2.0
+    """The TCP connect timeout. It doubles once all endpoints have failed, and grows with the RTT."""
+    min_hello_reply_wait: float = 5.0
+    """The minimum timeout for the reply to a hello (`handshake_timeout`)."""
+    min_backoff: float = 0.1
+    max_backoff: float = 30.0
+    max_backoff_if_accepted: float = 5.0
+    """The maximum backoff while the host accepts TCP connections, because it may admit this node soon."""
+    stable_after: float = 10.0
+    """A connection that lasts this long resets the backoff."""
+    idle_timeout: float = 300.0
+    """An outbound connection closes after this long without use. Retries also stop this long after the last `dial`."""
+    accept_pause: float = 1.0
+    """Time for which no connections are accepted after the file descriptors ran out."""
+
+    def handshake_timeout(self, rtt: RoundTrip, handshake_done: bool) -> float:
+        """Seconds from an outbound TCP connect to the end of the next phase: the CURVE handshake or, once that is done,
+        the reply to this node's first message, the hello."""
+        if handshake_done:
+            return max(self.min_hello_reply_wait, min(self.max_handshake, rtt.time_for(HANDSHAKE_RTTS + 1)))
+        return max(self.min_handshake, min(self.max_handshake, rtt.time_for(HANDSHAKE_RTTS)))
+
+    def first_message_timeout(self, rtt: RoundTrip) -> float:
+        """Seconds from accepting a connection to its first message."""
+        return max(self.min_first_message_wait, min(self.max_handshake, rtt.time_for(HANDSHAKE_RTTS)))
+
+    def within(self, files: int) -> Limits:
+        """These limits, lowered to fit an open-file limit of `files`. A quarter of the descriptors stays free, because
+        excess connections are accepted before they can be closed."""
+        available = max(files - _NON_GOSSIP_FILES, 64)
+        inbound = min(self.max_inbound, available // 2)
+        outbound = min(self.max_outbound, available // 4 // _FILES_PER_OUTBOUND)
+        for_non_members = min(self.max_non_member_connections, inbound // 2)
+        return replace(self, max_inbound=inbound, max_non_member_connections=for_non_members, max_outbound=outbound)
