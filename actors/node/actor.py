@@ -20,11 +20,13 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from math import inf
 
+from actors.node.accepted_domains import domain_state
 from actors.node.commands import CommandContext, dispatch
 from actors.node.configured_join import ConfiguredJoin
 from actors.node.device_support import DeviceSupport
 from actors.node.duplicate_identity import DuplicateIdentityHandler
 from actors.node.environment import ActorEnvironment, ResolvedFallbackActor
+from actors.node.exit_expiry import end_exit_pause, expire_exit_off
 from actors.node.exit_overrides import exit_off_notes
 from actors.node.factory import ActorFactory
 from actors.node.mesh_entry import MeshEntry, MeshPhase, MeshProgress
@@ -114,8 +116,8 @@ class Node(Actor):
             self._start_daemon_actors(schedule)
             out += self._reloading.confirm_overrides()
             if self._has_started_meshes:
-                out += self._reloading.end_exit_pause(schedule)  # The end of `exit off --for`.
-                self._reloading.expire_exit_off()
+                out += end_exit_pause(self._reloading, schedule)  # The end of `exit off --for`.
+                expire_exit_off(self._reloading)
                 self._configured_join.act(schedule)
         elif self._shutdown.advance(now):  # All other actors have stopped.
             self.address.tell(m.Stop())
@@ -196,7 +198,7 @@ class Node(Actor):
             self._use_registry(registry, now)
             for address in running.values():
                 address.tell(registry)
-        return [m.SupervisorReport(self._supervisor.states()), *self._reloading.domain_state()]
+        return [m.SupervisorReport(self._supervisor.states()), *domain_state(self._reloading)]
 
     def _start_daemon_actors(self, schedule: Schedule) -> None:
         """Reconcile the running daemon-wide actors with the wanted ones. Failed actors wait for their backoff."""

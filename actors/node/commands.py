@@ -7,6 +7,7 @@ from typing import Any
 
 from msgspec import Struct
 
+from actors.node.accepted_domains import accept_domain, decline_domain
 from actors.node.configured_join import ConfiguredJoin
 from actors.node.device_support import DeviceSupport
 from actors.node.factory import ActorFactory
@@ -155,12 +156,12 @@ def _change_dns_records(context: CommandContext, arguments: InMesh) -> list[Mess
 def _accept_domain(context: CommandContext, arguments: names.AcceptDomainRequest) -> list[Message]:
     mesh = context.meshes.find_running(arguments["mesh"]).stored.id
     domain = parse_domain(arguments["domain"])
-    return context.reloading.accept_domain(context.request.request_id, domain, mesh, context.now)
+    return accept_domain(context.reloading, context.request.request_id, domain, mesh, context.now)
 
 
 @handles(names.DECLINE_DOMAIN)
 def _decline_domain(context: CommandContext, arguments: names.DomainArguments) -> list[Message]:
-    return context.reloading.decline_domain(context.request.request_id, parse_domain(arguments["domain"]), context.now)
+    return decline_domain(context.reloading, context.request.request_id, parse_domain(arguments["domain"]), context.now)
 
 
 @handles(RELOAD)

@@ -1,0 +1,48 @@
+"""Handles the commands with which the host's owner lets a mesh answer for a DNS domain outside its zone (split DNS)."""
+
+from functools import partial
+
+from actors.node.reloading import ReloadHandler
+from smeg import messages as m
+from smeg.commands.names import ChangedDomain
+from smeg.config.accepted_domains import after_accepting, after_declining
+from smeg.config.configuration import Config
+from smeg.config.reloading import compare
+from smeg.core import Message
+from smeg.edges.as_root.protected_files import read_accepted_domains, save_accepted_domains
+from smeg.errors import LocalError
+
+
+def accept_domain(reloading: ReloadHandler, request_id: int, domain: str, mesh: str, now: float) -> list[Message]:
+    """Let the mesh with this id answer for the domain. Raises `LocalError`."""
+    if reloading.factory.environment.is_simulated:
+        raise LocalError("no-configuration", "a simulated host accepts no domains")
+    config, names = reloading.factory.config, reloading.meshes.names()
+    wanted, is_unsaved = after_accepting(config, names, domain, mesh, partial(read_accepted_domains, config.state_dir))
+    if is_unsaved:
+        save_accepted_domains(wanted, f"accept {names[mesh]} {domain}")
+    return _apply(reloading, request_id, domain, wanted, now)
+
+
+def decline_domain(reloading: ReloadHandler, request_id: int, domain: str, now: float) -> list[Message]:
+    """Undo `accept_domain`. Raises `LocalError`."""
+    if reloading.factory.environment.is_simulated:
+        raise LocalError("no-configuration", "a simulated host accepts no domains")
+    config, names = reloading.factory.config, reloading.meshes.names()
+    wanted, is_unsaved = after_declining(config, names, domain, partial(read_accepted_domains, config.state_dir))
+    if is_unsaved:
+        save_accepted_domains(wanted, f"decline {domain}")
+    return _apply(reloading, request_id, domain, wanted, now)
+
+
+def _apply(reloading: ReloadHandler, request_id: int, domain: str, wanted: Config, now: float) -> list[Message]:
+    response = ChangedDomain(domain=domain, changed=bool(compare(reloading.factory.config, wanted).at_once))
+    out = reloading.apply_config(wanted, now)
+    return [*out, *domain_state(reloading), m.Reply(request_id, response)]
+
+
+def domain_state(reloading: ReloadHandler) -> list[Message]:
+    """The state message with the accepted domains. A simulated host serves no DNS, and sends none."""
+    if reloading.factory.environment.is_simulated:
+        return []
+    return [m.DomainsAccepted(reloading.factory.config.domains_in_force(reloading.meshes.names()))]
