@@ -21,7 +21,8 @@ from smeg.commands.values import Constraints, InMesh
 from smeg.errors import LocalError
 from smeg.interface.wg_quick import wg_quick
 from smeg.steps.device_warnings import default_endpoint_warning
-from smeg.steps.devices import NewDeviceFields, NewFiles, new_device, new_static_device
+from smeg.steps.devices import NewDeviceFields, NewFiles, new_device
+from smeg.steps.static_devices import new_static_device
 
 router = APIRouter()
 

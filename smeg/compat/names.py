@@ -18,7 +18,8 @@ from smeg.cli.settings import serialise
 from smeg.compat.import_hook import present_names
 from smeg.errors import LocalError
 from smeg.replacing import replace
-from smeg.steps.devices import NewDeviceFields, new_static_device
+from smeg.steps.devices import NewDeviceFields
+from smeg.steps.static_devices import new_static_device
 from smeg.wire import PayloadKind, chunks
 
 if TYPE_CHECKING:

@@ -1,22 +1,21 @@
 """Adds, renews and removes devices (plain WireGuard clients, such as phones), and builds their wg-quick config files.
 
 A device connects to the peer that added it, and can have a second file for a backup peer (`spare` in the JSON).
-"Static" is the older word for a device, which error codes and the command `export --static` still use.
+"Static" is the older word for a device, which error codes still use.
 """
 
 from __future__ import annotations
 
 import os
 import socket
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
-from ipaddress import IPv4Network, IPv6Address, ip_address, ip_network
+from ipaddress import IPv6Address, ip_address
 from typing import NotRequired
 
 from smeg.commands.declaration import Ask
 from smeg.commands.devices import (
     ADD_DEVICE,
-    ADD_STATIC,
     DELETE_DEVICE,
     DEVICE_HOST,
     DEVICE_TEMPLATE,
@@ -31,8 +30,6 @@ from smeg.commands.devices import (
 )
 from smeg.commands.exits import EXITS
 from smeg.commands.members import EVICT, DeviceRow
-from smeg.commands.routes import PLAN, InterfacePlan
-from smeg.commands.shares import SHARES
 from smeg.commands.values import Changed
 from smeg.dns_labels import label_or_text
 from smeg.documents.addresses import overlay_address
@@ -40,12 +37,10 @@ from smeg.documents.endpoints import MAX_ENDPOINTS, parse_endpoint
 from smeg.documents.keys import Secret, base64, from_wireguard_text, new_secret, wireguard_text, x25519_public
 from smeg.domains import DEFAULT_ZONE, without_zone
 from smeg.errors import LocalError, SmegError, suppress_codes
-from smeg.interface.wg_quick import DeviceFile, single_peer_config
+from smeg.interface.wg_quick import DeviceFile
 from smeg.model.devices.files import best_endpoint
 from smeg.model.devices.proofs import create_proof, device_key
 from smeg.model.routes.load_balancing import part_of
-from smeg.prefixes import disjoint_from, parse_networks
-from smeg.steps.configuring import load_config
 from smeg.steps.device_file_names import BACKUP_SUFFIX, file_name
 from smeg.steps.device_plan import FilePlan, plan_files
 from smeg.steps.device_warnings import endpoint_warnings, notes, other_warnings
@@ -128,14 +123,14 @@ def new_device(
         yield files
     except BaseException as error:
         if not renew:
-            _undo_add(ask, mesh, added["name"], arguments["wireguard"])
+            undo_add(ask, mesh, added["name"], arguments["wireguard"])
         elif isinstance(error, SmegError | OSError):
             message = f"the old key of {added['name']} is revoked, but its new file could not be delivered: {error}"
             raise LocalError("file-failed", message, "run `smeg-cli device renew` again") from error
         raise
 
 
-def _undo_add(ask: Ask, mesh: str, name: str, public_key: str) -> None:
+def undo_add(ask: Ask, mesh: str, name: str, public_key: str) -> None:
     with suppress_codes("unknown-static", "device-changed"):  # Somebody has removed or renewed it meanwhile.
         ask(DELETE_DEVICE({"mesh": mesh, "name": name, "wireguard": public_key}))
 
@@ -288,37 +283,3 @@ def _identifiers(row: DeviceRow) -> tuple[str | None, ...]:
 
 def _qualified_name(row: DeviceRow) -> str:
     return f"{row['name']}.{row['first_peer']}"
-
-
-@contextmanager
-def new_static_device(
-    ask: Ask, mesh: str, name: str, expires: int | None, dns: Sequence[str]
-) -> Iterator[tuple[NewDeviceFields, str]]:
-    """Add a device for the older command `export --static`. Yields its name, address and expiry, and its config file.
-    That holds the only copy of the private key, so the device is removed again if the `with` block raises."""
-    key = new_secret(os.urandom)
-    public = wireguard_text(x25519_public(key))
-    plan = ask(PLAN({"mesh": mesh}))
-    zone = DEFAULT_ZONE
-    with suppress(LocalError):  # This user may be unable to read the configuration.
-        zone = load_config(None).dns_zone if dns else ""
-    added = ask(ADD_STATIC({"mesh": mesh, "name": label_or_text(name), "wireguard": public, "expires": expires}))
-    try:
-        endpoint_in_file = next(iter(added.get("endpoints") or ()), "")
-        shared = _shared_networks(ask, plan, endpoint_in_file) if plan.get("ipv4") else []
-        plan["routes"] = [*plan.get("routes", ()), *shared]
-        device = NewDeviceFields(name=added["name"], address=added["address"], expires=added["expires"], changed=True)
-        yield device, single_peer_config(added, plan, wireguard_text(key.reveal()), dns, zone)
-    except BaseException:
-        _undo_add(ask, mesh, added["name"], public)
-        raise
-
-
-def _shared_networks(ask: Ask, plan: InterfacePlan, endpoint: str) -> list[str]:
-    """The shared IPv4 subnets for a device's AllowedIPs. A mapped subnet (1:1 NAT) replaces the real one. Subnets that
-    overlap the mesh's network are left out, and so are those that contain `endpoint`, to avoid a routing loop."""
-    rows = [row for row in ask(SHARES({}))["shares"] if row["mesh"] == plan["mesh"]["name"]]
-    networks = {ip_network(row["range"] or row["network"]) for row in rows}
-    endpoint_host, _, _ = endpoint.rpartition(":")
-    ipv4 = sorted(network for network in networks if isinstance(network, IPv4Network))
-    return list(map(str, disjoint_from(ipv4, parse_networks((plan["ipv4"], endpoint_host)))))

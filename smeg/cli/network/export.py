@@ -27,7 +27,7 @@ from smeg.edges.system.user_files import PRIVATE, new_file
 from smeg.errors import LocalError, RemoteError
 from smeg.interface.wg_quick import wg_quick
 from smeg.steps.configuring import load_config
-from smeg.steps.devices import new_static_device
+from smeg.steps.static_devices import new_static_device
 
 
 @click.command()
