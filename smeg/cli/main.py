@@ -54,8 +54,8 @@ COMMANDS = {
     ),
     "Troubleshooting": (
         CommandEntry("doctor", "diagnostics.doctor", "Check this host for problems that affect a mesh."),
-        CommandEntry("ping", "diagnostics.routes", "Ping a machine, and show whether the path is direct or relayed."),
-        CommandEntry("why", "diagnostics.routes", "Explain how packets reach a member or an address."),
+        CommandEntry("ping", "diagnostics.paths", "Ping a machine, and show whether the path is direct or relayed."),
+        CommandEntry("why", "diagnostics.paths", "Explain how packets reach a member or an address."),
         CommandEntry("routes", "diagnostics.routes", "List the routes that members advertise, and which are used."),
         CommandEntry("plan", "diagnostics.routes", "Show the WireGuard interface of MESH, and pending changes."),
         CommandEntry("converge", "diagnostics.converge", "Check whether other members have this node's changes."),

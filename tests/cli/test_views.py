@@ -11,7 +11,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from smeg.cli.diagnostics import routes
+from smeg.cli.diagnostics import paths, routes
 from smeg.cli.membership import meshes
 from smeg.cli.monitoring import members, status
 from smeg.cli.output import sanitise
@@ -172,7 +172,7 @@ def test_an_answer_is_shown_whatever_fields_it_lacks(result: dict[str, Any]) -> 
         status.show_status,
         routes.show_routes,
         routes.show_advertised,
-        routes.show_path,
+        paths.show_path,
         routes.show_plan,
         routes.show_changes,
     ):

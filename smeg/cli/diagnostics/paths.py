@@ -1,0 +1,140 @@
+"""Implements `smeg-cli why`, which shows the hops of a packet or the access rule that allows it, and `ping`."""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+
+import click
+
+from smeg.cli.monitoring.details import path_fields
+from smeg.cli.output import ago, cell_text, print_labelled, print_message, sanitise, show_fields, show_rows
+from smeg.cli.parameters import NODE_OR_DEVICE, MeshArgument
+from smeg.cli.program import FAILED, report, with_settings
+from smeg.cli.settings import CliSettings
+from smeg.commands.routes import WHY, Trace
+from smeg.commands.rules import ALLOWED, Allowed, Connection
+from smeg.edges.system.argument_types import BoundedInt
+from smeg.steps.pings import denial_of_ping, ping_command, ping_destination
+from smeg.steps.port_probe import PortProbeResult, probe_port
+
+
+@click.command()
+@click.argument("source", type=NODE_OR_DEVICE, cls=MeshArgument, required=False)
+@click.argument("destination", type=NODE_OR_DEVICE)
+@click.option("--port", help="Check this port, such as 443, 53/udp or ssh.")
+@with_settings
+def why(settings: CliSettings, source: str | None, destination: str, port: str | None) -> None:
+    """Explain how packets reach a member or an address.
+
+    The command lists each hop and why it was chosen, and checks that against the kernel's routes.
+
+    With --port or SOURCE, it shows instead which access rule lets SOURCE (by default this node) reach DESTINATION. If
+    SOURCE is this node, it also tries to connect to a TCP port. The exit status is 0 whatever the answer is.
+    """
+    if source is None and port is None:
+        settings.show(settings.ask(WHY({"destination": destination})), show_path)
+        return
+    connection: Connection = {"source": source, "destination": destination, "port": port}
+    settings.show(probe_port(settings.ask, connection, settings.ask(ALLOWED(connection))), _show_port_test)
+
+
+def show_path_briefly(result: Trace) -> None:
+    """Like `show_path`, but prints only the path and its packet loss ("lost earlier") if nothing is unusual."""
+    fields = path_fields(result)
+    if result.get("reached") is True and fields["path"] and not (result.get("hint") or result.get("notes")):
+        _show_destination(result)
+        show_fields([(label, fields[label]) for label in ("path", "lost earlier") if fields[label]])
+    else:
+        show_path(result)
+
+
+def _show_destination(result: Trace) -> None:
+    name = f" ({cell_text(result, 'name')})" if result.get("name") else ""
+    address = cell_text(result, "destination")
+    leads_with_name = "dns_name" in result and sys.stdout.isatty()
+    print_message(sanitise(f"{result['dns_name']} ({address})" if leads_with_name else address + name), "to ")
+
+
+def show_path(result: Trace) -> None:
+    _show_destination(result)
+    steps = result.get("steps", [])
+    if not steps and result.get("reached") is True:
+        click.echo("this is the node itself")
+    for number, step in enumerate(steps, 1):
+        mesh = f"  in {cell_text(step, 'mesh')}" if step.get("mesh") else ""
+        print_message(sanitise(f"{cell_text(step, 'from')} > {cell_text(step, 'to')}{mesh}"), f"{number}  ")
+        print_message(sanitise(cell_text(step, "rule")), "   ")
+    if result.get("reached") is not True:
+        bypasses_mesh = bool(steps) and not steps[0].get("mesh")
+        label = "not through the mesh" if bypasses_mesh else "not reached"
+        print_message(sanitise(cell_text(result, "problem")), f"{label}: ")
+    if result.get("hint"):
+        print_labelled("hint", cell_text(result, "hint"), "cyan")
+    for note in result.get("notes", []):
+        print_labelled("note", note, "cyan")
+    if result.get("path"):
+        click.echo()
+        show_fields([(name, value) for name, value in path_fields(result).items() if value])
+        if rows := result.get("endpoints", []):
+            click.echo()
+            columns = {"ENDPOINT": "endpoint", "TRIED BY": "by", "RESULT": "result"}
+            show_rows(rows, {**columns, "WHEN": lambda row: ago(row.get("age"))})
+
+
+def show_allowed(result: Allowed) -> None:
+    pair = f"{result['from']} to {result['to']}"
+    has_rules = bool(result["version"])
+    label, colour = ("allowed", "green") if result["allowed"] else ("refused", "red")
+    if result.get("reason"):
+        reason = f"because {result['reason']}"
+    elif not has_rules:
+        reason = f"because {result['mesh']} has no rules"
+    elif result["allowed"]:
+        reason = f"by line {result['line']} of the rules: {sanitise(result['rule'])}"
+    else:
+        reason = "because no rule allows it"
+    print_labelled(label, f"{pair}, {reason}", colour)
+    for note in result.get("notes", ()):
+        print_labelled("note", note, "cyan")
+    if has_rules:
+        print_labelled("note", f"{result['from']} reaches {result['services']} there", "cyan")
+
+
+def _show_port_test(result: PortProbeResult) -> None:
+    show_allowed(result)
+    for each in result["tried"]:
+        outcome = f"{each['result']}: {each['error']}" if each["error"] else each["result"]
+        colour = "green" if outcome == "answers" else "red"
+        print_labelled("tried", f"TCP port {each['port']} at {each['address']}: {outcome}", colour)
+    if result["problem"]:
+        print_labelled("path", result["problem"], "yellow")
+    if result["hint"]:
+        print_labelled("hint", result["hint"], "cyan")
+
+
+@click.command()
+@click.argument("node", type=NODE_OR_DEVICE)
+@click.option("-c", "--count", type=BoundedInt(1, 10000), default=3, show_default=True,
+              help="How many packets to send.")  # fmt: skip
+@with_settings
+def ping(settings: CliSettings, node: str, count: int) -> int:
+    """Ping a machine, and show whether the path is direct or relayed.
+
+    NODE is a member, a device, a DNS record or an address. `smeg-cli why NODE` explains the path. The exit status is 1
+    if there is no reply.
+    """
+    path = settings.ask(WHY({"destination": node}))
+    if settings.machine_format is None:
+        (show_path_briefly if sys.stdout.isatty() else show_path)(path)
+        command = ping_command(path, count)
+        click.echo()
+        if not subprocess.run(command, check=False).returncode:
+            return 0
+        if denial := denial_of_ping(settings.ask, path):
+            report("problem", denial.message)
+            report("hint", denial.hint)
+        return FAILED
+    result = ping_destination(path, count, settings.ask)
+    settings.write(result)
+    return 0 if result["received"] else FAILED
