@@ -6,7 +6,6 @@ The text is made from `KEYS` and a `Config`, so that it always agrees with the r
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
 from dataclasses import MISSING, fields
 from pathlib import PurePath
 from textwrap import wrap
@@ -16,7 +15,6 @@ from smeg.config.command_keys import ConfiguredShare
 from smeg.config.configuration import Config
 from smeg.config.declaration import Key
 from smeg.config.keys import KEYS, MESHES, PER_MESH_KEYS
-from smeg.config.reading import ParsedFile
 from smeg.documents.profile import Service
 
 _WIDTH = 100
@@ -73,47 +71,6 @@ def _commented_key(key: Key, config: Config) -> str:
 
 def _comment(text: str) -> str:
     return "".join(f"# {line}\n" for line in wrap(text, _WIDTH, break_long_words=False, break_on_hyphens=False))
-
-
-def with_keys(text: str, values: Mapping[str, Any]) -> str:
-    """Set some keys in the text of a file, and leave the rest as it is. Each of these keys must take one line."""
-    lines = text.splitlines()
-    line_numbers = ParsedFile(text).lines
-    for name, value in values.items():
-        line = f"{name}: {value_text(value)}"
-        if name in line_numbers:
-            lines[line_numbers[name] - 1] = line
-        else:
-            lines.append(line)
-    return "\n".join([*lines, ""])
-
-
-def with_mesh_key(text: str, mesh: str, name: str, value: Any) -> str:
-    """Like `with_keys`, for a key of one entry of `meshes`. The result is valid only if that is in block style."""
-    lines, parsed = text.splitlines(), ParsedFile(text)
-    line = f"{name}: {value_text(value)}"
-    keys = parsed.lines_in_mesh.get(mesh, {})
-
-    def indent(siblings: Mapping[str, int], default: str) -> str:
-        """The indentation of the first of the keys with these line numbers (from 1), or `default` without any."""
-        widths = (len(lines[at - 1]) - len(lines[at - 1].lstrip()) for at in siblings.values())
-        return " " * next(widths, len(default))
-
-    outer = indent(parsed.mesh_lines, "  ")
-    inner = indent(keys, outer + "  ")
-    mesh_entry = [f"{outer}{value_text(mesh)}:", inner + line]
-    meshes_line = parsed.lines.get(MESHES)
-    if name in keys:
-        lines[keys[name] - 1] = inner + line
-    elif mesh in parsed.mesh_lines:
-        lines.insert(parsed.mesh_lines[mesh], inner + line)
-    elif meshes_line is None:
-        lines += [f"{MESHES}:", *mesh_entry]
-    elif lines[meshes_line - 1].replace(" ", "") == f"{MESHES}:{{}}":
-        lines[meshes_line - 1 : meshes_line] = [f"{MESHES}:", *mesh_entry]
-    else:
-        lines[meshes_line:meshes_line] = mesh_entry
-    return "\n".join([*lines, ""])
 
 
 def default_text(key: Key) -> str:

@@ -7,7 +7,7 @@ from ipaddress import IPv4Address
 import pytest
 
 from smeg.config.configuration import parse
-from smeg.config.writing import with_mesh_key
+from smeg.config.editing import with_mesh_key
 from smeg.replacing import replace
 
 

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from smeg.commands.values import MeshName
 from smeg.config.configuration import Config, parse
-from smeg.config.writing import with_keys, with_mesh_key
+from smeg.config.editing import with_keys, with_mesh_key
 from smeg.edges.disk.keyfiles import ensure_private_folder
 from smeg.edges.dns.resolved import is_system_resolver
 from smeg.edges.system.daemon_user import trusted_config_files
