@@ -9,7 +9,8 @@ from hypothesis import strategies as st
 from smeg.clock_check import EARLIEST_PLAUSIBLE_TIME, check_clock, utc_time
 from smeg.documents.keys import node_key, wireguard_text
 from smeg.errors import LocalError
-from smeg.local.authority import Authority, create_mesh
+from smeg.local.authority import Authority
+from smeg.local.mesh_creation import create_mesh
 from smeg.model.devices.device_list import with_device
 from tests.helpers.builders import VERIFIER, WALL, secret
 

@@ -27,7 +27,7 @@ from smeg.documents.keys import new_secret
 from smeg.documents.tokens import Token
 from smeg.errors import LocalError, Problem
 from smeg.interface.interface_names import interface_name
-from smeg.local import authority
+from smeg.local import mesh_creation
 from smeg.local.startup import Keys
 from smeg.model.addressing.ipv4 import derived_network
 from smeg.model.storage.stored_mesh import EndedMesh, StoredMesh
@@ -77,7 +77,7 @@ class Meshes(dict[str, MeshEntry]):
         entropy = self._runtime.entropy
         wireguard, wall = new_secret(entropy), self._runtime.wall()
         taken = [*self._factory.environment.routed(), *(derived_network(mesh) for mesh in self)]
-        stored = authority.create_mesh(
+        stored = mesh_creation.create_mesh(
             name, keys.identity, keys.curve, wireguard, _NO_INTERFACE, _NO_PORT, entropy, wall, routed=taken
         )
         self._add(MeshEntry(stored, MeshProgress.CREATING, request_ids=[request_id]))

@@ -16,7 +16,7 @@ from smeg.documents.keys import NodeKey, Secret, new_secret, node_key
 from smeg.documents.presence_reports import DAY, PresenceReport
 from smeg.documents.records import seal_record
 from smeg.documents.signing import Document, parse
-from smeg.local.authority import create_mesh
+from smeg.local.mesh_creation import create_mesh
 from smeg.model.membership.record_settings import MeshSettings, RoleSetting
 from smeg.replacing import replace
 

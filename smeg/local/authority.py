@@ -1,4 +1,4 @@
-"""Signs certificates with this node's admin keys: the first ones of a new mesh, and those in invitation tokens.
+"""Finds the key with which this node signs as an admin, and signs invitation tokens with it.
 
 The root key certifies admins, and admins certify nodes. The first admin has a dedicated key, which starts out on the
 node that created the mesh. Any other admin signs with the identity key of its node. A node with neither key can sign
@@ -8,7 +8,7 @@ with the root key, if it has that. A `seed` is an Ed25519 secret key, and `wall`
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable
-from ipaddress import IPv4Network, IPv6Network
+from ipaddress import IPv6Network
 
 from smeg import messages as m
 from smeg.argument_limits import ADMIN_CERTIFICATE_LIFETIME
@@ -17,24 +17,12 @@ from smeg.commands.invitations import TOKEN_HOURS, InviteRequest
 from smeg.config.keys import DEFAULT_GOSSIP_PORT
 from smeg.config.values import parse_public_endpoint
 from smeg.core import Message
-from smeg.dns_labels import LABEL_RULE, did_you_mean
-from smeg.documents.addresses import mesh_id
 from smeg.documents.admin_documents import root_certificate
-from smeg.documents.certificates import (
-    ALL_PREFIXES,
-    CERTIFICATE_LIFETIME,
-    AdminCertificate,
-    Grant,
-    Role,
-    certify_node,
-    new_admin,
-    new_invite,
-)
+from smeg.documents.certificates import CERTIFICATE_LIFETIME, AdminCertificate, Grant, Role, new_invite
 from smeg.documents.endpoints import Endpoint
-from smeg.documents.exchange_proofs import prove_keys
-from smeg.documents.keys import Entropy, Secret, new_secret, node_key, x25519_public
+from smeg.documents.keys import Entropy, Secret, new_secret, node_key
 from smeg.documents.signing import MAX_PREFIXES
-from smeg.documents.tokens import MAX_BOOTSTRAP_ENDPOINTS, MESH_NAME, Contact, write_token
+from smeg.documents.tokens import MAX_BOOTSTRAP_ENDPOINTS, Contact, write_token
 from smeg.documents.verifier import Verifier
 from smeg.errors import LocalError
 from smeg.model.addressing import ipv4
@@ -42,55 +30,6 @@ from smeg.model.storage.stored_mesh import StoredMesh
 from smeg.replacing import replace
 
 _SEE_HELP = "see `smeg-cli invite --help`"
-ROOT_KEY_ATTEMPTS = 1000
-"""Attempts to find a mesh id with a free IPv4 network. There are 256 networks."""
-
-
-def create_mesh(
-    name: str,
-    identity: Secret,
-    curve: Secret,
-    wireguard: Secret,
-    interface: str,
-    port: int,
-    entropy: Entropy,
-    wall: int,
-    routed: Collection[IPv4Network] = (),
-) -> StoredMesh:
-    """Create a mesh with this node as its first member and admin. `identity`, `curve` and `wireguard` are the node's
-    secret keys for signing, for gossip connections (ZeroMQ CURVE) and for tunnels. The mesh's IPv4 network is derived
-    from its id, which avoids the `routed` networks if possible. Raises `LocalError`: `bad-name`, `clock-wrong`."""
-    if not MESH_NAME.match(name):
-        message = f"{name!r} cannot be the name of a mesh{did_you_mean(name)}"
-        raise LocalError("bad-name", message, f"a name is {LABEL_RULE}")
-    check_clock(wall)
-    root, admin = _new_root(entropy, routed), new_secret(entropy)
-    grant = Grant(Role.PEER, ALL_PREFIXES, exit=True, expires=wall + ADMIN_CERTIFICATE_LIFETIME)
-    admin_certificate = new_admin(root, node_key(admin), wall, grant)
-    mesh, node = mesh_id(node_key(root)), node_key(identity)
-    proof = prove_keys(mesh, node, wireguard, curve)
-    public_keys = x25519_public(wireguard), x25519_public(curve)
-    own = certify_node(admin_certificate, admin, node, *public_keys, serial=wall, grant=grant, proof=proof)
-    return StoredMesh(
-        id=mesh,
-        name=name,
-        root=node_key(root),
-        interface=interface,
-        listen_port=port,
-        wireguard=wireguard,
-        admission=(admin_certificate.raw, own.raw),
-        root_seed=root,
-        admin_seed=admin,
-    )
-
-
-def _new_root(entropy: Entropy, routed: Collection[IPv4Network]) -> Secret:
-    for _ in range(ROOT_KEY_ATTEMPTS):
-        root = new_secret(entropy)
-        network = ipv4.derived_network(mesh_id(node_key(root)))
-        if not any(network.overlaps(each) for each in routed):
-            break
-    return root
 
 
 class Authority:

@@ -21,8 +21,9 @@ from smeg.documents.tokens import Contact
 from smeg.documents.verifier import Verifier
 from smeg.edges.disk.keyfiles import read_secret
 from smeg.errors import LocalError, Problem
-from smeg.local.authority import Authority, create_mesh
+from smeg.local.authority import Authority
 from smeg.local.contact_attempts import JOIN_GIVE_UP_AFTER as JOIN_PATIENCE
+from smeg.local.mesh_creation import create_mesh
 from tests.helpers.loopback import (
     GOSSIP_PORT,
     TRACEBACK,

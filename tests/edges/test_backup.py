@@ -19,7 +19,7 @@ from smeg.edges.disk.ended_meshes import read_ended_meshes
 from smeg.edges.disk.shares_file import read_shares_file, write_shares_file
 from smeg.edges.disk.store import Store
 from smeg.errors import LocalError, Problem
-from smeg.local.authority import create_mesh
+from smeg.local.mesh_creation import create_mesh
 from smeg.messages import Loaded
 from smeg.model.routes.local_shares import LocalShares
 from smeg.model.routes.shares import Share

@@ -20,7 +20,7 @@ from smeg.documents.records import Route
 from smeg.edges.disk.mesh_description import encode, parse
 from smeg.errors import LocalError
 from smeg.interface.wg_quick import single_peer_config
-from smeg.local.authority import create_mesh
+from smeg.local.mesh_creation import create_mesh
 from smeg.model.devices.device_list import (
     LABEL,
     LIFETIME,

@@ -16,8 +16,8 @@ from smeg.documents.keys import node_key
 from smeg.documents.profile import NodeProfile
 from smeg.documents.records import OwnRecord, Record, seal_record
 from smeg.documents.tokens import Contact
-from smeg.local.authority import create_mesh
 from smeg.local.core import Mesh
+from smeg.local.mesh_creation import create_mesh
 from smeg.local.startup import Keys, Origin
 from smeg.model.devices.device_list import Device, body
 from smeg.model.membership.record_settings import MeshSettings, RoleSetting
