@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from smeg.local.admin.certificate_renewal import CertificateRenewer
 from smeg.local.admin.evicting_devices import DeviceEvictionUpgrade
-from smeg.local.admin.forgetting import RejoinIfForgotten
 from smeg.local.admin.granting import GrantCommands
 from smeg.local.admin.history_lists import HistoryLists
 from smeg.local.admin.invitations import TokenExpiry
@@ -27,6 +26,7 @@ from smeg.local.identity.presence_reports import PresenceReporter
 from smeg.local.identity.profile_commands import OwnProfile
 from smeg.local.identity.reflectors import ReflectorChoice
 from smeg.local.leaving import LeaveCommands
+from smeg.local.rejoining import RejoinIfForgotten
 from smeg.model.membership.record_settings import MeshSettings
 
 

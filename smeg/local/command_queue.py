@@ -16,14 +16,14 @@ from smeg.commands.catalogue import find
 from smeg.commands.meshes import JOIN_MESH, LEAVE_MESH, TEST_PORTS
 from smeg.core import Message
 from smeg.errors import LocalError
-from smeg.local.admin import admins, evicting, invitations, ipv4_setting
+from smeg.local.admin import admins, evicting, forgetting, invitations, ipv4_setting
 from smeg.local.admin.dns_records import DnsRecordCommands
 from smeg.local.behaviours import Behaviours
 from smeg.local.command_handlers import handler_for
-from smeg.local.joining import join_again
+from smeg.local.rejoining import join_again
 from smeg.schedule import Schedule
 
-HANDLER_MODULES = (admins, evicting, invitations, ipv4_setting)
+HANDLER_MODULES = (admins, evicting, forgetting, invitations, ipv4_setting)
 """Imported only to register their handlers. `behaviours.py` imports the other modules with handlers."""
 MAX_WAITING = 256
 

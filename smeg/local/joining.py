@@ -8,8 +8,7 @@
 5. The joiner requests all documents of the mesh from the same contact (`contacts.py`).
 
 Gossip then spreads the joiner's record, and both ends of each tunnel configure WireGuard. The command does not wait for
-a WireGuard handshake, so it may return a moment before the tunnels work. A node that is a member already skips to
-step 5 (`join_again`).
+a WireGuard handshake, so it may return a moment before the tunnels work. `rejoining.py` handles existing members.
 """
 
 from __future__ import annotations
@@ -20,9 +19,7 @@ from datetime import UTC, datetime
 from msgspec import Struct
 
 from smeg import messages as m
-from smeg.commands.meshes import JoinedMesh
 from smeg.core import Message
-from smeg.documents.addresses import node_id
 from smeg.documents.annexes import Annex
 from smeg.documents.certificates import Certificate, Countersignature, Grant, certify_node
 from smeg.documents.exchange_proofs import prove_keys
@@ -30,18 +27,12 @@ from smeg.documents.keys import NodeKey, Secret, possession_proof, x25519_public
 from smeg.documents.records import CertifiedNode, Record
 from smeg.documents.removes import Leave, Remove, SettingPart
 from smeg.documents.signing import Document
-from smeg.documents.tokens import MAX_CONTACTS, Contact, Token, read_token
+from smeg.documents.tokens import MAX_CONTACTS, Contact, Token
 from smeg.documents.verifier import Verifier
-from smeg.errors import LocalError, Problem, RemoteError
+from smeg.errors import Problem, RemoteError
 from smeg.local.bootstrap_search import BootstrapSearch, sanitise_text
-from smeg.local.connectivity.own_role import OwnRole
 from smeg.local.contact_attempts import ContactAttempts
-from smeg.local.contacts import StoredContacts, introduce
-from smeg.local.context import MeshContext
-from smeg.local.identity.membership_alarms import MembershipAlarms
 from smeg.membership.chain import Chain, MissingDocuments
-from smeg.model.addressing.ipv4 import unmapped
-from smeg.model.settings.tags import merged_tags, tags_of_invitation
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 from smeg.wire import PayloadKind, pack, unpack
@@ -226,45 +217,3 @@ class JoinHandshake:
         message = f"this token expired on {datetime.fromtimestamp(deadline, UTC):%Y-%m-%d at %H:%M} UTC"
         hint = "run `smeg-cli invite` on an admin's machine to get a new one; or set this host's clock if it is wrong"
         return Problem("token-expired", message, hint)
-
-
-def join_again(
-    context: MeshContext, role: OwnRole, alarms: MembershipAlarms, contacts: StoredContacts, request: m.Request
-) -> list[Message]:
-    """Handle a token for a mesh that this node is already in. Its contacts reconnect a node that has lost all members.
-    A short code was redeemed at a working endpoint (`given_at`, `Contact.found`), so that contact is saved."""
-    alarms.check_member()  # Raises `LocalError` if the membership is no longer valid, as after its expiry.
-    stored, publisher, arguments = context.committer.stored, context.publisher, request.arguments
-    token = read_token(str(arguments.get("token", "")), str(arguments.get("given_at", "")))
-    held, grant = publisher.certified.grant, token.invite.grant
-    requested = grant if grant.role is held.role else role.wanted_grant(grant)  # A client does not ask to be a peer.
-    _check_same_permissions(stored.name, held, requested)
-    out = introduce(stored, publisher.record, token.contacts)  # Sends them this node's record, and requests all others.
-    if token.contacts and token.contacts[0].found is not None:
-        out += contacts.add(token.contacts[0])
-    response: JoinedMesh = {
-        "mesh": {"name": stored.name, "id": stored.id},
-        "address": str(publisher.address),
-        "interface": stored.interface,
-        "already": True,
-        "changed": False,
-    }
-    member = context.directory.members.get(context.directory.own)
-    # The tags of an expired token no longer matter.
-    if member is not None and token.invite.deadline >= context.wall():
-        settings = context.directory.facts.settings.merged_states
-        current, offered = merged_tags(member, settings).tags, tags_of_invitation(token.invite.document.hash, settings)
-        if current != offered:
-            response["other_tags"] = {"node": node_id(member.key), "member": sorted(current), "token": sorted(offered)}
-    return [*out, m.Reply(request.request_id, response)]
-
-
-def _check_same_permissions(mesh: str, current: Grant, offered: Grant) -> None:
-    """Raise `LocalError` (`already-joined`) if a token would extend this node's permissions, which needs a new join."""
-    new = [str(unmapped(prefix)) for prefix in offered.prefixes if not any(map(prefix.subnet_of, current.prefixes))]
-    changes = [f"become a {offered.role.value}"] if offered.role is not current.role else []
-    changes += [f"advertise {' '.join(new)}"] if new else []
-    changes += ["be an exit node"] if offered.exit and not current.exit else []
-    if changes:
-        message = f"this node is already in mesh {mesh}, and cannot {' or '.join(changes)} by joining again"
-        raise LocalError("already-joined", message, f"an admin can allow it: `smeg-cli grant {mesh} NODE`")

@@ -2,7 +2,7 @@
 
 The admin signs a document that lists the newest signed record of each of these members. A node is excluded until it
 publishes a newer record. So a machine that was only switched off or partitioned learns of it, signs a new record,
-and is back (`RejoinIfForgotten`). The members that it had admitted stay, and its token keeps its use count.
+and is back (`rejoining.py`). The members that it had admitted stay, and its token keeps its use count.
 
 Older releases ignore the document, and still list these members as dead. Every kind of removal that they understand
 would also revoke the token.
@@ -10,26 +10,21 @@ would also revoke the token.
 
 from __future__ import annotations
 
-from smeg import messages as m
 from smeg.commands.members import FORGET, ForgetRequest, Forgotten
 from smeg.commands.values import NodeName
-from smeg.core import Message
 from smeg.documents.addresses import node_id
 from smeg.documents.admin_documents import seal_forgotten_records
 from smeg.documents.certificates import Role
 from smeg.documents.records import MAX_LIST_ENTRIES, Member
-from smeg.documents.tokens import MAX_CONTACTS
 from smeg.errors import LocalError
 from smeg.gossip_versions import Since
 from smeg.local.admin.evicting import check_not_self
 from smeg.local.admin.stale_references import stale_reference_warnings
 from smeg.local.changes import Change
 from smeg.local.command_handlers import handles
-from smeg.local.contacts import introduce
-from smeg.local.context import Behaviour, MeshContext
+from smeg.local.context import MeshContext
 from smeg.local.directory import MemberDirectory
 from smeg.local.lookup import find_member, matching_nodes
-from smeg.schedule import Schedule
 
 
 @handles(FORGET)
@@ -106,28 +101,3 @@ def _find_dead(directory: MemberDirectory, text: str) -> list[Member]:
 def _name_rows(members: list[Member]) -> list[NodeName]:
     in_order = sorted(members, key=lambda member: (member.record.name, member.key))
     return [{"node": node_id(member.key), "name": member.record.name} for member in in_order]
-
-
-class RejoinIfForgotten(Behaviour):
-    """If an admin has forgotten this node, signs a new record and presents it to some peers, which accept nothing else
-    from a non-member."""
-
-    def __init__(self, context: MeshContext) -> None:
-        self._context = context
-        self._was_forgotten = False
-
-    def update(self, message: Message, now: float) -> None:
-        if isinstance(message, m.MembersChanged) and self._context.directory.own in message.forgotten:
-            self._was_forgotten = True
-
-    def act(self, schedule: Schedule) -> list[Message]:
-        if not self._was_forgotten:
-            return []
-        directory, publisher = self._context.directory, self._context.publisher
-        if (forgotten := directory.forgotten.get(directory.own)) is not None:
-            # Sign a new record first. It can be presented only once the directory lists this node again.
-            publisher.writer.supersede(forgotten.record)
-            return []
-        self._was_forgotten = False
-        stored = self._context.committer.stored
-        return introduce(stored, publisher.record, directory.contacts(MAX_CONTACTS) or stored.contacts)

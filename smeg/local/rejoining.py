@@ -1,0 +1,86 @@
+"""Introduces this node again to the bootstrap peers (contacts) of a mesh for which it already has a certificate:
+when the user repeats `join-mesh`, or when an admin has taken it for dead and removed it with `forget`."""
+
+from __future__ import annotations
+
+from smeg import messages as m
+from smeg.commands.meshes import JoinedMesh
+from smeg.core import Message
+from smeg.documents.addresses import node_id
+from smeg.documents.certificates import Grant
+from smeg.documents.tokens import MAX_CONTACTS, read_token
+from smeg.errors import LocalError
+from smeg.local.connectivity.own_role import OwnRole
+from smeg.local.contacts import StoredContacts, introduce
+from smeg.local.context import Behaviour, MeshContext
+from smeg.local.identity.membership_alarms import MembershipAlarms
+from smeg.model.addressing.ipv4 import unmapped
+from smeg.model.settings.tags import merged_tags, tags_of_invitation
+from smeg.schedule import Schedule
+
+
+def join_again(
+    context: MeshContext, role: OwnRole, alarms: MembershipAlarms, contacts: StoredContacts, request: m.Request
+) -> list[Message]:
+    """Handle a token for a mesh that this node is already in. Its contacts reconnect a node that has lost all members.
+    A short code was redeemed at a working endpoint (`given_at`, `Contact.found`), so that contact is saved."""
+    alarms.check_member()  # Raises `LocalError` if the membership is no longer valid, as after its expiry.
+    stored, publisher, arguments = context.committer.stored, context.publisher, request.arguments
+    token = read_token(str(arguments.get("token", "")), str(arguments.get("given_at", "")))
+    held, grant = publisher.certified.grant, token.invite.grant
+    requested = grant if grant.role is held.role else role.wanted_grant(grant)  # A client does not ask to be a peer.
+    _check_same_permissions(stored.name, held, requested)
+    out = introduce(stored, publisher.record, token.contacts)  # Sends them this node's record, and requests all others.
+    if token.contacts and token.contacts[0].found is not None:
+        out += contacts.add(token.contacts[0])
+    response: JoinedMesh = {
+        "mesh": {"name": stored.name, "id": stored.id},
+        "address": str(publisher.address),
+        "interface": stored.interface,
+        "already": True,
+        "changed": False,
+    }
+    member = context.directory.members.get(context.directory.own)
+    # The tags of an expired token no longer matter.
+    if member is not None and token.invite.deadline >= context.wall():
+        settings = context.directory.facts.settings.merged_states
+        current, offered = merged_tags(member, settings).tags, tags_of_invitation(token.invite.document.hash, settings)
+        if current != offered:
+            response["other_tags"] = {"node": node_id(member.key), "member": sorted(current), "token": sorted(offered)}
+    return [*out, m.Reply(request.request_id, response)]
+
+
+def _check_same_permissions(mesh: str, current: Grant, offered: Grant) -> None:
+    """Raise `LocalError` (`already-joined`) if a token would extend this node's permissions, which needs a new join."""
+    new = [str(unmapped(prefix)) for prefix in offered.prefixes if not any(map(prefix.subnet_of, current.prefixes))]
+    changes = [f"become a {offered.role.value}"] if offered.role is not current.role else []
+    changes += [f"advertise {' '.join(new)}"] if new else []
+    changes += ["be an exit node"] if offered.exit and not current.exit else []
+    if changes:
+        message = f"this node is already in mesh {mesh}, and cannot {' or '.join(changes)} by joining again"
+        raise LocalError("already-joined", message, f"an admin can allow it: `smeg-cli grant {mesh} NODE`")
+
+
+class RejoinIfForgotten(Behaviour):
+    """If an admin has forgotten this node, signs a new record and presents it to some peers, which accept nothing else
+    from a non-member."""
+
+    def __init__(self, context: MeshContext) -> None:
+        self._context = context
+        self._was_forgotten = False
+
+    def update(self, message: Message, now: float) -> None:
+        if isinstance(message, m.MembersChanged) and self._context.directory.own in message.forgotten:
+            self._was_forgotten = True
+
+    def act(self, schedule: Schedule) -> list[Message]:
+        if not self._was_forgotten:
+            return []
+        directory, publisher = self._context.directory, self._context.publisher
+        if (forgotten := directory.forgotten.get(directory.own)) is not None:
+            # Sign a new record first. It can be presented only once the directory lists this node again.
+            publisher.writer.supersede(forgotten.record)
+            return []
+        self._was_forgotten = False
+        stored = self._context.committer.stored
+        return introduce(stored, publisher.record, directory.contacts(MAX_CONTACTS) or stored.contacts)
