@@ -11,25 +11,20 @@ A role change moves tunnels, so rounds must agree first (`hysteresis.py`). With 
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator
 from math import inf
 from random import Random
 
 from smeg import messages as m
 from smeg.backoff import Backoff
 from smeg.core import Message
-from smeg.documents.endpoints import is_private, may_be_public_ipv4
 from smeg.documents.keys import Entropy, NodeKey
-from smeg.documents.records import Record
-from smeg.gossip_versions import Since
 from smeg.local.connectivity.dial_backs import Outcome, Round, majority_outcome
 from smeg.local.connectivity.hysteresis import Hysteresis
-from smeg.model.membership.members import Members
+from smeg.local.connectivity.testers import TesterSelector
 from smeg.model.tunnels.round_trip import UNKNOWN_RTT
 from smeg.public_addresses import is_public
 from smeg.schedule import Schedule
 
-TESTERS_PER_ROUND = 3
 FIRST_ROUND_AFTER = 0.5
 """Seconds from the moment when there is a peer to ask until the first round."""
 NEW_ENDPOINTS_KNOWN_AFTER = 2.0
@@ -40,94 +35,6 @@ MIN_RETRY_WAIT, MAX_RETRY_WAIT = 2.0, 30.0
 """Seconds until an inconclusive round is repeated."""
 FALLBACK_AFTER = 60.0
 """Seconds without a live peer after which a client acts as a peer, so that the mesh has one."""
-REQUESTERS_PER_NEW_PEER = 8
-"""A node without an outside tester asks a new peer with a probability of this number divided by the known peers."""
-
-
-class TesterSelector:
-    def __init__(self, own: NodeKey, random: Random) -> None:
-        self._own = own
-        self._random = random
-        self.members = Members()
-        self.pruned: frozenset[NodeKey] = frozenset()
-        self.beyond_lan: Collection[NodeKey] = ()
-        """The last round's testers that show that the mesh extends beyond the LAN: outside or port-forwarded ones."""
-        self._polled_members, self._polled_pruned = self.members, self.pruned
-        self._known_peers: set[NodeKey] = set()
-        """The eligible peers as of the last `poll_new_peers`."""
-        self._new_peers: frozenset[NodeKey] = frozenset()
-
-    def is_live_peer(self, key: NodeKey) -> bool:
-        return key != self._own and key not in self.pruned and self.members.rings.is_peer(key)  # On the hash rings.
-
-    def is_diallable(self, key: NodeKey) -> bool:
-        return key in self.members and self.members[key].record.diallable
-
-    def has_peer(self) -> bool:
-        return next(self._eligible(self.members.rings.peers), None) is not None
-
-    def poll_new_peers(self) -> bool:
-        """Record the peers that are new since the last call. Returns whether to start a round with them now, which in a
-        large mesh only a few random nodes do."""
-        changed = self.members.changed_since(self._polled_members) | (self._polled_pruned ^ self.pruned)
-        self._polled_members, self._polled_pruned = self.members, self.pruned
-        eligible = frozenset(self._eligible(filter(self.members.rings.is_peer, changed)))
-        new = eligible - self._known_peers
-        self._known_peers -= changed
-        self._known_peers |= eligible
-        if not new or self._random.random() >= REQUESTERS_PER_NEW_PEER / len(self._known_peers):
-            return False
-        self._new_peers = new
-        return True
-
-    def choose_peers(self) -> list[NodeKey]:
-        """Pick up to two peers that were outside in the last round, or else seem to be by their addresses. Fill up with
-        new peers, then with any. A fleet behind one NAT would otherwise mostly test itself."""
-        peers = list(self._eligible(self.members.rings.peers))
-        chosen = [key for key in peers if key in self.beyond_lan][: TESTERS_PER_ROUND - 1]
-        chosen = chosen or self._sample(self._on_other_networks(peers), ())[: TESTERS_PER_ROUND - 1]
-        chosen += self._sample([key for key in peers if key in self._new_peers], chosen)
-        chosen += self._sample(peers, chosen)
-        self._new_peers = frozenset()
-        return chosen
-
-    def choose_clients(self) -> list[NodeKey]:
-        return self._sample(self._eligible(self.members.rings.clients), ())
-
-    def port_forwarded_among(self, neighbours: Iterable[NodeKey]) -> list[NodeKey]:
-        """The testers on this node's LAN for which the router forwards ports. Empty if it does so for this node, too.
-        Such a tester shows that the mesh extends beyond the LAN, where nobody can reach this node."""
-        if self._own not in self.members or _has_public_ipv4(self.members[self._own].record):
-            return []
-        records = {key: self.members[key].record for key in neighbours if key in self.members}
-        return [key for key, record in records.items() if _has_public_ipv4(record) and _private_networks(record)]
-
-    def names_of_outdated_peers(self) -> list[str]:
-        records = (self.members[key].record for key in self.members.rings.peers if self.is_live_peer(key))
-        return sorted(record.name for record in records if record.protocol < Since.DIAL_BACKS)
-
-    def _on_other_networks(self, peers: list[NodeKey]) -> list[NodeKey]:
-        """If this node has private IPv4 addresses, the peers that have none in the same networks."""
-        own = _private_networks(self.members[self._own].record) if self._own in self.members else set()
-        return [key for key in peers if own.isdisjoint(_private_networks(self.members[key].record))] if own else []
-
-    def _sample(self, candidates: Iterable[NodeKey], chosen: Collection[NodeKey]) -> list[NodeKey]:
-        """Random candidates to fill up a round that has the testers `chosen` already."""
-        others = [key for key in candidates if key not in chosen]
-        return self._random.sample(others, min(len(others), TESTERS_PER_ROUND - len(chosen)))
-
-    def _eligible(self, keys: Iterable[NodeKey]) -> Iterator[NodeKey]:
-        live = (key for key in keys if key != self._own and key not in self.pruned)
-        return (key for key in live if self.members[key].record.protocol >= Since.DIAL_BACKS)
-
-
-def _private_networks(record: Record) -> set[str]:
-    """The /24 of each private IPv4 address. A record does not have the real prefix length."""
-    return {each.host.rpartition(".")[0] for each in record.gossip if "." in each.host and is_private(each.host)}
-
-
-def _has_public_ipv4(record: Record) -> bool:
-    return any(may_be_public_ipv4(each.host) for each in record.gossip)
 
 
 class FallbackPeer:
@@ -154,7 +61,7 @@ class FallbackPeer:
 
     def begin_if_due(self, schedule: Schedule) -> None:
         if self._alone_since is not None and not self.active and schedule.is_due(self._alone_since + FALLBACK_AFTER):
-            self._dead_peers = frozenset(self._testers.members.rings.peers)
+            self._dead_peers = frozenset(self._testers.members.rings.peers)  # All peers on the hash rings.
 
     def end(self) -> None:
         self._dead_peers = None
