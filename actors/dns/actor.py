@@ -30,9 +30,9 @@ from smeg.edges.dns.resolved_fallback import FIXED_IN_VERSION, FallbackMonitor
 from smeg.edges.serving.dns_server import DnsServer, ReceivedQuery
 from smeg.errors import LocalError, Problem
 from smeg.model.settings.dns_records import DnsRecord
-from smeg.names.dns_messages import Responder
 from smeg.names.forwarding import ToSplitDns, ToUpstream
 from smeg.names.query_routing import FromZone, OtherMember, Reply, ThisHost, route_query
+from smeg.names.responder import Responder
 from smeg.names.short_names import Assignment
 from smeg.names.zone import Zone
 from smeg.names.zone_meshes import SHORT_LABEL

@@ -26,9 +26,10 @@ from smeg.edges.serving.exit_dns import ExitDnsListener, PendingQueries
 from smeg.errors import Problem
 from smeg.model.host_setup.firewall_openings import CONTAINER_DNS, DNS_LISTENER_PORT
 from smeg.names.container_names import ContainerZone
-from smeg.names.dns_messages import Responder, fresh_query, with_recursion_available
+from smeg.names.dns_messages import fresh_query, with_recursion_available
 from smeg.names.forwarding import ToResolvers, ToSplitDns, ToUpstream
 from smeg.names.query_routing import Container, FromZone, Reply, route_query
+from smeg.names.responder import Responder
 from smeg.names.upstream_health import UpstreamHealth
 from smeg.problems.names import CONTAINER_DNS_UNUSABLE, CONTAINERS_NO_RESOLVER
 from smeg.rate_limits import TokenBucket, TokenBuckets

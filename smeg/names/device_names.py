@@ -18,7 +18,8 @@ import dns.message
 from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.addresses import overlay_prefix
-from smeg.names.dns_messages import Responder, labels_of, with_recursion_available
+from smeg.names.dns_messages import labels_of, with_recursion_available
+from smeg.names.responder import Responder
 from smeg.names.zone import LookupResult, Zone
 from smeg.names.zone_meshes import Name
 from smeg.replacing import replace

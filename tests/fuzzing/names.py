@@ -8,9 +8,9 @@ import dns.message
 import dns.rrset
 
 from smeg.model.settings.dns_records import DnsRecord
-from smeg.names.dns_messages import Responder
 from smeg.names.exit_queries import final_answer, hidden_meshes, query_for_exit, read_query
 from smeg.names.query_routing import ThisHost, route_query
+from smeg.names.responder import Responder
 from tests.fuzzing.target import Target
 from tests.names.named_meshes import alias, members, zone_of
 from tests.names.office import NAS, zone_with

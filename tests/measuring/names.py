@@ -27,7 +27,7 @@ from smeg.documents.verifier import Verifier
 from smeg.edges.serving.dns_server import DnsServer
 from smeg.membership.document_store import DocumentStore
 from smeg.model.mesh_facts import MeshFacts
-from smeg.names.dns_messages import Responder
+from smeg.names.responder import Responder
 from smeg.names.zone import Zone
 from smeg.replacing import replace
 from smeg.schedule import Schedule

@@ -21,7 +21,7 @@ from smeg.core import Message
 from smeg.documents.keys import node_key, x25519_public
 from smeg.edges.disk.store import Store
 from smeg.messages import NamesAccepted
-from smeg.names.dns_messages import Responder
+from smeg.names.responder import Responder
 from smeg.names.zone import Zone
 from tests.released.folders import put_state
 

@@ -14,7 +14,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from smeg.documents.profile import EMPTY_PROFILE, NodeProfile, Service
-from smeg.names.dns_messages import BURST, DEFAULT_UDP_SIZE, MAX_CACHED, MAX_UDP_SIZE, TTL, UNCACHED_COST, Responder
+from smeg.names.dns_messages import DEFAULT_UDP_SIZE, MAX_UDP_SIZE, TTL
+from smeg.names.responder import BURST, MAX_CACHED, UNCACHED_COST, Responder
 from smeg.names.zone_meshes import Name, reverse_name
 from tests.helpers.builders import QUICK
 from tests.names.named_meshes import alias, labels, members, show, zone_of
