@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from smeg.documents.keys import NodeKey
-from smeg.interface.meter import (
+from smeg.interface.measured_paths import (
     ECHO_INTERVAL,
     ECHO_TIMEOUT,
     ECHOES_AVERAGED,
