@@ -23,7 +23,8 @@ from smeg.edges.system.commands import find_program, run
 from smeg.edges.system.daemon_user import CAPABILITIES, own_capabilities
 from smeg.edges.system.interfaces import all_addresses
 from smeg.edges.system.sysctls import IPV6_CONF, ipv6_state, read_kernel_file
-from smeg.edges.underlay.addresses import local_addresses, resolve
+from smeg.edges.underlay.addresses import local_addresses
+from smeg.edges.underlay.remote_hosts import resolve
 from smeg.errors import LocalError, Problem
 from smeg.model.host_setup.kernel_routing import PROTOCOL
 from smeg.problems.kind import without_surrogates

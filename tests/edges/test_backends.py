@@ -19,7 +19,8 @@ import pytest
 from scenarios.real.sysctls import RESET_SYSCTLS
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.system.interfaces import MESH_PREFIX
-from smeg.edges.underlay.addresses import has_route, leads_into_mesh, local_addresses, resolve
+from smeg.edges.underlay.addresses import has_route, leads_into_mesh, local_addresses
+from smeg.edges.underlay.remote_hosts import resolve
 from smeg.edges.wireguard.backends import open_backend
 from smeg.errors import LocalError
 from tests.edges import backend_conformance

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 import pytest
 
 from scenarios.real.hosts import Host, World
-from smeg.edges.underlay.addresses import resolve_member
+from smeg.edges.underlay.remote_hosts import resolve_member
 from smeg.model.tunnels.interface import DIRECT_MARK, EXIT_MARK
 from tests.daemons.host_resolvers import DNSMASQ, own_resolvers, set_resolvers, sh
 from tests.helpers.child_calls import call_on

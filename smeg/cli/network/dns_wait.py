@@ -19,7 +19,7 @@ from smeg.commands.node import STATUS, Status
 from smeg.config.configuration import Config
 from smeg.edges.dns.host_resolver import HOSTS_FILE
 from smeg.edges.dns.resolved import is_system_resolver
-from smeg.edges.underlay.addresses import resolve
+from smeg.edges.underlay.remote_hosts import resolve
 from smeg.errors import LocalError, SmegError
 from smeg.names.zone_meshes import SHORT_LABEL
 from smeg.problems.names import NAMES_NEED_DNS, NAMES_NOT_FOUND, RESOLVED_FALLBACK

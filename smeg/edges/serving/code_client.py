@@ -8,7 +8,7 @@ from contextlib import suppress
 from smeg.documents.endpoints import Endpoint, is_private
 from smeg.edges.serving.code_server import STATUS_OK, STATUS_UNKNOWN_CODE, TOKEN_LENGTH_PREFIX
 from smeg.edges.system.interfaces import read_local_networks
-from smeg.edges.underlay.addresses import connect
+from smeg.edges.underlay.remote_hosts import connect
 from smeg.errors import LocalError, RemoteError
 from smeg.local.codes.code_exchange import MESSAGE_BYTES, Joiner
 from smeg.local.codes.short_codes import Code

@@ -20,7 +20,8 @@ from msgspec import Struct
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.system.interfaces import LocalNetworks, read_local_networks
 from smeg.edges.underlay import nat64
-from smeg.edges.underlay.addresses import has_route, is_behind_nat, nat64_addresses, resolve_member
+from smeg.edges.underlay.addresses import has_route, is_behind_nat
+from smeg.edges.underlay.remote_hosts import nat64_addresses, resolve_member
 
 CACHE_TIME = 300.0
 """The TTL of a successful lookup, in seconds."""

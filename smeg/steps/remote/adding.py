@@ -28,7 +28,8 @@ from smeg.commands.values import MeshName
 from smeg.documents.endpoints import Endpoint, parse_endpoint
 from smeg.edges.ssh.destinations import MAX_PORT
 from smeg.edges.ssh.logins import read_login, save_login
-from smeg.edges.underlay.addresses import connect, may_be_overlay
+from smeg.edges.underlay.addresses import may_be_overlay
+from smeg.edges.underlay.remote_hosts import connect
 from smeg.errors import LocalError, SmegError, suppress_codes
 from smeg.ports import DEFAULT_WIREGUARD_PORT, in_words, peer_ports
 from smeg.steps.configuring import load_config

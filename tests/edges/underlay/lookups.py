@@ -9,7 +9,7 @@ import threading
 import time
 
 from smeg.documents.endpoints import Endpoint, parse_endpoint
-from smeg.edges.underlay.addresses import connect
+from smeg.edges.underlay.remote_hosts import connect
 from smeg.edges.underlay.resolver import CACHE_TIME, Resolver
 
 
