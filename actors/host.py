@@ -23,10 +23,10 @@ from actors.runtimes.runtime import Runtime
 from smeg import messages as m
 from smeg.core import Message
 from smeg.edges.firewalls.direct_access import DirectAccessCheck
+from smeg.edges.host_setup.acl_tables import AclTables
 from smeg.edges.host_setup.counter_check import CounterCheck
 from smeg.edges.host_setup.reconciler import HostReconciler, is_kill_switch_saved
 from smeg.edges.host_setup.route_check import RouteChanges, RouteCheck
-from smeg.edges.host_setup.tables import AclTables
 from smeg.edges.netlink.host_watch import HostWatch
 from smeg.edges.system.interfaces import mesh_interfaces
 from smeg.errors import Problem

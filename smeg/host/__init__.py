@@ -6,7 +6,7 @@ A user makes this host a subnet router with `smeg-cli share 192.168.1.0/24`:
 2. `layout.py` classifies the host's networks and interfaces, now including the shared subnet.
 3. `packet_path.py` generates the nftables table that filters and NATs the members' packets. `routing_rules.py` and
    `forwarding.py` add policy routing rules, sysctls, and accept rules for foreign firewalls.
-4. `smeg/edges/host_setup/reconciler.py` applies the plan, and `outcome.py` evaluates the result. The subnet is
+4. `smeg/edges/host_setup/reconciler.py` applies the plan, and `offer_checks.py` judges the result. The subnet is
    advertised only if its setup succeeded. Otherwise `replies.py` fails the command with the problem.
 
 `rules_core.py` and `rules_filter.py` enforce each mesh's access rules (ACL). See also `docs/guides/firewall.md`.

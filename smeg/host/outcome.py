@@ -1,6 +1,5 @@
-"""Evaluates a host after its setup: its problems, which offers may be advertised, and reports for other actors.
+"""Evaluates the result of a host's setup: its problems, and the reports for other actors.
 
-An *offer* is a subnet that this node is configured to advertise, or its service as an exit node (`DEFAULT_ROUTE`).
 A `Layout` says which role each of the host's networks has. Its `facts` are a snapshot of the kernel's network state.
 """
 
@@ -8,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from functools import cached_property
-from ipaddress import IPv4Address, IPv6Network, ip_network
+from ipaddress import IPv4Address, ip_network
 
 from msgspec import Struct, field
 
@@ -17,12 +16,11 @@ from smeg.errors import Problem
 from smeg.host.devices import blocked_problem, device_dns_problem, device_services
 from smeg.host.forwarding import ForwardingPlan, forwards
 from smeg.host.layout import Layout
+from smeg.host.offer_checks import OfferResults, SetupProblems, check_offers
 from smeg.host.rule_conflicts import rule_problems
-from smeg.model.addressing.ipv4 import mapped
 from smeg.model.host_setup.firewall_openings import Opening
 from smeg.model.host_setup.host_plan import HostPlan, MeshOnHost, Sysctls
 from smeg.model.routes.exit_choice import EXIT_DNS_IPS
-from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.problems import host as kinds
 from smeg.problems.exits import RESOLVER_LINK_LOCAL
 from smeg.problems.kind import DEFAULT_REMEDY
@@ -30,8 +28,6 @@ from smeg.problems.names import CONTAINER_DNS_UNUSABLE
 from smeg.problems.nftables import nft_remedy
 
 _SYSTEMD_RESOLVED_STUB = IPv4Address("127.0.0.53")
-OfferResults = tuple[m.AdvertisementsChecked, Mapping[IPv6Network, Problem]]
-"""The report on the checked offers of one mesh, and the problem of each offer that has failed."""
 
 
 class ApplyResult(Struct, frozen=True):
@@ -162,41 +158,13 @@ class Outcome(Struct, frozen=True, dict=True):
 
     @cached_property
     def offers(self) -> list[OfferResults]:
-        found: list[OfferResults] = []
-        for mesh in self.layout.meshes:
-            results = dict(self._check_offers(mesh))
-            failed = {network: problem for network, problem in results.items() if problem is not None}
-            reason = next((problem.message for problem in failed.values()), "")
-            found.append((m.AdvertisementsChecked(mesh.id, frozenset(results), frozenset(failed), reason), failed))
-        return found
+        return [check_offers(self.layout, mesh, self._setup_problems(mesh)) for mesh in self.layout.meshes]
 
-    def _check_offers(self, mesh: MeshOnHost) -> Iterator[tuple[IPv6Network, Problem | None]]:
-        """Each offer with its problem, or None if it works. Skips those that await an IPv4 address or a DNS server."""
-        layout, error = self.layout, self.applied.table_error
-        nat_problem = _nat_problem(error) if error else None
-        ipv6_problem = self._forwarding_problem(mesh, 6)
-        ipv4_problem = nat_problem or self.plan.clashes.get(mesh.interface) or self._forwarding_problem(mesh, 4)
-        for network in layout.settings.routes.behind - {DEFAULT_ROUTE}:  # The IPv6 subnets behind this subnet router.
-            lacks_nat = bool(error) and network in layout.own_subnets  # Only those of `smeg-cli share` need NAT.
-            yield network, (nat_problem if lacks_nat else ipv6_problem)
-        published = {share.network for share in mesh.local_subnets}  # What the members already know of.
-        for share in layout.settings.shared.ipv4:
-            if ipv4_problem is not None or share.network in published:
-                yield mapped(share.network), ipv4_problem  # Offers name IPv4 subnets as IPv4-mapped prefixes.
-        if layout.is_exit:
-            problem = ipv4_problem or self._exit_offer_problem(mesh)
-            is_ready = mesh.address is not None and mesh.answers_dns
-            if problem is not None or is_ready:
-                yield DEFAULT_ROUTE, problem
-        elif layout.advertises_default:
-            yield DEFAULT_ROUTE, ipv6_problem
-
-    def _exit_offer_problem(self, mesh: MeshOnHost) -> Problem | None:
-        # IPv6 is optional. A host with a kill switch has a default route for it, through the exit node that it uses.
-        has_ipv6 = self.layout.has_kill_switch or any(6 in link.default_routes for link in self.layout.facts.links)
-        if has_ipv6 and (problem := self._forwarding_problem(mesh, 6)):
-            return problem
-        return None if mesh.answers_dns else self.dns_problem
+    def _setup_problems(self, mesh: MeshOnHost) -> SetupProblems:
+        nat = _nat_problem(self.applied.table_error) if self.applied.table_error else None
+        ipv4 = nat or self.plan.clashes.get(mesh.interface) or self._forwarding_problem(mesh, 4)
+        dns = None if mesh.answers_dns else self.dns_problem
+        return SetupProblems(nat=nat, ipv4=ipv4, ipv6=self._forwarding_problem(mesh, 6), dns=dns)
 
     def _forwarding_problem(self, mesh: MeshOnHost, family: int) -> Problem | None:
         """Why forwarding fails. A firewall that smegmesh does not manage is ignored, as its rules may be misread."""
