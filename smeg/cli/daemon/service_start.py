@@ -13,8 +13,8 @@ from smeg.cli.daemon.process import NO_AUTOSTART_HINT, daemon_answers, ensure_ru
 from smeg.cli.program import report, show_done, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.commands.web import API_PORT
-from smeg.edges.serving.control_group import VIEWERS, is_listed
-from smeg.edges.system.daemon_user import add_to_group
+from smeg.edges.serving.control_group import VIEWERS
+from smeg.edges.system.accounts import add_to_group, is_listed
 from smeg.edges.system.down_marker import is_down
 from smeg.edges.system.service import API_TOKEN_FILE, api_service, make_api_user
 from smeg.errors import LocalError

@@ -43,7 +43,8 @@ from smeg.commands.node import RELOAD, STATUS
 from smeg.commands.values import SHORT_ID_LENGTH, MeshName, ProblemRow
 from smeg.config.values import parse_public_endpoint
 from smeg.dns_labels import label_or_text
-from smeg.edges.serving.control_group import VIEWERS, is_listed
+from smeg.edges.serving.control_group import VIEWERS
+from smeg.edges.system.accounts import is_listed
 from smeg.edges.system.argument_types import parse_argument
 from smeg.edges.system.down_marker import SOCKET, is_down
 from smeg.edges.system.interfaces import mesh_interfaces

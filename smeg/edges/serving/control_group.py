@@ -179,11 +179,3 @@ def _read_acl(path: Path) -> list[_Entry]:
 def _write_acl(path: Path, entries: list[_Entry]) -> None:
     ordered = sorted(entries, key=lambda entry: (entry.tag, entry.id))
     os.setxattr(path, _ACL_XATTR, _HEADER + b"".join(_ENTRY.pack(*entry) for entry in ordered))
-
-
-def is_listed(user: str, group: str) -> bool:
-    """Whether the group database lists `user` as a member of `group`."""
-    try:
-        return user in grp.getgrnam(group).gr_mem
-    except KeyError:
-        return False

@@ -1,4 +1,4 @@
-"""Creates the system accounts, drops privileges to the daemon's user, and lets root safely use that user's files.
+"""Drops privileges to the daemon's user, and lets root safely use that user's files.
 
 Root never trusts or loads what that user can write: a symlink in the state folder could lead to any file of the host.
 So root leaves such work to a child process that has dropped to that user.
@@ -7,7 +7,6 @@ So root leaves such work to a child process that has dropped to that user.
 from __future__ import annotations
 
 import ctypes
-import grp
 import os
 import pwd
 import re
@@ -20,7 +19,6 @@ from typing import NamedTuple, TypeVar
 from msgspec import DecodeError, msgpack
 
 from smeg.default_paths import config_files
-from smeg.edges.system.commands import run
 from smeg.edges.system.sysctls import read_kernel_file
 from smeg.errors import LocalError, Problem, SmegError
 
@@ -29,7 +27,6 @@ TMPFS_FOLDER = Path("/run", USER_NAME)
 """A tmpfs folder in which the user can write even while the disk is full."""
 CAPABILITIES = {"NET_ADMIN": 12, "NET_RAW": 13, "NET_BIND_SERVICE": 10}
 """The capabilities that the daemon keeps, with their numbers in linux/capability.h."""
-_ACCOUNT_TOOL_TIMEOUT = 60.0
 _CAPABILITY_VERSION = 0x20080522
 # From linux/prctl.h.
 _SET_DUMPABLE, _SET_KEEPCAPS, _CAPBSET_READ, _CAPBSET_DROP, _SET_NO_NEW_PRIVS = 4, 8, 23, 24, 38
@@ -40,38 +37,6 @@ T = TypeVar("T")
 class User(NamedTuple):
     uid: int
     gid: int
-
-
-def make_user(name: str, home: str) -> bool:
-    with suppress(KeyError):
-        pwd.getpwnam(name)
-        return False
-    # A group that has other members stays when its user is deleted.
-    try:
-        group = f"--gid={grp.getgrnam(name).gr_gid}"
-    except KeyError:
-        group = "--user-group"
-    options = ["--system", group, "--home-dir", home, "--shell", "/usr/sbin/nologin"]
-    if error := run(["useradd", *options, name], timeout=_ACCOUNT_TOOL_TIMEOUT).error:
-        hint = "create a system user and a group of this name"
-        raise LocalError("user-failed", f"cannot create the user {name}: {error}", hint)
-    return True
-
-
-def add_to_group(user: str, group: str) -> bool:
-    """Add a user of this machine to a group. Returns whether the group had to be created. Raises `LocalError`
-    (`no-such-user`, `user-failed`)."""
-    try:
-        pwd.getpwnam(user)
-    except KeyError:
-        raise LocalError("no-such-user", f"this machine has no user {user}", "give the name of a user") from None
-    is_new_group = all(each.gr_name != group for each in grp.getgrall())
-    create, add = ["groupadd", "--system", group], ["usermod", "--append", "--groups", group, user]
-    for command in [create, add] if is_new_group else [add]:
-        if error := run(command, timeout=_ACCOUNT_TOOL_TIMEOUT).error:
-            hint = f"create a group {group} with this user in it, then run `smeg-cli service restart`"
-            raise LocalError("user-failed", f"cannot add {user} to the group {group}: {error}", hint)
-    return is_new_group
 
 
 def daemon_user() -> User | None:

@@ -15,8 +15,8 @@ from collections.abc import Sequence
 from importlib import resources
 from pathlib import Path
 
+from smeg.edges.system.accounts import make_user
 from smeg.edges.system.commands import run
-from smeg.edges.system.daemon_user import make_user
 from smeg.edges.system.delayed_cleanup import MAX_SHUTDOWN_SECONDS
 from smeg.edges.system.installation import programs_folder
 from smeg.edges.system.listeners import listener_at

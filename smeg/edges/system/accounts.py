@@ -1,0 +1,53 @@
+"""Creates system users and groups with `useradd` and `groupadd`, and checks and changes who is in a group."""
+
+from __future__ import annotations
+
+import grp
+import pwd
+from contextlib import suppress
+
+from smeg.edges.system.commands import run
+from smeg.errors import LocalError
+
+_ACCOUNT_TOOL_TIMEOUT = 60.0
+
+
+def make_user(name: str, home: str) -> bool:
+    """Create a system user and its group. Returns False if the user exists. Raises `LocalError` (`user-failed`)."""
+    with suppress(KeyError):
+        pwd.getpwnam(name)
+        return False
+    # A group that has other members stays when its user is deleted.
+    try:
+        group = f"--gid={grp.getgrnam(name).gr_gid}"
+    except KeyError:
+        group = "--user-group"
+    options = ["--system", group, "--home-dir", home, "--shell", "/usr/sbin/nologin"]
+    if error := run(["useradd", *options, name], timeout=_ACCOUNT_TOOL_TIMEOUT).error:
+        hint = "create a system user and a group of this name"
+        raise LocalError("user-failed", f"cannot create the user {name}: {error}", hint)
+    return True
+
+
+def add_to_group(user: str, group: str) -> bool:
+    """Add a user of this machine to a group. Returns whether the group had to be created. Raises `LocalError`
+    (`no-such-user`, `user-failed`)."""
+    try:
+        pwd.getpwnam(user)
+    except KeyError:
+        raise LocalError("no-such-user", f"this machine has no user {user}", "give the name of a user") from None
+    is_new_group = all(each.gr_name != group for each in grp.getgrall())
+    create, add = ["groupadd", "--system", group], ["usermod", "--append", "--groups", group, user]
+    for command in [create, add] if is_new_group else [add]:
+        if error := run(command, timeout=_ACCOUNT_TOOL_TIMEOUT).error:
+            hint = f"create a group {group} with this user in it, then run `smeg-cli service restart`"
+            raise LocalError("user-failed", f"cannot add {user} to the group {group}: {error}", hint)
+    return is_new_group
+
+
+def is_listed(user: str, group: str) -> bool:
+    """Whether the group database lists `user` as a member of `group`."""
+    try:
+        return user in grp.getgrnam(group).gr_mem
+    except KeyError:
+        return False
