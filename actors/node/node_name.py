@@ -11,7 +11,7 @@ from smeg.answers.shared.lookup import node_label
 from smeg.commands.node import Renamed, RenameRequest
 from smeg.config.configuration import Config, defaults
 from smeg.dns_labels import is_label
-from smeg.edges.disk.keyfiles import PRIVATE_FILE, write_file
+from smeg.edges.disk.files import PRIVATE_FILE, write_file
 from smeg.replacing import replace
 
 _OVERRIDE_FILE = "renamed"

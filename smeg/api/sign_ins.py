@@ -21,7 +21,7 @@ import msgspec
 from msgspec import Struct
 
 from smeg.documents.keys import Secret
-from smeg.edges.disk.keyfiles import write_file
+from smeg.edges.disk.files import write_file
 from smeg.edges.system.user_files import PRIVATE
 from smeg.errors import LocalError
 from smeg.replacing import replace

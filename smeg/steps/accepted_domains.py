@@ -16,7 +16,7 @@ from smeg.config.accepted_domains import with_domain, without_domain
 from smeg.default_paths import default_config_file
 from smeg.domains import external_domain
 from smeg.edges.disk.accepted_names import FILE, read_accepted, write_accepted
-from smeg.edges.disk.keyfiles import store_errors
+from smeg.edges.disk.files import store_errors
 from smeg.edges.system.user_files import PUBLIC
 from smeg.errors import LocalError, suppress_codes
 

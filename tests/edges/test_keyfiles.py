@@ -16,7 +16,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from smeg.documents.keys import Secret, wireguard_text
-from smeg.edges.disk.keyfiles import clear_temporaries, ensure_private_folder, read_secret, write_file, write_secret
+from smeg.edges.disk.files import clear_temporaries, ensure_private_folder, write_file
+from smeg.edges.disk.keyfiles import read_secret, write_secret
 from smeg.errors import LocalError
 from tests.edges.disk_faults import MEMORY, is_secret_written_without_fsync
 from tests.helpers.child_calls import ROOT, call_in_child
@@ -170,7 +171,7 @@ def test_kill_minus_nine_leaves_the_old_or_the_new_file(tmp_path: Path) -> None:
     script = """
 import sys
 from pathlib import Path
-from smeg.edges.disk.keyfiles import write_file
+from smeg.edges.disk.files import write_file
 count = int(sys.argv[2])
 while True:
     count += 1

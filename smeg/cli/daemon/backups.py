@@ -23,7 +23,7 @@ from smeg.documents.keys import Secret
 from smeg.edges.disk.backup import restore_archive
 from smeg.edges.disk.backup_encryption import check_integrity, seal, unseal
 from smeg.edges.disk.copied_state import set_aside
-from smeg.edges.disk.keyfiles import ensure_private_folder
+from smeg.edges.disk.files import ensure_private_folder
 from smeg.edges.disk.lock import StateLock
 from smeg.edges.disk.store import Store
 from smeg.edges.disk.symlinks import refuse_links

@@ -12,7 +12,7 @@ from pathlib import Path
 from smeg.commands.values import MeshName
 from smeg.config.configuration import Config, parse
 from smeg.config.editing import with_keys, with_mesh_key
-from smeg.edges.disk.keyfiles import ensure_private_folder
+from smeg.edges.disk.files import ensure_private_folder
 from smeg.edges.dns.resolved import is_system_resolver
 from smeg.edges.system.daemon_user import trusted_config_files
 from smeg.edges.system.sysctls import ipv6_state

@@ -20,7 +20,7 @@ from smeg.cli.program import report
 from smeg.commands.declaration import Ask
 from smeg.commands.meshes import JoinMeshRequest
 from smeg.default_paths import default_folders
-from smeg.edges.disk.keyfiles import PRIVATE_FILE, append_suffix, ensure_private_folder, write_file
+from smeg.edges.disk.files import PRIVATE_FILE, append_suffix, ensure_private_folder, write_file
 from smeg.errors import LocalError
 from smeg.local.codes.short_codes import Code
 from smeg.steps.inviting import CODE_TOKEN_SECONDS

@@ -11,7 +11,7 @@ import orjson
 from smeg.cli.parameters import mesh_argument, output_option
 from smeg.cli.program import with_settings
 from smeg.cli.settings import MACHINE_FORMATS, CliSettings, serialise
-from smeg.edges.disk.keyfiles import write_file
+from smeg.edges.disk.files import write_file
 from smeg.edges.system.user_files import PUBLIC
 from smeg.steps import inventories
 

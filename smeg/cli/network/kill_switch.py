@@ -11,7 +11,7 @@ from pathlib import Path
 from smeg.cli.program import report
 from smeg.config.configuration import Config
 from smeg.edges.disk.exit_override import read_exit_override, write_exit_override
-from smeg.edges.disk.keyfiles import remove_file
+from smeg.edges.disk.files import remove_file
 from smeg.edges.disk.symlinks import refuse_links
 from smeg.edges.host_setup.kill_switch import LIFTED_FILE, is_kill_switch_on, remove_kill_switch
 from smeg.edges.system.daemon_user import as_owner

@@ -21,7 +21,7 @@ from smeg.commands.members import MEMBERS, MemberList
 from smeg.commands.meshes import LIST_MESHES, MeshRow
 from smeg.config.configuration import Config
 from smeg.edges.disk.exit_override import read_exit_override
-from smeg.edges.disk.keyfiles import ensure_private_folder, store_errors, sync_folder, write_file
+from smeg.edges.disk.files import ensure_private_folder, store_errors, sync_folder, write_file
 from smeg.edges.host_setup.kill_switch import is_kill_switch_on, lift_kill_switch, restore_kill_switch, restore_routing
 from smeg.edges.host_setup.reconciler import is_kill_switch_saved
 from smeg.edges.system.commands import run

@@ -18,7 +18,7 @@ from smeg.edges.as_root.obstacles import exposed_files, missing_access, refuse_e
 from smeg.edges.as_root.orphaned_helpers import kill_orphaned_helpers
 from smeg.edges.as_root.request_handler import RequestHandler
 from smeg.edges.as_root.serving import serve
-from smeg.edges.disk.keyfiles import PRIVATE_FOLDER, ensure_private_folder, store_errors
+from smeg.edges.disk.files import PRIVATE_FOLDER, ensure_private_folder, store_errors
 from smeg.edges.disk.lock import is_locked, wait_until_unlocked
 from smeg.edges.disk.volumes import state_folder
 from smeg.edges.system import root_helper

@@ -12,7 +12,7 @@ from smeg.commands.names import NEEDS_ROOT
 from smeg.config.configuration import Config
 from smeg.edges.disk.accepted_names import read_accepted, write_accepted
 from smeg.edges.disk.configured_token import read_token_file
-from smeg.edges.disk.keyfiles import PRIVATE_FILE
+from smeg.edges.disk.files import PRIVATE_FILE
 from smeg.edges.system.root_helper import ask, here_or_in_helper
 from smeg.edges.system.root_requests import ReadAcceptedNames, ReadToken
 from smeg.errors import LocalError

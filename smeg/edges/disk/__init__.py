@@ -3,7 +3,7 @@
 
 A node joins a mesh, and the power fails meanwhile:
 
-1. `store.py` has `mesh_folder.py` create the mesh's folder and write its keys. `keyfiles.py` writes each file
+1. `store.py` has `mesh_folder.py` create the mesh's folder and write its keys. `files.py` writes each file
    atomically (temporary file, fsync, rename).
 2. The mesh's documents go into SQLite (`document_table.py`).
 3. `mesh.json` (`mesh_description.py`) is the commit point. If the power fails before it is written, the next start

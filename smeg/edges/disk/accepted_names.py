@@ -11,7 +11,7 @@ from pathlib import Path
 
 from smeg.documents.addresses import MESH_ID
 from smeg.domains import external_domain
-from smeg.edges.disk.keyfiles import write_file
+from smeg.edges.disk.files import write_file
 from smeg.errors import LocalError
 from smeg.text_decoding import decode
 

@@ -26,16 +26,16 @@ from smeg.documents.keys import node_key
 from smeg.documents.verifier import Verifier
 from smeg.edges.disk.document_table import DATABASE, DocumentTable
 from smeg.edges.disk.ended_meshes import clear_ended_meshes
-from smeg.edges.disk.keyfiles import (
+from smeg.edges.disk.files import (
     PRIVATE_FILE,
     append_suffix,
     ensure_private_folder,
-    read_secret,
     store_errors,
     sync_folder,
     temporary_for,
     write_file,
 )
+from smeg.edges.disk.keyfiles import read_secret
 from smeg.edges.disk.mesh_description import encode
 from smeg.edges.disk.mesh_folder import BACKED_UP, MeshFolder, is_folder_of_left_mesh
 from smeg.edges.disk.restored_name import write_restored_name

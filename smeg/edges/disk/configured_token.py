@@ -8,7 +8,7 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
-from smeg.edges.disk.keyfiles import PRIVATE_FILE, store_errors, sync_folder
+from smeg.edges.disk.files import PRIVATE_FILE, store_errors, sync_folder
 from smeg.errors import LocalError
 from smeg.text_decoding import decode
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from smeg.edges.disk.backup import MESHES
 from smeg.edges.disk.document_table import DATABASE
-from smeg.edges.disk.keyfiles import ensure_private_folder, store_errors
+from smeg.edges.disk.files import ensure_private_folder, store_errors
 from smeg.edges.disk.last_host import forget_host
 from smeg.edges.disk.symlinks import refuse_link
 

@@ -16,7 +16,7 @@ from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 
 from smeg.documents.signing import document_hash
-from smeg.edges.disk.keyfiles import PRIVATE_FILE, append_suffix, store_errors, sync_folder
+from smeg.edges.disk.files import PRIVATE_FILE, append_suffix, store_errors, sync_folder
 from smeg.edges.disk.schema import MIGRATIONS, copy, newer_database_error, upgrade
 from smeg.errors import LocalError, Problem
 from smeg.problems.daemon import DATABASE_DAMAGED, STORE_FAILED

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import orjson
 
-from smeg.edges.disk.keyfiles import PRIVATE_FILE, write_file
+from smeg.edges.disk.files import PRIVATE_FILE, write_file
 from smeg.errors import Problem
 from smeg.model.storage.stored_mesh import EndedMesh
 

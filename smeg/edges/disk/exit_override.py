@@ -7,7 +7,7 @@ from pathlib import Path
 
 import orjson
 
-from smeg.edges.disk.keyfiles import PRIVATE_FILE, ensure_private_folder, write_file
+from smeg.edges.disk.files import PRIVATE_FILE, ensure_private_folder, write_file
 from smeg.model.routes.exit_choice import ExitOverride
 
 _FILE = "exit.json"

@@ -11,7 +11,7 @@ import socket
 from contextlib import suppress
 from pathlib import Path
 
-from smeg.edges.disk.keyfiles import PRIVATE_FILE, write_file
+from smeg.edges.disk.files import PRIVATE_FILE, write_file
 
 _FILE = "last-host"
 _SO_NETNS_COOKIE = 71

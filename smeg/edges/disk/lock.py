@@ -13,7 +13,7 @@ from collections.abc import Iterator
 from contextlib import ExitStack, closing, contextmanager, suppress
 from pathlib import Path
 
-from smeg.edges.disk.keyfiles import PRIVATE_FILE, ensure_private_folder, store_errors
+from smeg.edges.disk.files import PRIVATE_FILE, ensure_private_folder, store_errors
 from smeg.edges.disk.symlinks import refuse_links
 from smeg.errors import LocalError
 

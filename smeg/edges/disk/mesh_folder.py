@@ -16,15 +16,8 @@ import msgspec
 
 from smeg.documents.endpoints import Endpoint, parse_endpoint
 from smeg.documents.keys import Secret, x25519_public
-from smeg.edges.disk.keyfiles import (
-    PRIVATE_FILE,
-    append_suffix,
-    ensure_private_folder,
-    read_secret,
-    sync_folder,
-    write_file,
-    write_secret,
-)
+from smeg.edges.disk.files import PRIVATE_FILE, append_suffix, ensure_private_folder, sync_folder, write_file
+from smeg.edges.disk.keyfiles import read_secret, write_secret
 from smeg.edges.disk.mesh_description import (
     MAX_DESCRIPTION_BYTES,
     PUBLIC_KEY_OF,
@@ -52,7 +45,7 @@ _UNUSABLE_KEY_CODES = ("key-file-missing", "key-file-damaged")
 
 
 class MeshFolder:
-    """The folder of one mesh, named after its id. Methods may raise `OSError` and the `LocalError`s of `keyfiles`."""
+    """The folder of one mesh, named after its id. Methods may raise `OSError` and `LocalError`."""
 
     def __init__(self, path: Path) -> None:
         self.path = path

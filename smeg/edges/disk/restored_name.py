@@ -11,7 +11,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from smeg.config.configuration import defaults
-from smeg.edges.disk.keyfiles import PRIVATE_FILE, write_file
+from smeg.edges.disk.files import PRIVATE_FILE, write_file
 
 FILE = "name"
 _MAX_BYTES = 64

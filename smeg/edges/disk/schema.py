@@ -9,7 +9,7 @@ import sqlite3
 from collections.abc import Sequence
 from pathlib import Path
 
-from smeg.edges.disk.keyfiles import PRIVATE_FILE, append_suffix, store_errors, sync_folder, temporary_for
+from smeg.edges.disk.files import PRIVATE_FILE, append_suffix, store_errors, sync_folder, temporary_for
 from smeg.errors import LocalError
 
 MIGRATIONS: Sequence[str] = (

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import orjson
 
-from smeg.edges.disk.keyfiles import PRIVATE_FILE, ensure_private_folder, write_file
+from smeg.edges.disk.files import PRIVATE_FILE, ensure_private_folder, write_file
 from smeg.model.routes.local_shares import LocalShares, read_local_shares
 
 _FILE = "shares.json"

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import orjson
 
-from smeg.edges.disk.keyfiles import PRIVATE_FILE, store_errors, write_file
+from smeg.edges.disk.files import PRIVATE_FILE, store_errors, write_file
 from smeg.problems.daemon import STORE_FAILED
 
 FILE = "short-names.json"

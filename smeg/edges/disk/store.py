@@ -29,7 +29,8 @@ from smeg.edges.disk.backup import MESHES, finish_restore, write_archive
 from smeg.edges.disk.copied_state import set_aside
 from smeg.edges.disk.document_table import DATABASE, DocumentTable
 from smeg.edges.disk.ended_meshes import add_ended_mesh, clear_ended_meshes, read_ended_meshes
-from smeg.edges.disk.keyfiles import clear_temporaries, ensure_private_folder, read_secret, store_errors, write_secret
+from smeg.edges.disk.files import clear_temporaries, ensure_private_folder, store_errors
+from smeg.edges.disk.keyfiles import read_secret, write_secret
 from smeg.edges.disk.last_host import is_last_host, record_host
 from smeg.edges.disk.lock import StateLock
 from smeg.edges.disk.mesh_description import encode

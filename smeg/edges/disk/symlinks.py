@@ -10,7 +10,7 @@ import os
 from glob import iglob
 from pathlib import Path
 
-from smeg.edges.disk.keyfiles import store_errors
+from smeg.edges.disk.files import store_errors
 from smeg.edges.disk.volumes import PRIVATE_SUBFOLDER
 from smeg.errors import LocalError
 

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from smeg.config.configuration import Config
 from smeg.edges.disk.exit_override import read_exit_override
-from smeg.edges.disk.keyfiles import PRIVATE_FILE, remove_file, store_errors, write_file
+from smeg.edges.disk.files import PRIVATE_FILE, remove_file, store_errors, write_file
 from smeg.edges.disk.symlinks import refuse_link
 from smeg.edges.firewalls.nftables import TIMEOUT_SECONDS
 from smeg.edges.host_setup.facts import read_facts

@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection
 from pathlib import Path
 
-from smeg.edges.disk.keyfiles import PRIVATE_FILE, remove_file, write_file
+from smeg.edges.disk.files import PRIVATE_FILE, remove_file, write_file
 from smeg.edges.firewalls.nftables import replacement_script
 from smeg.edges.firewalls.opening import Firewalls
 from smeg.edges.host_setup import tables

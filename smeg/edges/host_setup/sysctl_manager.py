@@ -20,7 +20,7 @@ from typing import NamedTuple
 
 import orjson
 
-from smeg.edges.disk.keyfiles import PRIVATE_FILE, remove_file, write_file
+from smeg.edges.disk.files import PRIVATE_FILE, remove_file, write_file
 from smeg.edges.system.daemon_user import TMPFS_FOLDER, is_daemon_user
 from smeg.edges.system.interfaces import MESH_PREFIX
 from smeg.edges.system.sysctls import read_kernel_file

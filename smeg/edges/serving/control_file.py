@@ -13,7 +13,7 @@ from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 from typing import NamedTuple
 
-from smeg.edges.disk.keyfiles import PRIVATE_FILE, ensure_private_folder
+from smeg.edges.disk.files import PRIVATE_FILE, ensure_private_folder
 from smeg.edges.disk.lock import StateLock
 from smeg.edges.serving import control_group
 from smeg.edges.serving.control_group import VIEWERS
