@@ -146,7 +146,7 @@ class HostMeshes:
         """Sample WireGuard packets to the exit nodes in use and the hash rings' first peers (possibly this node)."""
         records = []
         for mesh in self._meshes.values():
-            keys = (*mesh.used_exits[:MAX_CHECKED_PEERS], *islice(mesh.members.rings.peers, MAX_CHECKED_PEERS))
+            keys = (*mesh.used_exits[:MAX_CHECKED_PEERS], *islice(mesh.members.peers, MAX_CHECKED_PEERS))
             records += [mesh.members[key].record for key in keys if key in mesh.members]
         return {record.name: _packets_to(record.wireguard) for record in records if record.wireguard}
 

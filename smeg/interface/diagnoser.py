@@ -2,7 +2,7 @@
 
 Such a tunnel is *silent*. A member is *troubled* if its direct path fails, and *stuck* if no other path works either.
 This node is the initiator of its own tests, and the responder in those of other members. All steps run during polls,
-because they need fresh WireGuard counters. The Paths actor carries the messages. `rings` are the peers' hash rings.
+because they need fresh WireGuard counters. The Paths actor carries the messages.
 """
 
 from __future__ import annotations
@@ -130,7 +130,7 @@ class Diagnoser:
 
     def _conclude(self, test: HandshakeTest, now: float) -> None:
         key = test.member
-        is_peer, is_stuck = self._planner.view.members.rings.is_peer(key), self.initiator.is_stuck(key)
+        is_peer, is_stuck = self._planner.view.members.is_peer(key), self.initiator.is_stuck(key)
         udp_works_elsewhere = is_peer and self._udp.has_worked_since(test.troubled_since)
         own = Observation(
             test.was_sent, test.was_answered, test.is_relayed, is_stuck, udp_works_elsewhere, self._wall()

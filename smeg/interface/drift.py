@@ -54,7 +54,7 @@ def drifted_to_relay(view: View, relayed: Iterable[NodeKey], stats: Stats, plann
     """Corrections for a client's direct tunnels that have roamed to another member, which has relayed a late packet.
     The tunnels of the `relayed` members are meant to do so."""
     members = view.members
-    if members.rings.is_peer(view.own):  # `rings`: the hash rings of the peers.
+    if members.is_peer(view.own):
         return {}
     relayed_keys = {members[key].certified.wireguard for key in relayed if key in members}
     moved = {}

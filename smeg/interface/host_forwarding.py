@@ -20,7 +20,7 @@ class HostForwarding:
                 self._is_bridge = message.bridges
 
     def report(self, view: View) -> list[Message]:
-        is_relay = self._relays_for_peers or bool(view.members.rings.clients)  # The hash ring of the clients.
+        is_relay = self._relays_for_peers or bool(view.members.clients)
         # Relays forward encrypted packets without IP forwarding. Only older versions need them decrypted.
         decrypts = is_relay and bool(view.members.decrypting_relays)
         has_devices = bool(view.static_clients or view.standby_keys)  # Served here, or able to fail over to this node.

@@ -116,7 +116,7 @@ class InterfacePlanner:
 
     def _forget_relayed(self, gone: set[NodeKey], before: View) -> None:
         """Remove departed members from `relayed` at once, because the next plan may be delayed."""
-        if any(map(before.members.rings.is_peer, gone)):  # `rings`: the hash rings of the peers.
+        if any(map(before.members.is_peer, gone)):
             gone |= {key for key, relay in self.relayed.items() if relay in gone}
         if gone:
             self._hops = replace(self._hops, relayed=TrackedMap.of(self.relayed).change(dict.fromkeys(gone)))

@@ -83,7 +83,7 @@ class PathMeter:
         paths = ((key, (each.agreement.hop_to(key), each.chosen_tcp, each.tcp)) for key, each in view.states.items())
         self._agreed_paths = {key: path for key, path in paths if any(path)}
         changed = changed_keys(before, self._agreed_paths)
-        concerns_all = any(map(view.members.rings.is_peer, changed))  # `rings`: the hash rings of the peers.
+        concerns_all = any(map(view.members.is_peer, changed))
         self._paths.restart(None if concerns_all else changed)
 
     def ping_host(self, key: NodeKey, now: float) -> None:

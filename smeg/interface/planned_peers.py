@@ -9,7 +9,7 @@ The result is always equal to that of `desired_state.py`. *Neighbours* are the m
 
 The cache is rebuilt for all members if this node itself changes, or if a client's own relays do. No cache is kept
 (`_plan_without_cache`) while relays of older versions decrypt packets, or two members claim one key or address.
-A *peer* is a member on the consistent hash ring (`rings`), which can be a relay. WireGuard's entries are `wg_peers`.
+A *peer* is a publicly reachable member, which can be a relay. WireGuard's entries are `wg_peers`.
 """
 
 from __future__ import annotations
@@ -101,11 +101,11 @@ class PlannedPeers:
             changed_keys(last.roamed_relays, view.roamed_relays),  # Relays that WireGuard found at a new endpoint.
         )
         changed.update([key for key, hop in view.agreed_hops.items() if hop in changed])
-        peers = [key for key in changed if view.members.rings.is_peer(key) or last.members.rings.is_peer(key)]
+        peers = [key for key in changed if view.members.is_peer(key) or last.members.is_peer(key)]
         own_relays = view.paths.own_relays
         if view.own in changed or (own_relays is not None and own_relays.relay in changed):
             return None
-        if any(key in view.members.decrypting_relays and view.members.rings.is_peer(key) for key in peers):
+        if any(key in view.members.decrypting_relays and view.members.is_peer(key) for key in peers):
             # Any client may use this peer as its relay, and then its packets are decrypted.
             return None
         clients = self._dependencies.clients_of([*peers, _ANY_PEER] if peers else ())

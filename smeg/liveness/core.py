@@ -231,7 +231,7 @@ class Heartbeat(Scheduled):
         has_moved = old is not None and new is not None and old.record.gossip != new.record.gossip
         if has_moved or members.rings is not before.rings:
             # Clients have to find this node's new address, and a peer that has become a client connects anew.
-            clients = (key for key in self._probes.monitored if not members.rings.is_peer(key))
+            clients = (key for key in self._probes.monitored if not members.is_peer(key))
             self._probes.grant_grace([key for key in clients if has_moved or before.rings.is_peer(key)], now)
         self._recipients.set_members(members)
         # Answers to epochs are bitmaps, indexed by rank: the position in a member list that all nodes share. Older
@@ -326,7 +326,7 @@ class Heartbeat(Scheduled):
 
     def _reachability(self) -> Reachability:
         members, is_peer, monitored = self._recipients.members, self._recipients.is_peer, self._probes.monitored
-        expected_senders = members.ranks.keys if is_peer else members.rings.peers
+        expected_senders = members.ranks.keys if is_peer else members.peers
         if len(members) < 2 or not expected_senders:
             return Reachability.ALONE
         if is_peer:
@@ -379,7 +379,7 @@ class Heartbeat(Scheduled):
 
     def _search_for_contacts(self, schedule: Schedule) -> list[Message]:
         """While half of the monitored members are silent, ping random peers to find reachable ones (contacts)."""
-        is_client, peers = not self._recipients.is_peer, self._recipients.members.rings.peers
+        is_client, peers = not self._recipients.is_peer, self._recipients.members.peers
         pinged = self._isolation.take_due_pings(peers, schedule, self._hiding.hidden, is_client=is_client)
         # A client's own peers get its pings anyway if they are silent, and may be silent because they are overloaded.
         own_peers = self._probes.monitored if is_client else ()

@@ -205,7 +205,7 @@ class Epochs:
         silent, epochs = self._roll_call.silent(epoch), range(epoch - SILENT_EPOCHS + 1, epoch + 1)
         if not self._recipients.is_peer and not self._roll_call.were_answered(epochs):
             # This client reached no peer in that time, and only peers could send it the answers of other clients.
-            silent = [key for key in silent if self._recipients.members.rings.is_peer(key)]
+            silent = [key for key in silent if self._recipients.members.is_peer(key)]
         self._pruner.add(silent, epochs.start, epoch, now)
 
     def _forward_soon(self, epoch: int, now: float) -> None:
@@ -255,7 +255,7 @@ class Epochs:
         if not schedule.is_due(self._reconnect_at):
             return []
         self._reconnect_at = schedule.now + RECONNECT_EVERY
-        peers = [key for key in offline if members.rings.is_peer(key) and key not in hidden]
+        peers = [key for key in offline if members.is_peer(key) and key not in hidden]
         live_nodes = len(members) - len(offline)
         if not peers or self._random.random() * live_nodes >= RECONNECTING_NODES * len(peers):
             return []

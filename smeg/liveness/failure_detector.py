@@ -188,7 +188,7 @@ class FailureDetector:
         if not self._recipients.is_peer and any(self._probes.monitored[key].pings == 1 for key in silent):
             out.append(m.PeerHeartbeatMissed(self._recipients.mesh))
         for key in silent:
-            is_peer = self._recipients.members.rings.is_peer(key)
+            is_peer = self._recipients.members.is_peer(key)
             out += self._alert_observers(key, read_until) if is_peer else self._ping_host(key, now)
         return out
 
@@ -273,7 +273,7 @@ class FailureDetector:
         return self._decide(member, now)
 
     def _is_monitored_peer(self, key: NodeKey) -> bool:
-        return key in self._probes.monitored and self._recipients.members.rings.is_peer(key)
+        return key in self._probes.monitored and self._recipients.members.is_peer(key)
 
     def _observers(self, member: NodeKey) -> list[NodeKey]:
         return self._recipients.members.rings.observers(member, self._states.offline)

@@ -97,7 +97,7 @@ class HiddenMembers:
             return []
         self._dial_at = schedule.now + DIAL_INTERVAL_SECONDS
         members = self._recipients.members
-        peers = [key for key in self._pruned_since if key in self.hidden and members.rings.is_peer(key)]
+        peers = [key for key in self._pruned_since if key in self.hidden and members.is_peer(key)]
         probability = DIALLING_NODES * len(peers) / max(len(members) - len(self._states.offline), 1)
         is_own_turn = not self._recipients.is_metered and self._random.random() < probability
         return [self._recipients.send(self._random.choice(peers), self._roll_call.history())] if is_own_turn else []

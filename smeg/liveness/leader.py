@@ -70,7 +70,7 @@ class Leadership:
     def update(self, now: float) -> None:
         """Set `leader`, after the members or their states have changed."""
         self._end_idle(now)
-        peers_sorted_by_key = self._recipients.members.rings.peers  # `rings`: the hash rings of the peers.
+        peers_sorted_by_key = self._recipients.members.peers
         leader = next((key for key in peers_sorted_by_key if key not in self._states.offline), None)
         if leader != self.leader:
             self.leader = leader

@@ -68,7 +68,7 @@ class Probes:
     def update(self, members: Members, now: float) -> None:
         """Monitor the members that the hash rings assign to this node. Those monitored before keep their timers."""
         metered_before, self._metered = self._metered, members.metered
-        self._is_peer = members.rings.is_peer(self._own)
+        self._is_peer = members.is_peer(self._own)
         offline = self._states.offline
         self.grace.grant(self._offline_at_last_update - offline, now)
         self._offline_at_last_update = set(offline)
@@ -85,7 +85,7 @@ class Probes:
                 if self.is_metered(key) != was_metered:
                     member.set_timeout(self._timeout(key))
             self.monitored[key] = member
-        self.monitored_peers = [member for key, member in self.monitored.items() if members.rings.is_peer(key)]
+        self.monitored_peers = [member for key, member in self.monitored.items() if members.is_peer(key)]
         self._pinged = {key: member for key, member in self._pinged.items() if key in self.monitored}
 
     def _is_orphan(self, key: NodeKey, members: Members, now: float) -> bool:
@@ -102,7 +102,7 @@ class Probes:
 
     def _is_primary_for(self, key: NodeKey, members: Members) -> bool:
         # All observers get heartbeats if a member runs release 0.1, or if either side is a client.
-        if members.has_v0_1_member or not (members.rings.is_peer(self._own) and members.rings.is_peer(key)):
+        if members.has_v0_1_member or not (members.is_peer(self._own) and members.is_peer(key)):
             return True
         return self._own in members.rings.observers(key, self._states.offline)[:PRIMARY_OBSERVERS]
 

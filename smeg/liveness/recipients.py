@@ -57,7 +57,7 @@ class Recipients:
 
     def set_members(self, members: Members) -> None:
         self.members = members
-        self.is_peer = members.rings.is_peer(self._own)
+        self.is_peer = members.is_peer(self._own)
         self.is_metered = self._own in members.metered
 
     def forget(self, key: NodeKey) -> None:
@@ -97,12 +97,12 @@ class Recipients:
 
     def is_own_client(self, key: NodeKey) -> bool:
         """Like `key in own_clients`, but O(1): the only clients that a node monitors are its own."""
-        return key in self._probes.monitored and not self.members.rings.is_peer(key)
+        return key in self._probes.monitored and not self.members.is_peer(key)
 
     def is_stray_client(self, sender: NodeKey) -> bool:
         """Whether the sender of a heartbeat is a client that this node does not monitor. Its own peers are dead, behind
         a partition, or ignore it because its certificate has expired by their clocks."""
-        is_client = sender in self.members and not self.members.rings.is_peer(sender)
+        is_client = sender in self.members and not self.members.is_peer(sender)
         return is_client and sender not in self._probes.monitored
 
     def roll_call_partners(self) -> list[NodeKey]:
@@ -111,7 +111,7 @@ class Recipients:
 
     def roll_call_clients(self) -> list[NodeKey]:
         """The clients that get roll-call answers from this peer: its own, and those among its contacts."""
-        is_peer = self.members.rings.is_peer
+        is_peer = self.members.is_peer
         contacts = [key for key in self._isolation.contacts if not is_peer(key)] if self.is_peer else ()
         return self.without_metered(_distinct(self.own_clients, contacts))
 
@@ -124,7 +124,7 @@ class Recipients:
 
     def try_spend_on(self, key: NodeKey, units: float, now: float) -> bool:
         """Take work for a member from the work budget. Peers have priority, because many clients depend on them."""
-        return self._budget.try_spend(units, now, is_essential=self.members.rings.is_peer(key))
+        return self._budget.try_spend(units, now, is_essential=self.members.is_peer(key))
 
     def try_reserve_reply(self, key: NodeKey, now: float) -> bool:
         """Whether an outdated member may be sent the history of recent epochs now. If so, the reply is counted."""

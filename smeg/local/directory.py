@@ -153,7 +153,7 @@ class MemberDirectory:
 
     def random_peers(self, limit: int, random: Random) -> tuple[NodeKey, ...]:
         """A sample of the other live peers on the hash rings."""
-        live = [key for key in self.members.rings.peers if key != self.own and key not in self._offline]
+        live = [key for key in self.members.peers if key != self.own and key not in self._offline]
         return tuple(random.sample(live, min(limit, len(live))))
 
     def all_known_nodes(self) -> set[NodeKey]:

@@ -140,7 +140,7 @@ class AddressBook:
 
     def is_peer(self, mesh: str, node: NodeKey) -> bool:
         members = self._members.get(mesh)
-        return members is not None and members.rings.is_peer(node)
+        return members is not None and members.is_peer(node)
 
     def is_metered(self, node: NodeKey) -> bool:
         return any(node in members.metered for members in self._members.values())
@@ -164,7 +164,7 @@ class AddressBook:
         """The peers that the node `own` is most likely to reach. Peers that cannot be dialled are left out, unless
         there are no others. Each node begins at its own key, so that not all nodes choose the same peers."""
         members = self._members.get(mesh, Members())
-        peers = [members[key] for key in members.rings.peers if key != own]
+        peers = [members[key] for key in members.peers if key != own]
         peers = [peer for peer in peers if peer.record.diallable] or peers
         return nsmallest(count, peers, key=lambda peer: (peer.certified.grant.ephemeral, peer.key < own, peer.key))
 

@@ -306,7 +306,7 @@ class Membership(Scheduled):
         return out
 
     def _is_peer(self, member: NodeKey) -> bool:
-        return self._snapshots.members.rings.is_peer(member)
+        return self._snapshots.members.is_peer(member)
 
     def _answer_joiner(self, kind: PayloadKind, curve_key: bytes, items: list[bytes], now: float) -> list[Message]:
         self._admission.clock_error = self._wall() - self._gc.likely_time(now)

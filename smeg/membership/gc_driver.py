@@ -125,14 +125,14 @@ class GcDriver:
 
     def _is_alone(self, own: Member, offline: frozenset[NodeKey]) -> bool:
         members = self._store.roster.members
-        partners = members.rings.peers if own.role is Role.CLIENT else members  # A client gossips only with peers.
+        partners = members.peers if own.role is Role.CLIENT else members  # A client gossips only with peers.
         return all(key in offline for key in partners if key != self._own)
 
     def _needs_rejoin(self, own: Member) -> bool:
         """Whether the lease is long over but the token is still valid. All known peers may be gone, while the token
         leads to new ones. A clock that is past the token's deadline may be wrong, and joining would fail anyway."""
         invite = self._store.chain.invitation(own.certified.joined_with)
-        knew_peers = any(key != self._own for key in self._store.roster.members.rings.peers)
+        knew_peers = any(key != self._own for key in self._store.roster.members.peers)
         if invite is None or not knew_peers or not own.record.lease_end:
             return False
         return own.record.lease_end + RETENTION_SECONDS < self._wall() < invite.deadline

@@ -89,7 +89,7 @@ class RepairRounds:
     def _may_miss_lost_record(self, members: Members, partner: NodeKey) -> bool:
         """Whether heartbeats may fail to show that the partner has lost this node's record. A client and its peers
         monitor each other, but two peers need not, and a metered client rarely sends heartbeats."""
-        are_peers = members.rings.is_peer(self._own) and members.rings.is_peer(partner)
+        are_peers = members.is_peer(self._own) and members.is_peer(partner)
         return are_peers or self._own in members.metered
 
     def _partner_unless_idle(
@@ -112,7 +112,7 @@ class RepairRounds:
         return None if skips_round else self._random.choice(candidates)
 
     def _is_idle(self, members: Members, tries_offline: bool, offline_to_try: frozenset[NodeKey], now: float) -> bool:
-        is_client = self._own in members and not members.rings.is_peer(self._own)
+        is_client = self._own in members and not members.is_peer(self._own)
         if is_client:
             is_after_first_round = now > self._intact_since + self._interval / 2  # The latest time in `start`.
             return is_after_first_round and not tries_offline

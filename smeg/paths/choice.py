@@ -122,6 +122,6 @@ def _unrelayed_kind(member: NodeKey, view: View, observed_at: Endpoint | None) -
 def _relayed_kind(member: NodeKey, view: View) -> tuple[PathType, Reason]:
     if view.is_client:
         return PathType.RELAY, Reason.OWN_IS_CLIENT
-    if view.members.rings.is_peer(member):  # `rings`: the consistent hash rings, which hold the peers.
+    if view.members.is_peer(member):
         return PathType.THIRD_PEER, Reason.NO_DIRECT_ANSWER
     return PathType.RELAY, Reason.MEMBER_IS_CLIENT

@@ -4,7 +4,7 @@ Each pair of members has an end-to-end WireGuard tunnel. Where there is no direc
 packets. All nodes derive the same relay and standby relay for a client from the members and their liveness
 (`relays.py`). A *detour* is an agreed path between two peers through a third one. Older relays have to decrypt.
 The resulting `Hops` has this node's WireGuard peers (`neighbours`), the far end of the tunnel that encrypts the packets
-to each member (`to`), and the relay of each tunnel that needs one (`relayed`). `rings` are the hash rings of the peers.
+to each member (`to`), and the relay of each tunnel that needs one (`relayed`).
 """
 
 from __future__ import annotations
@@ -65,7 +65,7 @@ class DerivedPaths:
         hops, decrypted = self.hops_to(self._members.table), self.relays.decrypted_members()
         if not decrypted:
             return hops
-        direct_clients, _ = self._paths_to_clients(self._members.rings.clients)
+        direct_clients, _ = self._paths_to_clients(self._members.clients)
         kept_open = self._hole_punched | direct_clients
         return with_older_members(hops, decrypted, self._own, self._members, self._pruned, self._agreed, kept_open)
 

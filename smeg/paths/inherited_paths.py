@@ -1,6 +1,6 @@
 """Recovers the paths that the previous daemon had negotiated, from the WireGuard interface that it left.
 
-If packets to a member take another path than the default one, which follows from the hash `rings` of the peers, the
+If packets to a member take another path than the default one, which follows from the member list, the
 two ends have agreed on that path. The other end still uses it, and accepts packets by no other.
 """
 
@@ -19,7 +19,7 @@ from smeg.replacing import replace
 
 def inherited_paths(view: View, peers: Collection[WgPeer]) -> dict[NodeKey, NodeKey]:
     """Member → its agreed next hop, which is the member itself for a direct path. `peers` are WireGuard's."""
-    own, is_peer = view.members.get(view.own), view.members.rings.is_peer
+    own, is_peer = view.members.get(view.own), view.members.is_peer
     if own is None or not any(peer.allowed_ips for peer in peers):
         return {}
     # A client's record lists (in `via`) its relay, and then the peers with which it has agreed on a direct tunnel.
@@ -46,7 +46,7 @@ def _actual_hops(view: View, wg_peers: Collection[WgPeer], default: Hops) -> Ite
     # A relayed tunnel shares its relay's endpoint. The relay's own tunnel has a keepalive, or a published endpoint.
     relays = {
         tunnels[key].endpoint: key
-        for key in members.rings.peers
+        for key in members.peers
         if key in tunnels and (tunnels[key].keepalive or tunnels[key].endpoint in members[key].direct_endpoints)
     }
     for key, member in members.table.items():

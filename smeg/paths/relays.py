@@ -58,7 +58,7 @@ def relays_of(
     preferred_peers = members.rings.preferred_peers(client.key, avoided)
     if not preferred_peers:
         return None
-    listed = [key for key in client.record.via if key not in pruned and members.rings.is_peer(key)]
+    listed = [key for key in client.record.via if key not in pruned and members.is_peer(key)]
     published = client.record.via[0] if client.record.via else None
     relay = published if published in listed and published not in not_relaying else preferred_peers[0]
     standby = next((key for key in preferred_peers if key != relay), None)
@@ -78,10 +78,10 @@ class Relays:
         self._not_relaying = self._exclude_unless_no_peer_remains(pruned, down)
         self.avoided = self._exclude_unless_no_peer_remains(self._not_relaying, decrypting)
         """The members that relay for nobody, or only for clients whose records list them."""
-        self.lacks_usable_peer = all(key in pruned or key in down or key in decrypting for key in members.rings.peers)
+        self.lacks_usable_peer = all(key in pruned or key in down or key in decrypting for key in members.peers)
 
     def _exclude_unless_no_peer_remains(self, excluded: _Keys, more: _Keys) -> _Keys:
-        peer_remains = more and any(key not in excluded and key not in more for key in self._members.rings.peers)
+        peer_remains = more and any(key not in excluded and key not in more for key in self._members.peers)
         return excluded | more if peer_remains else excluded
 
     def of(self, client: Member) -> ClientRelays | None:
@@ -108,4 +108,4 @@ class Relays:
 
 def direct_peers(agreed: Mapping[NodeKey, NodeKey], members: Members) -> frozenset[NodeKey]:
     """The peers that are their own next hop in `agreed`, which maps members to their negotiated next hops."""
-    return frozenset(key for key, hop in agreed.items() if key == hop and members.rings.is_peer(key))
+    return frozenset(key for key, hop in agreed.items() if key == hop and members.is_peer(key))

@@ -1,6 +1,6 @@
 """Holds a snapshot of one mesh, from which the paths and the WireGuard interface are computed.
 
-A member's *default path* follows from the hash `rings` of the peers. Two ends may negotiate another, in an *agreement*.
+A member's *default path* follows from the member list. Two ends may negotiate another, in an *agreement*.
 """
 
 from __future__ import annotations
@@ -102,11 +102,11 @@ class View(Struct, frozen=True, dict=True):
         if not self.is_client:
             return frozenset()
         silent = (key for key, state in self.states.items() if state.silence and not state.agreement.initiates_tcp)
-        return frozenset(filter(self.members.rings.is_peer, silent))
+        return frozenset(filter(self.members.is_peer, silent))
 
     @cached_property
     def relays_by_endpoint(self) -> Mapping[Endpoint, NodeKey]:
-        possible_relays = {at: key for key in self.members.rings.peers for at in self.members[key].direct_endpoints}
+        possible_relays = {at: key for key in self.members.peers for at in self.members[key].direct_endpoints}
         return possible_relays | {state.tcp: key for key, state in self.states.items() if state.tcp is not None}
 
     @cached_property

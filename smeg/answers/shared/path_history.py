@@ -131,7 +131,7 @@ def changed_clients(old: View, old_endpoints: _Endpoints, new: View, endpoints: 
         return None
     roamed = (new.members.with_wireguard(key) for key, _ in old_endpoints.items() ^ endpoints.items())
     changed = changed_keys(old.states, new.states) | {member.key for member in roamed if member is not None}
-    return None if any(map(new.members.rings.is_peer, changed)) else list(changed)
+    return None if any(map(new.members.is_peer, changed)) else list(changed)
 
 
 def reached_endpoints(peer_stats: Mapping[bytes, PeerStats]) -> dict[bytes, Endpoint | None]:

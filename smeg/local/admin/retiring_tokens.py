@@ -53,12 +53,12 @@ class TokenRetirement(Behaviour):
 
     def _is_well_connected(self) -> bool:
         """Whether this node would know the users of its tokens. The smaller side of a partition does not: it drops the
-        ephemeral members of the other side. The hash rings of the gossip topology (`rings`) list all peers."""
+        ephemeral members of the other side."""
         directory = self._directory
         has_lost_documents = directory.facts.settings.loss is not None
         if directory.is_catching_up or has_lost_documents or self._context.committer.has_unpublished_documents:
             return False
-        peers = [key for key in directory.members.rings.peers if not directory.members[key].is_ephemeral]
+        peers = [key for key in directory.members.peers if not directory.members[key].is_ephemeral]
         reaches_half_of_peers = 2 * sum(map(directory.is_up, peers)) >= len(peers)
         return directory.is_any_other_up() and reaches_half_of_peers
 

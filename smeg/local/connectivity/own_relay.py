@@ -86,7 +86,7 @@ class OwnRelay:
         is_starting = self._next_hops is None or self._direct_peers is None
         if is_starting:
             direct.update(published[1:])  # Keep the peers that follow the relay.
-        return [key for key in direct if self._members.rings.is_peer(key)]
+        return [key for key in direct if self._members.is_peer(key)]
 
 
 class RelayChoice:
@@ -126,7 +126,7 @@ class RelayChoice:
             self._better_peer = None
             self._end_search()
             return
-        if self.relay is None or self.relay in pruned or not members.rings.is_peer(self.relay):
+        if self.relay is None or self.relay in pruned or not members.is_peer(self.relay):
             self.relay = best
         if self._timed_relay != self.relay:
             self._timed_relay, self._timed_since = self.relay, schedule.now

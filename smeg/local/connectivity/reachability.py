@@ -61,7 +61,7 @@ class FallbackPeer:
 
     def begin_if_due(self, schedule: Schedule) -> None:
         if self._alone_since is not None and not self.active and schedule.is_due(self._alone_since + FALLBACK_AFTER):
-            self._dead_peers = frozenset(self._testers.members.rings.peers)  # All peers on the hash rings.
+            self._dead_peers = frozenset(self._testers.members.peers)  # All peers on the hash rings.
 
     def end(self) -> None:
         self._dead_peers = None

@@ -31,20 +31,20 @@ class TesterSelector:
         self._new_peers: frozenset[NodeKey] = frozenset()
 
     def is_live_peer(self, key: NodeKey) -> bool:
-        return key != self._own and key not in self.pruned and self.members.rings.is_peer(key)  # On the hash rings.
+        return key != self._own and key not in self.pruned and self.members.is_peer(key)  # On the hash rings.
 
     def is_diallable(self, key: NodeKey) -> bool:
         return key in self.members and self.members[key].record.diallable
 
     def has_peer(self) -> bool:
-        return next(self._eligible(self.members.rings.peers), None) is not None
+        return next(self._eligible(self.members.peers), None) is not None
 
     def poll_new_peers(self) -> bool:
         """Record the peers that are new since the last call. Returns whether to start a round with them now, which in a
         large mesh only a few random nodes do."""
         changed = self.members.changed_since(self._polled_members) | (self._polled_pruned ^ self.pruned)
         self._polled_members, self._polled_pruned = self.members, self.pruned
-        eligible = frozenset(self._eligible(filter(self.members.rings.is_peer, changed)))
+        eligible = frozenset(self._eligible(filter(self.members.is_peer, changed)))
         new = eligible - self._known_peers
         self._known_peers -= changed
         self._known_peers |= eligible
@@ -56,7 +56,7 @@ class TesterSelector:
     def choose_peers(self) -> list[NodeKey]:
         """Pick up to two peers that were outside in the last round, or else seem to be by their addresses. Fill up with
         new peers, then with any. A fleet behind one NAT would otherwise mostly test itself."""
-        peers = list(self._eligible(self.members.rings.peers))
+        peers = list(self._eligible(self.members.peers))
         chosen = [key for key in peers if key in self.beyond_lan][: TESTERS_PER_ROUND - 1]
         chosen = chosen or self._sample(self._on_other_networks(peers), ())[: TESTERS_PER_ROUND - 1]
         chosen += self._sample([key for key in peers if key in self._new_peers], chosen)
@@ -65,7 +65,7 @@ class TesterSelector:
         return chosen
 
     def choose_clients(self) -> list[NodeKey]:
-        return self._sample(self._eligible(self.members.rings.clients), ())
+        return self._sample(self._eligible(self.members.clients), ())
 
     def port_forwarded_among(self, neighbours: Iterable[NodeKey]) -> list[NodeKey]:
         """The testers on this node's LAN for which the router forwards ports. Empty if it does so for this node, too.
@@ -76,7 +76,7 @@ class TesterSelector:
         return [key for key, record in records.items() if _has_public_ipv4(record) and _private_networks(record)]
 
     def names_of_outdated_peers(self) -> list[str]:
-        records = (self.members[key].record for key in self.members.rings.peers if self.is_live_peer(key))
+        records = (self.members[key].record for key in self.members.peers if self.is_live_peer(key))
         return sorted(record.name for record in records if record.protocol < Since.DIAL_BACKS)
 
     def _on_other_networks(self, peers: list[NodeKey]) -> list[NodeKey]:

@@ -279,6 +279,17 @@ class Members(Mapping[NodeKey, Member]):
             self._rings_are_current = True
         return self._rings
 
+    def is_peer(self, key: NodeKey) -> bool:
+        return self.rings.is_peer(key)
+
+    @property
+    def peers(self) -> tuple[NodeKey, ...]:
+        return self.rings.peers
+
+    @property
+    def clients(self) -> tuple[NodeKey, ...]:
+        return self.rings.clients
+
     def prepare(self) -> None:
         """Build the rings before the table is shared, so that several threads do not each build them."""
         _ = self.rings

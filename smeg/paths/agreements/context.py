@@ -1,7 +1,7 @@
 """Keeps the state that all parts of path negotiation share, and answers their questions about members and tunnels.
 
 `Reports` holds what other actors have reported, and only its `update` writes it. `PathContext` draws the conclusions.
-A *silent* tunnel does not answer. A *detour* relays between two peers. `rings` are the hash rings of the peers.
+A *silent* tunnel does not answer. A *detour* relays between two peers.
 """
 
 from __future__ import annotations
@@ -125,7 +125,7 @@ class PathContext(Reports):
         return key not in self.daemon_down
 
     def is_live_peer(self, key: NodeKey) -> bool:
-        return key != self.own and key not in self.pruned and self.members.rings.is_peer(key)
+        return key != self.own and key not in self.pruned and self.members.is_peer(key)
 
     def reaches(self, key: NodeKey) -> bool:
         """Whether this member is a live peer whose tunnel answers, if only over a TCP connection that it has opened."""
@@ -149,7 +149,7 @@ class PathContext(Reports):
     def unreachable_peers(self) -> AbstractSet[NodeKey]:
         if not self.udp_blocked:
             return self.silent.keys()
-        return {key for key in self.members.rings.peers if self.is_unreachable(key)}
+        return {key for key in self.members.peers if self.is_unreachable(key)}
 
     def client_relays(self, key: NodeKey) -> ClientRelays | None:
         """The relays that every node derives for a client. None for a peer, and while no peer is alive."""
@@ -179,7 +179,7 @@ class PathContext(Reports):
     def is_own_port_forwarded_to_peer(self) -> bool:
         """Whether this node seems to share a NAT router with all peers that accept connections, and one of them
         publishes a public endpoint with this node's WireGuard port. The router then forwards that port to the peer."""
-        live_peers = (self.members[key] for key in self.members.rings.peers if self.is_live_peer(key))
+        live_peers = (self.members[key] for key in self.members.peers if self.is_live_peer(key))
         published: list[Endpoint] = []
         for peer in (each for each in live_peers if each.record.diallable):
             at = self.endpoint_of(peer.key)

@@ -9,7 +9,7 @@
 - Members confirm that they have removed their tunnels to an evicted node (`evictions.py`).
 
 The WireGuard device actor reports the state of the tunnels, and applies the result, `PathsChanged`. A peer also
-forwards the negotiation messages between other members, if it could relay their packets. `rings` are hash rings.
+forwards the negotiation messages between other members, if it could relay their packets.
 """
 
 from __future__ import annotations
@@ -179,7 +179,7 @@ class Paths(Scheduled):
             message = read(self._mesh, payload)
             if message.author not in context.members or message.author == context.own:
                 return []
-            if context.members.rings.is_peer(context.own):
+            if context.members.is_peer(context.own):
                 self._router.note_first_hop(message, sender, now)
             if message.to == context.own:
                 return [*self._correct_sequence_number(message, now), *self._deliver(message, sender, now)]
@@ -230,7 +230,7 @@ class Paths(Scheduled):
 
     def _handle_path_request(self, message: PathMessage, sender: NodeKey, now: float) -> list[Message]:
         context, author = self._context, message.author
-        between_peers = context.is_live_peer(author) and context.members.rings.is_peer(context.own)
+        between_peers = context.is_live_peer(author) and context.members.is_peer(context.own)
         match message.kind:
             case Kind.AVOID:
                 self._unfit_relays.handle_request(message, now)
@@ -247,7 +247,7 @@ class Paths(Scheduled):
         """Forward a message between two other members, adding the author's observed endpoint as STUN would."""
         context = self._context
         between_peers = context.is_live_peer(message.author) and context.is_live_peer(message.to)
-        if not context.members.rings.is_peer(context.own):
+        if not context.members.is_peer(context.own):
             return []
         if between_peers and not (context.reaches(message.author) and context.reaches(message.to)):
             return []

@@ -109,7 +109,7 @@ class Detours:
 
     def act(self, schedule: Schedule) -> list[Message]:
         context, now = self._context, schedule.now
-        if not context.members.rings.is_peer(context.own):  # `rings`: the hash rings of the peers.
+        if not context.members.is_peer(context.own):
             self._detours.clear()
             return []
         for key in filter(context.is_live_peer, sorted(context.unreachable_peers() - self._detours.keys())):
@@ -164,7 +164,7 @@ class Detours:
 
     def _choose_relay(self, key: NodeKey, detour: Detour) -> NodeKey | None:
         """A peer that this node reaches, and that was not tried yet. Those that relay without decrypting come first."""
-        reachable = [peer for peer in self._context.members.rings.peers if peer != key and self._context.reaches(peer)]
+        reachable = [peer for peer in self._context.members.peers if peer != key and self._context.reaches(peer)]
         untried = [peer for peer in reachable if peer not in detour.failed_relays]
         end_to_end = [peer for peer in untried if peer not in self._context.members.decrypting_relays]
         return self._random.choice(end_to_end or untried) if untried else None

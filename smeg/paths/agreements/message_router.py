@@ -68,7 +68,7 @@ class MessageRouter:
         if is_own_message and context.members[context.own].is_undiallable_peer and len(its_peers) > 1:
             # Only another peer can tell the client where this node's packets come from.
             its_peers.discard(context.own)
-        is_first_peer = is_own_message or (message.hops == 0 and not context.members.rings.is_peer(message.author))
+        is_first_peer = is_own_message or (message.hops == 0 and not context.members.is_peer(message.author))
         if context.own in its_peers and not is_first_peer:
             return [addressee]
         if message.kind in FOLLOW_UPS and relay in its_peers and addressee in self._connected_to_relay:

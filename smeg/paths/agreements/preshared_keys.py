@@ -9,7 +9,7 @@ without any effect on the session. But a handshake fails if their keys differ. S
 
 If a handshake fails, or a member is back, the two ends *sync*: they compare fingerprints, and drop a key that one has
 lost in a restart. The coordinator sends `SWITCH`, which the other end can ask for with `RESYNC`. The messages are
-signed, so an attacker who can only drop packets cannot force this downgrade. `rings` are the hash rings of the peers.
+signed, so an attacker who can only drop packets cannot force this downgrade.
 """
 
 from __future__ import annotations
@@ -260,7 +260,7 @@ class KeyNegotiator:
         message = self._router.new_message(Kind.KEY, node, pack(body))
         timeout = ANSWER_TIMEOUT + 2 * self._context.margin.through_peers(node) + state.pause
         state.pending = KeyRequest(body.step, message.number, now + timeout, seed)
-        are_both_peers = all(self._context.members.rings.is_peer(one) for one in (self._context.own, node))
+        are_both_peers = all(self._context.members.is_peer(one) for one in (self._context.own, node))
         return [self._router.send_via(node, message)] if are_both_peers else self._router.send_via_relays(message)
 
     def _parties(self, initiator: NodeKey, responder: NodeKey) -> Parties:

@@ -189,7 +189,7 @@ class TcpFallback:
         context = self._context
         if (own_relays := context.client_relays(context.own)) is not None:
             return own_relays.all()
-        if not context.members.rings.is_peer(context.own):  # `rings`: the hash rings of the peers.
+        if not context.members.is_peer(context.own):
             return frozenset()
         return frozenset(filter(context.is_live_peer, {*context.silent, *context.small_packets_only, *self._initiated}))
 
@@ -222,7 +222,7 @@ class TcpFallback:
             return context.awaits_dial_from(key)
         if key not in context.silent or not context.members[key].is_undiallable_peer:
             return False
-        live_peers = filter(context.is_live_peer, context.members.rings.peers)
+        live_peers = filter(context.is_live_peer, context.members.peers)
         return any(context.members[peer].record.diallable for peer in live_peers)
 
     def _earliest_request_at(self, key: NodeKey) -> float:
@@ -232,6 +232,6 @@ class TcpFallback:
         is_urgent = self._context.udp_blocked and not self._context.gossips_only_via_localhost
         if is_urgent or key not in self._context.silent:
             return paused_until
-        longest = min(SHORTEST_DELAY + JITTER_PER_PEER * len(self._context.members.rings.peers), LONGEST_DELAY)
+        longest = min(SHORTEST_DELAY + JITTER_PER_PEER * len(self._context.members.peers), LONGEST_DELAY)
         delay = self._delays.setdefault(key, self._random.uniform(SHORTEST_DELAY, longest))
         return max(paused_until, self._context.silent_since(key) + delay)

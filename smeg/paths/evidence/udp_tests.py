@@ -199,7 +199,7 @@ class UdpTests:
     def _testable_peers(self, view: View, silent: AbstractSet[bytes], stats: _Stats) -> list[NodeKey]:
         """The peers that should answer by UDP. Those with the latest handshakes come first."""
         ages = {}
-        for key in view.members.rings.peers:  # `rings`: the hash rings of the peers.
+        for key in view.members.peers:
             wireguard = view.members[key].certified.wireguard
             if key not in self._tcp_members and wireguard in stats and wireguard not in silent:
                 age = stats[wireguard].age

@@ -1,7 +1,7 @@
 """Computes the next hops on paths whose relays decrypt and re-encrypt each packet, as older versions require.
 
 WireGuard's cryptokey routing accepts a packet only from the peer to which it would send the reply. So both ends and all
-relays derive the same path from the members' hash `rings`. No packet passes an interface twice, even while nodes
+relays derive the same path from the member list. No packet passes an interface twice, even while nodes
 disagree about who is alive. A relay drops out of such a path if the nodes before and after it run a newer version, and
 so have an end-to-end tunnel.
 """
@@ -36,7 +36,7 @@ def with_older_members(
     to = {key: hop for key, hop in hops.to.items() if key not in decrypted}
     for key in decrypted - pruned:
         hop = decrypting_hops.via(key)
-        is_relayed_client = hop is not None and hop != key and not members.rings.is_peer(key)
+        is_relayed_client = hop is not None and hop != key and not members.is_peer(key)
         if is_relayed_client:
             # Skip the relays before the last one, unless that one is older, too.
             last_relay = _last_relay(own, members[key], members, pruned)
@@ -70,9 +70,9 @@ def older_hops(
 
 
 def _hops_of_peer(own: NodeKey, members: Members, pruned: AbstractSet[NodeKey]) -> Hops:
-    to = {key: key for key in members.rings.peers if key != own and key not in pruned}
+    to = {key: key for key in members.peers if key != own and key not in pruned}
     neighbours = set(to)
-    for key in members.rings.clients:
+    for key in members.clients:
         relays = relays_of(members[key], members, pruned)
         if relays is None:
             continue
@@ -90,7 +90,7 @@ def _hops_of_client(own: Member, members: Members, pruned: AbstractSet[NodeKey],
     own_relays = replace(own_relays, direct=own_relays.direct | (direct - {own_relays.relay}))
     to = {peer: peer for peer in own_relays.direct}
     # Without direct tunnels, all other clients are reached through the own relay, whichever relay they have.
-    others = members.rings.clients if own_relays.direct else ()
+    others = members.clients if own_relays.direct else ()
     for key in others:
         their_relays = relays_of(members[key], members, pruned) if key != own.key and key not in pruned else None
         shared = _common_relay(own_relays, their_relays) if their_relays is not None else None
