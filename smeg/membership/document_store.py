@@ -254,9 +254,10 @@ class DocumentStore:
         dropped = []
         for certified in self.chain.pop_displaced():
             if certified.credential in self.chain:
-                # A later document of the same batch has stored it again.
-                continue
-            changes.obsolete += [certified.credential, certified.certificate]
+                continue  # A later document of the same batch has stored it again.
+            changes.obsolete.append(certified.credential)
+            if certified.certificate not in self.chain:  # Another countersignature may still need it.
+                changes.obsolete.append(certified.certificate)
             record = self.replica.records.get(certified.node)
             if record is not None and record.credential == certified.credential:
                 self.replica.drop_node(certified.node)

@@ -126,6 +126,15 @@ def test_the_earliest_users_of_a_flooded_token_stay() -> None:
     assert anew.replica == store.replica
 
 
+def test_a_certificate_stays_on_disk_while_one_of_its_countersignatures_stays() -> None:
+    invite, store = MESH.invite("twice"), NodeStore(MESH.id)
+    twice = [MESH.joined("admitted twice", invite, FOUNDER, serial=9, at=at, proven=False) for at in (WALL, WALL + 1)]
+    earlier = [MESH.joined(f"early {number}", invite, FOUNDER, proven=False) for number in range(MOST - 1)]
+    deleted = [digest for node in (*twice, *earlier) for digest in store.take(node.certificates).obsolete]
+    (displaced,) = (node.credential for node in twice if node.credential not in store.chain)
+    assert deleted == [displaced]
+
+
 def test_of_many_records_and_annexes_of_one_author_only_the_newest_are_verified() -> None:
     store = NodeStore(MESH.id, Verifier())
     store.take(FOUNDER.documents())
