@@ -110,8 +110,8 @@ class MeshNames:
         if claimants := self._aliases.get(label):
             return (alias_holder(self.members, claimants, self._pruned),)
         # `name_keepers` resolves a name conflict: it selects the members that had the name first.
-        claimants = self._prefer_alive(self._names.get(label, ()))
-        return tuple(sorted(name_keepers(self.members, claimants))[:MAX_MEMBERS])
+        named = self._prefer_alive(self._names.get(label, ()))
+        return tuple(sorted(name_keepers(self.members, named))[:MAX_MEMBERS])
 
     def is_dead(self, key: NodeKey) -> bool:
         return key in self._pruned
