@@ -58,7 +58,7 @@ MAX_TIMER_DELAY = 0.05
 
 
 class Heartbeat(Scheduled):
-    """Dispatches messages and timers to the parts, and sends and answers heartbeats and pings with their help."""
+    """Dispatches messages and timers to the parts. It handles heartbeats and pings itself: they involve most parts."""
 
     def __init__(
         self,
@@ -81,13 +81,11 @@ class Heartbeat(Scheduled):
         self._local_health = LocalHealth()
         self._isolation = isolation = Isolation(random)
         self._recipients = recipients = Recipients(mesh, own, states, isolation, probes, budget)
-        # The roll call.
         self._pruner = pruner = Pruner(roll_call, states, probes)
         leadership = Leadership(own, roll_call, states, isolation, recipients, pruner, random, has_heartbeats)
         self._leadership = leadership
         self._hiding = HiddenMembers(own, detection.hide_after, dead_for, roll_call, states, recipients, random)
         self._epochs = Epochs(own, roll_call, states, leadership, recipients, probes, pruner, random, has_heartbeats)
-        # The failure detector, and the reports.
         self._dissemination = Dissemination(own, roll_call, states, recipients, self._epochs)
         self._detector = FailureDetector(own, states, probes, recipients, self._dissemination, lag_monitor, budget)
         self._beats = HeartbeatSchedule(recipients, probes)

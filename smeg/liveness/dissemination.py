@@ -30,7 +30,7 @@ RECENT_FOR = 2.0
 PARTITION_THRESHOLD = 8
 """If more members than this are offline, the cause is probably a partition."""
 REPORTS_PER_UNIT = 4
-"""A repair is paid from a token bucket, with one extra token for this many reports. `repair_cost` caps the price."""
+"""A repair is paid from a token bucket (`work_budget`), with one extra token for this many reports."""
 
 
 class Dissemination:
@@ -223,6 +223,7 @@ class Dissemination:
 
     @property
     def repair_cost(self) -> float:
+        """Half of the bucket (`RESERVE`) is kept for essential work. The cap lets a repair fit into the other half."""
         return Cost.REPAIR + min(len(self._states.failure_reports) / REPORTS_PER_UNIT, RESERVE / 2)
 
     def repair(self, to: NodeKey) -> list[Message]:

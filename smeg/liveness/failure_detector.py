@@ -9,7 +9,7 @@
 
 If the member's host refuses connections (`monitored_links`) or answers a ping through the tunnel, two observers are
 enough to declare that only its daemon is down. `host_probes` notices when such a host stops answering, unless its link
-is metered (paid by volume).
+is metered (paid by volume). A node's *lag* is the seconds by which it is behind with its work. Heartbeats report it.
 """
 
 from __future__ import annotations
@@ -231,7 +231,7 @@ class FailureDetector:
         """Announce that this daemon goes down while its host stays up, which others cannot test if it is behind NAT.
         All observers are told, and on a peer also the clients that monitor it (`roll_call_clients`)."""
         payload = pack(PayloadKind.SUSPECT, [self._own, bytes([MemberState.DAEMON_DOWN])])
-        all_observers = self._recipients.for_heartbeats(is_quiet=False)
+        all_observers = self._recipients.for_heartbeats(is_quiet=False)  # A quiet peer sends to only two of them.
         return self._recipients.send_all([*all_observers, *self._recipients.roll_call_clients()], payload)
 
     def _suspect_once(self, suspicion: Suspicion, now: float) -> list[Message]:
