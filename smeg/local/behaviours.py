@@ -26,6 +26,7 @@ from smeg.local.identity.presence_reports import PresenceReporter
 from smeg.local.identity.profile_commands import OwnProfile
 from smeg.local.identity.reflectors import ReflectorChoice
 from smeg.local.leaving import LeaveCommands
+from smeg.local.persisted_state import PersistedState
 from smeg.local.rejoining import RejoinIfForgotten
 from smeg.model.membership.record_settings import MeshSettings
 
@@ -76,3 +77,10 @@ class Behaviours:
         """These receive all state updates from other actors, and run in this order while the node is active."""
         self.with_commands = (self.granting, self.leaving, self.profile, self.key_rotation, self.rules, self.devices)
         """The objects with methods that are decorated with `@method_handles`."""
+
+    def resume(self, on_disk: PersistedState, now: float) -> None:
+        self.alarms.has_left = on_disk.left
+        self.role.resume(on_disk.record)
+        self.known_endpoints.resume(on_disk.record)
+        self.profile.resume(on_disk.record)
+        self.reflectors.resume(on_disk.record, now)

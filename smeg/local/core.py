@@ -222,11 +222,7 @@ class Mesh(Scheduled):
         """Continue with the certificates on disk: this node has created the mesh, or was a member before."""
         context = self._context
         on_disk = load_persisted_state(self._committer.stored, context.directory.own, context.verifier)
-        self._behaviours.alarms.has_left = on_disk.left
-        self._behaviours.role.resume(on_disk.record)
-        self._behaviours.known_endpoints.resume(on_disk.record)
-        self._behaviours.profile.resume(on_disk.record)
-        self._behaviours.reflectors.resume(on_disk.record, now)  # Reflectors are members that help to detect a clone.
+        self._behaviours.resume(on_disk, now)
         writer = self._new_writer(on_disk.certified)
         if on_disk.record is not None:
             writer.resume(on_disk.record)
@@ -331,4 +327,4 @@ class Mesh(Scheduled):
 def _start_lease(writer: OwnRecordWriter, time: int) -> None:
     """If this node is ephemeral, start the lease that keeps it from being garbage-collected. `time` is Unix time."""
     if writer.certified.grant.ephemeral:
-        writer.set_lease_and_tally(time + EPHEMERAL_LEASE_SECONDS)  # The tally of token uses stays as it is.
+        writer.extend_lease(time + EPHEMERAL_LEASE_SECONDS)

@@ -174,10 +174,13 @@ class OwnRecordWriter:
         """Set the members that had this node's name first, and so win the name conflict."""
         self.wanted = replace(self.wanted, earlier_holders=earlier_holders)
 
-    def set_lease_and_tally(self, lease_end: int, tally: bytes | None = None) -> None:
-        """Set `lease_end`, the Unix time until which an ephemeral member is safe from garbage collection. It never
-        decreases. Also set the `tally` (the counts of token uses that outlive such members), if one is given."""
+    def extend_lease(self, lease_end: int) -> None:
+        """`lease_end` is the Unix time until which an ephemeral member is safe from garbage collection."""
         self.wanted = replace(self.wanted, lease_end=max(self.wanted.lease_end, lease_end))
+
+    def set_lease_and_tally(self, lease_end: int, tally: bytes | None = None) -> None:
+        """The `tally` has the counts of token uses that outlive ephemeral members. None keeps it."""
+        self.extend_lease(lease_end)
         if tally is not None:
             self.wanted = replace(self.wanted, tally=tally)
 

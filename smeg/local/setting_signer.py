@@ -3,6 +3,7 @@
 A setting is a multi-value register with version vectors (`smeg/model/settings/merged_state.py`). A *trial* is a
 commit-confirmed change, which lapses unless it is confirmed. A replica has two slots for each admin: one for an odd
 version number and one for an even one. A number is skipped if the version in its slot is still needed.
+Copies exist because release 1.2 ignores version vectors, and takes the version with the highest number.
 """
 
 from __future__ import annotations
@@ -28,10 +29,10 @@ from smeg.replacing import replace
 class _Harm(IntEnum):
     """The harm of overwriting a slot, least first."""
 
-    NONE = 0
-    LOSES_SUPERSEDED_CHANGE = 1
-    MAY_LOSE_CHANGE = 2
-    LOSES_CHANGE = 3
+    NONE = 0  # The slot has no change that is needed, or a copy keeps it.
+    LOSES_SUPERSEDED_CHANGE = 1  # Only a rollback would need the change again.
+    MAY_LOSE_CHANGE = 2  # The change survives only in a copy, which may be overwritten or incomplete.
+    LOSES_CHANGE = 3  # Nothing has superseded the change, and no other slot has it.
 
 
 class SignedVersion(Struct, frozen=True):
@@ -141,10 +142,10 @@ def _harm_of_overwriting(
         return _Harm.NONE
     is_concurrent = any(each.change.id == change.id for each in (*state.concurrent, *state.without_trials().concurrent))
     is_being_copied = copy_of is not None and copy_of.id == change.id
-    other_signers = {each.setting.by for each in state.versions if each is not replaced and each.change_id == change.id}
-    if other_signers:
+    also_held_by = {each.setting.by for each in state.versions if each is not replaced and each.change_id == change.id}
+    if also_held_by:
         # Each admin keeps its own concurrent change, because other admins may overwrite their copies of it.
-        is_authors_last_version = replaced.setting.by == change.by and change.by not in other_signers
+        is_authors_last_version = replaced.setting.by == change.by and change.by not in also_held_by
         stays_needed = is_concurrent and not (is_permanent or is_being_copied)
         return _Harm.MAY_LOSE_CHANGE if is_authors_last_version and stays_needed else _Harm.NONE
     if is_being_copied:

@@ -7,9 +7,8 @@ wildcard and final dot, it is the record's `base`. A *site* names a location, an
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from ipaddress import ip_network
-from itertools import chain
 
 from smeg.commands import names as commands
 from smeg.documents.addresses import node_id
@@ -33,8 +32,6 @@ from smeg.rules.services import read_service
 from smeg.rules.signed_rules import rules_of
 from smeg.rules.verdicts import Evaluator
 
-_Texts = Iterable[str]
-
 
 class DnsRecordCommands:
     """Handles one request. `zone` is this host's `dnsZone`, and `mesh_zones` are the zones of all its meshes."""
@@ -56,7 +53,9 @@ class DnsRecordCommands:
             raise LocalError("name-taken", message, "choose another name")
         self._check_can_add(record, arguments)
         warnings = incomplete_name_warnings(self._context.facts, record, self._directory.mesh_name, self._zone)
-        return self._write(record.key, record, warnings=warnings)
+        documents, response = self._write(record.key, record)
+        response["warnings"] += warnings
+        return Change(documents=documents, response=response)
 
     @method_handles(commands.FORWARD_DOMAIN)
     def forward(self, arguments: commands.ForwardDomainRequest) -> Change[commands.ChangedName]:
@@ -68,12 +67,15 @@ class DnsRecordCommands:
         record = self._finder(arguments).split_dns_record(key, arguments["target"], arguments.get("second"))
         self._check_can_add(record, arguments)
         members = self._directory.all_members()
-        servers = {each: each.text(lambda node: members[node].record.name) for each in record.servers}
-        denied = {each: members_denied_access(self._context, each) for each in servers}
-        all_denied = dict.fromkeys(chain.from_iterable(denied.values()))
-        warnings = [access_denied_warning(names, servers[each], each.port) for each, names in denied.items() if names]
-        warnings += old_version_warnings(self._context.facts, [record])
-        return self._write(record.key, record, servers=servers.values(), denied=all_denied, warnings=warnings)
+        documents, response = self._write(record.key, record)
+        for server in record.servers:
+            text = server.text(lambda node: members[node].record.name)
+            response["servers"].append(text)
+            if refused := members_denied_access(self._context, server):
+                response["refused"] = list(dict.fromkeys([*response["refused"], *refused]))
+                response["warnings"].append(access_denied_warning(refused, text, server.port))
+        response["warnings"] += old_version_warnings(self._context.facts, [record])
+        return Change(documents=documents, response=response)
 
     @method_handles(commands.REMOVE_NAME)
     def remove(self, arguments: commands.RecordArguments) -> Change[commands.ChangedName]:
@@ -86,7 +88,8 @@ class DnsRecordCommands:
             message = f"there is no DNS record {self._full_name(key)}"
             raise LocalError("unknown-name", message, "`smeg-cli name list` shows the names")
         live = [each for each in known if each.record is not None]
-        return self._write((live or known)[0].key, None)
+        documents, response = self._write((live or known)[0].key, None)
+        return Change(documents=documents, response=response)
 
     def _finder(self, arguments: commands.TargetArguments) -> TargetFinder:
         labels, apexes = (self._directory.mesh_name, self._context.mesh), (self._zone, DEFAULT_ZONE)
@@ -133,23 +136,20 @@ class DnsRecordCommands:
             if device.name == label and (key == label or peer in names_of(members[device.primary_peer or serving])):
                 raise LocalError("name-taken", f"{key} already resolves to a device", "choose another name")
 
-    def _write(
-        self, key: str, record: DnsRecord | None, servers: _Texts = (), denied: _Texts = (), warnings: _Texts = ()
-    ) -> Change[commands.ChangedName]:
-        """Write the record, or a tombstone for None. An unchanged entry is signed only to resolve a conflict.
-        `servers`, `denied` (the members that may not reach them) and `warnings` only go into the response."""
+    def _write(self, key: str, record: DnsRecord | None) -> tuple[tuple[bytes, ...], commands.ChangedName]:
+        """Sign the record, or a tombstone for None. An unchanged entry is signed only to resolve a conflict."""
         merged = self._directory.facts.settings.merged_names
         overrode_concurrent_write = key in merged.lost  # The keys for which a write has lost a conflict.
         is_changed = key not in merged.writes or merged.writes[key].record != record or overrode_concurrent_write
         response = commands.ChangedName(
             name=self._full_name(key),
             domain=record.base if record is not None and record.is_external else None,
-            refused=list(denied),
-            servers=list(servers),
-            warnings=list(warnings),
+            refused=[],
+            servers=[],
+            warnings=[],
             changed=is_changed,
         )
-        return Change(documents=self._sign(key, record) if is_changed else (), response=response)
+        return (self._sign(key, record) if is_changed else ()), response
 
     def _sign(self, key: str, record: DnsRecord | None) -> tuple[bytes, ...]:
         signer, writes = self._context.setting_signer, self._directory.facts.settings.merged_names.writes

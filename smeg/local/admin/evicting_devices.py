@@ -63,7 +63,7 @@ class DeviceEvictionUpgrade(Behaviour):
 
     def act(self, schedule: Schedule) -> list[Message]:
         context, directory = self._context, self._context.directory
-        # The setting that a command has signed may not be in the directory yet.
+        # While a change is being saved, this actor's view of the mesh (`directory`) may lack a setting signed in it.
         if context.committer.blocks_commands or context.committer.has_failed_changes:
             return []
         in_annex, _ = read_evictions(context.mesh, context.publisher.annexes.body(LABEL))

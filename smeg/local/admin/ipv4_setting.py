@@ -12,7 +12,7 @@ from smeg.model.addressing.ipv4 import NONE, PRIVATE, SETTING, parse_mesh_networ
 
 @handles(SET_IPV4)
 def set_ipv4(context: MeshContext, arguments: SetIpv4Request) -> Change[SignedIpv4Network]:
-    wanted = arguments.get("range", "")  # Empty keeps the network. `NONE` keeps it, but not for all members.
+    wanted = arguments.get("range", "")  # Empty keeps the network.
     current = context.facts.settings.ipv4
     try:
         network = parse_mesh_network(wanted) if wanted not in ("", NONE) else current.network
@@ -20,6 +20,7 @@ def set_ipv4(context: MeshContext, arguments: SetIpv4Request) -> Change[SignedIp
         hint = f"choose a /16 in {PRIVATE[0]}, such as 10.20.0.0/16"
         raise LocalError("bad-argument", f"this cannot be the network of a mesh: {error}", hint) from error
     for_all = wanted != NONE
+    # The setting holds either a network or `NONE`. So `NONE` also returns to the network derived from the mesh id.
     value = str(network) if for_all else NONE
     state = context.directory.setting(SETTING)
     # If another admin's concurrent change has lost, even an unchanged value is signed, which resolves the conflict.

@@ -1,7 +1,8 @@
 """Resolves the target that an admin gives for a DNS record, or for the DNS servers of a split DNS domain.
 
 A target is a member, given by name, FQDN, id or address, or a `SubnetHost`: a host in a subnet that a member shares. A
-*site* tells overlapping shared subnets apart.
+*site* tells overlapping shared subnets apart. A record's `key` is its name: relative to the mesh's zone (`wiki`), or
+with a final dot if it is outside that zone (`office.lan.`).
 """
 
 from __future__ import annotations

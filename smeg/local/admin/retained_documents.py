@@ -54,6 +54,7 @@ class _Ranker:
         used = directory.users_by_invite().keys()
         invites = ((key, each) for key, each in directory.issuers.items() if isinstance(each, InviteCertificate))
         self._surviving_invites = used | {key for key, each in invites if each.issuer not in certificates}
+        # An invitation setting holds the tags that an invite gives to its users.
         self._settings_of_used_invites = set(map(tags.invitation_setting_name, used))
 
     def node_certificates(self) -> Iterator[tuple[_Rank, int, bytes]]:

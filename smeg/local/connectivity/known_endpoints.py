@@ -26,10 +26,11 @@ class KnownEndpoints(Behaviour):
             self.endpoints = record.gossip
 
     def update(self, message: Message, now: float) -> None:
-        if isinstance(message, m.FirstContact):
+        if isinstance(message, m.FirstContact):  # Sent once after the start, and once after each change of endpoints.
             self.endpoints = message.endpoints
 
     def act(self, schedule: Schedule) -> list[Message]:
+        """Have the `committer` save the endpoints to `mesh.json` in the background. Commands do not wait for that."""
         committer, published = self._context.committer, self._context.publisher.record.gossip
         to_save = () if all(each in published for each in self.endpoints) else self.endpoints
         if to_save != self._saved and not committer.is_writing_files:

@@ -4,7 +4,9 @@ In each round, up to three peers (*testers*) dial back: each connects to the gos
 handshake (`dial_backs.py`). The majority of the results is the round's `Outcome`. A tester is *outside* if it is on
 another network than this node. Success is proof but a timeout is not, so a node that was reached at its current
 endpoints (`is_proven`) stays diallable while any outside tester gets through. A tester that does not respond is
-`unanswered`. One whose own network may have blocked the test is `inconclusive`.
+`unanswered`. One whose own network may have blocked the test is `inconclusive`. A tester on this node's LAN is
+*port-forwarded* if the router forwards ports to it but not to this node. That shows that the mesh extends beyond the
+LAN, where nobody can reach this node: the outcome is `PRIVATE`.
 
 A role change moves tunnels, so rounds must agree first (`hysteresis.py`). With no live tester, `FallbackPeer` decides.
 """
@@ -61,7 +63,7 @@ class FallbackPeer:
 
     def begin_if_due(self, schedule: Schedule) -> None:
         if self._alone_since is not None and not self.active and schedule.is_due(self._alone_since + FALLBACK_AFTER):
-            self._dead_peers = frozenset(self._testers.members.peers)  # All peers on the hash rings.
+            self._dead_peers = frozenset(self._testers.members.peers)
 
     def end(self) -> None:
         self._dead_peers = None

@@ -31,7 +31,7 @@ class TesterSelector:
         self._new_peers: frozenset[NodeKey] = frozenset()
 
     def is_live_peer(self, key: NodeKey) -> bool:
-        return key != self._own and key not in self.pruned and self.members.is_peer(key)  # On the hash rings.
+        return key != self._own and key not in self.pruned and self.members.is_peer(key)
 
     def is_diallable(self, key: NodeKey) -> bool:
         return key in self.members and self.members[key].record.diallable

@@ -84,8 +84,7 @@ class DeviceCommands:
             raise LocalError("device-changed", message, "to revoke that file too, run this again")
         expires = self._expiry(arguments, default=NEVER if arguments.get("never_expires") else old.expires)
         remaining = without_device(self._committer.stored.statics, old.name)
-        *others, new = with_device(remaining, old.name, arguments["wireguard"], context.wall(), expires)
-        self._check_can_publish(others, new)
+        others, new = self._append(remaining, old.name, arguments["wireguard"], expires)
         if new.wireguard == old.wireguard:
             raise LocalError("key-taken", f"{old.name} has this key now, and it needs a new key", "make another key")
         new = replace(new, details=inherit_details(context, self._details(new, arguments, old), old))
@@ -106,16 +105,15 @@ class DeviceCommands:
         return with_config_file(self._context, details, arguments)
 
     def _new_device(self, arguments: AddStaticRequest | AddDeviceRequest, expires: int) -> tuple[list[Device], Device]:
-        """This node's other devices, and the new one. Raises `LocalError`."""
         self._check_is_peer()
-        name, wall = label_or_text(arguments["name"]), self._context.wall()
+        name = label_or_text(arguments["name"])
         directory = self._context.directory
         directory.facts.settings.dns_records.check_is_free(name, directory.mesh_name)
-        *others, new = with_device(self._committer.stored.statics, name, arguments["wireguard"], wall, expires)
-        self._check_can_publish(others, new)
-        return others, new
+        return self._append(self._committer.stored.statics, name, arguments["wireguard"], expires)
 
-    def _check_can_publish(self, others: list[Device], new: Device) -> None:
+    def _append(self, devices: tuple[Device, ...], name: str, key: str, expires: int) -> tuple[list[Device], Device]:
+        """The unexpired `devices`, and the new one. Raises `LocalError` if they cannot be published."""
+        *others, new = with_device(devices, name, key, self._context.wall(), expires)  # It appends the new one.
         is_rotating_key = self._committer.stored.planned is not None
         if is_rotating_key:
             message = "this node is replacing its WireGuard key, so the file of the device would name the old key"
@@ -126,6 +124,7 @@ class DeviceCommands:
             message = f"this peer already has {len(others)} devices, and no room for another"
             hint = "remove one with `smeg-cli device remove`, or use another peer"
             raise LocalError("too-many-static", message, hint)
+        return others, new
 
     def _save_new(self, others: list[Device], new: Device, documents: tuple[bytes, ...] = ()) -> Change[AddedDevice]:
         mesh, publisher = self._context.mesh, self._context.publisher
