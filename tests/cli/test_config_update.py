@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from smeg.cli.daemon.config_update import _write_atomically
+from smeg.cli.daemon.config_update import _write_atomically, update_config
 from smeg.errors import LocalError
 
 
@@ -42,3 +42,19 @@ def test_the_hint_fits_the_error(tmp_path: Path, monkeypatch: pytest.MonkeyPatch
     with pytest.raises(LocalError) as raised:
         _write_atomically(tmp_path / "node.yaml", "new")
     assert hint in raised.value.problem.hint
+
+
+@pytest.fixture
+def config_file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    path = tmp_path / "node.yaml"
+    monkeypatch.setattr("smeg.cli.daemon.config_update.trusted_config_files", lambda root: (path,))
+    return path
+
+
+def test_a_linked_configuration_is_changed_at_its_target(config_file: Path) -> None:
+    target = config_file.with_name("managed.yaml")
+    target.write_text("name: web\n")
+    config_file.symlink_to(target)
+    update_config({"name": "shop"})
+    assert config_file.is_symlink()
+    assert "shop" in target.read_text()

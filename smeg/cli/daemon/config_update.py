@@ -14,7 +14,7 @@ from smeg.config.configuration import Config, parse
 from smeg.config.editing import with_keys, with_mesh_key
 from smeg.edges.disk.files import ensure_private_folder
 from smeg.edges.dns.resolved import is_system_resolver
-from smeg.edges.system.daemon_user import trusted_config_files
+from smeg.edges.system.daemon_user import belongs_to_daemon, trusted_config_files
 from smeg.edges.system.sysctls import ipv6_state
 from smeg.edges.system.user_files import read_config_text
 from smeg.edges.system.writable import can_write
@@ -57,6 +57,8 @@ def update_config(values: Mapping[str, str], mesh: MeshName | None = None) -> bo
     if path != default_file and not os.path.exists(path):
         # The fallback file is in the state folder, which smeg-node refuses if other users can read it.
         ensure_private_folder(path.parent)
+    if os.path.exists(path) and not belongs_to_daemon(path):  # The daemon's user must not redirect root's write.
+        path = path.resolve()  # The rename would otherwise replace a symlink instead of its target.
     with _locked_folder_of(path):
         # Another `smeg-cli up` may have changed the file meanwhile.
         text, _ = _updated_text(path, values, mesh)
