@@ -217,13 +217,14 @@ def _has_unsaved_changes() -> bool:
     return any(permanent.get(name) != each for running, permanent in pairs for name, each in running.items())
 
 
-def _parse_settings(listed: str) -> dict[str, list[str]]:
+def _parse_settings(listed: str) -> dict[str, list[list[str]]]:
     """The sorted settings of each zone or policy. Interfaces are omitted, because `_create_policy` restores them."""
-    found: dict[str, list[str]] = {}
+    found = {}
     for section in re.split(r"\n(?=\S)", listed.strip()):
         name, *lines = section.split("\n")
-        words = [word for line in lines if not line.strip().startswith("interfaces:") for word in line.split()]
-        found[name.partition(" ")[0]] = sorted(words)
+        settings = [words for words in map(str.split, lines) if words and words[0] != "interfaces:"]
+        # The order of words matters in a rich rule, but not in a list such as `services: ssh dns`.
+        found[name.partition(" ")[0]] = sorted(words if words[0] == "rule" else sorted(words) for words in settings)
     return found
 
 
