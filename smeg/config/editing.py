@@ -5,21 +5,25 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from smeg.config.keys import MESHES
+from yaml.nodes import MappingNode
+
+from smeg.config.keys import MAX_FILE_LENGTH, MESHES
 from smeg.config.reading import ParsedFile
 from smeg.config.writing import value_text
+from smeg.config.yaml_nodes import compose
 
 
 def with_keys(text: str, values: Mapping[str, Any]) -> str:
-    """Set some keys in the text of a file, and leave the rest as it is. Each of these keys must take one line."""
+    """Set top-level keys, each of which must take one line. Raises `ValueError` for YAML's flow style (`{a: b}`)."""
+    if (root := _mapping(text)) and root.flow_style:
+        raise ValueError("the file is in flow style")
     lines = text.splitlines()
     line_numbers = ParsedFile(text).lines
     for name, value in values.items():
-        line = f"{name}: {value_text(value)}"
         if name in line_numbers:
-            lines[line_numbers[name] - 1] = line
+            lines[line_numbers[name] - 1] = _with_value(lines[line_numbers[name] - 1], name, value)
         else:
-            lines.append(line)
+            lines.append(f"{_indent(lines, line_numbers, '')}{name}: {value_text(value)}")
     return "\n".join([*lines, ""])
 
 
@@ -28,18 +32,12 @@ def with_mesh_key(text: str, mesh: str, name: str, value: Any) -> str:
     lines, parsed = text.splitlines(), ParsedFile(text)
     line = f"{name}: {value_text(value)}"
     keys = parsed.lines_in_mesh.get(mesh, {})
-
-    def indent(siblings: Mapping[str, int], default: str) -> str:
-        """The indentation of the first of the keys with these line numbers (from 1), or `default` without any."""
-        widths = (len(lines[at - 1]) - len(lines[at - 1].lstrip()) for at in siblings.values())
-        return " " * next(widths, len(default))
-
-    outer = indent(parsed.mesh_lines, "  ")
-    inner = indent(keys, outer + "  ")
+    outer = _indent(lines, parsed.mesh_lines, "  ")
+    inner = _indent(lines, keys, outer + "  ")
     mesh_entry = [f"{outer}{value_text(mesh)}:", inner + line]
     meshes_line = parsed.lines.get(MESHES)
     if name in keys:
-        lines[keys[name] - 1] = inner + line
+        lines[keys[name] - 1] = _with_value(lines[keys[name] - 1], name, value)
     elif mesh in parsed.mesh_lines:
         lines.insert(parsed.mesh_lines[mesh], inner + line)
     elif meshes_line is None:
@@ -49,3 +47,24 @@ def with_mesh_key(text: str, mesh: str, name: str, value: Any) -> str:
     else:
         lines[meshes_line:meshes_line] = mesh_entry
     return "\n".join([*lines, ""])
+
+
+def _with_value(line: str, name: str, value: Any) -> str:
+    """Replace the value in a `name: value` line, and keep its indentation and comment. Raises `ValueError`."""
+    mapping = _mapping(line)
+    if mapping is None or mapping.flow_style or [key.value for key, _ in mapping.value] != [name]:
+        raise ValueError(f"{name} is not on a line of its own")
+    key, old_value = mapping.value[0]
+    return f"{line[: key.start_mark.index]}{name}: {value_text(value)}{line[old_value.end_mark.index :]}"
+
+
+def _mapping(text: str) -> MappingNode | None:
+    """None if the text is not a valid YAML mapping."""
+    node = compose(text, MAX_FILE_LENGTH, report=lambda *_: None)
+    return node if isinstance(node, MappingNode) else None
+
+
+def _indent(lines: list[str], siblings: Mapping[str, int], default: str) -> str:
+    """The indentation of the first of the keys with these line numbers (from 1), or `default` without any."""
+    widths = (len(lines[at - 1]) - len(lines[at - 1].lstrip()) for at in siblings.values())
+    return " " * next(widths, len(default))

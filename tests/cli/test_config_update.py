@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from smeg.cli.daemon.config_update import _write_atomically, update_config
+from smeg.commands.values import MeshName
 from smeg.errors import LocalError
 
 
@@ -58,3 +59,24 @@ def test_a_linked_configuration_is_changed_at_its_target(config_file: Path) -> N
     update_config({"name": "shop"})
     assert config_file.is_symlink()
     assert "shop" in target.read_text()
+
+
+def test_the_layout_of_a_changed_line_stays(config_file: Path) -> None:
+    config_file.write_text("  name: web  # see #4\n")
+    update_config({"name": "shop", "alias": "till"})
+    assert config_file.read_text() == "  name: shop  # see #4\n  alias: till\n"
+
+
+@pytest.mark.parametrize(
+    ("text", "mesh"),
+    [
+        ("{ipv4Address: 10.0.0.4, name: web}", None),
+        ("{name: web}", None),
+        ("meshes: {home: {ipv4Address: 10.0.0.4}}", {"id": "home-id", "name": "home"}),
+    ],
+)
+def test_flow_style_is_refused(config_file: Path, text: str, mesh: MeshName | None) -> None:
+    config_file.write_text(text)
+    with pytest.raises(LocalError, match="YAML style"):
+        update_config({"ipv4Address": "10.0.0.5"}, mesh)
+    assert config_file.read_text() == text

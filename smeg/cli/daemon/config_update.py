@@ -74,11 +74,19 @@ def _updated_text(path: Path, values: Mapping[str, str], mesh: MeshName | None) 
     # An invalid file raises here, and stays unchanged.
     current = parse(text, str(path), default_config())
     for name, value in values.items():
-        updated = with_keys(text, {name: value}) if mesh is None else _with_mesh_key(path, text, mesh, name, value)
+        updated = _with_key(path, text, name, value) if mesh is None else _with_mesh_key(path, text, mesh, name, value)
         if (config := parse(updated, str(path), default_config())) != current:
             text, current = updated, config
     is_unchanged_or_empty = text in (before, _HEADER)
     return None if is_unchanged_or_empty else text, current
+
+
+def _with_key(path: Path, text: str, name: str, value: str) -> str:
+    try:
+        return with_keys(text, {name: value})
+    except ValueError:
+        hint = f"set `{name}: {value}` yourself, then run the command without that option"
+        raise LocalError("config-unwritable", f"cannot edit {path} in its YAML style", hint) from None
 
 
 def _with_mesh_key(path: Path, text: str, mesh: MeshName, name: str, value: str) -> str:
@@ -86,10 +94,10 @@ def _with_mesh_key(path: Path, text: str, mesh: MeshName, name: str, value: str)
     # An existing entry may be keyed by the mesh's id or by its name.
     entries = {entry: entry for entry in parse(text, str(path), default_config()).meshes}
     entry = entry_for_mesh(entries, mesh["id"], mesh["name"]) or mesh["name"]
-    updated = with_mesh_key(text, entry, name, value)
     try:
+        updated = with_mesh_key(text, entry, name, value)
         parse(updated, str(path), default_config())
-    except LocalError:
+    except (ValueError, LocalError):
         hint = f"set `{name}: {value}` for {entry} under `meshes:` yourself, then run `smeg-cli reload`"
         raise LocalError("config-unwritable", f"cannot edit `meshes:` in {path} in its YAML style", hint) from None
     return updated
