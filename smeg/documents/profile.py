@@ -11,7 +11,7 @@ import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
-from unicodedata import ucd_3_2_0
+from unicodedata import category, ucd_3_2_0
 
 import orjson
 from msgspec import Struct
@@ -160,15 +160,18 @@ def read_profile(fields: Mapping[str, object]) -> NodeProfile:
     if not isinstance(services, list) or len(services) > MAX_SERVICES:
         raise ValueError(f"the services are not a list of at most {MAX_SERVICES}")
     if isinstance(full_text, str) and _printable_in_all_releases(full_text) == description:
-        description = full_text
-    return NodeProfile(alias, description, tuple(read_service(service) for service in services))
+        description = full_text  # Released readers of `text` refuse an invalid one, too. No node writes one.
+    return NodeProfile(alias, description, tuple(read_service(each, skip_unassigned=True) for each in services))
 
 
-def read_service(value: object) -> Service:
-    """Read a service from a record or a request. Raises `ValueError`."""
+def read_service(value: object, *, skip_unassigned: bool = False) -> Service:
+    """Read a service from a record or a request. Raises `ValueError`. `skip_unassigned` omits the attributes with
+    characters that this Python's Unicode lacks: a record's author may have a newer one, and has to stay a member."""
     match value:
         case {"name": str(name), "port": int(port), **rest} if not isinstance(port, bool):
             protocol, text = rest.get("protocol", "tcp"), rest.get("text", [])
             if isinstance(protocol, str) and isinstance(text, list) and all(isinstance(each, str) for each in text):
+                if skip_unassigned:
+                    text = [each for each in text if "Cn" not in map(category, each)]
                 return Service(name, port, protocol, tuple(text))
     raise ValueError("a service is not a name, a port, a protocol and a list of texts")

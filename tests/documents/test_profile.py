@@ -12,7 +12,15 @@ from hypothesis import strategies as st
 
 from scenarios.simulated.fakes import MemoryDisk
 from scenarios.simulated.simulation import Host, World
-from smeg.documents.profile import EMPTY_PROFILE, MAX_ATTRIBUTES, MAX_SERVICES, NodeProfile, Service, read_profile
+from smeg.documents.profile import (
+    EMPTY_PROFILE,
+    MAX_ATTRIBUTES,
+    MAX_SERVICES,
+    NodeProfile,
+    Service,
+    read_profile,
+    read_service,
+)
 from smeg.documents.records import OwnRecord, read_record
 from smeg.documents.signing import Kind, encode, seal
 from smeg.errors import LocalError, RemoteError
@@ -113,6 +121,13 @@ def test_a_profile_out_of_bounds_makes_a_record_malformed(fields: dict[str, Any]
         read_record(sealed(fields))
     assert caught.value.problem.code == "malformed"
     assert len(caught.value.problem.message) < 200
+
+
+def test_an_attribute_from_a_newer_unicode_does_not_invalidate_a_record() -> None:
+    service = {"name": "http", "port": 80, "text": ["mood=\U00050000", "path=/"]}
+    assert read_record(sealed({"services": [service]})).profile.services == (Service("http", 80, text=("path=/",)),)
+    with pytest.raises(ValueError, match="printable"):
+        read_service(service)
 
 
 Ask = Callable[..., Mapping[str, Any]]
