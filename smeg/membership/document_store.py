@@ -70,8 +70,7 @@ class _Batch(Struct):
 
     received_at: float | None
     """In monotonic seconds. None for documents from the disk or from this node."""
-    certificates: dict[bytes, Certificate] = field(default_factory=dict)
-    """By hash."""
+    certificates: dict[bytes, Certificate] = field(default_factory=dict)  # By hash.
     records: list[Record] = field(default_factory=list)
     removes: list[Leave | AdminDocument] = field(default_factory=list)
     annexes: list[Annex] = field(default_factory=list)
@@ -142,7 +141,6 @@ class DocumentStore:
         return self._finish_batch(batch, wall)
 
     def _finish_batch(self, batch: _Batch, wall: int) -> StoreChanges:
-        """Update the members and the garbage collector after a merge, and collect what was stored and dropped."""
         changes = batch.changes
         self._drop_displaced_nodes(changes)
         if changes.changed:
@@ -338,18 +336,11 @@ class DocumentStore:
         previous = self.replica.stored_version_of(remove)
         if previous is not None and previous.hash == remove.hash:
             return
-        if isinstance(remove, Leave) and remove.node not in self.replica.records:
-            raise RemoteError("unknown-node", "an unknown node leaves")
-        signer = remove.node if isinstance(remove, Leave) else self._verify_authority(remove, batch).key
-        if not self.verifier.is_signed_by(remove, signer):
-            raise RemoteError("bad-signature", "the removal is not signed by its author")
-        if isinstance(remove, AdminDocument):
-            # Only its signer's key tells a list of audit log entries from an eviction.
-            remove = recognise_history_list(remove, signer)
-            if not self._is_in_force(remove):
-                # A removed admin's document from the disk or from this node is kept as an inactive *fallback*.
-                self.replica.add_fallback(remove)
-                return
+        remove = self._verify_remove(remove, batch)
+        if isinstance(remove, AdminDocument) and not self._is_in_force(remove):
+            # A removed admin's document from the disk or from this node is kept as an inactive *fallback*.
+            self.replica.add_fallback(remove)
+            return
         if not self.replica.add_remove(remove).is_stored:
             return
         self._note_replacement(previous, remove, batch.changes)
@@ -360,6 +351,15 @@ class DocumentStore:
         subject = remove.subject if isinstance(remove, AdminDocument) else remove.node
         if self.roster.is_removed(subject):
             self.replica.drop_annexes(subject)
+
+    def _verify_remove(self, remove: Leave | AdminDocument, batch: _Batch) -> Leave | AdminDocument:
+        """Returns it with its final type: only the signer's key tells a list of audit log entries from an eviction."""
+        if isinstance(remove, Leave) and remove.node not in self.replica.records:
+            raise RemoteError("unknown-node", "an unknown node leaves")
+        signer = remove.node if isinstance(remove, Leave) else self._verify_authority(remove, batch).key
+        if not self.verifier.is_signed_by(remove, signer):
+            raise RemoteError("bad-signature", "the removal is not signed by its author")
+        return remove if isinstance(remove, Leave) else recognise_history_list(remove, signer)
 
     def _verify_authority(self, document: AdminDocument, batch: _Batch) -> AdminCertificate:
         """Verify, store and return the certificate of a document's admin. Raises `RemoteError` if it may not sign."""
