@@ -18,7 +18,9 @@ from __future__ import annotations
 
 from collections.abc import Collection, Container, Mapping
 from ipaddress import IPv4Interface, IPv4Network, IPv6Network
+from typing import NamedTuple
 
+from smeg import messages as m
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Route
 from smeg.errors import Problem
@@ -27,7 +29,7 @@ from smeg.model.addressing.seniority import number_claim, range_claim
 from smeg.model.membership.initial_sync import InitialSync
 from smeg.model.mesh_facts import MeshFacts
 from smeg.model.routes import shares as subnets
-from smeg.model.routes.route_policy import PrefixFilter
+from smeg.model.routes.route_policy import MeshPolicy, PrefixFilter
 from smeg.model.routes.shares import Location, Range, Share
 from smeg.model.tracked_map import TrackedMap, changed_keys
 from smeg.replacing import replace
@@ -42,8 +44,13 @@ LOSS_REPORT_SECONDS = 24 * 3600.0
 """Seconds for which `status` says that this node has lost its address or a range."""
 
 
+class Ipv4Changes(NamedTuple):
+    annexes: bool
+    routes: bool
+
+
 class MeshIpv4:
-    """The IPv4 state of the node `own` in one mesh."""
+    """The IPv4 state of the node `own` in one mesh. Its number and ranges share the conflict resolution."""
 
     def __init__(self, mesh: str, own: NodeKey) -> None:
         self._own = own
@@ -85,6 +92,13 @@ class MeshIpv4:
         self.next_check: float | None = None
         """When `update` has to be called again, even if nothing changes."""
 
+    def set_members(self, members: m.MembersChanged) -> None:
+        self.initial_sync, self.taken_numbers = members.initial_sync, members.taken_numbers
+        self.configured.membership = members
+
+    def set_policy(self, policy: MeshPolicy) -> None:
+        self.imports, self.configured.address = policy.imports, policy.ipv4_address
+
     def set_down(self, down: Collection[NodeKey], now: float) -> None:
         self._down_since = {node: self._down_since.get(node, now) for node in down}
 
@@ -96,11 +110,11 @@ class MeshIpv4:
         needed: bool,
         wall: int,
         now: float,
-    ) -> tuple[bool, bool]:
+    ) -> Ipv4Changes:
         """Choose this node's address and ranges, and the router for each shared subnet.
 
         `facts` has the members and what they publish. `wanted` are the subnets that this node is to share now.
-        `needed`: it needs an address in any case. Returns whether its annexes, and whether the routes have changed."""
+        `needed`: it needs an address in any case."""
         own_before = self.number, self.shares, self.seniority
         routes_before = self._network, self._numbers, self._subnet_routers
         self._network = facts.network
@@ -120,7 +134,7 @@ class MeshIpv4:
         self._losses = [(loss, until) for loss, until in self._losses if until > now]
         self._choose_subnet_routers(facts, pruned, now)
         own_changed = own_before != (self.number, self.shares, self.seniority)
-        return own_changed, routes_before != (self._network, self._numbers, self._subnet_routers)
+        return Ipv4Changes(own_changed, routes=routes_before != (self._network, self._numbers, self._subnet_routers))
 
     def _choose_subnet_routers(self, facts: MeshFacts, pruned: Collection[NodeKey], now: float) -> None:
         """Select the router for each shared subnet, and set `next_check`."""

@@ -39,7 +39,8 @@ Routes = dict[IPv6Network, tuple[Route, ...]]
 
 
 class RoutedMesh:
-    """The routes and advertisements of the node `own` in one mesh. `RoutingTable` feeds it, and sends its changes."""
+    """The routes and advertisements of the node `own` in one mesh. `RoutingTable` feeds it, and sends its changes.
+    One input often changes both, but they are sent at different rates, so each has its own dirty flag and set."""
 
     def __init__(self, mesh: str, own: NodeKey, verifier: Verifier) -> None:
         self.id = mesh
@@ -104,9 +105,7 @@ class RoutedMesh:
     def set_documents(self, message: m.FactsChanged) -> None:
         self.facts = message.facts
         self.received.members, self.received.annexes = self.facts.members, self.facts.annexes
-        # Until its first sync with a member is complete, this node has only a list of the IPv4 host numbers in use.
-        self.ipv4.initial_sync, self.ipv4.taken_numbers = message.members.initial_sync, message.members.taken_numbers
-        self.ipv4.configured.membership = message.members
+        self.ipv4.set_members(message.members)
 
     def set_liveness(self, message: m.LivenessChanged, now: float) -> None:
         self.unusable.set_liveness(message)
@@ -126,7 +125,7 @@ class RoutedMesh:
     def update_ipv4(self, wanted: Collection[Share], needed: bool, wall: int, now: float) -> None:
         """Update the IPv4 addresses and the `wanted` shared subnets. `needed`: this node must have an IPv4 address."""
         wanted = [share for share in wanted if self.policy.exports.permits(share.network)]
-        self.ipv4.imports, self.ipv4.configured.address = self.policy.imports, self.policy.ipv4_address
+        self.ipv4.set_policy(self.policy)
         own_changed, routes_changed = self.ipv4.update(self.facts, self.received.pruned, wanted, needed, wall, now)
         if self._device_ipv4:
             subnet_routes = self.ipv4.routes(exits=())
