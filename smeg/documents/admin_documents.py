@@ -2,6 +2,7 @@
 
 To *seal* is to serialise and sign. `by` is the signing admin's certificate, and `seed` its secret key. `at` is the Unix
 time of signing, or 0 if unknown. `serial` orders a document's versions. Some documents have one number for both.
+For compatibility with released callers, two functions call `by` `admin`, and options are not keyword-only.
 
 So that release 0.1 forwards them, all admin documents have the wire format of an eviction (`Kind.REMOVE`), mostly of a
 derived key that no node has (`remove_keys.py`). `admin_fields` stores a document directly under a key, whereas
@@ -41,7 +42,7 @@ def seal_evict(
 ) -> Document:
     """Evict `node`, which joined with `invite`. The nodes that it admitted lose their membership, and with `closed` so
     do the other users of `invite`. `staying` has the key prefixes of the exceptions, at most `MAX_LIST_ENTRIES`."""
-    fields = admin_fields(node, serial, admin, staying, reason) | invite_fields(invite, closed)
+    fields = admin_fields(node, serial, admin, listed=staying, reason=reason) | invite_fields(invite, closed)
     return seal(Kind.REMOVE, mesh, {"at": at, **fields} if at else fields, seed)
 
 

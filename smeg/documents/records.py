@@ -117,8 +117,8 @@ class CertifiedNode:
     wireguard: bytes
     curve: bytes
     """The node's CURVE key (ZeroMQ's transport key)."""
-    serial: int
-    grant: Grant
+    serial: int  # Orders the node's certificates. Normally the Unix time of signing.
+    grant: Grant  # What the certificate permits (role, prefixes, exit node), and until when.
     credential: bytes
     certificate: bytes
     """Hash of the node certificate. If an admin issued that, it is the credential itself."""

@@ -49,7 +49,7 @@ class Action(StrEnum):
 
 
 class Remove(Struct, frozen=True, kw_only=True):
-    """The base of all these documents, named after their wire kind."""
+    """A signed, versioned entry under one key. Most remove nothing: the names mirror the released wire format."""
 
     document: Document
     node: NodeKey
@@ -230,7 +230,8 @@ def is_expiry(revocation: Revocation, invite: InviteCertificate) -> bool:
 def read_remove(document: Document, fields: Fields | None = None) -> Leave | AdminDocument:
     """Parse a leave or an admin document, reusing its `fields` if they were parsed already. Raises `RemoteError`.
 
-    A `HistoryList` is returned as a `NodeEviction`, until `recognise_history_list` is given its signer.
+    A `HistoryList` is returned as a `NodeEviction`, since only its signer's key tells them apart, and the document
+    lacks that key. Call `recognise_history_list` once the admin's certificate is verified.
     """
     fields = fields or document.fields()
     try:

@@ -1,8 +1,7 @@
 """Maps the CURVE keys of gossip connections to members, authorises senders by key, and finds members' endpoints.
 
 A connection authenticates one CURVE (ZeroMQ transport) key, and that key alone determines the sender of a message. A
-connection serves all meshes, so membership is checked per mesh. A non-member may only ask to join, or respond to a
-dial. `Members.rings`, the consistent hash rings, also list a mesh's peers and clients in key order.
+connection serves all meshes, so membership is checked per mesh. A non-member may only ask to join, or answer a dial.
 """
 
 from __future__ import annotations

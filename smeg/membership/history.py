@@ -5,7 +5,7 @@ are known, so the log is bounded by the replica. Admins sign lists of the entry 
 (`smeg.local.admin.history_lists`), so an omitted entry is detected, and the log can be verified offline.
 
 A node is admitted by an admin, or by a peer that *countersigns* its certificate. The `serial` number of a certificate
-is the time at which it was signed. `store.roster.certified` looks up the current certificate of a node.
+is the time at which it was signed. The mesh's *root key* signs the certificates of the admins.
 """
 
 from __future__ import annotations

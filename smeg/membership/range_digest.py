@@ -18,8 +18,8 @@ from typing import TypeVar
 from smeg.documents.keys import KEY_BYTES, NodeKey
 
 DIGEST_BYTES = 8
-"""Four bytes would make anti-entropy cheaper, but an attacker could then find two colliding documents, and two replicas
-that each hold one would never converge."""
+"""Fixed by the wire format. Matching a given digest takes about 2**64 tries. With 2**32, a member can craft two
+colliding documents of its own, whose difference anti-entropy then misses until that member's documents change."""
 FAN_OUT = 16
 LEAF = 16
 """The maximum number of keys in a leaf."""

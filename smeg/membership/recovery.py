@@ -178,7 +178,8 @@ def _entries(documents: Mapping[NodeKey, AdminDocument]) -> Iterator[ManifestEnt
 
 
 def _topic(document: AdminDocument) -> Topic | None:
-    """A document's category in the manifest. None if it is not listed: automatic lists and removals of dead members."""
+    """A document's category in the manifest. None for the types that the manifest omits: `Confirmation`,
+    `ExpiredTokens`, `HistoryList` and `ForgottenRecords`."""
     match document:
         case SettingPart():
             prefix, colon, _ = document.setting.partition(":")

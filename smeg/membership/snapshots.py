@@ -32,7 +32,8 @@ CLOCK_CHECK_SECONDS = 5.0
 
 
 class SnapshotPublisher:
-    """Rebuilds outdated snapshots. Its owner writes the public attributes, except `members`. `wall` is Unix time."""
+    """Rebuilds outdated snapshots. The large inputs are immutable, so they are compared by identity, in constant time.
+    Announcements are batched, so the owner leaves its inputs in the public attributes. `wall` returns Unix time."""
 
     def __init__(
         self,
@@ -58,9 +59,9 @@ class SnapshotPublisher:
         self.lagging_digest: bytes | None = None
         """An earlier digest, announced while gossip for the clients is queued, so that they begin no anti-entropy."""
         self.replies: list[m.Reply | m.Published] = []
-        """The replies to `Publish`. They are sent after the snapshots that contain the published documents."""
+        """The replies to `Publish`. They wait here, as they must follow the snapshots with the published documents."""
         self.members = Members()
-        """As last announced, but including the hidden members, which `MembersChanged.members` lacks."""
+        """An output: as last announced, but including the hidden members, which `MembersChanged.members` lacks."""
         self._inputs_of_last_members: tuple[object, ...] | None = None
         no_authority = m.AuthorityChanged(self._mesh, issuers={}, admins=())
         no_members = m.MembersChanged(self._mesh, self.members)

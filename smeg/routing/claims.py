@@ -69,14 +69,14 @@ class OwnClaims:
         """Record a user-configured claim with its start time, as it may be much newer than the membership."""
         self._claims[claim] = _Claim(since=None, configured_at=wall)
 
-    def inherit(self, claim: str, members: Members, own: Mapping[str, Annex], wall: int, now: float) -> None:
-        """Record a claim from this node's published annexes (`own`), unless it is known. An automatic claim is as
+    def inherit(self, claim: str, members: Members, own_annexes: Mapping[str, Annex], wall: int, now: float) -> None:
+        """Record a claim from this node's published annexes, unless it is known. An automatic claim is as
         old as the membership, by this host's clock. That age is known only for a node that joined with an invite."""
         if claim in self._claims:
             return
         certificate = members[self._own].certified
         joined_at = certificate.serial  # The serial number is normally the Unix time of the join.
-        configured_at = seniority.held_for(own, seniority.start_time_key(claim))  # Under this key it is a Unix time.
+        configured_at = seniority.held_for(own_annexes, seniority.start_time_key(claim))
         if 0 < configured_at <= wall:
             age = wall - configured_at
         elif certificate.invite is not None and joined_at < wall:

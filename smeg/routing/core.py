@@ -7,6 +7,7 @@
 2. The `PathVector` chooses the shortest routes, with a hold-down before a longer one to prevent loops. It splits a
    prefix with several originators into `2**shard_bits` subnets, for load balancing.
 3. `_update_offers` withholds this node's offers that do not work: its exit node service, or its subnets (`shares`).
+   A *chained* exit node itself uses an exit node. Its `chain` lists the upstream ones, for loop detection.
 4. `RoutesChanged` gives the routes to the WireGuard device actor, which installs them in WireGuard and the kernel.
 5. `AdvertisementsChanged` gives this node's own advertisements to `smeg.local`, which signs and publishes them. It also
    has *proofs*, the certificates of the bridges on these routes, and the host `number` of this node's IPv4 address.

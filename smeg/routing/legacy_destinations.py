@@ -41,7 +41,7 @@ class LegacyDestinations:
         return before != self.networks
 
     def _update_member(self, key: NodeKey) -> bool:
-        """Returns whether its entry in `_legacy` has changed."""
+        """Returns whether its entry in `_legacy` has changed. Devices have IPv4 since protocol `DEVICE_NUMBERS`."""
         before = self._legacy.pop(key, None)
         member = self._members.get(key)
         if member is not None and member.record.protocol < Since.DEVICE_NUMBERS and key in self._addresses:

@@ -110,7 +110,7 @@ class ReceivedAdvertisements:
         self._recovered = {node: at for node, at in self._recovered.items() if at > now}
         for node in sorted(authors(self.annexes, is_for_routes) | self._verified.keys()):
             if (verified := self._track_member(node)) is not None:
-                certificates_before = verified.foreign_proofs
+                certificates_before = verified.foreign_proofs  # The certificates of the hops in other meshes.
                 verified.check(self.members[node], self.annexes[node], overlays, own_grant, wall, now)
                 self.certificates_changed |= verified.foreign_proofs is not certificates_before
             advertisements = self._usable_of(node, policy)
@@ -130,6 +130,7 @@ class ReceivedAdvertisements:
         return self._usable_by_node
 
     def crossed_meshes(self) -> set[str]:
+        """The ids of the meshes through which the usable routes pass."""
         advertisements = (each for by_prefix in self._usable_by_node.values() for each in by_prefix.values())
         return {hop.mesh for each in advertisements for route in each.routes for hop in route.hops if hop.mesh}
 
