@@ -20,7 +20,13 @@ _BLOCKS = ("█▀", "▄ ")
 
 def print_qr_code(text: str) -> None:
     """Print `text` as a dark-on-light QR code. Without colour support, this assumes a dark terminal background."""
-    code, window = segno.make(text, error="l", micro=False), get_terminal_size()
+    try:
+        code = segno.make(text, error="l", micro=False)
+    except segno.DataOverflowError:
+        click.echo(text)  # It may hold the only copy of a device's private key.
+        report("note", "this is too long for a QR code, so it is shown as text")
+        return
+    window = get_terminal_size()
     margin = min(_MARGIN_MODULES, max(1, (window.columns - len(code.matrix)) // 2))
     rows = [list(row) for row in code.matrix_iter(border=margin)]
     pairs = zip_longest(rows[::2], rows[1::2], fillvalue=rows[0])  # The first row is blank margin.
