@@ -35,7 +35,7 @@ def search(expression: str, members: list[MemberRow]) -> Any:
             # jmespath warns of deprecated ways to write literals.
             warnings.simplefilter("ignore", PendingDeprecationWarning)
             result = jmespath.search(expression, rows)
-    except (JMESPathError, ValueError, TypeError, LookupError, AttributeError) as error:
+    except (JMESPathError, ValueError, TypeError, LookupError, AttributeError, ArithmeticError) as error:
         raise LocalError("bad-query", f"cannot evaluate this JMESPath expression: {error}", _HINT) from None
     except RecursionError:
         raise LocalError("bad-query", "the expression is nested too deeply", _HINT) from None

@@ -52,7 +52,7 @@ def test_a_query_may_be_shown_as_a_table_or_as_yaml(daemon: CannedDaemon) -> Non
 
 
 @pytest.mark.parametrize(
-    "query", ["[", "nosuch(@)", "&name", "abs('x')", "(" * 3000, "x" * 5000, "sort_by(@, &endpoints)"]
+    "query", ["[", "nosuch(@)", "&name", "abs('x')", "ceil(`1e999`)", "(" * 3000, "x" * 5000, "sort_by(@, &endpoints)"]
 )
 def test_an_invalid_expression_is_refused_with_a_hint(query: str) -> None:
     with pytest.raises(LocalError) as raised:
