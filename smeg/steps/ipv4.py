@@ -7,6 +7,7 @@ use IPv4, and that request applies to all of its meshes.
 from __future__ import annotations
 
 from smeg.commands.declaration import Ask
+from smeg.commands.node import STATUS
 from smeg.commands.shares import IPV4, SET_IPV4, SHARES, SignedIpv4Network
 from smeg.errors import LocalError, suppress_codes
 from smeg.steps.granting import hint_with_admins
@@ -22,7 +23,9 @@ def enable_ipv4(ask: Ask, mesh: str, network: str) -> SignedIpv4Network:
     signed = sign_ipv4_network(ask, mesh, network)
     if signed["range"]:  # This node is an admin.
         return signed
-    if not any(each["may_ask_for_ipv4"] for each in ask(SHARES({}))["meshes"]):
+    allowed_in = {each["id"] for each in ask(SHARES({}))["meshes"] if each["may_ask_for_ipv4"]}
+    # `mesh` may be a name or a prefix, which the daemon resolves.
+    if not any(each["id"] in allowed_in for each in ask(STATUS({"mesh": mesh}))["meshes"]):
         hint = hint_with_admins(ask, mesh, "run `smeg-cli ipv4 on` on an admin's machine")
         raise LocalError("ipv4-not-allowed", "this node may not give all members IPv4 addresses", hint)
     return {"range": "", "changed": ask(IPV4({"on": True})).get("changed", True)}

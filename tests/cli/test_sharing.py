@@ -67,12 +67,15 @@ def test_a_mesh_that_is_still_being_joined_does_not_stop_a_share_in_the_others(d
 
 
 def test_ipv4_is_asked_for_only_where_others_would_listen(daemon: CannedDaemon) -> None:
+    home, work = {"id": "home-id", "may_ask_for_ipv4": False}, {"id": "work-id", "may_ask_for_ipv4": True}
     answer(daemon, False)
+    daemon.answers["status"] = {"meshes": [{"id": "home-id"}]}
+    daemon.answers["shares"] = lambda asked: {"meshes": [home, work]}
     daemon.answers["ipv4"] = {}
     assert run(daemon, "ipv4", "on").exit_code == 1
     assert asked(daemon, "ipv4") == []
     assert run(daemon, "ipv4", "off").exit_code == 0
-    answer(daemon, True)
+    home["may_ask_for_ipv4"] = True
     assert run(daemon, "ipv4", "on").exit_code == 0
     assert asked(daemon, "ipv4") == [{"on": False}, {"on": True}]
 
