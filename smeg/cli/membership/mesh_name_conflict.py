@@ -39,8 +39,8 @@ def _warn_and_offer_to_leave(settings: CliSettings, mesh: MeshRow, invitation: T
     isolation_note = ", in which no other member answers" if is_isolated else ""
     report("warning", sanitise(
         f"this machine is already in another mesh called {name} ({short_id}){isolation_note}. The invitation is for a "
-        f"different mesh ({invitation.mesh[:SHORT_ID_LENGTH]}). While this machine is in both, names such as "
-        f"MEMBER.{name}.smeg do not work"
+        f"different mesh ({invitation.mesh[:SHORT_ID_LENGTH]}). While this machine is in both, DNS names that "
+        f"contain the mesh name {name} do not work"
     ))  # fmt: skip
     if is_isolated and sys.stdin.isatty() and sys.stderr.isatty():
         warn_of_losses(settings, mesh["id"], node=None, yes=True)  # Warns if this node is the mesh's last admin.
