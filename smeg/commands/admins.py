@@ -60,7 +60,7 @@ ADMIN_ADD = Command(
 class RemoveAdminRequest(InMesh):
     node: NodeRef
     """The name or id of a member, or a prefix of an admin's key."""
-    undo: NotRequired[Annotated[int, Constraints("duration", 0, ADMIN_CERTIFICATE_LIFETIME)] | None]
+    undo: NotRequired[Annotated[int, Constraints("duration", low=0, high=ADMIN_CERTIFICATE_LIFETIME)] | None]
     """Also undo what the admin has signed in this period, counted back from now."""
 
 

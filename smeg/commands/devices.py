@@ -14,6 +14,7 @@ from smeg.commands.values import Changed, Constraints, InMesh, MeshName
 
 MAX_DEVICE_LIFETIME = 10 * 365 * 24 * 3600
 """The longest lifetime of a device, in seconds."""
+_Lifetime = Annotated[int, Constraints("duration", low=1, high=MAX_DEVICE_LIFETIME, example=2592000)]
 
 
 class DeviceArguments(InMesh):
@@ -21,7 +22,7 @@ class DeviceArguments(InMesh):
 
 
 class ExpiringDeviceArguments(DeviceArguments):
-    expires: NotRequired[Annotated[int, Constraints("duration", 1, MAX_DEVICE_LIFETIME, example=2592000)] | None]
+    expires: NotRequired[_Lifetime | None]
     """How long the device may connect. Default: a year."""
 
 
@@ -79,7 +80,7 @@ class ConfigFileOptions(TypedDict):
 
 class DeviceOptions(InMesh, ConfigFileOptions):
     name: Annotated[str, Constraints("dns label as typed", example="phone")]
-    expires: NotRequired[Annotated[int, Constraints("duration", 1, MAX_DEVICE_LIFETIME, example=2592000)] | None]
+    expires: NotRequired[_Lifetime | None]
     """How long the device may connect. Default: until it is removed."""
     exit: NotRequired[bool]
     """Whether the device sends all its internet traffic through its peer."""

@@ -8,7 +8,7 @@ from smeg.commands.values import Changed, Constraints, MeshName, NoArguments, No
 
 ADVERTISE_TIMEOUT_SECONDS = 45.0
 """The timeout for advertising an exit node or a subnet. The first time, the daemon may have to reload firewalld."""
-Pause = Annotated[int, Constraints("duration", 1, LONGEST_PAUSE)]
+Pause = Annotated[int, Constraints("duration", low=1, high=LONGEST_PAUSE)]
 
 
 class Advertiser(NodeName):  # A member that advertises a route.

@@ -1,4 +1,4 @@
-"""Declares the commands that create, list and cancel join tokens."""
+"""Declares the commands that create, list and cancel join tokens. `declaration.py` explains `Command`'s options."""
 
 from typing import Annotated, Literal, NotRequired, TypedDict
 
@@ -32,7 +32,7 @@ class AdmissionArguments(InMesh):
 class InviteRequest(AdmissionArguments):
     uses: NotRequired[Annotated[int, Constraints(low=1, high=MAX_USES, example=1)]]
     """How many nodes may join with the token. Default: 1."""
-    expires: NotRequired[Annotated[int, Constraints("duration", 1, ADMIN_CERTIFICATE_LIFETIME, example=3600)]]
+    expires: NotRequired[Annotated[int, Constraints("duration", low=1, high=ADMIN_CERTIFICATE_LIFETIME, example=3600)]]
     """How long the token is valid. Default: a day."""
 
 

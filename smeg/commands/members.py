@@ -305,7 +305,9 @@ EVICTION_PROGRESS = Command(
 class ForgetRequest(InMesh):
     node: NotRequired[NodeRef]
     """The name or id of an offline member. Give either `node` or `dead_for`."""
-    dead_for: NotRequired[Annotated[int, Constraints("duration", 0, ADMIN_CERTIFICATE_LIFETIME, example=604800)]]
+    dead_for: NotRequired[
+        Annotated[int, Constraints("duration", low=0, high=ADMIN_CERTIFICATE_LIFETIME, example=604800)]
+    ]
     """Forget all members that have been offline for at least this time."""
     dry_run: NotRequired[bool]
     """List the members that would be forgotten, and change nothing."""
@@ -329,7 +331,7 @@ FORGET = Command(
 
 
 class RotateKeyRequest(InMesh):
-    overlap: NotRequired[Annotated[int, Constraints("duration", 0, MAX_OVERLAP, example=86400)]]
+    overlap: NotRequired[Annotated[int, Constraints("duration", low=0, high=MAX_OVERLAP, example=86400)]]
     """How long the old address keeps working beside the new address. Default: a day."""
     end_old: NotRequired[bool]
     """Make no new key. Instead, end the overlap of an earlier change of keys now."""

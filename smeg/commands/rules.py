@@ -121,7 +121,7 @@ class ProposedRules(RulesText):
 
 
 class ApplyRulesRequest(ProposedRules):
-    trial: NotRequired[Annotated[int, Constraints("duration", 0, MAX_TRIAL_SECONDS)] | None]
+    trial: NotRequired[Annotated[int, Constraints("duration", low=0, high=MAX_TRIAL_SECONDS)] | None]
     """Roll back after this time, unless an admin confirms the new rules."""
     meshes: NotRequired[dict[str, str]]
     """The names of this node's meshes by id, which rules may name. The Node actor adds them."""

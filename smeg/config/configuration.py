@@ -175,7 +175,7 @@ def defaults(hostname: str, root: bool, environ: Mapping[str, str]) -> Config:
 
 
 _read_cached = lru_cache(maxsize=1)(read)
-"""A starting daemon parses the same text six times, and PyYAML is slow. Callers must not mutate the shared result."""
+"""A starting daemon parses the same text six times, and PyYAML is slow. Only `parse` sees the cached object."""
 
 
 def parse(text: str, source: str, base: Config | None = None) -> Config:
@@ -187,12 +187,12 @@ def parse(text: str, source: str, base: Config | None = None) -> Config:
     base = defaults("node", root=True, environ={}) if base is None else base
     parsed = _read_cached(text)
     config = replace(base, **parsed.values, meshes={**base.meshes, **parsed.meshes})
+    mistakes = list(parsed.mistakes)
     if config.state_dir == config.runtime_dir:
-        parsed = read(text)  # A private copy, because the next lines mutate it.
         line = parsed.lines.get("runtimeDir") or parsed.lines.get("stateDir", 1)
-        parsed.add_mistake(line, "runtimeDir", "is the same folder as stateDir", "a separate folder")
-    if parsed.mistakes:
-        message = "\n".join(f"{source}:{line}: {mistake}" for line, mistake in sorted(parsed.mistakes))
+        mistakes.append((line, "runtimeDir: is the same folder as stateDir; expected a separate folder"))
+    if mistakes:
+        message = "\n".join(f"{source}:{line}: {mistake}" for line, mistake in sorted(mistakes))
         hint = "correct these lines; `smeg-cli manual configuration` explains every key"
         raise LocalError("bad-configuration", message, hint)
     return config

@@ -8,14 +8,14 @@ from smeg.commands.declaration import Ask
 from smeg.commands.node import STATUS
 from smeg.commands.rules import RULES
 from smeg.errors import Problem
+from smeg.problems.host import ACL_FAILED_CLOSED, ACL_FAILED_OPEN, ACL_OUTDATED
 from smeg.steps.polling import poll_for
 
 LOAD_TIMEOUT_SECONDS = 20.0
 """In a mesh of thousands of members, loading the nftables table takes several seconds."""
 STALE_PROBLEM_SECONDS = 2.0
 """For this long, a problem in `status` may still be about the previous rules."""
-_LOAD_FAILURE_CODES = ("rules-open", "rules-closed", "rules-outdated")
-"""Loading has failed, and the firewall has failed open, has failed closed, or has kept the previous rules."""
+_LOAD_FAILURE_CODES = (ACL_FAILED_OPEN.code, ACL_FAILED_CLOSED.code, ACL_OUTDATED.code)
 
 
 def await_rules_loaded(ask: Ask, mesh: str, version: int) -> Problem | None:

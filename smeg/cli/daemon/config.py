@@ -77,7 +77,7 @@ def check_startable(file: Path | None = None) -> None:
     if belongs_to_daemon(config.state_dir):
         refuse_exposed_files(config, str(path))  # The daemon's user must be unable to replace files that root uses.
     if config.hooks.any and path.exists():
-        check_trusted(path)  # Hooks are shell commands, so other users must be unable to write the file.
+        check_trusted(path)  # Hooks run programs, so other users must be unable to write the file.
 
 
 def _show_valid(name: str, non_defaults: Mapping[str, str], notes: Iterable[str]) -> None:

@@ -159,7 +159,8 @@ def path_fields(row: PathFields) -> dict[str, str]:
 
 
 def _reason_text(reason: str) -> str:
-    """Reword the daemon's reason: among the details of another member, "this node" would seem to mean that member."""
+    """Reword the daemon's reason: among the details of another member, "this node" would seem to mean that member.
+    The released response has only this text (from `smeg.answers.paths.path_reports`), and no reason code."""
     text = reason.replace("this node is a client", "the local machine is a client")
     return f"{text}; a direct path is tried only when there is traffic" if reason.endswith(" is a client") else text
 

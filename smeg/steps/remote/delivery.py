@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from smeg.errors import LocalError
 from smeg.steps.remote.builds import Builds, release_advice
-from smeg.steps.remote.machine import Progress, RemoteMachine, SourceBuildCheck
+from smeg.steps.remote.machine import Progress, RemoteMachine
 
 _BUILD_MINUTES = 30
 """The timeout for a build from wheels. It includes ten minutes of waiting for apt's lock."""
@@ -16,6 +16,7 @@ _COMPILE_HOURS = 3
 
 class BuildStager:
     """The constructor runs the preflight checks over ssh, leaves nothing behind, and raises `LocalError` if one fails.
+    So no caller can deliver to an unchecked machine. For sources, the checks upload them and can take ten minutes.
     It needs root on the machine, because root's pip settings apply. `paced` uploads one block per round trip."""
 
     def __init__(self, machine: RemoteMachine, builds: Builds, progress: Progress, *, paced: bool = False) -> None:
@@ -26,9 +27,11 @@ class BuildStager:
         machine.info.check_installable()
         # The `release_blockers` are the reasons why the machine cannot run a self-contained build.
         self._build = builds.for_architecture(machine.info.processor, machine.info.release_blockers)
-        self._compiles = self._check_sources().compiles if self._build.is_sources else False
+        self._compiles = False
+        if self._build.is_sources:
+            self._upload_and_check_sources()
 
-    def _check_sources(self) -> SourceBuildCheck:
+    def _upload_and_check_sources(self) -> None:
         self._progress("checking its Python and its package index")
         upload = self._upload()
         try:
@@ -40,7 +43,7 @@ class BuildStager:
             message = f"smegmesh cannot be built from its sources there: {'; '.join(check.missing)}"
             advice = release_advice(info.processor, info.release_blockers)
             raise LocalError("machine-unfit", message, f"correct that on the machine; {advice}")
-        return check
+        self._compiles = check.compiles
 
     def deliver(self) -> str:
         """Upload, and build if necessary. Returns the folder for `RemoteMachine.install`. Raises `LocalError`."""
