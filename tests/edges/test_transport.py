@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import os
 import random
 import socket
@@ -162,6 +163,17 @@ def test_an_address_that_cannot_be_listened_on_is_explained(address: str, code: 
     with pytest.raises(LocalError) as raised:
         Transport(new_secret(os.urandom), address, 0, Limits(), random.Random(1))
     assert raised.value.problem.code == code
+
+
+def test_the_ipv6_wildcard_on_a_host_without_ipv6_is_explained(monkeypatch: pytest.MonkeyPatch) -> None:
+    def bind_without_ipv6(sock, endpoint, bind=zmq.Socket.bind):
+        if endpoint.startswith("tcp://["):
+            raise zmq.ZMQError(errno.EAFNOSUPPORT)
+        return bind(sock, endpoint)
+
+    monkeypatch.setattr(zmq.Socket, "bind", bind_without_ipv6)
+    with pytest.raises(LocalError, match="cannot listen"):
+        Transport(new_secret(os.urandom), "::", 0, Limits(), random.Random(1))
 
 
 def test_one_address_is_listened_on_alone(outside: Outside) -> None:

@@ -85,7 +85,7 @@ class Listener:
             try:
                 self.socket.bind(f"tcp://{Endpoint(host, port)}")
             except zmq.ZMQError as error:
-                if host == "::" and error.errno in _NO_IPV6:
+                if host != hosts[-1] and error.errno in _NO_IPV6:
                     continue
                 raise _bind_error(error, address, port) from error
             return self.socket.getsockopt_string(zmq.LAST_ENDPOINT).rstrip("\0")
