@@ -73,7 +73,7 @@ class ConfigFile:
 
         found = self.source.read()
         config = self.source.parse(found)
-        if os.geteuid() == 0 and belongs_to_daemon(config.state_dir):
+        if os.geteuid() == 0 and belongs_to_daemon(state_folder(config.state_dir)):
             refuse_exposed_files(config, found.path)
         file_warnings = lint(found.text, found.path, known_meshes(config.control_socket)) if found.path else []
         return misspelt_variable_warnings(self.environ) + file_warnings

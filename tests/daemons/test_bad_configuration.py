@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from actors.node.config_file import ConfigFile
+from smeg.edges.disk.volumes import PRIVATE_SUBFOLDER
 from smeg.errors import LocalError
 from tests.helpers.loopback import Daemon
 
@@ -44,3 +45,14 @@ def test_every_mistake_in_the_file_is_named_with_its_line_and_key(tmp_path: Path
 def test_a_missing_file_is_named(tmp_path: Path) -> None:
     with pytest.raises(LocalError, match=r"node\.yaml.*No such file"):
         ConfigFile(tmp_path / "node.yaml", None).read()
+
+
+def test_the_check_refuses_an_exposed_file_on_a_shared_volume(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    private = tmp_path / PRIVATE_SUBFOLDER
+    private.mkdir()
+    (private / "node.yaml").write_text(f"stateDir: {tmp_path}\n")
+    monkeypatch.setattr("os.geteuid", lambda: 0)
+    monkeypatch.setattr("actors.node.config_file.belongs_to_daemon", lambda path: path == private)
+    monkeypatch.setattr("smeg.edges.serving.known_meshes.known_meshes", lambda _: None)
+    with pytest.raises(LocalError, match="root cannot trust it"):
+        ConfigFile(private / "node.yaml", environ={}).check()
