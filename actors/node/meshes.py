@@ -105,6 +105,7 @@ class Meshes(dict[str, MeshEntry]):
     def _add(self, entry: MeshEntry) -> MeshEntry:
         """Fill in the name of the mesh's interface, and start the mesh."""
         taken = {other.stored.interface for other in self.values()}
+        taken |= {other.stored.former.interface for other in self.values() if other.stored.former is not None}
         entry.stored = replace(entry.stored, interface=interface_name(entry.stored.name, entry.stored.id, taken))
         self[entry.stored.id] = entry
         self.start(entry)

@@ -1,0 +1,13 @@
+"""The interface that a new mesh gets."""
+
+from actors.runtimes.address import ActorKind
+from smeg.model.membership.key_rotation import PreviousKey
+from smeg.replacing import replace
+from tests.actors.failing import actor_of, two_meshes
+
+
+def test_a_new_mesh_does_not_take_the_interface_of_a_rotated_key() -> None:
+    host = two_meshes(hosts=2).hosts[0]
+    entry = vars(actor_of(host, ActorKind.NODE))["_meshes"].find_running("one")
+    entry.stored = replace(entry.stored, former=PreviousKey(entry.stored.wireguard, "smeg-three", port=1, until=2**31))
+    assert host.ask("new-mesh", name="three")["interface"] != "smeg-three"
