@@ -21,9 +21,11 @@ MAX_INBOX_MESSAGES = 20_000
 _ACTOR_EVENTS = (ActorRegistry, m.Readable, m.Tick, m.Release, m.Stop, m.Shutdown, m.ActorFailed, m.ActorStopped)
 _MESH_EVENTS = (m.MeshAnnounced, m.MeshStopped, m.MeshRekeyed, m.SleptOrMoved)
 _CONFIG_CHANGES = (m.Reconfigured, m.SelfConfigured, m.InterfaceConfigured, m.HostConfigured, m.ListenAt)
-_REQUESTS_AND_REPLIES = (m.Publish, m.Published, m.CaughtUp, m.Reply)
+_STORE_REQUESTS = (m.SaveOwn, m.SaveMesh, m.LoadMesh, m.ForgetMesh, m.SetStateAside)
+_STORE_REPLIES = (m.Loaded, m.Saved, m.SaveFailed, m.MeshLoaded, m.MeshForgotten, m.StateSetAside, m.DiskFailed)
+_REQUESTS_AND_REPLIES = (m.Publish, m.Published, m.CaughtUp, m.Reply, *_STORE_REQUESTS, *_STORE_REPLIES)
 NEVER_DROPPED = _ACTOR_EVENTS + _MESH_EVENTS + _CONFIG_CHANGES + _REQUESTS_AND_REPLIES
-"""These would not be sent again."""
+"""These would not be sent again. A user's command may be dropped, because it then times out."""
 
 
 class WaitingMessages:

@@ -156,3 +156,10 @@ def test_a_full_inbox_keeps_the_answer_to_a_command() -> None:
     for message in (*[m.HostnameResolved()] * MAX_INBOX_MESSAGES, m.Reply(1)):
         inbox.put(message)
     assert inbox.dropped == 0
+
+
+def test_a_full_inbox_keeps_the_requests_and_replies_of_the_store() -> None:
+    inbox = WaitingMessages()
+    for _ in range(MAX_INBOX_MESSAGES):
+        inbox.put(m.HostnameResolved())
+    assert all(map(inbox.put, [m.SaveOwn("a", (), 1), m.Saved("a", 1), m.LoadMesh("a"), m.MeshForgotten("a")]))
