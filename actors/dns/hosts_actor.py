@@ -27,6 +27,7 @@ from smeg.model.settings.dns_records import DnsRecord
 from smeg.names.hosts_file import writable_addresses, writable_entries
 from smeg.names.short_names import Assignment
 from smeg.names.zone import Zone
+from smeg.problems.names import HOSTS_FILE_UNWRITABLE
 from smeg.schedule import Schedule
 
 FIRST_WRITE_DELAY = 10.0
@@ -177,8 +178,9 @@ class HostsActor(Actor):
         without_short_name = {label for label, _, _ in names} - assignment.assigned.keys()
         try:
             return self._file.write(names, zones, without_short_name, now, long_names=fqdns)
-        except LocalError:
-            if fqdns:
+        except LocalError as error:
+            if fqdns and error.problem.code != HOSTS_FILE_UNWRITABLE.code:
                 # The privileged helper may have refused a name outside the mesh zone. Write the members' names anyway.
+                # The write still counts as failed, so that it is retried and no domain is reported as applied.
                 self._file.write(names, zones, without_short_name, now)
             raise

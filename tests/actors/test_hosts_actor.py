@@ -93,3 +93,10 @@ def test_the_own_name_is_no_clash_so_that_a_rename_leaves_no_note(names: Names) 
     sent = names.actor.settle(names.now + CHECK_INTERVAL)
     (decided,) = (each for each in sent if isinstance(each, m.ShortNamesDecided))
     assert ([clash.label for clash in decided.clashes], decided.in_force) == (["peer"], {})
+
+
+def test_an_unwritable_file_is_tried_once_per_check(names: Names, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("smeg.names.zone.Zone.fqdn_entries", lambda _: [("wiki.example.org", ())])
+    names.file.unlink()
+    names.actor.settle(names.now + CHECK_INTERVAL)
+    assert names.calls["write"] == 1
