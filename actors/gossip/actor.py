@@ -81,7 +81,7 @@ class GossipActor(Actor):
         self._last_report_at = self._next_report_at = 0.0
         self._queue = SendQueue(self._address_book.is_peer)
         self._barriers = FlushBarriers(self._queue)
-        self._heartbeats = UdpHeartbeats(self._address_book)
+        self._heartbeats = UdpHeartbeats(self._address_book, self._log_socket_error)
         self._needs_act = True
 
     @property
@@ -102,6 +102,9 @@ class GossipActor(Actor):
         self._update_watched_descriptors()
         self._next_report_at = now + REPORT_INTERVAL
         return [m.GossipReady(transport.port, self._addresses.local)]
+
+    def _log_socket_error(self, error: OSError) -> None:
+        self.runtime.log("warning", "cannot open a UDP socket for heartbeats, so they use TCP", problem=str(error))
 
     def _update_watched_descriptors(self) -> None:
         always = self.transport.descriptor(), self._tunnels.descriptor, *self._addresses.descriptors

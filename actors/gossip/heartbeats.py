@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 
@@ -26,9 +27,9 @@ PAUSE_SECONDS = 0.1
 
 
 class UdpHeartbeats:
-    def __init__(self, address_book: AddressBook) -> None:
+    def __init__(self, address_book: AddressBook, on_socket_error: Callable[[OSError], None] | None = None) -> None:
         self._address_book = address_book
-        self._datagrams = HeartbeatChannel()
+        self._datagrams = HeartbeatChannel(on_socket_error)
         self.descriptor = self._datagrams.descriptor
         self.counts = self._datagrams.counts
         self._read_limit = TokenBucket(MAX_READS_PER_SECOND, MAX_READS_PER_SECOND)

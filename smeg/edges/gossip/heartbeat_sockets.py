@@ -12,8 +12,8 @@ import select
 import socket
 import struct
 import time
-from collections.abc import Iterator
-from contextlib import suppress
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
 
 from msgspec import Struct
 
@@ -57,7 +57,10 @@ class Origin(Struct, frozen=True):
 class HeartbeatSockets:
     """Opens each socket on first use. Send errors are treated as packet loss."""
 
-    def __init__(self) -> None:
+    def __init__(self, on_error: Callable[[OSError], None] | None = None) -> None:
+        """`on_error` is told why a socket cannot be opened or bound, once for each error number."""
+        self._on_error = on_error
+        self._reported_errnos: set[int | None] = set()
         # Callers poll this descriptor, which stays the same when a socket is opened or rebound.
         self._epoll = select.epoll()
         self._listening: socket.socket | None = None
@@ -87,9 +90,11 @@ class HeartbeatSockets:
                 self._listening.close()
             self._listening = self._bound_to = None
             address, port = address_and_port
-            with suppress(OSError):  # Without a free descriptor, the next call tries again.
-                self._listening = _try_bind("" if address == ALL_ADDRESSES else address, port)
+            host = "" if address == ALL_ADDRESSES else address
+            with self._reporting_errors():
+                unbound = _open_listening(host)  # Without a free descriptor, the next call tries again.
                 self._bound_to = address_and_port
+                self._listening = _bind_or_close(unbound, host, port)
             if self._listening is not None:
                 self._epoll.register(self._listening, select.EPOLLIN)
         return self._listening is not None
@@ -107,16 +112,19 @@ class HeartbeatSockets:
                     yield datagram, origin, wall_time - seconds - microseconds / 1e6
 
     def send(self, datagram: bytes, endpoint: Endpoint) -> None:
-        with suppress(OSError):
-            self._sending = self._sending or _open_dual_stack()
+        if self._sending is None:
+            with self._reporting_errors():
+                self._sending = _open_dual_stack()
+        if self._sending is not None:
             _send_to(self._sending, datagram, endpoint)
 
     def send_from_return_socket(self, datagram: bytes, endpoint: Endpoint) -> None:
-        with suppress(OSError):
-            if self._return_socket is None:
+        if self._return_socket is None:
+            with self._reporting_errors():
                 self._return_socket = _open_dual_stack()
                 self._return_socket.setsockopt(socket.SOL_SOCKET, _SO_TIMESTAMP, 1)
                 self._epoll.register(self._return_socket, select.EPOLLIN)
+        if self._return_socket is not None:
             _send_to(self._return_socket, datagram, endpoint)
 
     def send_back(self, datagram: bytes, origin: Origin) -> None:
@@ -124,10 +132,21 @@ class HeartbeatSockets:
             with suppress(OSError):
                 self._listening.sendmsg([datagram], origin.packet_info, 0, origin.source)
 
+    @contextmanager
+    def _reporting_errors(self) -> Iterator[None]:
+        """Report an `OSError` instead of raising it, because heartbeats fall back to TCP."""
+        try:
+            yield
+        except OSError as error:
+            if self._on_error is not None and error.errno not in self._reported_errnos:
+                self._reported_errnos.add(error.errno)
+                self._on_error(error)
+
 
 def _send_to(sender: socket.socket, datagram: bytes, endpoint: Endpoint) -> None:
     needs_mapping = sender.family is socket.AF_INET6 and ":" not in endpoint.host
-    sender.sendto(datagram, (f"::ffff:{endpoint.host}" if needs_mapping else endpoint.host, endpoint.port))
+    with suppress(OSError):
+        sender.sendto(datagram, (f"::ffff:{endpoint.host}" if needs_mapping else endpoint.host, endpoint.port))
 
 
 def _open_dual_stack() -> socket.socket:
@@ -141,8 +160,7 @@ def _open_dual_stack() -> socket.socket:
     return sock
 
 
-def _try_bind(address: str, port: int) -> socket.socket | None:
-    """Returns None if the port cannot be bound. Heartbeats then stay on TCP. Raises `OSError` without a socket."""
+def _open_listening(address: str) -> socket.socket:
     sock = _open_dual_stack() if not address or ":" in address else underlay_socket(socket.AF_INET, socket.SOCK_DGRAM)
     sock.setblocking(False)
     set_receive_buffer(sock, RECEIVE_BUFFER)
@@ -152,9 +170,13 @@ def _try_bind(address: str, port: int) -> socket.socket | None:
         sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_RECVPKTINFO, 1)
     else:
         sock.setsockopt(socket.IPPROTO_IP, IP_PKTINFO, 1)
+    return sock
+
+
+def _bind_or_close(sock: socket.socket, address: str, port: int) -> socket.socket:
     try:
         sock.bind((address, port))
     except OSError:
         sock.close()
-        return None
+        raise
     return sock

@@ -127,8 +127,8 @@ class _Outbound(Struct):
 class HeartbeatChannel:
     """Exchanges UDP heartbeats. Not thread-safe. Times are monotonic seconds. `curve` is a member's ZeroMQ key."""
 
-    def __init__(self) -> None:
-        self._sockets = HeartbeatSockets()
+    def __init__(self, on_socket_error: Callable[[OSError], None] | None = None) -> None:
+        self._sockets = HeartbeatSockets(on_socket_error)
         self._inbound: OrderedDict[bytes, _Inbound] = OrderedDict()
         """By key id, oldest offer first."""
         self._key_ids: dict[bytes, bytes] = {}
