@@ -17,7 +17,7 @@ from collections.abc import Callable
 from contextlib import suppress
 
 from actors.control.actor import ControlActor
-from actors.gossip.actor import LIMITS, UNDIALLABLE_LIMITS, GossipActor
+from actors.gossip.actor import LIMITS, GossipActor
 from actors.node.actor import Node
 from actors.node.environment import ActorEnvironment
 from actors.node.optional_actors import optional_actors
@@ -113,8 +113,8 @@ def _open_store(config: Config, runtime: Runtime) -> Store:
 
 
 def _gossip_actor(config: Config, runtime: Runtime, keys: Keys) -> GossipActor:
-    limits = (UNDIALLABLE_LIMITS if config.role == "client" else LIMITS).within(raise_open_file_limit())
-    return GossipActor(runtime, keys, *config.gossip_endpoint, limits)
+    limits = LIMITS.within(raise_open_file_limit())
+    return GossipActor(runtime, keys, *config.gossip_endpoint, limits, fast_keepalive=config.role == "client")
 
 
 def _exit_with_helper() -> None:
@@ -163,8 +163,6 @@ class _MainQueue:
 
 
 def _install_signal_handlers(events: _MainQueue) -> None:
-    output = OutputFiles()
-
     def stop(number: int, frame: object) -> None:
         # A second signal ends the process at once. So does the alarm, if the shutdown takes too long.
         for each in LEFTOVERS_BY_SIGNAL:
@@ -177,13 +175,9 @@ def _install_signal_handlers(events: _MainQueue) -> None:
             leftovers = Leftovers.NOTHING
         events.put(Shutdown(leftovers))
 
-    def hang_up(number: int, frame: object) -> None:
-        _reopen_log(output)
-        events.put(Reload())
-
     for number in LEFTOVERS_BY_SIGNAL:
         signal.signal(number, stop)
-    signal.signal(signal.SIGHUP, hang_up)
+    signal.signal(signal.SIGHUP, lambda number, frame: events.put(Reload()))
 
 
 def serve(
@@ -192,6 +186,7 @@ def serve(
     """Run until the Node actor finishes. Returns the fatal problem, if any. `read` reloads the configuration."""
     runtime = ThreadedRuntime()
     events = _MainQueue()
+    output = OutputFiles()
     node = Node(runtime, production_environment(config, runtime, read, separation), events.put, clean_up_only)
     _install_signal_handlers(events)
     if not clean_up_only:
@@ -201,6 +196,8 @@ def serve(
     while isinstance(event := events.get(), (Shutdown, Reload)):
         if isinstance(event, Shutdown):
             log("info", "stopping", {})
+        else:
+            _reopen_log(output)
         node.address.tell(event)
     if event is None and not clean_up_only:
         log("info", "stopped", {})

@@ -54,14 +54,25 @@ The kernel aborts the unacknowledged connections 1.5 s later, and the node dials
 class GossipActor(Actor):
     kind = ActorKind.GOSSIP
 
-    def __init__(self, runtime: Runtime, keys: Keys, address: str, port: int, limits: Limits = LIMITS) -> None:
+    def __init__(
+        self,
+        runtime: Runtime,
+        keys: Keys,
+        address: str,
+        port: int,
+        limits: Limits = LIMITS,
+        fast_keepalive: bool = False,
+    ) -> None:
         super().__init__(runtime)
         self._keys = keys
         self._bind_address, self._bind_port = address, port
         self._own = node_key(keys.identity)
         self._own_curve = x25519_public(keys.curve)
         self._limits = limits
-        self._fast_keepalive = limits.keepalive == UNDIALLABLE_LIMITS.keepalive
+        self._fast_limits = replace(
+            limits, keepalive=UNDIALLABLE_LIMITS.keepalive, user_timeout=UNDIALLABLE_LIMITS.user_timeout
+        )
+        self._fast_keepalive = fast_keepalive
         self._random = runtime.random(self.name)
         self._address_book = AddressBook()
         self._links = LinkMonitor(self._address_book, self._random)
@@ -94,7 +105,8 @@ class GossipActor(Actor):
         return self.outbox.transport
 
     def begin(self, now: float) -> Iterable[Message]:
-        transport = Transport(self._keys.curve, self._bind_address, self._bind_port, self._limits, self._random)
+        limits = self._fast_limits if self._fast_keepalive else self._limits
+        transport = Transport(self._keys.curve, self._bind_address, self._bind_port, limits, self._random)
         transport.answer_key_queries(self._address_book.meshes)
         transport.dial_only(self._address_book.may_dial)
         self._outbox = Outbox(transport, self._address_book, self._resolver, self._heartbeats)
@@ -233,7 +245,7 @@ class GossipActor(Actor):
         fast = self._address_book.is_undiallable(self._own) and not is_metered
         if fast != self._fast_keepalive:
             self._fast_keepalive = fast
-            self.transport.set_keepalive(UNDIALLABLE_LIMITS if fast else LIMITS, now)
+            self.transport.set_keepalive(self._fast_limits if fast else self._limits, now)
 
     def _listen(self, message: m.ListenAt) -> Iterable[Message]:
         self._listen_problem = None
