@@ -2,12 +2,12 @@
 
 1. `Zone` indexes the members' names, aliases and services, which arrive in `FactsChanged`.
 2. A `DnsServer` listens at each configured address, on UDP and TCP.
-3. `route_query` picks who answers: `Responder` from the zone, or, in a split DNS domain, another server.
-4. If systemd-resolved runs, `ResolvedLinks` registers this server for the meshes' zones and split DNS domains. Where
+3. `route_query` picks who answers: `Responder` from the zone, or, in an external domain, another server.
+4. If systemd-resolved runs, `ResolvedLinks` registers this server for the meshes' zones and external domains. Where
    that would disable resolved's fallback servers, this actor avoids resolved, and asks for `/etc/hosts` instead.
 5. `NameCheck` looks up a name in each domain through the host's resolver, so that `status` can say whether it works.
 
-A short name is a single label, such as `web`. Split DNS domains are external to the mesh zone, and a mesh serves one
+A short name is a single label, such as `web`. External domains lie outside the mesh zone, and a mesh serves one
 only if the host's owner has accepted it.
 """
 
@@ -16,6 +16,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 from ipaddress import IPv4Address, IPv6Address
 from pathlib import Path
+
+from msgspec import Struct
 
 from actors.dns.forwarded_queries import ForwardedQueries
 from actors.dns.name_check import NameCheck, Probe
@@ -76,6 +78,14 @@ class _ShortNames:
         return self.manager.report(self.assignment.clashes)
 
 
+class _ServedRecords(Struct, frozen=True):
+    inputs: tuple[object, ...] = ()
+    """What the other fields were computed from."""
+    served: frozenset[tuple[str, DnsRecord]] = frozenset()
+    undecided: frozenset[str] = frozenset()
+    """The labels of DNS records whose conflict check as short names is still pending."""
+
+
 class DnsActor(Actor):
     kind = ActorKind.DNS
 
@@ -99,6 +109,7 @@ class DnsActor(Actor):
         self._port = port
         fallback = FallbackMonitor(self._bound_endpoints, self._log_resolved_error) if resolved else None
         self._resolved = ResolvedLinks(fallback=fallback) if resolved else None
+        """Holds the state of the registration. None if that is turned off, which a reload can do at any time."""
         self._registered_zone_version = 0
         self._zone = Zone(addresses, tuple(zone.split(".")))
         self._responder = Responder(self._zone)
@@ -108,10 +119,7 @@ class DnsActor(Actor):
         self._short_names = _ShortNames(manager, self._zone)
         self._name_check = NameCheck(self, self._is_resolver_ready)
         self._checks_resolver = checks_resolver
-        self._served_records: frozenset[tuple[str, DnsRecord]] = frozenset()
-        self._undecided: frozenset[str] = frozenset()
-        """The labels of DNS records whose conflict check as short names is still pending."""
-        self._served_records_cache_key: tuple[object, ...] = ()
+        self._records = _ServedRecords()
         self._servers: dict[IPv4Address | IPv6Address, DnsServer] = {}
         self._bind_problems: dict[IPv4Address | IPv6Address, Problem] = {}
         self._bind_retry_at: float | None = None
@@ -163,7 +171,7 @@ class DnsActor(Actor):
         self._update_served_records(schedule.now)
         self._name_check.act(schedule)
         results = dict(self._name_check.results) if self._checks_resolver else None
-        out.append(m.DnsRecordsApplied(self.kind.value, self._served_records, self._undecided, results))
+        out.append(m.DnsRecordsApplied(self.kind.value, self._records.served, self._records.undecided, results))
         if self._servers and (self._resolved is None or self._resolved.is_up_to_date):
             out.append(m.DomainsApplied(self.kind.value, self._zone.external.accepted))
         return out
@@ -246,14 +254,13 @@ class DnsActor(Actor):
         """Recompute which of the admins' DNS records are served, and which domains `NameCheck` has to probe."""
         is_serving, assignment = bool(self._servers), self._short_names.assignment
         is_registered = self._resolved is not None and self._resolved.is_registered
-        cache_key = self._zone.version, is_serving, assignment, is_registered, self._avoids_resolved
-        if cache_key == self._served_records_cache_key:
+        inputs = self._zone.version, is_serving, assignment, is_registered, self._avoids_resolved
+        if inputs == self._records.inputs:
             return
-        self._served_records_cache_key = cache_key
         records = self._zone.all_dns_records() if is_serving else ()
-        self._served_records = frozenset((mesh.id, record) for mesh, record in records)
-        labels = (record.key for _, record in self._served_records if "." not in record.key)
-        self._undecided = assignment.undecided(labels if is_registered else ())
+        served = frozenset((mesh.id, record) for mesh, record in records)
+        labels = (record.key for _, record in served if "." not in record.key)
+        self._records = _ServedRecords(inputs, served, assignment.undecided(labels if is_registered else ()))
         if self._checks_resolver:
             self._name_check.set_probes(self._probes() if is_serving and not self._avoids_resolved else {}, now)
 

@@ -97,10 +97,14 @@ class ActorFactory:
         spec = InterfaceSpec(stored.interface, stored.wireguard, stored.listen_port, self.config.mtu)
         # Tunnels wait for the firewall, except on a new member. Nobody knows its key, and its join needs an address.
         awaits_firewall = origin is Origin.RESUMED and ActorKind.HOST in environment.optional
-        configured, poll_interval = self.interface_configured(stored), environment.handshake_interval
-        key_before_rotation, fallback_endpoints = stored.former, stored.worked
         settings = InterfaceSettings(
-            ports, configured, poll_interval, key_before_rotation, fallback_endpoints, awaits_firewall, is_cleanup_only
+            ports=ports,
+            configured=self.interface_configured(stored),
+            handshake_interval=environment.handshake_interval,
+            former=stored.former,  # The key from before a rotation.
+            worked=stored.worked,  # Fallback endpoints.
+            awaits_firewall=awaits_firewall,
+            is_cleanup_only=is_cleanup_only,
         )
         return environment.device(
             self._runtime, stored.id, self._own, spec, settings, environment.open_backend, environment.underlay()
@@ -181,6 +185,11 @@ class ActorFactory:
 
 
 def host_settings(config: Config) -> HostSettings:
-    exit_setting, shared, mode = config.exit_in_force, config.shared_in_force, Mode(config.forwarding)
-    opens_firewalls, answers_containers = config.packet_filter == "manage", config.container_dns
-    return HostSettings(config.routes, exit_setting, shared, mode, opens_firewalls, answers_containers)
+    return HostSettings(
+        routes=config.routes,
+        exit=config.exit_in_force,
+        shared=config.shared_in_force,
+        forwarding=Mode(config.forwarding),
+        opens_firewalls=config.packet_filter == "manage",
+        answers_containers=config.container_dns,
+    )
