@@ -1,4 +1,4 @@
-"""Forwards this host's queries in split DNS domains that the mesh zone cannot answer.
+"""Forwards this host's queries in accepted external domains that the mesh zone cannot answer.
 
 They go to the domain's own DNS server, or to the host's upstream servers. A `Scope` is a set of upstream servers for
 some domains, as in systemd-resolved. A domain is "accepted" once the host's owner has let a mesh serve it.
@@ -84,7 +84,7 @@ class ForwardedQueries:
             self._failure = self._shown_until = None
 
     def check_upstream(self, schedule: Schedule) -> None:
-        """Keep `lacks_upstream` up to date. This is needed only while the host accepts a split DNS domain."""
+        """Keep `lacks_upstream` up to date. This is needed only while the host accepts an external domain."""
         if not self._configured and schedule.is_due(self._check_at, slack=UPSTREAM_CHECK_SECONDS):
             self._check_at = schedule.now + UPSTREAM_CHECK_SECONDS
             self.lacks_upstream = not is_upstream_known()

@@ -1,4 +1,4 @@
-"""Handles the commands with which the host's owner lets a mesh answer for a DNS domain outside its zone (split DNS)."""
+"""Handles the commands with which the host's owner lets a mesh answer for a DNS domain outside its zone."""
 
 from functools import partial
 

@@ -56,7 +56,7 @@ LISTENERS: Mapping[type[Message], tuple[ActorKind, ...]] = {
     m.DuplicatePaused: (ActorKind.MESH, ActorKind.WIREGUARD_DEVICE),
     m.DuplicateWasRestored: (ActorKind.MESH,),
     m.EndpointsWorked: (ActorKind.STORE,),
-    m.EpochSeen: (ActorKind.CONTROL,),
+    m.EpochSeen: (ActorKind.CONTROL,),  # A new round of liveness confirmations.
     m.ExitDegraded: (ActorKind.ROUTING,),
     m.ExitDnsServed: (ActorKind.HOST,),
     m.FactsChanged: (
@@ -176,7 +176,7 @@ LISTENERS: Mapping[type[Message], tuple[ActorKind, ...]] = {
     m.ReplicasCompared: (ActorKind.CONTROL,),
     m.Reply: (ActorKind.CONTROL,),
     m.Request: (ActorKind.NODE,),
-    m.ResolvedAvoided: (ActorKind.NODE, ActorKind.CONTROL),
+    m.ResolvedAvoided: (ActorKind.NODE, ActorKind.CONTROL),  # /etc/hosts replaces systemd-resolved.
     m.RestartTunnel: (ActorKind.WIREGUARD_DEVICE,),
     m.RoleReason: (ActorKind.CONTROL,),
     m.RoutesChanged: (ActorKind.WIREGUARD_DEVICE, ActorKind.MESH, ActorKind.CONTROL, ActorKind.HOST, *_ZONE_LISTENERS),
@@ -190,7 +190,7 @@ LISTENERS: Mapping[type[Message], tuple[ActorKind, ...]] = {
     m.SelfConfigured: (ActorKind.MESH,),
     m.SendMember: (ActorKind.GOSSIP,),
     m.SendNonMember: (ActorKind.GOSSIP,),
-    m.SendTestStep: (ActorKind.PATHS,),
+    m.SendTestStep: (ActorKind.PATHS,),  # A step in the diagnosis of a silent tunnel.
     m.SendToKeyHolders: (ActorKind.GOSSIP,),
     m.SetStateAside: (ActorKind.STORE,),
     m.ShortNamesDecided: (ActorKind.CONTROL, ActorKind.CONTAINER_DNS),
@@ -205,12 +205,12 @@ LISTENERS: Mapping[type[Message], tuple[ActorKind, ...]] = {
         ActorKind.PATHS,
         ActorKind.HOST,
     ),
-    m.Spread: (ActorKind.GOSSIP,),
+    m.Spread: (ActorKind.GOSSIP,),  # Send one message to several members.
     m.StateSetAside: (ActorKind.NODE,),
     m.SupervisorReport: (ActorKind.CONTROL,),
     m.TakeBackup: (ActorKind.STORE,),
     m.TcpTunnels: (ActorKind.WIREGUARD_DEVICE, ActorKind.PATHS),
-    m.TestStepReceived: (ActorKind.WIREGUARD_DEVICE,),
+    m.TestStepReceived: (ActorKind.WIREGUARD_DEVICE,),  # A member's `SendTestStep`.
     m.TunnelsPolled: (ActorKind.PATHS, ActorKind.MESH, ActorKind.ROUTING),
     m.TunnelsUsed: (ActorKind.PATHS,),
     m.TunnelSuspected: (ActorKind.WIREGUARD_DEVICE,),

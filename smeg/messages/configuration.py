@@ -23,7 +23,7 @@ class Reconfigured(Struct, frozen=True):
 
 
 class DomainsAccepted(Struct, frozen=True):
-    """The split DNS domains (outside the mesh zone) for which this host's owner lets a mesh answer queries."""
+    """The external domains (outside the mesh zone) for which this host's owner lets a mesh answer queries."""
 
     domains: Mapping[str, str]
     """The id of the mesh for each domain."""

@@ -50,11 +50,11 @@ class DnsServed(Struct, frozen=True):
     zones: tuple[str, ...] = ()
     """The zones for which resolvers have to ask this server."""
     lacks_upstream: bool = False
-    """Whether public names in split DNS domains cannot be resolved until `dnsUpstream` is configured."""
+    """Whether public names in accepted external domains cannot be resolved until `dnsUpstream` is configured."""
 
 
 class DomainsApplied(Struct, frozen=True):
-    """The split DNS domains that the host's owner has allowed meshes to resolve, and that are now in effect."""
+    """The external domains (outside the mesh zone) that the host's owner has accepted, and that are now in effect."""
 
     source: str
     """The reporting actor: `hosts` or `dns`."""

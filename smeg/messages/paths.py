@@ -39,6 +39,7 @@ class TunnelsPolled(Struct, frozen=True):
     """Relays that have roamed away from their configured endpoints, with their current ones."""
     diagnoses: Mapping[NodeKey, Diagnosis] = field(default_factory=dict)
     udp_reach: UdpReach = UdpReach.NONE
+    """Where this node's UDP is known to arrive: nowhere, at private addresses, or on the internet."""
 
 
 class TunnelsUsed(Struct, frozen=True):

@@ -62,7 +62,8 @@ class AdvertisementsChanged(Struct, frozen=True):
     withheld: Withheld = field(default_factory=dict)
     """The prefixes that are configured but not advertised, because forwarding to them does not work."""
     held_for: Mapping[str, int] = field(default_factory=dict)
-    """The seconds for which this node has held each host number or NAT subnet that another node claims too."""
+    """The seconds for which this node has held each host number or NAT subnet that another node claims too.
+    Each configured claim also has its Unix start time here, under `CLAIM since`, as in the wire format."""
 
 
 class OwnCertificates(Struct, frozen=True):

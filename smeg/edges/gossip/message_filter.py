@@ -2,6 +2,7 @@
 
 Every message is checked, because a connection stays open when its key joins or is evicted. No payload is read.
 `head` is a message's first frame, with the routing id. Drop counters and errors call a non-member a guest or stranger.
+A hello is the dialler's first message after the handshake. Its answer establishes the connection.
 """
 
 from __future__ import annotations

@@ -3,6 +3,8 @@
 Every delivered message is well-formed, comes from a CURVE key (ZeroMQ's transport key) that passed ZAP (ZeroMQ's
 authentication protocol), and is on a channel that this key may use, as a member or a non-member. The transport does not
 know which mesh a member belongs to. It never reads a payload, never blocks, and is not thread-safe.
+
+A hello is the dialler's first message. Its answer establishes the connection, and reports the dialler's address.
 """
 
 from __future__ import annotations
