@@ -107,20 +107,7 @@ def rules_filter(
     own_chain = next(f"to{at}" for at, target in enumerate(targets) if target.is_self)
     internet = f"to{len(targets) - 1}"
     subnets = [network for target in targets if not target.is_self for network in target.networks]
-
-    to_this_host = [
-        f"meta l4proto tcp ct original proto-dst {gossip_port} accept" if gossip_port else "",
-        "meta l4proto icmpv6 jump probes",
-        f"jump {TARGETS_CHAIN}",
-        # A packet to another address was redirected here: a query to a DNS server on the internet, for example.
-        f"ct status dnat goto {internet}",
-        f"goto {own_chain}",
-    ]
     to_this_mesh = [f"ct original {family} daddr {networks}" for family, networks in _sets(mesh_networks)]
-    # NAT gives LAN hosts outside the shared subnets this host's address, so its limits apply to them.
-    not_from_subnets = "".join(f"ip saddr != {each} " for family, each in _sets(subnets) if family == "ip")
-    from_lans = [f"iifname != {MESHES} {REQUEST} {not_from_subnets}{each}" for each in _own_egress_rules(senders)]
-    forward_rules = [*_forward_rules(ifnames, to_this_mesh, senders, internet), *from_lans]
     text = [
         "  set ending { typeof ct id; size 65535; flags dynamic, timeout; timeout 1m; }\n",
         _recover_direction(ifnames, subnets),
@@ -131,10 +118,10 @@ def rules_filter(
         *target_chains,
         *sender_chains,
         chain(TARGETS_CHAIN, ["ct state vmap { invalid : drop, related : accept }", *_dispatch(ifnames, targets)]),
-        chain("this_host", to_this_host),
+        chain("this_host", _this_host_rules(gossip_port, own_chain, internet)),
         _filter_chain("arriving", "input", _input_rules(ifnames, to_this_mesh, targets, subnets, own_chain)),
         _filter_chain("answering", "output", _output_rules(ifnames, to_this_mesh, senders)),
-        _filter_chain(FORWARD_CHAIN, "forward", forward_rules),
+        _filter_chain(FORWARD_CHAIN, "forward", _forward_rules(ifnames, to_this_mesh, subnets, senders, internet)),
     ]
     # The daemon keeps a copy with `flags owner`, which other processes cannot flush.
     return Filter("".join(text), by_source.sets | by_destination.sets, has_owned_copy=True)
@@ -150,6 +137,15 @@ def _own_egress_rules(senders: Senders) -> list[str]:
     return [f"{family} daddr {networks} goto peer" for family, networks in _sets(senders.filtered)]
 
 
+def _this_host_rules(gossip_port: int, own_chain: str, internet: str) -> Iterator[str]:
+    yield f"meta l4proto tcp ct original proto-dst {gossip_port} accept" if gossip_port else ""
+    yield "meta l4proto icmpv6 jump probes"
+    yield f"jump {TARGETS_CHAIN}"
+    # A packet to another address was redirected here: a query to a DNS server on the internet, for example.
+    yield f"ct status dnat goto {internet}"
+    yield f"goto {own_chain}"
+
+
 def _input_rules(
     ifnames: str, to_this_mesh: Iterable[str], targets: Iterable[Target], subnets: Collection[Network], own_chain: str
 ) -> Iterator[str]:
@@ -162,8 +158,10 @@ def _input_rules(
             yield f"{family} daddr {addresses} {family} saddr {sources} {from_outside} goto {own_chain}"
 
 
-def _forward_rules(ifnames: str, to_this_mesh: Iterable[str], senders: Senders, internet: str) -> Iterator[str]:
-    """First exempts unrelated traffic, then checks local destinations, then the internet and devices."""
+def _forward_rules(
+    ifnames: str, to_this_mesh: Iterable[str], subnets: Collection[Network], senders: Senders, internet: str
+) -> Iterator[str]:
+    """First exempts unrelated traffic, then checks local destinations, then the internet, devices and LANs."""
     yield from (f"iifname {MESHES} oifname != {MESHES} {REQUEST} {each} jump {TARGETS_CHAIN}" for each in to_this_mesh)
     yield f"iifname != {ifnames} oifname != {ifnames} accept"  # Unrelated to this mesh.
     yield f"iifname != {MESHES} {_UNTRACKED}"
@@ -177,6 +175,9 @@ def _forward_rules(ifnames: str, to_this_mesh: Iterable[str], senders: Senders, 
     for at, device in enumerate(senders.devices):
         yield from (f"iifname {ifnames} {REQUEST} ip saddr {each} goto phone{at}" for each in device.networks)
     yield f"oifname {ifnames} {REPLY} iifname != {MESHES} goto {internet}"  # Replies to this exit node's users.
+    # NAT gives LAN hosts outside the shared subnets this host's address, so its limits apply to them.
+    not_from_subnets = "".join(f"ip saddr != {each} " for family, each in _sets(subnets) if family == "ip")
+    yield from (f"iifname != {MESHES} {REQUEST} {not_from_subnets}{each}" for each in _own_egress_rules(senders))
 
 
 def _output_rules(ifnames: str, to_this_mesh: Iterable[str], senders: Senders) -> list[str]:
