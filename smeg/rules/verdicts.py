@@ -58,8 +58,8 @@ class _Prefix(Struct, frozen=True):
         return Side(self.entity, self.index, address)
 
 
-class Evaluator:
-    """Judges connections between the sides that names and addresses stand for. If a tag, a site or a private network in
+class _SideResolver:
+    """Resolves names and addresses to the sides of connections. If a tag, a site or a private network in
     `asked` belongs to nobody yet, it gets a *placeholder* entity with only that attribute."""
 
     def __init__(self, access: Access, asked: Iterable[str]) -> None:
@@ -133,7 +133,7 @@ class Evaluator:
 
     @cached_property
     def _prefixes(self) -> NetworkIndex[_Prefix]:
-        """Every prefix of every entity, as the packet filters match them."""
+        """Every prefix of every entity, as the packet filters match them. `around` lists the longest match first."""
         entities = enumerate(self._real_access.entities)
         return NetworkIndex((each, _Prefix(entity, i, each)) for i, entity in entities for each in entity.networks)
 
@@ -142,18 +142,6 @@ class Evaluator:
         """Only the prefixes that the mesh routes: no outside networks, and no real prefixes of shadowed subnets."""
         in_mesh = ((i, each) for i, each in enumerate(self._real_access.entities) if each.kind is not Kind.OUTSIDE)
         return NetworkIndex((net, _Prefix(entity, i, net)) for i, entity in in_mesh for net in entity.routed_networks)
-
-    def verdict(self, source: Side, destination: Side, services: Services) -> Verdict:
-        """Whether the source reaches any of these services."""
-        destination = self._destination_for(source.entity, destination)
-        if reason := _exemption(source.entity, destination.entity):
-            return Verdict(True, EVERYTHING, reason=reason)
-        if not source.entity.can_initiate:
-            return Verdict(False, (), reason="machines there cannot open connections to members")
-        found = self._by_rules(source, destination, services)
-        if source.entity.kind is Kind.DEVICE:
-            return _adjust_for_device(found, source.entity, destination.entity, services)
-        return found
 
     def _destination_for(self, source: Entity, destination: Side) -> Side:
         """Redirect to the source's own site, if that has the same addresses as the destination's site."""
@@ -166,16 +154,6 @@ class Evaluator:
         if not any(each.entity.via & source.via and each.network.prefixlen == longest for each in subnets):
             return destination
         return next(each for each in around if each.entity.via & source.via).side_at(address)
-
-    def _by_rules(self, source: Side, destination: Side, services: Services) -> Verdict:
-        assert destination.index is not None
-        if self._access.rules is None:
-            (implicit_allow_all,) = self._access.resolved
-            return Verdict(True, EVERYTHING, implicit_allow_all.rule)
-        sources = self._matched_as(source, destination.entity)
-        rules = [each.rule for each in self._access.rules_to(destination.index) if each.sources & sources]
-        first = next((rule for rule in rules if intersection(rule.services, services)), None)
-        return Verdict(first is not None, union(service for rule in rules for service in rule.services), first)
 
     def _matched_as(self, source: Side, destination: Entity) -> Bitmap:
         """The entities that a source's addresses match in the filter of the destination's member."""
@@ -190,6 +168,32 @@ class Evaluator:
                 if owns(prefix.entity, address):
                     found |= 1 << prefix.index
         return found
+
+
+class Evaluator(_SideResolver):
+    """Judges connections between resolved sides."""
+
+    def verdict(self, source: Side, destination: Side, services: Services) -> Verdict:
+        """Whether the source reaches any of these services."""
+        destination = self._destination_for(source.entity, destination)
+        if reason := _exemption(source.entity, destination.entity):
+            return Verdict(True, EVERYTHING, reason=reason)
+        if not source.entity.can_initiate:
+            return Verdict(False, (), reason="machines there cannot open connections to members")
+        found = self._by_rules(source, destination, services)
+        if source.entity.kind is Kind.DEVICE:
+            return _adjust_for_device(found, source.entity, destination.entity, services)
+        return found
+
+    def _by_rules(self, source: Side, destination: Side, services: Services) -> Verdict:
+        assert destination.index is not None
+        if self._access.rules is None:
+            (implicit_allow_all,) = self._access.resolved
+            return Verdict(True, EVERYTHING, implicit_allow_all.rule)
+        sources = self._matched_as(source, destination.entity)
+        rules = [each.rule for each in self._access.rules_to(destination.index) if each.sources & sources]
+        first = next((rule for rule in rules if intersection(rule.services, services)), None)
+        return Verdict(first is not None, union(service for rule in rules for service in rule.services), first)
 
     def pairs(
         self, sources: Iterable[Side], destinations: Iterable[Side], services: Services, allowed: bool
