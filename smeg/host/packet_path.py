@@ -11,7 +11,7 @@
 | 7. translate | `_translate_sources` | the same |
 | 8. kill switch | `_kill_switch`: nothing bypasses the exit node. | the same, and `loops.py` against tunnel loops |
 
-| Set (`layout.py`) | Contents |
+| Set (`layout.py`), under the name that `nft list` has shown in earlier releases | Contents |
 |---|---|
 | `@own`; `@meshes`; `@local` | this host's mesh addresses; the meshes' networks; its directly connected networks |
 | `@near`; `@private` | local destinations, which bypass the exit node; local sources, which use it |
@@ -94,6 +94,7 @@ def packet_path(layout: Layout) -> str:
         loop_chains, _count_traffic,
     )  # fmt: skip
     for name, hook, rules in (chain for step in steps for chain in step(layout)):
+        assert name.startswith("exit_") == (name in EXIT_CHAINS), f"EXIT_CHAINS is wrong about {name}"
         if name not in EXIT_CHAINS or layout.ipv4_uses_exit:
             table.add_chain(name, hook, rules)
         elif layout.exit_families and any(rules):  # Only IPv6 uses an exit node, so IPv4 skips the chain.
