@@ -35,6 +35,7 @@ from smeg.model.host_setup.kernel_routing import (
     RoutingRule,
     own_table,
 )
+from smeg.model.routes.load_balancing import GLOBAL_UNICAST
 
 # The priorities of the rules, in the order in which the kernel applies them. The host's own rules follow.
 OUTSIDE_RULE = 21245
@@ -48,8 +49,6 @@ END_RULE = 21253
 
 MAX_SOURCES = 64
 """More source prefixes than this are aggregated, because the kernel checks every rule for each packet."""
-
-_PUBLIC = IPv6Network("2000::/3")
 
 
 def ipv6_rules(layout: Layout, gossip_ports: Collection[int]) -> Iterator[RoutingRule]:
@@ -105,7 +104,7 @@ def _source_prefix(address: IPv6Interface, advertised: Collection[IPv6Network]) 
     containers, are usually masqueraded with this host's address."""
     network = address.network
     is_split = any(network != prefix and network.supernet_of(prefix) for prefix in advertised)
-    return network if network.subnet_of(_PUBLIC) and not is_split else IPv6Network(address.ip)
+    return network if network.subnet_of(GLOBAL_UNICAST) and not is_split else IPv6Network(address.ip)
 
 
 def _aggregate(sources: set[IPv6Network]) -> set[str]:

@@ -181,8 +181,8 @@ class Layout(Struct, frozen=True, dict=True):
         return [network for network in _networks(self.facts.links) if not _within(network, self.exit_exempt)]
 
     def networks(self) -> Mapping[str, Collection[Network]]:
-        """The elements of the nftables address sets, by the name that `nft list` shows. `foreign_devices` send their
-        internet traffic through another peer, and can fail over to this host."""
+        """The elements of the nftables address sets. These keep their released names, which `nft list` shows, even
+        where a property is clearer. `foreign_devices` are other peers' `exit_devices` that can fail over here."""
         own: list[Address] = [*self.facts.mesh_addresses, *(address for _, address in self.own_mapped_addresses())]
         own += [mesh.address.ip for mesh in self.meshes if mesh.address is not None]
         return {
@@ -191,7 +191,7 @@ class Layout(Struct, frozen=True, dict=True):
             "devices": self.devices,
             "exit_devices": self.exit_devices,
             "foreign_devices": [address for mesh in self.meshes for address in mesh.foreign_devices],
-            "shared": self.remote_subnets,
+            "shared": self.remote_subnets,  # Shared by others, unlike `settings.shared`.
             "local": [*_networks(self.facts.links), *self.shadowed_servers],
             "public_links": self.public_links,
             "not_internet": NOT_INTERNET,

@@ -126,12 +126,18 @@ class HostMeshes:
             self._meshes[mesh] = _Mesh(MeshOnHost(mesh, "", overlay_prefix(mesh)), Members())
         return self._meshes[mesh]
 
+    @property
+    def _requires_exit(self) -> bool:
+        """Whether `exit use` or `exitUse` applies, which covers IPv4, too. False turns exits off. With None, the key
+        `acceptDefaults` may still allow an exit node for IPv6 (`routes.uses_exit`)."""
+        return self.settings.exit.use is True
+
     def _update_kill_switch(self) -> None:
         """The kill switch latches: once on, it stays on for as long as the settings allow an exit node."""
         if not self.settings.routes.uses_exit:
             self.has_kill_switch = False
         elif not self.has_kill_switch:
-            self.has_kill_switch = self.settings.exit.use is True or self._has_exit() or self._knows_withheld_exit()
+            self.has_kill_switch = self._requires_exit or self._has_exit() or self._knows_withheld_exit()
         meshes = self._meshes.values()
         names = (mesh.members[key].record.name for mesh in meshes for key in mesh.used_exits if key in mesh.members)
         self.last_exit = min(names, default=self.last_exit) if self.has_kill_switch else ""
@@ -157,7 +163,7 @@ class HostMeshes:
 
     def awaits_exit(self) -> bool:
         """Whether the kill switch is on without an exit node. After `exit use`, only one that routes IPv4 counts."""
-        if self.has_kill_switch and self.settings.exit.use is True:
+        if self.has_kill_switch and self._requires_exit:
             return not any(mesh.on_host.has_ipv4_exit for mesh in self._meshes.values())
         return self.has_kill_switch and not self._has_exit()
 
@@ -166,7 +172,7 @@ class HostMeshes:
         falls_back_to_direct = self.settings.exit.or_direct
         if not self.has_kill_switch or falls_back_to_direct or self._has_exit():
             return None
-        blocks_ipv4 = self.settings.exit.use is True
+        blocks_ipv4 = self._requires_exit
         has_devices = any(mesh.on_host.devices for mesh in self._meshes.values())
         dns_bypasses_exit = self.settings.exit.local_names
         blocks_devices = blocks_ipv4 and has_devices and not dns_bypasses_exit

@@ -49,7 +49,8 @@ def plan_host(
     forwarding = ForwardingPlan(layout, is_filtered)
     # An owned table (nftables `flags owner`) survives a reload of the host's firewall.
     needs_owned_copy = has_kill_switch or has_rules or layout.is_exit or bool(layout.own_subnets or layout.exit_devices)
-    needs_table = has_kill_switch or settings.answers_containers or bool(usable or facts.mesh_addresses)
+    serves_container_dns = settings.answers_containers
+    needs_table = has_kill_switch or serves_container_dns or bool(usable or facts.mesh_addresses)
     return layout, HostPlan(
         has_kill_switch=has_kill_switch,
         packet_path=Filter(packet_path(layout), has_owned_copy=needs_owned_copy) if needs_table else None,
@@ -59,7 +60,8 @@ def plan_host(
         rules=frozenset(routing_rules(layout, gossip_ports)),
         sysctls=forwarding.sysctls(),
         persistent_sysctls=forwarding.persistent_sysctls(),
-        openings=(*forwarding.openings(), *([FOR_CONTAINERS] if settings.answers_containers and is_filtered else [])),
+        # The accept rules that foreign firewalls need.
+        openings=(*forwarding.openings(), *([FOR_CONTAINERS] if serves_container_dns and is_filtered else [])),
         clashes=clashes,
     )
 
@@ -79,7 +81,7 @@ def without_clashes(meshes: Iterable[MeshOnHost], facts: HostFacts) -> tuple[lis
             result.append(_without_ipv4(mesh))
         else:
             if mesh.device_network is not None and _contains_any(mesh.device_network, taken):
-                # Only the extra network of `export --static` clashes. Other devices have addresses in the mesh's.
+                # Only the network of `export --static` clashes. Other devices use the last quarter of the mesh's.
                 mesh = replace(mesh, device_network=last_quarter(network) if mesh.routed_devices else None)
             taken.append(network)
             result.append(mesh)

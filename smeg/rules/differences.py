@@ -142,7 +142,7 @@ def _describer(access: Access) -> Callable[[Bitmap, Bitmap], str]:
     names: dict[Bitmap, str] = {}
     for name in (ALL, *access.groups):
         names.setdefault(access.bitmap(name), name)
-        names.setdefault(access.bitmap(name) & access.initiators, name)
+        names.setdefault(access.bitmap(name) & access.initiators, name)  # Those of them that can open connections.
 
     @cache
     def describe(bitmap: Bitmap, other_side: Bitmap) -> str:

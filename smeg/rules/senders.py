@@ -45,6 +45,7 @@ def senders(access: Access, own: NodeKey, mesh_networks: Collection[Network]) ->
 
 def _chain(access: Access, own: NodeKey, index: int, always_allowed: Bitmap) -> Chain:
     def addresses(bitmap: Bitmap) -> Destinations:
+        """The entities' addresses as this node sees them, without networks that no member shares (`OUTSIDE`)."""
         in_mesh = (access.entities[i] for i in indexes(bitmap) if access.entities[i].kind is not Kind.OUTSIDE)
         return _ipv4(network for entity in in_mesh for network in access.ownership.addresses(entity, seen_from=[own]))
 

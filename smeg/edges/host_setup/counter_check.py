@@ -43,12 +43,12 @@ class CounterCheck:
         self._listing_commands_cache: dict[tuple[object, ...], Sequence[str]] = {}
 
     def host_checked(self, outcome: Outcome) -> None:
-        """Start or stop monitoring, after the host was reconciled."""
+        """Start or stop monitoring. `outcome` has the wanted setup (`layout`) and the result of applying it."""
         self._listing_commands_cache.clear()
         if not outcome.layout.is_exit:
             self.uplink = UplinkMonitor()
             self.problems = [each for each in self.problems if each != _NO_INTERNET_PROBLEM]
-        # A firewall that is known to block traffic already has its own problem, with the commands that fix it.
+        # `blocked_openings` are accept rules that a foreign firewall lacks. They are already reported, with a fix.
         has_known_problem = outcome.applied.table_error or outcome.applied.blocked_openings
         self._is_monitoring = bool(outcome.layout.meshes) and not has_known_problem
         if not self._is_monitoring:

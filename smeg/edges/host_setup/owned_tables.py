@@ -54,10 +54,8 @@ class OwnedTables:
             self._failed[name] = wanted, error
         # An outdated copy would refuse packets that are allowed now. Closing the socket removes it in any case.
         self._loaded.pop(name, None)
-        if removal:
-            error = self._run(removal)
-            if error:
-                self.close()  # The next `ensure` of each other table loads it again.
+        if removal and self._run(removal) != "":
+            self.close()  # The next `ensure` of each other table loads it again.
 
     def close(self) -> None:
         """Stop the holder, which makes the kernel delete the tables."""
@@ -105,7 +103,8 @@ class _Holder:
         return self._process.poll() is None
 
     def run(self, commands: str) -> str:
-        """Returns an error message, which is empty on success."""
+        """Returns an error message, which is empty on success. There is no timeout: if the holder hangs, `status`
+        reports the calling actor as stuck, and systemd's watchdog restarts the daemon, which kills the holder."""
         assert self._process.stdin is not None and self._process.stdout is not None, "both are pipes"
         # If the pipe is broken, the reply is missing, too.
         with suppress(BrokenPipeError):

@@ -27,7 +27,7 @@ class HostSettings(Struct, frozen=True):
     routes: RoutePolicy = field(default_factory=RoutePolicy)
     exit: ExitOverride = field(default_factory=ExitOverride)
     shared: LocalShares = field(default_factory=LocalShares)
-    forwarding: Mode = Mode.MESH
+    forwarding: Mode = Mode.MESH  # Where IPv6 forwarding may be enabled: on mesh interfaces, host-wide, or nowhere.
     opens_firewalls: bool = True  # Whether smegmesh adds accept rules to other firewalls.
     answers_containers: bool = False  # Whether the daemon serves DNS to containers.
 

@@ -252,7 +252,7 @@ class Members(Mapping[NodeKey, Member]):
 
     @property
     def all_support_idle_epochs(self) -> bool:
-        """Whether all members accept the longer heartbeat and liveness intervals of idle or metered nodes."""
+        """Whether all members accept longer *epochs* (heartbeat and liveness intervals) from idle or metered nodes."""
         return self._oldest_protocol >= Since.IDLE_EPOCHS
 
     @property
@@ -271,6 +271,7 @@ class Members(Mapping[NodeKey, Member]):
 
     @property
     def rings(self) -> Rings:
+        """The peers on consistent-hash rings, which decide who monitors whom, and who gossips with whom."""
         if self._rings is None or not self._rings_are_current:
             keys = self.ranks.keys
             clients = tuple(filter(self._clients.__contains__, keys)) if self._clients else ()

@@ -35,7 +35,8 @@ MAX_WEIGHT = 255
 DEFAULT_ROUTE = make_prefix(0, 0)
 OVERLAY_BITS = 64
 """The length of a mesh's prefix."""
-_GLOBAL_UNICAST = IPv6Network("2000::/3")
+GLOBAL_UNICAST = IPv6Network("2000::/3")
+"""Split among exit nodes instead of the default route. The internet uses no other addresses (RFC 4291, 2.4)."""
 _MAX_SHARD_BITS = 8
 _FIXED_POINT_SCALE = 2.0**32
 _LOG_OFFSET = 46.0
@@ -101,9 +102,10 @@ def shards(prefix: IPv6Network, bits: int) -> Iterable[IPv6Network]:
 
 
 def is_part_of_default(network: IPv6Network) -> bool:
-    """Whether a route leads to an exit: it is the default route, or one of the at most 256 shards of 2000::/3."""
-    is_short_enough = network.prefixlen <= _GLOBAL_UNICAST.prefixlen + _MAX_SHARD_BITS
-    return network == DEFAULT_ROUTE or (is_short_enough and network.network_address in _GLOBAL_UNICAST)
+    """Whether a route leads to an exit: it is the default route, or one of the at most 256 shards of 2000::/3.
+    This assumes that no member advertises a public subnet of /11 or wider, which is more than any site is assigned."""
+    is_short_enough = network.prefixlen <= GLOBAL_UNICAST.prefixlen + _MAX_SHARD_BITS
+    return network == DEFAULT_ROUTE or (is_short_enough and network.network_address in GLOBAL_UNICAST)
 
 
 def _variate(*inputs: bytes) -> float:

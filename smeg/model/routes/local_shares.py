@@ -31,7 +31,7 @@ class LocalShares:
 
     def with_share(self, asked: ShareRequest) -> LocalShares:
         """Return a copy with the subnet of a `share` request added or replaced. Raises `LocalError`."""
-        network, site, translated = read_network(asked["network"]), label_or_text(asked["site"]), asked["translated"]
+        network, site, masquerades = read_network(asked["network"]), label_or_text(asked["site"]), asked["translated"]
         others = self._without(network)
         if len(others.ipv4) + len(others.ipv6) >= MAX_SHARES:
             hint = "end one with `smeg-cli unshare`, or share a wider subnet"
@@ -41,8 +41,8 @@ class LocalShares:
         if asked.get("both_ways") is True:
             others = replace(others, both_ways=others.both_ways | {network})
         if isinstance(network, IPv6Network):
-            return replace(others, ipv6={**others.ipv6, network: translated})
-        share = Share(network, site, mapped_subnet, translated)
+            return replace(others, ipv6={**others.ipv6, network: masquerades})
+        share = Share(network, site, mapped_subnet, masquerades)
         # Repeating a request keeps the order, so that the result compares equal.
         return replace(others, ipv4=self.ipv4 if share in self.ipv4 else (*others.ipv4, share))
 
@@ -63,14 +63,14 @@ class LocalShares:
         return replace(
             self,
             ipv4=tuple(each for each in self.ipv4 if each.network != network),
-            ipv6={each: translated for each, translated in self.ipv6.items() if each != network},
+            ipv6={each: masquerades for each, masquerades in self.ipv6.items() if each != network},
             both_ways=self.both_ways - {network},
         )
 
     def fields(self) -> dict[str, object]:
         return {
             "ipv4": [share.fields() for share in self.ipv4],
-            "ipv6": {str(network): translated for network, translated in self.ipv6.items()},
+            "ipv6": {str(network): masquerades for network, masquerades in self.ipv6.items()},
             "ipv4_for_all": self.ipv4_for_all,
             "both_ways": sorted(map(str, self.both_ways)),
         }
@@ -80,7 +80,7 @@ def read_local_shares(value: object) -> LocalShares:
     """The inverse of `LocalShares.fields`. Ignores the unknown fields of later releases. Raises `ValueError`."""
     match value:
         case {"ipv4": list(ipv4), "ipv6": dict(ipv6), "ipv4_for_all": bool(for_all), **newer_fields}:
-            networks = {IPv6Network(text): translated is True for text, translated in ipv6.items()}
+            networks = {IPv6Network(text): masquerades is True for text, masquerades in ipv6.items()}
             listed = newer_fields.get("both_ways")
             both_ways = frozenset(ip_network(str(each)) for each in listed) if isinstance(listed, list) else frozenset()
             return LocalShares(read_shares(ipv4), networks, for_all, both_ways)

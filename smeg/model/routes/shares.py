@@ -3,7 +3,7 @@
 A member lists its shared subnets (`Share`) in an annex, a signed document that it gossips under `LABEL`. Two offices
 often use the same subnet, so each subnet of up to 256 addresses also gets a *range* for 1:1 NAT: an equally large block
 of the mesh's own IPv4 network. With the range 10.77.130.0/24, 10.77.130.20 stands for 192.168.1.20 in that one office.
-The user can also choose the range, for a subnet of any size.
+The user can also choose the range, for a subnet of any size. Commands call a range a *mapped subnet*.
 
 A *site* names the location of a subnet. Members that share the same subnet at the same site have the same range, and
 fail over to each other. By default each member is a site of its own. Any such annex turns IPv4 on in the mesh.
@@ -69,7 +69,8 @@ class Share:
 
 
 Range = int | IPv4Network
-"""A network that the user has chosen, the third octet of an automatic range in the mesh's network, or `NO_RANGE`."""
+"""A network that the user has chosen, the third octet of an automatic range in the mesh's network, or `NO_RANGE`.
+It is one value, as in the annex, because that value identifies a claim in conflicts. `range_of` gives the network."""
 Location = tuple[str, IPv4Network]
 """A site, and a network there."""
 

@@ -5,6 +5,9 @@ effect at once, even while the member is offline. An evicted member that rejoins
 
 A device's tags are bound to its key, to the peer that added it, and to the time of adding. So they apply neither under
 another peer that lists the same key, nor after the device is removed and added again.
+
+A `MergedState` is a multi-value register. Its `settings` are all signed versions, the highest first, `setting` is the
+one in force, and `concurrent` are the changes that no other change supersedes.
 """
 
 from __future__ import annotations
