@@ -3,7 +3,7 @@
 import pytest
 
 from smeg.edges.firewalls.firewalld import RELOAD, Policy
-from smeg.edges.system.commands import find_program, run
+from smeg.edges.system.commands import CommandResult, find_program, run
 from smeg.problems.nftables import nft_remedy
 
 
@@ -39,3 +39,12 @@ def test_without_a_path_the_usual_folders_are_searched_and_not_the_current_one(m
     monkeypatch.delenv("PATH")
     assert find_program("stray") is None
     assert find_program("sh") is not None
+
+
+@pytest.mark.parametrize(("error", "reported"), [("timeout", "timeout"), ("FirewallD is not running", "")])
+def test_rules_that_stay_in_firewalld_are_reported(monkeypatch, error, reported):
+    policy = Policy()
+    monkeypatch.setattr("smeg.edges.firewalls.firewalld.run", lambda *_, **__: CommandResult("", ""))
+    policy._set_rules({"rule"}, remove_unknown=False)
+    monkeypatch.setattr("smeg.edges.firewalls.firewalld.run", lambda *_, **__: CommandResult("", error))
+    assert policy.ensure([], manage=True, is_alone=True) == reported

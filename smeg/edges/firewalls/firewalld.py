@@ -80,7 +80,8 @@ class Policy:
         listed = run(["firewall-cmd", *listing], timeout=_COMMAND_TIMEOUT)
         if not listed.worked:
             if not wanted:
-                return set(), ""
+                is_gone = "INVALID_POLICY" in listed.error or "not running" in listed.error
+                return set(), listed.error if self._owned and not is_gone else ""
             if error := (_create_policy() if "INVALID_POLICY" in listed.error else listed.error):
                 return set(), error
         present = _parse_rules(listed.output)
