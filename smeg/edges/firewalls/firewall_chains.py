@@ -1,6 +1,8 @@
 """Reads the host's foreign firewalls from nftables and iptables: their base chains, and whether these drop by default.
 
 This does not predict whether a particular packet passes. `smeg-cli doctor` tests that by having a member send one.
+So rules are not parsed, which would take the grammar of every iptables extension, but searched as text for a few
+features. The patterns for nftables rely on the order in which nft prints the keys of its JSON.
 """
 
 from __future__ import annotations
@@ -109,13 +111,13 @@ class FilterChain(Struct, frozen=True):
     def accepts(self, protocol: str, port: int) -> bool:
         """Whether a rule accepts packets to this port. The rule may have further conditions."""
         accepting = (text for text in self.reachable_rules if '"accept"' in text or " -j ACCEPT" in text)
-        return any(port in ports for text in accepting for ports in _destination_ports(text, protocol))
+        return any(port in ports for text in accepting for ports in destination_ports(text, protocol))
 
     def _mentions(self, word: str) -> bool:
         return any(word in text for text in self.reachable_rules)
 
 
-def _destination_ports(text: str, protocol: str) -> Iterator[range]:
+def destination_ports(text: str, protocol: str) -> Iterator[range]:
     """The ports that a rule matches, as in `tcp dport { 22, 80-90 }` (in JSON) or `-p tcp --dports 22,80:90`."""
     nft_ports = rf'(?:"==","left"|"key"):\{{"payload":\{{"protocol":"{protocol}","field":"dport"\}}\}}(.*?)\}}\}}'
     iptables_ports = rf"-p {protocol} .*(?<!! )--dports? (\S+)"

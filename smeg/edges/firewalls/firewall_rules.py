@@ -1,6 +1,7 @@
 """Builds the accept rules that let mesh traffic through the chain of another firewall, and their commands.
 
-An `Opening` describes the traffic to allow on one mesh interface, for one IP version.
+An `Opening` describes the traffic to allow on one mesh interface, for one IP version. Existing rules are only
+searched as text (nft's JSON, or a line of iptables-save), because parsing would take the grammar of every extension.
 """
 
 from __future__ import annotations
@@ -12,7 +13,7 @@ from ipaddress import IPv4Network, IPv6Network
 
 from msgspec import Struct
 
-from smeg.edges.firewalls.firewall_chains import FilterChain, FilterRule
+from smeg.edges.firewalls.firewall_chains import FilterChain, FilterRule, destination_ports
 from smeg.edges.system.interfaces import MESH_PREFIX
 from smeg.model.host_setup.firewall_openings import FOR_CONTAINERS, Opening
 from smeg.replacing import replace
@@ -190,9 +191,8 @@ def _owner_accepts(chain: FilterChain, rule: AcceptRule) -> bool:
 
 
 def _matches_port(text: str, protocol: str, port: int) -> bool:
-    nft_pattern = rf'"protocol":"{protocol}","field":"dport".*\b{port}\b'
-    iptables_pattern = rf"-p {protocol} .*--dport {port}\b"
-    return bool(re.search(nft_pattern, text) or re.search(iptables_pattern, text))
+    """Whether a rule names this very port. A wider range shows no decision about it."""
+    return range(port, port + 1) in destination_ports(text, protocol)
 
 
 def _has_single_match(text: str) -> bool:

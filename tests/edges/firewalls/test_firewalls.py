@@ -322,3 +322,12 @@ def test_a_negated_match_does_not_accept_dns_queries(rule: str, for_containers: 
     wanted = FOR_CONTAINERS if for_containers else opening(4, dns_port=DNS_PORT)
     redirected = [each.redirected_to for each in needed_rules(chain, wanted)]
     assert (("udp", DNS_PORT) in redirected) == is_needed
+
+
+@pytest.mark.parametrize(("port", "needed"), [(FOR_CONTAINERS.dns_port, ["tcp"]), (22, ["udp", "tcp"])])
+def test_a_number_elsewhere_in_a_rule_is_not_its_port(port: int, needed: list[str]) -> None:
+    match = '{"match":{"op":"==","left":{"payload":{"protocol":"udp","field":"%s"}},"right":%d}}'
+    rule = f'[{match % ("dport", port)},{match % ("sport", FOR_CONTAINERS.dns_port)},{{"accept":null}}]'
+    chain = FilterChain("nft", "inet f c", "input", "drop", (), (rule,))
+    rules = needed_rules(chain, FOR_CONTAINERS)
+    assert [each.redirected_to for each in rules] == [(protocol, FOR_CONTAINERS.dns_port) for protocol in needed]
