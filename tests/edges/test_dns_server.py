@@ -219,3 +219,14 @@ def test_a_port_that_is_taken_is_reported() -> None:
         DnsServer(HERE, made.server.port)
     assert caught.value.problem.code == "dns-unusable"
     assert str(made.server.port) in caught.value.problem.message
+
+
+def test_a_closed_connection_is_not_polled_while_a_child_holds_a_copy() -> None:
+    with bench() as made:
+        client = made.tcp()
+        wait_for("it is accepted", lambda: made.connections() == 1, 10)
+        (connection,) = made.server.connections
+        with connection.socket.dup():
+            client.close()
+            wait_for("it is closed", lambda: made.connections() == 0, 10)
+            assert not select.select([made.server.descriptor], [], [], 0)[0]

@@ -152,6 +152,8 @@ class TcpServer:
 
     def _disconnect(self, connection: Connection) -> None:
         del self._connections[connection.socket.fileno()]
+        # Closing alone does not unregister while a forked child still holds a copy of the descriptor.
+        self._epoll.unregister(connection.socket)
         connection.socket.close()
 
 
