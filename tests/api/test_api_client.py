@@ -2,6 +2,7 @@
 
 import os
 import socket
+from unittest.mock import Mock
 
 import pytest
 
@@ -32,3 +33,12 @@ def test_another_user_at_the_port_does_not_get_the_token(tmp_path):
         os.seteuid(0)
     with listening:
         assert error_of(listening.getsockname()[1], tmp_path / "token") == "api-of-another-user"
+
+
+@pytest.mark.parametrize("body", [b'{"detail": "Not Found"}', b'{"error": "no"}', b"[]"])
+def test_the_error_of_another_service_is_reported(tmp_path, monkeypatch, body):
+    (tmp_path / "token").write_text("t" * 43)
+    connection = Mock(getresponse=lambda: Mock(status=404, read=lambda: body))
+    monkeypatch.setattr("smeg.edges.serving.api_client.HTTPConnection", Mock(return_value=connection))
+    with socket.create_server(("127.0.0.1", 0)) as listening:
+        assert error_of(listening.getsockname()[1], tmp_path / "token") == "api-failed"

@@ -43,9 +43,12 @@ class ApiClient:
             raise LocalError("token-file-damaged", f"{self.token_file} contains no API token", _START_HINT) from None
         finally:
             connection.close()
-        if response.status >= 400:
-            raise LocalError(*(body["error"].get(field, "") for field in ("code", "message", "hint")))
-        return body
+        if response.status < 400:
+            return body
+        match body:
+            case {"error": {"code": str(code), "message": str(message), **optional}}:
+                raise LocalError(code, message, str(optional.get("hint") or ""))
+        raise LocalError("api-failed", f"smeg-api gave no valid answer: HTTP status {response.status}", _START_HINT)
 
     def _read_token(self) -> str:
         """Read the API token, if the listener is root or the token file's owner. Any user can bind a free port."""
