@@ -6,11 +6,12 @@ from collections.abc import Iterator
 from contextlib import closing
 from ipaddress import IPv6Address
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
 from smeg.edges.ssh import logins
-from smeg.edges.ssh.connection import Connection
+from smeg.edges.ssh.connection import Connection, first_accepted
 from smeg.edges.ssh.logins import log_in_to_member, read_login, save_login
 from smeg.edges.ssh.settings import MeshNames, Setting, as_options, key_file
 from smeg.errors import LocalError
@@ -162,3 +163,11 @@ def test_an_sshd_that_allows_one_session_is_named_and_two_are_enough(alice: SshU
     with pytest.raises(LocalError, match=r"refuses a second session.*MaxSessions 1"):
         run_commands(1)
     assert run_commands(2) == ["admin\n"] * 10
+
+
+@pytest.mark.parametrize(("code", "hint"), [("ssh-denied", "first"), ("ssh-failed", "second")])
+def test_the_failure_that_stops_the_search_gives_the_hint(code: str, hint: str) -> None:
+    connect = Mock(side_effect=[LocalError("ssh-denied", "one", "first"), LocalError(code, "two", "second")])
+    with pytest.raises(LocalError) as caught:
+        first_accepted([Mock(), Mock()], connect)
+    assert (caught.value.problem.code, caught.value.problem.hint) == (code, hint)

@@ -242,7 +242,7 @@ def log_in(accounts: Sequence[Account], destination: str, options: Sequence[str]
 
 def first_accepted(accounts: Sequence[Account], connect: Callable[[Account], Connection]) -> Connection:
     """Try each local account until the server accepts its keys. Any other failure, such as a wrong host key, stops the
-    search. Raises `LocalError`."""
+    search and determines the error's code and hint. `accounts` must not be empty. Raises `LocalError`."""
     problems = []
     for account in accounts:
         try:
@@ -251,7 +251,8 @@ def first_accepted(accounts: Sequence[Account], connect: Callable[[Account], Con
             problems.append(error.problem)
             if error.problem.code != "ssh-denied":
                 break
-    raise LocalError(problems[0].code, "\n".join(problem.message for problem in problems), problems[0].hint)
+    cause = problems[0] if problems[-1].code == "ssh-denied" else problems[-1]
+    raise LocalError(cause.code, "\n".join(problem.message for problem in problems), cause.hint)
 
 
 def _marked_command(script: str) -> list[str]:
