@@ -2,11 +2,12 @@
 
 A moved module is aliased in `sys.modules`. A module from which names have moved gets a `__getattr__` (PEP 562). A class
 with renamed attributes gets forwarding descriptors. `docs/guides/upgrade.md` has the compatibility promise, and
-`tests/released/` tests it.
+`tests/released/` tests it. Plain re-exports would take some 800 stub modules, and would cause import cycles.
 """
 
 from __future__ import annotations
 
+import re
 import sys
 from bisect import bisect_left
 from collections.abc import Sequence
@@ -20,7 +21,7 @@ from types import ModuleType
 from typing import Any
 
 # Every program loads this module when it starts, so each section is sorted for binary search and parsed on demand.
-_SECTIONS = Path(__file__).parents[1].joinpath("moved.txt").read_text().split("\n#")
+_SECTIONS = re.split(r"\n# (?=Names |Attributes )", Path(__file__).parents[1].joinpath("moved.txt").read_text())
 _MODULES, _NAMES, _ATTRIBUTES = (sorted(section.strip().split("\n")[1:]) for section in _SECTIONS)
 _REMOVED_PACKAGES = ("actors.node_parts", "actors.parts", "scenarios.playing", "smeg.former", "smeg.local.own")
 """Packages whose modules have all moved. They are imported as empty packages."""
@@ -40,7 +41,7 @@ def _present_name(section: list[str], old: str) -> str | None:
 
 def present_names() -> dict[str, str]:
     """The present name of each `module`, `module:name` and `module:Class.attribute`, by its old one."""
-    return dict(line.split() for line in _MODULES + _NAMES + _ATTRIBUTES)
+    return dict(line.split() for line in _MODULES + _NAMES + _ATTRIBUTES if not line.startswith("#"))
 
 
 def _find_old_name(module: str, name: str) -> object:
