@@ -110,9 +110,9 @@ class Since:
     """Admins garbage-collect ("retire") expired invitation tokens, but not while a member is older, because it would
     send their documents back: `smeg/local/admin/retiring_tokens.py`, `smeg/membership/document_store.py`."""
     TUNNEL_TESTS: Final = 8
-    """Older members are not asked why their tunnel is silent, and cannot be asked to reset a peer whose clock went
-    back: `smeg/interface/diagnoser.py`. They are not told that their sequence numbers are stale, either:
-    `smeg/paths/agreements/core.py`."""
+    """Older members are not asked to help diagnose a tunnel that carries no packets, nor to remove and re-add the
+    WireGuard entry of a member whose clock went back: `smeg/interface/diagnoser.py`. They are not told that their
+    sequence numbers are stale, either: `smeg/paths/agreements/core.py`."""
     UNDIALLABLE_PEERS: Final = 8
     """Older peers cannot repair a tunnel on request, so they count as diallable: `smeg/documents/records.py`."""
     DUPLICATE_CHECK: Final = 8

@@ -82,7 +82,7 @@ class RequestHandler:
             case r.ReopenLog():
                 self._output.reopen()
                 caller.descriptors.extend((1, 2))  # Standard output and standard error.
-            case r.RemoveLater():
+            case r.RemoveLater():  # The mesh interfaces; see `on_daemon_exit`.
                 self._cleanup_requested = True
             case r.RunHook(hook, mesh, mesh_name, node_name, interface, addresses):
                 hooks = config.hooks.with_variables(mesh, mesh_name, node_name)
@@ -95,7 +95,7 @@ class RequestHandler:
                 from smeg.edges.as_root.names import register
 
                 return caller.wait_for(register(request, self._configs, cache(self._accepted_domains)))
-            case r.HasLegacyIptables() | r.ChangeIptables() | r.EnsurePolicy():
+            case r.HasLegacyIptables() | r.ChangeIptables() | r.EnsurePolicy():  # smegmesh's policy in firewalld.
                 from smeg.edges.as_root.firewalls import handle_request
 
                 return handle_request(request, config)
@@ -110,7 +110,7 @@ class RequestHandler:
         return None
 
     def on_daemon_exit(self) -> None:
-        """Called after the daemon has exited. Schedules the cleanup, if the daemon has requested it."""
+        """If requested, schedule the removal of the mesh interfaces. A new daemon cancels it by taking the lock."""
         if self._cleanup_requested:
             remove_later(state_folder(self._configs[0].state_dir) / LOCK_FILE)
 

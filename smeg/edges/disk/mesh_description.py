@@ -3,6 +3,7 @@
 The file has only public keys, which identify a wrong key file. Parsing is strict, and `encode` verifies the round trip.
 During a WireGuard key rotation, the *planned* key is the next one, and the *former* key the previous one.
 
+The released JSON layout differs from `Description` in its nesting and packed lists, so it is converted by hand.
 A new field of `StoredMesh` goes into `encode`, `Description` and `parse`, and into `MeshFolder.read`.
 """
 
@@ -11,7 +12,7 @@ from __future__ import annotations
 import re
 import struct
 from collections.abc import Callable, Mapping
-from typing import Any
+from typing import Any, NamedTuple
 
 import orjson
 from msgspec import Struct
@@ -49,9 +50,13 @@ _KEY_PREFIX = struct.Struct("8s")
 """An entry of `witnessed_deaths`: the key prefix of a member whose death this node has witnessed itself."""
 _EXPIRY = struct.Struct(">q32s")
 """An entry of `expired_devices`: the expiry time and the WireGuard key of a device."""
-_InterfacePortExpiry = tuple[str, int, int]
-_NO_FORMER_KEY = ("", 0, 0)
 _INTERFACE = re.compile(rf"(?!\.{{1,2}}\Z)[A-Za-z0-9_=+.-]{{1,{MAX_INTERFACE_NAME}}}")
+
+
+class _FormerKeyUse(NamedTuple):
+    interface: str = ""
+    port: int = 0
+    until: int = 0
 
 
 class Description(Struct, frozen=True):
@@ -73,8 +78,8 @@ class Description(Struct, frozen=True):
     """The devices: plain WireGuard clients."""
     planned_overlap: int
     """Seconds for which the present key stays valid after a rotation; 0 if there is no planned key."""
-    former: _InterfacePortExpiry
-    """The interface and port that still use the previous key, and until when. `_NO_FORMER_KEY` if there is none."""
+    former: _FormerKeyUse
+    """The interface and port that still use the previous key, and until when. Valid only if `keys` has `former`."""
     restored: int
     """The Unix time of the last restore from a backup, or 0. While `stale`, members may have newer documents."""
     stale: bool
@@ -186,16 +191,15 @@ def _check_required_fields(fields: object, mesh: str) -> None:
             "admission": list(admission),
             "contacts": list(contacts),
         }:
-            pass
+            if id_ != mesh:
+                raise ValueError("mesh.json belongs to another mesh")
+            if not 0 < len(name.encode()) <= 255 or not _INTERFACE.fullmatch(interface) or not _is_port(port):
+                raise ValueError("mesh.json has an invalid name, interface or port")
+            has_unknown_keys = not others.keys() <= PUBLIC_KEY_OF.keys() - {*ROTATION_KEYS}
+            if has_unknown_keys or len(admission) > MAX_CERTIFICATES or len(contacts) > MAX_CONTACTS:
+                raise ValueError("mesh.json has an unknown key, or too many certificates or contacts")
         case _:
             raise ValueError("mesh.json lacks a field, or one has the wrong type")
-    if id_ != mesh:
-        raise ValueError("mesh.json belongs to another mesh")
-    if not 0 < len(name.encode()) <= 255 or not _INTERFACE.fullmatch(interface) or not _is_port(port):
-        raise ValueError("mesh.json has an invalid name, interface or port")
-    has_unknown_keys = not others.keys() <= PUBLIC_KEY_OF.keys() - {*ROTATION_KEYS}
-    if has_unknown_keys or len(admission) > MAX_CERTIFICATES or len(contacts) > MAX_CONTACTS:
-        raise ValueError("mesh.json has an unknown key, or too many certificates or contacts")
 
 
 def _unpack_list(value: object, entry: struct.Struct, what: str) -> tuple[Any, ...]:
@@ -223,13 +227,13 @@ def _parse_overlap(planned: object) -> int:
     raise ValueError("mesh.json has an invalid planned key")
 
 
-def _parse_former(former: object) -> _InterfacePortExpiry:
+def _parse_former(former: object) -> _FormerKeyUse:
     match former:
         case None:
-            return _NO_FORMER_KEY
+            return _FormerKeyUse()
         case {"key": _, "interface": str(interface), "listenPort": int(port), "until": int(until)}:
             if _INTERFACE.fullmatch(interface) and _is_port(port):
-                return interface, port, until
+                return _FormerKeyUse(interface, port, until)
     raise ValueError("mesh.json has an invalid former key")
 
 

@@ -80,8 +80,8 @@ class MeshFolder:
             interface=description.interface,
             listen_port=description.listen_port,
             wireguard=wireguard,
-            admission=description.admission,
-            contacts=description.contacts,
+            admission=description.admission,  # The certificates that prove this node's membership.
+            contacts=description.contacts,  # The last known endpoints of some members.
             root_seed=_read_key(self.path / "root.key", problems),
             admin_seed=_read_key(self.path / "admin.key", problems),
             statics=description.statics,  # The devices that this peer has added.

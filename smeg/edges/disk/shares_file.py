@@ -13,7 +13,9 @@ _FILE = "shares.json"
 
 
 def read_shares_file(folder: Path) -> LocalShares:
-    """A missing, unreadable or damaged file counts as no shared subnets."""
+    """A missing, unreadable or damaged file counts as no shared subnets, until the next `share` replaces it.
+
+    This fails closed. Raising would keep the daemon from starting, and so cut off the access needed for a repair."""
     try:
         return read_local_shares(orjson.loads((folder / _FILE).read_bytes()))
     except (OSError, ValueError):

@@ -23,7 +23,8 @@ _OPENED_PATHS = (
     *(".restoring", ".restored", ".restored/*", ".restored/meshes/*", ".restored/meshes/*/*"),
 )
 """Patterns of the paths that smegmesh opens, each folder before its contents. Keys, the lock and the API's token are
-not listed, because they are never opened through a link."""
+not listed, because they are never opened through a link. `tests/edges/test_links_in_state.py` fails if a state file
+in `docs/internals/formats.md` is missing here. `O_NOFOLLOW` would cover neither parent folders nor SQLite's files."""
 
 
 def refuse_links(folder: Path) -> None:

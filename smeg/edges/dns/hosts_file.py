@@ -70,7 +70,8 @@ class HostsFile:
 
         Labels in `resolvable` get no single-label alias, because the host's resolver already knows them. Returns False
         if another process has the file open. The caller then retries, and must pass the monotonic time as `now` for
-        `BUSY_TIMEOUT` to expire. With `force`, the file is written anyway. Raises `LocalError`.
+        `BUSY_TIMEOUT` to expire; `now` is optional only for compatibility. With `force`, which is for the caller's last
+        attempt, the file is written anyway. Raises `LocalError`.
         """
         self._all_meshes.update(meshes)
         inputs = _Inputs(list(names), frozenset(resolvable), os.uname().nodename, list(long_names))
@@ -107,7 +108,7 @@ class HostsFile:
 
 
 class _HostsFileInHelper(HostsFile):
-    """Has the root helper write the file. The helper uses its own clock instead of `now`."""
+    """Has the root helper write the file. The helper uses its own clock instead of `now`, and calls `force` `last`."""
 
     def write(
         self,

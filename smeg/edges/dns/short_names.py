@@ -132,7 +132,7 @@ class LabelLookups:
 
 def search_domains(resolv_conf: str) -> tuple[str, ...]:
     """The search list by resolv.conf(5): the last `search` or `domain` line, or else the hostname's domain. The
-    daemon's own search domain is omitted."""
+    daemon's own search domain is omitted. This must predict glibc's lookups, so `#` within a line starts no comment."""
     found = socket.gethostname().partition(".")[2].split()
     for line in resolv_conf.splitlines():
         word, *domains = line.split() or [""]

@@ -36,7 +36,9 @@ done
 exec "$@"
 """
 """Takes the arguments GRACE EXTRA LOCK_FILE COMMAND. It waits, and then runs the command, unless the lock file names a
-running process. It is a shell script, because that starts faster and waits with less memory than Python."""
+running process. It is a shell script, because that starts faster and waits with less memory than Python. It is inline,
+because an upgrade may have removed this release's files by the time the daemon stops. Its output is discarded, because
+processes vanish while it reads /proc, and an inherited pipe would keep the daemon's parent waiting."""
 
 
 def _remove_later_here(lock_file: Path) -> None:
