@@ -39,7 +39,7 @@ class AddressDiscovery:
         self._agreed: dict[int, Address] = {}
         """The adopted address, by IP version."""
         self._dials: Counter[Address] = Counter()
-        """The extra dials for each address since the last adoption."""
+        """The extra dials since the last adoption, for each of the newest `MAX_REPORTS` addresses."""
 
     def add_report(self, curve: bytes, raw: bytes) -> None:
         """Record the source address that a member reports. `curve` is the member's gossip key (ZeroMQ CURVE)."""
@@ -72,6 +72,8 @@ class AddressDiscovery:
         for address in self._reported_addresses(members, local):
             if address != self._agreed.get(address.version) and self._dials[address] < MAX_EXTRA_DIALS:
                 self._dials[address] += 1
+                if len(self._dials) > MAX_REPORTS:
+                    del self._dials[next(iter(self._dials))]
                 return True
         return False
 

@@ -140,3 +140,11 @@ def test_a_hello_itself_says_nothing() -> None:
         parse([b"", b"?", b"1234"])
     with pytest.raises(RemoteError):
         parse([b"", b"!", b"12345"])
+
+
+def test_dials_are_counted_for_a_bounded_number_of_addresses() -> None:
+    discovery = AddressDiscovery()
+    for number in range(2 * MAX_REPORTS):
+        discovery.add_report(b"\1", (ip_address(LIE) + number).packed)
+        assert discovery.try_extra_dial(EVERYBODY, ())
+    assert len(discovery._dials) == MAX_REPORTS
