@@ -89,15 +89,14 @@ class OwnRole(Behaviour):
     def record_contents(self, allowed: Role) -> OwnRecord:
         """The name, role and endpoints for the record, if the certificate allows the role `allowed`."""
         configured = self._settings.own_record(allowed, self._interface.listen_port)
-        can_relay = self._interface.relays
-        contents = replace(configured, relays=can_relay)
+        contents = replace(configured, relays=self._interface.relays)
         if allowed is Role.CLIENT or self._settings.role.is_client:
             return contents
         if (forwarded := self._forwarded_endpoints()) is not None:
             gossip, wireguard = forwarded
             contents = replace(
                 contents,
-                gossip=(gossip, *contents.gossip)[:MAX_ENDPOINTS],
+                gossip=tuple(dict.fromkeys((gossip, *contents.gossip)))[:MAX_ENDPOINTS],
                 wireguard=tuple(dict.fromkeys((wireguard, *contents.wireguard)))[:MAX_ENDPOINTS],
             )
         outcome = self._reachability.outcome

@@ -102,3 +102,10 @@ def test_the_address_of_a_nat_is_published_first_where_the_host_knows_no_public_
     contents = Resumed(settings, OwnRecord("own", (Endpoint(nat_address, 51800),))).next_record()
     assert (contents.gossip[0], contents.wireguard[0]) == (Endpoint(first, 51800), Endpoint(first, 51820))
     assert {endpoint.host for endpoint in contents.gossip} == {*own, first}
+
+
+def test_a_mapped_endpoint_that_is_known_already_is_published_once() -> None:
+    public = Endpoint("8.8.4.4", 51800)
+    node = Resumed(replace(AUTO, gossip=(HERE, public)), OwnRecord("own"))
+    node.role.update(m.PortsMapped(MESH.id, (public, replace(public, port=51820))), 1.0)
+    assert node.next_record().gossip == (public, HERE)
