@@ -144,8 +144,10 @@ class DeviceCommands:
 
     @method_handles(commands.DELETE_DEVICE)
     def delete(self, arguments: commands.DeleteDeviceRequest) -> Change[DeletedDevice]:
-        self._check_is_peer()
+        """Unlike `_own_device`, this also finds expired and evicted devices."""
         before, name = self._committer.stored.statics, label_or_text(arguments["name"])
+        if not before:  # A former peer may still remove its devices.
+            self._check_is_peer()
         devices = without_device(before, name)
         keys = [wireguard_text(each.wireguard) for each in before if each.name == name]
         if arguments.get("wireguard") not in (None, *keys):

@@ -71,3 +71,13 @@ def test_a_static_client_that_does_not_fit_the_annex_is_refused_and_the_others_s
     world.run(5.0)
     annex = core(other, "membership@", Membership).store.replica.annexes[peer.key][LABEL]
     assert len(read_body(annex.body)) == added > MAX_DEVICES_PER_PEER / 2
+
+
+def test_a_peer_that_has_become_a_client_can_remove_its_device() -> None:
+    world = formed_mesh(2)
+    host = world.hosts[1]
+    host.ask("add-device", mesh="demo", name="phone", wireguard=wireguard_text(b"p" * 32))
+    host.crash()
+    host.start(role="client")
+    world.run(10.0)
+    assert host.ask("delete-static", mesh="demo", name="phone")["changed"]
