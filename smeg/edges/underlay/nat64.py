@@ -74,10 +74,12 @@ def advertised_prefixes() -> tuple[IPv6Network, ...]:
         sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_MULTICAST_HOPS, 255)
         links = {socket.if_nametoindex(route.interface) for route in default_routes(6)}
         for link in links:
-            sock.sendto(bytes([_SOLICITATION]) + bytes(7), (_ALL_ROUTERS, 0, 0, link))
+            with suppress(OSError):  # Some links, such as tunnels, cannot send multicast.
+                sock.sendto(bytes([_SOLICITATION]) + bytes(7), (_ALL_ROUTERS, 0, 0, link))
         deadline = time.monotonic() + ADVERTISEMENT_TIMEOUT_SECONDS
         for _ in range(_MAX_ADVERTISEMENTS if links else 0):
             sock.settimeout(max(0.001, deadline - time.monotonic()))
+            # The scope ID is 0 unless the source is link-local, and routers forward nothing from such a source.
             advertisement, (_, _, _, link) = sock.recvfrom(2048)
             if link in links and (found := tuple(read_prefixes(advertisement))):
                 return found

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import sys
 from ipaddress import IPv4Address, IPv6Address, IPv6Network
+from unittest.mock import Mock, patch
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
 from smeg.documents.endpoints import Endpoint
+from smeg.edges.underlay import nat64
 from smeg.edges.underlay.nat64 import advertised_prefixes, embed_ipv4, prefixes, read_prefixes
 from tests.edges.underlay.lookups import connects_when_only_one_address_listens, orders_with_two_nat64_prefixes
 from tests.helpers.child_calls import call_on
@@ -100,3 +102,14 @@ def test_a_router_tells_what_the_dns_server_does_not() -> None:
 @given(st.binary(max_size=200))
 def test_no_advertisement_does_harm(advertisement: bytes) -> None:
     assert all(prefix.prefixlen in LENGTHS for prefix in read_prefixes(advertisement))
+
+
+def test_a_link_that_cannot_send_does_not_hide_the_routers_on_other_links() -> None:
+    prefix = IPv6Network("2001:db8:64::/64")
+    advertisement = bytes(16) + bytes([38, 2, 7, 9]) + prefix.network_address.packed[:12]
+    with patch.object(nat64, "socket") as sockets, patch.object(nat64, "default_routes", return_value=[Mock(), Mock()]):
+        sockets.if_nametoindex.side_effect = [1, 2]
+        sock = sockets.socket().__enter__()
+        sock.sendto.side_effect = [OSError(), 8]
+        sock.recvfrom.return_value = advertisement, ("fe80::1", 0, 0, 2)
+        assert advertised_prefixes() == (prefix,)
