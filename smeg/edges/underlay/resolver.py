@@ -117,7 +117,13 @@ class Resolver:
 
     def _look_up(self, host: str) -> None:
         is_unresponsive = host in self._unresponsive
-        addresses = nat64_addresses() if host == nat64.DISCOVERY_NAME else resolve_member(host, is_unresponsive)
+        addresses: tuple[str, ...] = ()
+        try:
+            addresses = nat64_addresses() if host == nat64.DISCOVERY_NAME else resolve_member(host, is_unresponsive)
+        finally:
+            self._finish_lookup(host, addresses)
+
+    def _finish_lookup(self, host: str, addresses: tuple[str, ...]) -> None:
         with self._lock:
             self._unresponsive.discard(host)
             is_first_result = host not in self._name_cache

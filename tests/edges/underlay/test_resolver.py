@@ -5,7 +5,9 @@ from __future__ import annotations
 import math
 import queue
 import time
+from contextlib import closing
 from pathlib import Path
+from unittest.mock import patch
 
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.underlay.resolver import CACHE_TIME, MIN_REFRESH_INTERVAL, RETRY_AFTER, Resolver
@@ -80,3 +82,18 @@ def test_a_failed_refresh_keeps_the_old_address_and_is_retried_soon() -> None:
         host = world.host("laptop")
         host.run(["sh", "-ec", "touch /run/hosts; mount --bind /run/hosts /etc/hosts"])
         assert call_on(host, endpoints_after_a_failed_refresh) == ["10.77.0.8:1", "10.77.0.9:1"]
+
+
+def test_a_lookup_that_raises_counts_as_failed_and_is_repeated() -> None:
+    name, results = (Endpoint("home.test", 1),), [RuntimeError(), ("10.77.0.8",)]
+    with (
+        patch("smeg.edges.underlay.resolver.resolve_member", side_effect=results),
+        patch("smeg.edges.underlay.resolver.has_route", return_value=True),
+        closing(Resolver()) as resolver,
+    ):
+        updates = queue.SimpleQueue()
+        resolver.on_resolved(lambda: updates.put(None))
+        for unresolved in (name, ()):
+            resolver.endpoints(name, time.monotonic() + RETRY_AFTER + 1)
+            updates.get(timeout=10)
+            assert resolver.unresolved(name) == unresolved
