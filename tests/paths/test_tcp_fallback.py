@@ -224,3 +224,12 @@ def test_at_a_new_address_udp_gets_a_moment_and_then_tcp_is_asked_for_whatever_f
     assert not mesh.reports[own].by_tcp
     mesh.run(4 * DELAY)
     assert mesh.reports[own].by_tcp == {other}
+
+
+def test_the_delay_of_a_former_member_is_dropped() -> None:
+    own, other = KEYS[:2]
+    mesh = Cores(NODES[:2], store_of(NODES[:2]), seed=0)
+    fallback = mesh.cores[own]._tcp
+    fallback._delays = {other: 5.0, KEYS[2]: 5.0}
+    mesh.send(own, m.TunnelsPolled(MESH.id, {}))
+    assert fallback._delays == {other: 5.0}

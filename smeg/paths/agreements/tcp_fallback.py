@@ -103,6 +103,7 @@ class TcpFallback:
 
     def act(self, schedule: Schedule) -> list[Message]:
         """Give up tunnels that do not answer or are not needed any more, and ask for those that are needed."""
+        self._delays = {key: delay for key, delay in self._delays.items() if key in self._context.members}
         self._check_initiated(schedule)
         for key in self._tunnels.keys() - self._context.tcp.accepted.keys():
             if self._tunnels[key].state is State.TCP_RESPONDER and schedule.is_due(self._tunnels[key].fails_at):
@@ -149,9 +150,8 @@ class TcpFallback:
         return [self._request(key) for key in chosen]
 
     def _request(self, key: NodeKey) -> Message:
-        # Older versions drop a request that has a body. Relays that have to decrypt are a sign of such a version.
-        may_be_old_version = self._context.relays_decrypt(key)
-        announces_low_mtu = key not in self._context.silent and not may_be_old_version
+        # Older versions drop a request that has a body. `relays_decrypt` holds for all before `Since.END_TO_END`.
+        announces_low_mtu = key not in self._context.silent and not self._context.relays_decrypt(key)
         message = self._router.new_message(Kind.TCP, key, LOW_MTU_BODY if announces_low_mtu else b"")
         self._reset_for_request(key, Event.ASKED_FOR_TCP, message)
         return self._router.send_via(key, message)
