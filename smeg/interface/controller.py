@@ -39,6 +39,35 @@ KEEP_ADOPTED = 10.0
 devices, once the members are known. Without them, it would remove what the next plan adds again."""
 
 
+class _PlanWaits:
+    """What delays the next plan: the pause after a plan, the one after a failure, and `KEEP_ADOPTED`."""
+
+    def __init__(self) -> None:
+        self.paused_until = -inf
+        self.retry_at = -inf
+        self._is_adopting = False
+        """Whether the interface has the tunnels of the previous daemon, and the members are not known yet."""
+        self._keep_adopted_until = -inf
+        self._awaited_messages: set[type[Message]] = {m.RoutesChanged, m.DevicesServed}
+
+    def note_opened(self, *, is_adopting: bool) -> None:
+        self._is_adopting = is_adopting
+        self.retry_at = self._keep_adopted_until = -inf
+
+    def note_message(self, message: Message) -> None:
+        self._awaited_messages.discard(type(message))
+        if isinstance(message, URGENT):
+            self.paused_until = -inf
+
+    def note_members_known(self, now: float) -> None:
+        if self._is_adopting:
+            self._is_adopting, self._keep_adopted_until = False, now + KEEP_ADOPTED
+
+    def due_at(self) -> float:
+        keep_until = self._keep_adopted_until if self._awaited_messages else -inf
+        return max(self.paused_until, self.retry_at, keep_until)
+
+
 class InterfaceController:
     def __init__(
         self,
@@ -60,12 +89,7 @@ class InterfaceController:
         """The second interface that keeps this node's former WireGuard key during a key rotation."""
         self._reopen_at = inf
         self._check_at = inf
-        self._paused_until = -inf
-        self._retry_at = -inf
-        self._is_adopting = False
-        """Whether the interface has the tunnels of the previous daemon, and the members are not known yet."""
-        self._keep_adopted_until = -inf
-        self._awaited_messages: set[type[Message]] = {m.RoutesChanged, m.DevicesServed}
+        self._waits = _PlanWaits()
         self._awaits_firewall = awaits_firewall
         """Whether the access rules may still be missing in the kernel, so that tunnels would bypass them."""
         self._has_applied = False
@@ -74,9 +98,7 @@ class InterfaceController:
         self._endpoint_problems: Iterable[Problem] = ()
 
     def handle(self, message: Message, now: float) -> list[Message]:
-        self._awaited_messages.discard(type(message))
-        if isinstance(message, URGENT):
-            self._paused_until = -inf
+        self._waits.note_message(message)
         self._planner.handle(message)
         self._monitor.handle(message, now)
         self._forwarding.handle(message)
@@ -118,8 +140,13 @@ class InterfaceController:
         if not self._interface.is_open:
             return out
         needs_apply = self._planner.is_outdated or self._interface.needs_apply
-        if needs_apply and not self._awaits_firewall and schedule.is_due(self._schedule_plan(now)):
-            return out + self._apply_plan(now)
+        if needs_apply and not self._awaits_firewall:
+            if self._interface.needs_apply:
+                self._waits.paused_until = -inf
+            if self._planner.view.members:
+                self._waits.note_members_known(now)
+            if schedule.is_due(self._waits.due_at()):
+                return out + self._apply_plan(now)
         for message in self._monitor.act(schedule):
             self._planner.handle(message)
             out.append(message)
@@ -139,9 +166,8 @@ class InterfaceController:
             self._failure = error.problem
             return [m.InterfaceFailed(self._mesh, error.problem)]
         self._failure = None
-        self._retry_at = -inf
         self._check_at = now + CHECK_INTERVAL
-        self._is_adopting, self._keep_adopted_until = bool(state.peers), -inf
+        self._waits.note_opened(is_adopting=bool(state.peers))
         if state.peers:  # The tunnels are up already, under the previous daemon's access rules.
             self._awaits_firewall = False
         self._planner.adopt(state, interface.read_stats() if state.peers else {})
@@ -173,18 +199,9 @@ class InterfaceController:
         self._monitor.port.stop_relaying()
         self._interface.close()
 
-    def _schedule_plan(self, now: float) -> float:
-        """Update the waits for the next plan, and return the time at which the last one ends."""
-        if self._interface.needs_apply:
-            self._paused_until = -inf
-        if self._is_adopting and self._planner.view.members:
-            self._is_adopting, self._keep_adopted_until = False, now + KEEP_ADOPTED
-        keep_until = self._keep_adopted_until if self._awaited_messages else -inf
-        return max(self._paused_until, self._retry_at, keep_until)
-
     def _apply_plan(self, now: float) -> list[Message]:
         interface, planner = self._interface, self._planner
-        self._paused_until = now + min(LONGEST_PAUSE, PAUSE_PER_MEMBER * len(planner.view.members))
+        self._waits.paused_until = now + min(LONGEST_PAUSE, PAUSE_PER_MEMBER * len(planner.view.members))
         interface.needs_apply = False
         relays_before = planner.relayed
         state = planner.update_plan(now)
@@ -214,7 +231,7 @@ class InterfaceController:
     def _plan_failed(self, problem: Problem, now: float) -> list[Message]:
         self._failure = problem
         self._planner.is_outdated = True
-        self._retry_at = now + RETRY_AFTER
+        self._waits.retry_at = now + RETRY_AFTER
         if not self._interface.is_open:
             self._reopen_at = now + RETRY_AFTER
             self._link_changes.listen()

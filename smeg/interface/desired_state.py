@@ -39,6 +39,8 @@ Tables = Mapping[Table, set[IPv6Network]]
 """The kernel routes in each table. `Table.UNMARKED` is skipped by WireGuard's own packets, which have a fwmark."""
 Prefixes = Mapping[NodeKey, list[IPv6Network]]
 """Allowed IPs by neighbour."""
+_LiveRoute = tuple[Route, NodeKey, bool]
+"""A route through a live member, its next hop, and whether it is only for this node's own packets."""
 
 
 def desired_state(view: View, choose: ChooseEndpoints) -> InterfaceState | None:
@@ -153,33 +155,39 @@ def routes_of(
     """The kernel routes by table, and the prefixes that each neighbour gets in addition to the addresses of members.
     `underlay` has the `sorted_ipv6_ints` of the endpoints of all neighbours."""
     overlay = overlay_prefix(view.mesh)
+    live = list(_live_routes(view, hops, neighbours))
     tables: Tables = {Table.MAIN: {overlay}, Table.UNMARKED: set(), Table.OWN: set()}
+    for route, _, is_own in live:
+        if not route.prefix.subnet_of(overlay):
+            tables[Table.OWN if is_own else table_for(route, underlay)].add(route.prefix)
     routed: dict[NodeKey, list[IPv6Network]] = {}
-    if hops.default is not None and hops.default in neighbours:
-        routed[hops.default] = [overlay]
-    of_devices = set(view.device_ipv4.values())
-    for route in view.ipv4:  # The routes to IPv4 networks get allowed IPs here, but no kernel routes.
-        if route.via in neighbours and _gets_ipv4_directly(view, hops, route.via) and route.prefix not in of_devices:
-            routed.setdefault(route.via, []).append(route.prefix)
-    if not view.routes and not view.own_routes:
-        return tables, routed
-    claimed = _reserved_addresses(view)
-    for route, hop, is_own in _live_routes(view, hops, neighbours):
-        prefix, allowed = route.prefix, [route.prefix]
-        if not prefix.subnet_of(overlay):
-            tables[Table.OWN if is_own else table_for(route, underlay)].add(prefix)
-        elif prefix.prefixlen != IPV6LENGTH or _is_member_address(prefix, view):
-            continue  # Within the overlay, which is routed to the interface already, only devices have routes.
-        elif _gets_ipv4_directly(view, hops, route.via):
-            allowed += _ipv4_of_device(view, prefix)  # The route leads to a device.
-        if prefix not in claimed:
-            claimed.add(prefix)
-            routed.setdefault(hop, []).extend(allowed)
+    for hop, prefix in _allowed_ips(view, hops, live):
+        if hop in neighbours:
+            routed.setdefault(hop, []).append(prefix)
     return {table: aggregate(prefixes) for table, prefixes in tables.items()}, routed
 
 
-def _live_routes(view: View, hops: Hops, neighbours: Container[NodeKey]) -> Iterator[tuple[Route, NodeKey, bool]]:
-    """Each route through a live member, with its next hop, and whether it is only for this node's own packets."""
+def _allowed_ips(view: View, hops: Hops, live: Sequence[_LiveRoute]) -> Iterator[tuple[NodeKey, IPv6Network]]:
+    """Each next hop with a prefix that is routed to it. The first of the `live` routes to a prefix gets it."""
+    overlay = overlay_prefix(view.mesh)
+    if hops.default is not None:
+        yield hops.default, overlay
+    of_devices = set(view.device_ipv4.values())
+    for route in view.ipv4:  # The routes to IPv4 networks get allowed IPs here, but no kernel routes.
+        if _gets_ipv4_directly(view, hops, route.via) and route.prefix not in of_devices:
+            yield route.via, route.prefix
+    claimed = _reserved_addresses(view) if live else set()
+    for route, hop, _ in live:
+        prefix, is_in_overlay = route.prefix, route.prefix.subnet_of(overlay)
+        is_device = is_in_overlay and prefix.prefixlen == IPV6LENGTH and not _is_member_address(prefix, view)
+        if prefix not in claimed and (is_device or not is_in_overlay):  # Within the overlay, only devices have routes.
+            claimed.add(prefix)
+            yield hop, prefix
+            if is_device and _gets_ipv4_directly(view, hops, route.via):
+                yield from ((hop, address) for address in _ipv4_of_device(view, prefix))
+
+
+def _live_routes(view: View, hops: Hops, neighbours: Container[NodeKey]) -> Iterator[_LiveRoute]:
     for routes, is_own in ((view.routes, False), (view.own_routes, True)):
         for route in routes:
             is_alive = route.via in view.members and route.via not in view.pruned and route.via != view.own

@@ -71,16 +71,22 @@ class DerivedPaths:
 
     def hops_to(self, keys: Collection[NodeKey]) -> Hops:
         """The paths to these nodes, ignoring that older relays decrypt. `hops` corrects that: see `needs_full_plan`."""
-        next_hops = {key: self._decrypting_detours.get(key, key) for key in keys if self._is_reachable(key)}
-        direct_clients, relayed_clients = self._paths_to_clients(keys)
-        if self._own.role is not Role.CLIENT:
-            relayed = {key: hop for key, hop in self._encrypted_detours.items() if key in next_hops} | relayed_clients
-        elif (own_relays := self.own_relays) is not None:
+        return self._hops_from_client(keys) if self._own.role is Role.CLIENT else self._hops_from_peer(keys)
+
+    def _hops_from_client(self, keys: Collection[NodeKey]) -> Hops:
+        if (own_relays := self.own_relays) is not None:
+            next_hops = {key: key for key in keys if self._is_reachable(key)}
             without_relay = self._direct | (own_relays.all() - self._silent) | {own_relays.relay}
             relayed = {key: own_relays.relay for key in next_hops if key not in without_relay}
         else:
             # No peer is alive, so this client has only its direct paths.
             next_hops, relayed = {key: key for key in keys if key in self._direct}, {}
+        return Hops(frozenset({*next_hops, *self._hole_punched.intersection(keys)}), to=next_hops, relayed=relayed)
+
+    def _hops_from_peer(self, keys: Collection[NodeKey]) -> Hops:
+        next_hops = {key: self._decrypting_detours.get(key, key) for key in keys if self._is_reachable(key)}
+        direct_clients, relayed_clients = self._paths_to_clients(keys)
+        relayed = {key: hop for key, hop in self._encrypted_detours.items() if key in next_hops} | relayed_clients
         neighbours = frozenset({*next_hops, *direct_clients, *self._hole_punched.intersection(keys)})
         return Hops(neighbours, to=next_hops, relayed=relayed)
 
