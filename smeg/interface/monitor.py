@@ -8,6 +8,8 @@ wakes the actor. So a node learns early that it needs a direct path to a member,
 3. moves tunnels back that have roamed to a stale endpoint (`drift.py`), and checks those of devices;
 4. runs test handshakes that find out why a tunnel is silent (`Diagnoser`);
 5. reports the silent and the used tunnels, and the answered hole-punching probes, to the Paths actor (`reports.py`).
+
+A move between UDP and TCP affects the searches, tests, probes and diagnoses at once, so it is coordinated here, too.
 """
 
 from __future__ import annotations

@@ -17,14 +17,19 @@ from smeg.relaying.shared_port import SharedPort
 
 
 class UdpTester:
+    """After each poll of WireGuard, pass the result of `take_own_responses` to `evaluate`, and then call `send_due`.
+
+    `planner` computes the interface's desired (`planned`) peers from its `view` of the mesh. `port` is WireGuard's own
+    UDP port. `searches` tries other endpoints for tunnels that do not answer (are *silent*)."""
+
     def __init__(
         self,
         tests: UdpTests,
         interface: Interface,
-        planner: InterfacePlanner,  # Computes the interface's desired (`planned`) peers from its `view` of the mesh.
+        planner: InterfacePlanner,
         underlay: Underlay,
-        port: SharedPort,  # Sends from WireGuard's own UDP port.
-        searches: EndpointSearches,  # Tries other endpoints for tunnels that do not answer (are *silent*).
+        port: SharedPort,
+        searches: EndpointSearches,
     ) -> None:
         self._tests = tests
         self._interface = interface
@@ -42,7 +47,7 @@ class UdpTester:
 
     def send_test(self, key: NodeKey, packet: bytes, used: Endpoint | None, now: float) -> bool:
         """Send a test packet to a member's published endpoints, and to the one that its tunnel has `used`. Returns
-        whether this host has an address of the same family as any of them.
+        whether it can have left this host, which needs an address of the same family as one of them.
 
         The member's WireGuard roams to the packet's source. So WireGuard's port sends it if possible, or a relay would
         drop this node's packets for a moment. A tunnel on TCP is tested from another port, so that it stays on TCP.

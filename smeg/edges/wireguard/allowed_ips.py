@@ -5,7 +5,8 @@ while. So only added prefixes are sent. Adding a prefix atomically takes it from
 version can remove a single prefix, so it is moved to a temporary peer, which is then removed.
 
 IPv4 prefixes are represented as IPv4-mapped IPv6 networks. *Foreign* ones, which a user has added with `wg set`, are
-left alone until a mesh needs them.
+left alone until a mesh needs them. WireGuard does not record who added a prefix. So a subnet that the previous daemon
+assigned, and that was withdrawn before this one could assign it, also counts as foreign, and stays on its peer.
 """
 
 from __future__ import annotations

@@ -36,6 +36,7 @@ def launch(program: str, name: str, output: int = subprocess.DEVNULL) -> subproc
             listen = None
             if "WG_UAPI_FD" in descriptors:
                 # SO_PEERCRED names the caller of listen(2). The child makes that call, so that a later daemon finds it.
+                # With threads, `preexec_fn` is safe only if it takes no lock. So it has to stay this bare C method.
                 listen = cleanup.enter_context(socket.socket(fileno=descriptors["WG_UAPI_FD"])).listen
             # A new session keeps Ctrl-C at the daemon's terminal from reaching the process.
             return subprocess.Popen(

@@ -1,6 +1,8 @@
 """Builds and signs the messages of path negotiation, and chooses the members that they travel through.
 
 An *undiallable* peer is behind NAT. `context.detours` maps a peer without a direct tunnel to the peer that relays.
+The same messages also serve evictions, preshared keys, test handshakes and sequence number resets (`NOT_ABOUT_PATHS`).
+A `body` is a payload that is specific to the kind of message, such as a key offer.
 """
 
 from __future__ import annotations

@@ -10,6 +10,8 @@ without any effect on the session. But a handshake fails if their keys differ. S
 If a handshake fails, or a member is back, the two ends *sync*: they compare fingerprints, and drop a key that one has
 lost in a restart. The coordinator sends `SWITCH`, which the other end can ask for with `RESYNC`. The messages are
 signed, so an attacker who can only drop packets cannot force this downgrade.
+
+One class plays both roles, because the two ends can swap them when one becomes a peer or client, and keep their key.
 """
 
 from __future__ import annotations
@@ -102,7 +104,7 @@ class KeyNegotiator:
         """Note which tunnels carry traffic, after a poll of WireGuard."""
         self._polled_at = now
         in_use = self._in_use.update(self._context.stats, now)
-        if self._try_initialise(now):
+        if self._reset_for_own_key_if_ready(now):
             for state in self._ensure_states(in_use):
                 state.note_traffic(now)
 
@@ -125,7 +127,7 @@ class KeyNegotiator:
         state = self._states[node] = KeyState(wireguard)
         return state
 
-    def _try_initialise(self, now: float) -> bool:
+    def _reset_for_own_key_if_ready(self, now: float) -> bool:
         """Start afresh if this node's WireGuard key is new. False until the members and the interface are known."""
         own = self._context.members.get(self._context.own)
         if own is None or self._applied is None:
@@ -145,7 +147,7 @@ class KeyNegotiator:
 
     def act(self, schedule: Schedule) -> list[Message]:
         now = schedule.now
-        if not self._try_initialise(now):
+        if not self._reset_for_own_key_if_ready(now):
             return []
         context = self._context
         deferred, self._deferred = self._deferred, {}
@@ -270,7 +272,7 @@ class KeyNegotiator:
     def receive(self, message: PathMessage, sender: NodeKey, now: float) -> list[Message]:
         """Handle a message from the other end. `body.key` is only a fingerprint. Raises `RemoteError`."""
         body = read(message.body)
-        if not self._try_initialise(now):
+        if not self._reset_for_own_key_if_ready(now):
             # After a reboot the others ask at once whether this node still has their keys.
             if body.step in (Step.RESYNC, Step.SWITCH) and len(self._deferred) < MAX_TUNNELS:
                 self._deferred[message.author] = message, sender

@@ -145,6 +145,7 @@ class Initiator:
                 due.handshakes.append(test)
             else:
                 test.has_requested_report, test.next_at = True, self._timeout(key, now)
+                # This reset is remote: the other end removes this node as a WireGuard peer, and adds it again.
                 due.steps.append((key, ReportRequest(test.index, test.challenge, asks_for_reset=self.is_stuck(key))))
         due.steps += self._begin_tests(in_use, now)
         return due

@@ -70,7 +70,10 @@ class Search(Struct):
     """The attempts for a tunnel that has not answered yet. A failed attempt makes it silent, until the search ends.
 
     If a missing reply began the search, it is `unconfirmed`, as the suspicion may be wrong. First, `extra_handshakes`
-    may fail. The next handshake sets `tested_at`, and the tunnel is silent if that fails for `CONFIRM_TIMEOUT`."""
+    may fail. The next handshake sets `tested_at`, and the tunnel is silent if that fails for `CONFIRM_TIMEOUT`.
+
+    These flags are not exclusive phases. A silent search stays `unconfirmed` until a further attempt or a restart,
+    because a late answer still shows that the suspicion was wrong (see `LONG_TIMEOUT`)."""
 
     since: float
     """When the tunnel was created, or when the first packet was sent that got no answer."""
