@@ -416,3 +416,8 @@ def test_an_untested_client_is_not_told_that_it_has_no_firewall() -> None:
 def test_two_active_firewalls_are_plural() -> None:
     (finding,) = firewall({"firewalls": (UFW, replace(UFW, name="nftables"))})
     assert finding.message.startswith("ufw and nftables are active, and ")
+
+
+def test_the_hint_for_a_slow_wireguard_go_avoids_world_writable_folders() -> None:
+    facts = replace(WELL, kernel_module=None, program="/bin/wireguard-go", slow_wireguard_go=("0.0.1", False))
+    assert "`GOBIN=/usr/local/bin go install golang.zx2c4.com/wireguard@latest`" in str(check_host(facts, CONFIG))

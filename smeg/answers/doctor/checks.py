@@ -22,7 +22,7 @@ from smeg.public_addresses import is_public
 WIREGUARD_OVERHEAD = 80
 """The bytes that WireGuard adds to a packet over IPv6: 40 for IPv6, 8 for UDP and 32 of its own. Over IPv4 it is 60."""
 
-INSTALL_NEWEST = "GOBIN=/tmp go install golang.zx2c4.com/wireguard@latest && install /tmp/wireguard /usr/local/bin/"
+INSTALL_NEWEST = "GOBIN=/usr/local/bin go install golang.zx2c4.com/wireguard@latest"
 """A command that installs the newest wireguard-go where smeg-node looks for it."""
 
 Check = Callable[[Facts, Config], Iterable[Finding]]
