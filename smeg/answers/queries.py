@@ -69,7 +69,7 @@ def _status(query: Query, arguments: InAnyMesh) -> node.Status:
 
 @handles(node.EVENTS)
 def _events(query: Query, arguments: node.EventsRequest) -> node.Events:
-    mesh, run = arguments.get("mesh"), arguments.get("run")
+    mesh, run = arguments.get("mesh"), arguments.get("run")  # The id of the daemon process that numbered the events.
     return query.cache.events(mesh, run, arguments.get("since"), arguments.get("last"))
 
 
@@ -157,10 +157,11 @@ def _check_rules(query: Query, arguments: rules.CheckRulesRequest) -> rules.Chec
 @handles(rules.ALLOWED)
 def _is_allowed(query: Query, arguments: rules.Connection) -> rules.Allowed:
     cache, source = query.cache, arguments.get("source") or node_id(query.cache.node)
-    reports = [cache.rules(view.id, query.wall) for view in sorted(cache.meshes.values(), key=lambda view: view.name)]
+    views = sorted(cache.meshes.values(), key=lambda view: view.name)
+    reports = {view.id: cache.rules(view.id, query.wall) for view in views}
     resolve = cache.lookup(query.wall).resolve_record
     verdicts = verdicts_of_meshes(reports, source, arguments["destination"], arguments.get("port") or "", resolve)
-    return combine_verdicts(verdicts, cache.meshes.values())
+    return combine_verdicts(verdicts, cache.meshes)
 
 
 @precheck(node.RENAME)

@@ -79,19 +79,33 @@ def test_why_does_not_answer_for_another_mesh(world: World) -> None:
         report(world).why("host2", "mesh:work", "80")
 
 
+def why(world: World, source: str, destination: str, port: str) -> dict[str, Any]:
+    bridge, arguments = world.hosts[0], {"source": source, "destination": destination, "port": port}
+    return QUERIES[ALLOWED](Query(bridge.dashboard, 0.0, bridge.runtime.wall()), arguments)
+
+
+def test_why_reports_an_ambiguous_name_before_an_unknown_one(world: World) -> None:
+    with pytest.raises(LocalError) as raised:
+        why(world, "all", "host2", "80")
+    assert raised.value.problem.code == "ambiguous-node"
+
+
+def test_why_asks_both_meshes_of_the_same_name(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    bridge = world.hosts[0]
+    bridge.ask("rules-apply", mesh="work", text="allow: [{from: mesh:demo, ports: ssh}]")
+    world.run(1.0)
+    monkeypatch.setattr(bridge.dashboard.find("work"), "name", "demo")
+    assert why(world, "host2", "host1", "80")["notes"] == ["this is about demo; at its address in demo, it is refused"]
+
+
 def test_why_asks_the_mesh_that_has_the_address_of_a_bridge(world: World) -> None:
     bridge = world.hosts[0]
-
-    def why(source: str, destination: str, port: str) -> dict[str, Any]:
-        arguments = {"source": source, "destination": destination, "port": port}
-        return QUERIES[ALLOWED](Query(bridge.dashboard, 0.0, bridge.runtime.wall()), arguments)
-
     bridge.ask("rules-apply", mesh="work", text="allow: [{from: mesh:demo, ports: ssh}]")
     world.run(1.0)
     in_work = bridge.dashboard.find("work").address
-    asked = [why("HOST2", in_work, port) for port in ("22", "80")]
+    asked = [why(world, "HOST2", in_work, port) for port in ("22", "80")]
     assert [(each["mesh"], each["allowed"]) for each in asked] == [("work", True), ("work", False)]
-    by_name = why("host2", "host1", "80")
+    by_name = why(world, "host2", "host1", "80")
     assert (by_name["mesh"], by_name["allowed"]) == ("demo", True)
     assert "at its address in work, it is refused" in by_name["notes"][0]
 

@@ -6,7 +6,7 @@ Rules apply to entities: members, devices and networks. Signing binds each name 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import cached_property, reduce
 from operator import or_
@@ -184,33 +184,34 @@ class RulesReport:
 
 
 def verdicts_of_meshes(
-    reports: Sequence[RulesReport], source: str, destination: str, port: str, resolve: Callable[[str], str]
-) -> list[Allowed]:
-    """The verdict of each mesh that knows both ends. Meshes that the source is not in know it only by its address."""
-    addresses = [address for report in reports if (address := report.address_of(source))]
-    by_name, by_address = [], []
-    last_error = LocalError("no-mesh", "this node is in no mesh", "join one with `smeg-cli up CODE`")
-    for report in reports:
+    reports: Mapping[str, RulesReport], source: str, destination: str, port: str, resolve: Callable[[str], str]
+) -> dict[str, Allowed]:
+    """The verdict of each mesh that knows both ends. The result and `reports` are by mesh id. Meshes that the source is
+    not in know it only by its address, and come last. Without a verdict, raises the most specific `LocalError`."""
+    addresses = [address for report in reports.values() if (address := report.address_of(source))]
+    by_name: dict[str, Allowed] = {}
+    by_address: dict[str, Allowed] = {}
+    failure = LocalError("no-mesh", "this node is in no mesh", "join one with `smeg-cli up CODE`")
+    for mesh, report in reports.items():
         try:
-            by_name.append(report.why(source, destination, port, resolve))
+            by_name[mesh] = report.why(source, destination, port, resolve)
         except LocalError as error:
-            last_error = error
-        if addresses and len(reports) > 1:
-            with suppress(LocalError):
-                by_address.append(report.why(addresses[0], destination, port, resolve))
+            if failure.problem.code in ("no-mesh", "unknown-node"):
+                failure = error
+            if addresses and len(reports) > 1:
+                with suppress(LocalError):
+                    by_address[mesh] = report.why(addresses[0], destination, port, resolve) | {"from": source}
     if not by_name and not by_address:
-        raise last_error
-    answered = {verdict["mesh"] for verdict in by_name}
-    return by_name + [verdict | {"from": source} for verdict in by_address if verdict["mesh"] not in answered]
+        raise failure
+    return by_name | by_address
 
 
-def combine_verdicts(verdicts: Sequence[Allowed], views: Iterable[MeshView]) -> Allowed:
+def combine_verdicts(verdicts: Mapping[str, Allowed], views: Mapping[str, MeshView]) -> Allowed:
     """The first mesh's verdict, to which a note is added for each mesh that decides otherwise: a bridge has an address
     in each. Raises `LocalError` if this node's database has lost the rules of one of these meshes."""
-    for view in views:
-        if any(verdict["mesh"] == view.name for verdict in verdicts):
-            view.facts.settings.check_rules_known(view.name)
-    first, *others = verdicts
+    for mesh in verdicts:
+        views[mesh].facts.settings.check_rules_known(views[mesh].name)
+    first, *others = verdicts.values()
     for other in others:
         if other["allowed"] != first["allowed"] and other["to"] != INTERNET:
             result = "allowed" if other["allowed"] else "refused"
