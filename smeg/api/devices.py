@@ -13,7 +13,6 @@ from fastapi import APIRouter
 from smeg.api.daemon import Daemon
 from smeg.api.operations import operation
 from smeg.api.qr import QrField, QrOption, qr_field, svg
-from smeg.api.responses import Configuration
 from smeg.commands.declaration import Http
 from smeg.commands.devices import PREPARE_DEVICE, DeviceOptions, ExpiringDeviceArguments
 from smeg.commands.routes import PLAN
@@ -30,6 +29,10 @@ router = APIRouter()
 class NewDevice(ExpiringDeviceArguments, QrOption):
     dns: NotRequired[Annotated[list[str], Constraints("ip addresses", example=["9.9.9.9"])]]
     """DNS servers for the device."""
+
+
+class Configuration(TypedDict):
+    configuration: str  # The text of a configuration file.
 
 
 class CreatedDevice(NewDeviceFields, Configuration, QrField):

@@ -12,9 +12,10 @@ from fastapi import APIRouter, Query, Response
 from pydantic import Field
 
 from smeg.api.daemon import Daemon, DaemonParam
+from smeg.api.devices import Configuration
 from smeg.api.operations import operation
 from smeg.api.request_types import SECONDS, MeshInPath
-from smeg.api.responses import Configuration, json_response
+from smeg.api.responses import json_response
 from smeg.api.schemas import response_model
 from smeg.commands.declaration import Http
 from smeg.commands.meshes import CONVERGE, Convergence

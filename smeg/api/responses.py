@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from typing import Any, TypedDict
+from typing import Any
 
 import orjson
 from fastapi import FastAPI, Request, Response
@@ -20,10 +20,6 @@ V1_PREFIX = "/api/v1"
 _SECRET_FIELDS = ("token", "bootstrap", "secret")
 """The fields whose values must not appear in error messages."""
 _MAX_REPORTED_ERRORS = 5
-
-
-class Configuration(TypedDict):
-    configuration: str  # The text of a configuration file.
 
 
 def json_response(content: object, status: int = 200) -> Response:
@@ -98,7 +94,8 @@ def _validation_message(error: Any) -> str:
 
 def _with_value_first(reason: str, value: str) -> str:
     """Make the value the subject: pydantic's "Input should be …" becomes "5 should be …", and our validators'
-    "is 5, which is …" and "is …" become "5 is …". Any other reason stays."""
+    "is 5, which is …" and "is …" become "5 is …". Any other reason stays, and is only less fluent.
+    The validators are shared with the configuration file, whose errors have the key as their subject."""
     reason = re.sub("^(Input|String|List) (?=should)", "", reason)
     reason = reason.replace(f"is {value}, which ", f"{value} ")
     lacks_subject = reason.startswith(("should ", "is ", "has ")) and value not in reason
