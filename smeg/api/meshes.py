@@ -1,4 +1,7 @@
-"""Implements the REST operations that create and join meshes, and that check the impact of removing a member."""
+"""Implements the REST operations that create and join meshes, and that check the impact of removing a member.
+
+A mesh's root key appoints its admins, each of which has an admin key.
+"""
 
 from __future__ import annotations
 

@@ -96,7 +96,8 @@ class NewRules(ProposedRules):
 @operation(router, Http("PUT /meshes/{mesh}/rules"))
 def apply_rules(daemon: Daemon, arguments: NewRules) -> AppliedRules:
     """Apply new rules. Needs the mesh's admin key on this node."""
-    proposed: ProposedRules = arguments  # The command calls `confirm_within` `trial`. The daemon fills in `meshes`.
+    proposed: ProposedRules = arguments
+    # `trial` is the command's name for `confirm_within`. The daemon fills `meshes` with its meshes' names, by id.
     return daemon.ask(RULES_APPLY({**proposed, "trial": arguments.get("confirm_within"), "meshes": {}}))
 
 

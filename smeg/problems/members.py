@@ -1,5 +1,6 @@
 """Declares the `status` problems of membership, admins and mesh-wide settings. Each has a code, a severity, a meaning
-and a default hint. Keyword arguments are alternative hints, which the reporting code selects by name."""
+and a default hint. Keyword arguments are alternative hints, which the reporting code selects by name.
+A mesh's root key appoints its admins."""
 
 from __future__ import annotations
 

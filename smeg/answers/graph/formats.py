@@ -17,6 +17,7 @@ _COLOUR_BY_STATE: Mapping[str, str] = {
     "alive": _GREEN, "daemon-down": _ORANGE, "pruned": _RED, "quarantined": _GREY, "unknown": _GREY,
     "online": _GREEN,
 }  # fmt: skip
+"""A quarantined node has joined with an overused token."""
 _COLOUR_BY_KIND: Mapping[NodeKind, str] = {NodeKind.MESH: _BLUE, NodeKind.REMOTE_MESH: _SKY}
 _SHAPES: Mapping[NodeKind, tuple[str, str, str]] = {
     NodeKind.MESH: ("doublecircle", "(((", ")))"),

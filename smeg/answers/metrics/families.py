@@ -35,7 +35,8 @@ PREDECLARED_CODES = (
     "membership-usurping", "name-doubled", "no-port-mapping", "route-refused", "second-daemon", "silent-connections",
     "token-overdrawn", "too-many-offers",
 )  # fmt: skip
-"""The codes of problems whose counters start at 0."""
+"""The problem codes whose counters start at 0. The list is released, so alerts may rely on these series. The counter
+of any other code appears with its first problem. docs/reference/problems.md explains each code."""
 MAX_LABEL_VALUES = 64
 """The cardinality limit for a label that other nodes can influence. Further values are counted as `other`."""
 RECENT_HANDSHAKE = 180.0
@@ -45,7 +46,7 @@ DROP_REASONS = (
     "late", "member-rate", "no-answer", "no-connection", "no-user-id", "queue-full", "receiver-rate", "server-channel",
     "stranger", "too-large", "tunnel", "wrong-parts",
 )  # fmt: skip
-"""Why the gossip transport drops messages. These label values are released, and their counters start at 0."""
+"""Why the gossip transport drops messages. These label values are released. A guest or stranger is a non-member."""
 _CHANNELS = tuple(channel.name.lower() for channel in m.Channel)
 _MESH = ("mesh",)
 

@@ -79,7 +79,7 @@ class MeshView(Struct):
     peer_stats: dict[bytes, PeerStats] = field(default_factory=dict)
     """The last handshake, the endpoint and the traffic of each tunnel, by the WireGuard key of its other end."""
     path_states: Mapping[NodeKey, PathState] = field(default_factory=dict)
-    """Relay, TCP fallback and failure state, by member. A working default path has no entry."""
+    """Relay, TCP fallback and failure state, by member. No entry if the path works without negotiation."""
     role_reason: str = ""
     """The reason for this node's role, if its record does not contain it."""
     history: PathHistory = field(default_factory=PathHistory)

@@ -7,7 +7,9 @@ from collections.abc import Iterable, Sequence
 
 MAX_NAMED = 3
 _AN_ADMIN = re.compile(r"\b(?:on|ask|have) an admin(?:'s machine)?(?! of| \(|')|\ban admin(?= can )")
-"""The ways in which a hint sends its reader to an admin."""
+"""Matches "on an admin", "on an admin's machine", "ask an admin", "have an admin" and "an admin can". It skips "an
+admin of" another mesh, "an admin (web)", which has its names, and other possessives, such as "an admin's key".
+Hints have no placeholder, because logs and the manual show them as they are. One that does not match stays valid."""
 
 
 def first_few(names: Iterable[str]) -> str:
