@@ -46,9 +46,7 @@ REPORT_INTERVAL = 2.0
 QUIET_REPORT_INTERVAL = 10.0
 """Seconds between two reports of the counters: in general, and while only UDP heartbeats arrive."""
 LIMITS = Limits()
-UNDIALLABLE_LIMITS = replace(LIMITS, keepalive=30.0, user_timeout=1.5)
-"""For a node that cannot be dialled. If its NAT mapping times out, its peers' heartbeats stop, and it pings the peers.
-The kernel aborts the unacknowledged connections 1.5 s later, and the node dials again."""
+UNDIALLABLE_LIMITS = LIMITS.with_fast_keepalive()
 
 
 class GossipActor(Actor):
@@ -69,9 +67,6 @@ class GossipActor(Actor):
         self._own = node_key(keys.identity)
         self._own_curve = x25519_public(keys.curve)
         self._limits = limits
-        self._fast_limits = replace(
-            limits, keepalive=UNDIALLABLE_LIMITS.keepalive, user_timeout=UNDIALLABLE_LIMITS.user_timeout
-        )
         self._fast_keepalive = fast_keepalive
         self._random = runtime.random(self.name)
         self._address_book = AddressBook()
@@ -105,7 +100,7 @@ class GossipActor(Actor):
         return self.outbox.transport
 
     def begin(self, now: float) -> Iterable[Message]:
-        limits = self._fast_limits if self._fast_keepalive else self._limits
+        limits = self._limits.with_fast_keepalive() if self._fast_keepalive else self._limits
         transport = Transport(self._keys.curve, self._bind_address, self._bind_port, limits, self._random)
         transport.answer_key_queries(self._address_book.meshes)
         transport.dial_only(self._address_book.may_dial)
@@ -245,7 +240,7 @@ class GossipActor(Actor):
         fast = self._address_book.is_undiallable(self._own) and not is_metered
         if fast != self._fast_keepalive:
             self._fast_keepalive = fast
-            self.transport.set_keepalive(self._fast_limits if fast else self._limits, now)
+            self.transport.set_keepalive(self._limits.with_fast_keepalive() if fast else self._limits, now)
 
     def _listen(self, message: m.ListenAt) -> Iterable[Message]:
         self._listen_problem = None

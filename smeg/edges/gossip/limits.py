@@ -92,6 +92,11 @@ class Limits(Struct, frozen=True):
         """Seconds from accepting a connection to its first message."""
         return max(self.min_first_message_wait, min(self.max_handshake, rtt.time_for(HANDSHAKE_RTTS)))
 
+    def with_fast_keepalive(self) -> Limits:
+        """For a node that cannot be dialled. If its NAT mapping times out, its peers' heartbeats stop, and it pings the
+        peers. The kernel aborts the unacknowledged connections 1.5 s later, and the node dials again."""
+        return replace(self, keepalive=30.0, user_timeout=1.5)
+
     def within(self, files: int) -> Limits:
         """These limits, lowered to fit an open-file limit of `files`. A quarter of the descriptors stays free, because
         excess connections are accepted before they can be closed."""
