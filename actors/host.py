@@ -8,6 +8,8 @@ routing, forwarding, and accept rules in foreign firewalls.
    `PendingCommands` then answers the commands that wait for it.
 4. Foreign routes and firewalls can still break the setup. So `RouteCheck` asks the kernel where sample packets would
    go, `CounterCheck` reads nftables drop counters, and `DirectAccessCheck` finds Docker's rules that block containers.
+
+An owned table is a copy of the access rules with nftables' `flags owner`, which no other process can flush.
 """
 
 from __future__ import annotations
@@ -103,11 +105,11 @@ class HostActor(Actor):
             self._times.check_by(now + RETRY_AFTER)
         return []
 
-    def act(self, schedule: Schedule) -> Iterator[Message]:
+    def act(self, schedule: Schedule) -> list[Message]:
         if self._is_released:
-            return
+            return []
         is_due = schedule.is_due(self._times.next_at)
-        yield from self._acls.load(check_all=is_due)
+        out = list(self._acls.load(check_all=is_due))
         if self._awaits_meshes(schedule):
             self._times.next_at = None
         elif is_due or self._current_inputs() != self._reconciled_inputs:
@@ -121,10 +123,11 @@ class HostActor(Actor):
             schedule.wake_at(self._times.next_at)
             self._counters.act(schedule)
         self._update_watched_descriptors(schedule)
-        yield from self._state_messages()
+        out += self._state_messages()
         self._update_problems(schedule)
         if self._outcome is not None:
-            yield from self._commands.act(self._outcome, schedule)
+            out += self._commands.act(self._outcome, schedule)
+        return out
 
     def problems(self) -> Iterable[Problem]:
         checks = (self._route_check, self._counters, self._direct_access)
