@@ -18,7 +18,8 @@ from smeg.answers.events.journal import MAX_EVENTS, Event, Journal, affects_path
 from smeg.answers.members.rows import device_rows, member_rows, mesh_row, own_advertisements
 from smeg.answers.metrics.families import EventCounters, ProcessUsage, QueueStats, Scrape, metrics_page
 from smeg.answers.names.dns_names import DnsNames, refresh_dns_names
-from smeg.answers.names.dns_records import NameServices, NamesReport
+from smeg.answers.names.dns_records import NamesReport
+from smeg.answers.names.dns_view import DnsView
 from smeg.answers.names.short_names import clashes_of_others, fqdn_only_names, short_name_notes, unserved_short_names
 from smeg.answers.paths.isolation import isolation_problems, with_dialled_endpoints
 from smeg.answers.paths.plan_reports import describe_interface, pending_operations
@@ -43,7 +44,6 @@ from smeg.documents.keys import NodeKey
 from smeg.errors import LocalError, Problem
 from smeg.model.routes.route_policy import RoutePolicy
 from smeg.model.routes.shares import routable_shares
-from smeg.names.external_domains import ExternalDomains
 from smeg.problems.blocked_subnets import BlockedSubnets
 from smeg.problems.catalogue import is_explained, problems_and_notes
 from smeg.problems.tunnels import ISOLATED_PEER
@@ -83,14 +83,7 @@ class StatusCache:
         self._uplink: m.UplinkChanged | None = None
         self._unrouted: frozenset[IPv6Network] = frozenset()
         """Networks that this node is configured to advertise, but to which its host has no route."""
-        self._dns: m.DnsServed | None = None
-        self._avoids_resolved = False
-        """Whether the DNS actor leaves systemd-resolved unconfigured, so that its names do not resolve here."""
-        self._short_names_by_actor: dict[str, m.ShortNamesDecided] = {}
-        self._external_domains = ExternalDomains()
-        self._applied_domains: dict[str, Mapping[str, str]] = {}
-        """The external DNS domains (`smeg-cli name accept`) that the actors `dns` and `hosts` have applied."""
-        self._record_reports_by_actor: dict[str, m.DnsRecordsApplied] = {}
+        self._dns = DnsView()
         self._metrics_served: m.MetricsServed | None = None
         self._gossip_port = 0
         self._keys_without_backup = m.KeysWithoutBackup(frozenset())
@@ -108,7 +101,7 @@ class StatusCache:
     def _update(self, message: Message, view: MeshView | None, wall: int, now: float) -> Sequence[Event]:
         events = self._journal.update(message, view, wall)
         self._counters.count(message, view)
-        self._external_domains.update(message)
+        self._dns.update(message)
         match message:
             case m.MeshAnnounced():
                 self.meshes.setdefault(message.mesh, MeshView(message.mesh, message.name)).update(message, self.node)
@@ -129,16 +122,6 @@ class StatusCache:
                 self._uplink = message
             case m.NetworksLost():
                 self._unrouted = message.networks
-            case m.DnsServed():
-                self._dns = message
-            case m.ResolvedAvoided():
-                self._avoids_resolved = message.is_avoided
-            case m.DomainsApplied():
-                self._applied_domains[message.source] = message.domains
-            case m.DnsRecordsApplied():
-                self._record_reports_by_actor[message.source] = message
-            case m.ShortNamesDecided():
-                self._short_names_by_actor[message.source] = message
             case m.MetricsServed():
                 self._metrics_served = message
             case m.KeysWithoutBackup():
@@ -162,16 +145,11 @@ class StatusCache:
 
     def _forget_actors(self, ended: Collection[str]) -> None:
         """Drop the snapshots of optional actors that a reload has stopped."""
-        if "dns" in ended:
-            self._dns, self._avoids_resolved = None, False
         if "metrics" in ended:
             self._metrics_served = None
         if "prober" in ended:
             self._uplink, self._unrouted = None, frozenset()
         for actor in ended:
-            self._short_names_by_actor.pop(actor, None)
-            self._applied_domains.pop(actor, None)
-            self._record_reports_by_actor.pop(actor, None)
             self._journal.problems.forget_actor(actor)
 
     def find(self, text: str) -> MeshView:
@@ -186,7 +164,7 @@ class StatusCache:
         return {"meshes": [mesh_row(view, self.node, self.dns_names()) for view in self.meshes.values()]}
 
     def dns_names(self) -> DnsNames:
-        return refresh_dns_names(self.meshes.values(), self.zone, self._name_services)
+        return refresh_dns_names(self.meshes.values(), self.zone, self._dns.services)
 
     def members(self, text: str, states: Collection[MemberState] = (), wall: int = 0, now: float = 0.0) -> MemberList:
         """All members and devices (JSON field `statics`), or those in one of these states. Raises `LocalError`."""
@@ -217,7 +195,7 @@ class StatusCache:
 
     def lookup(self, wall: int, mesh: str = "") -> Lookup:
         """A resolver for the names in one mesh, or in all meshes. Raises `LocalError`."""
-        return Lookup({view.id: view for view in self.matching(mesh)}, self._external_domains, self.zone, wall)
+        return Lookup({view.id: view for view in self.matching(mesh)}, self._dns.external_domains, self.zone, wall)
 
     def route_reports(self, wall: int) -> RouteReports:
         dry_run = forecast_routes(self.node, self._effective_policy(), self.meshes, (), wall)
@@ -236,10 +214,7 @@ class StatusCache:
         return RulesReport(self.find(text), {view.id: view.name for view in self.meshes.values()}, wall)
 
     def names(self, view: MeshView) -> NamesReport:
-        services, domains = self._name_services, self._external_domains
-        is_applied = all(self._applied_domains.get(each) == domains.accepted for each in services)
-        lacks_upstream = "dns" in services and self._dns is not None and self._dns.lacks_upstream
-        return NamesReport(view, domains, self.zone, services, is_applied=is_applied, lacks_upstream=lacks_upstream)
+        return self._dns.report(view, self.zone)
 
     def plan(self, text: str, without: Collection[str], wall: int) -> InterfacePlan:
         """A mesh's interface and its pending changes, as if the nodes `without` had failed. Raises `LocalError`."""
@@ -270,14 +245,14 @@ class StatusCache:
                 for each in self._supervision.actors
             ],
             "gossip": _gossip_status(self._gossip_port, self._gossip_counters),
-            "long_names": fqdn_only_names(clashes_of_others(self._short_names_in_force, self._name)),
+            "long_names": fqdn_only_names(clashes_of_others(self._dns.short_names, self._name)),
             "exit": exit_status(self.meshes.values(), self.node, self.policy),
             "offers": own_advertisements(self.meshes.values(), self.node, self.policy),
             "blocked_subnets": [net for each in problems if isinstance(each, BlockedSubnets) for net in each.subnets],
         }
-        if self._dns is not None:
-            served, zones = list(self._dns.endpoints), list(self._dns.zones)
-            status["names"] = DnsStatus(served=served, zones=zones, queries=self._dns.asked, dropped=self._dns.dropped)
+        if (server := self._dns.server) is not None:
+            served, zones = list(server.endpoints), list(server.zones)
+            status["names"] = DnsStatus(served=served, zones=zones, queries=server.asked, dropped=server.dropped)
         if self._uplink is not None:
             status["uplink"] = {"reached": self._uplink.reached}
         if self._metrics_served is not None:
@@ -285,16 +260,6 @@ class StatusCache:
         if self.privileges is not None:
             status["rights"] = self.privileges
         return status
-
-    @property
-    def _name_services(self) -> NameServices:
-        actors = {actor.name for actor in self._supervision.actors} - ({"dns"} if self._avoids_resolved else set())
-        return {each: self._record_reports_by_actor.get(each) for each in ("hosts", "dns") if each in actors}
-
-    @property
-    def _short_names_in_force(self) -> m.ShortNamesDecided | None:
-        """The decisions on single-label names. The resolver reads the hosts file before it queries DNS."""
-        return self._short_names_by_actor.get("hosts") or self._short_names_by_actor.get("dns")
 
     def _reported_problems(self, views: Collection[MeshView]) -> list[Problem]:
         """The problems that the actors have reported. The hint of a mesh's problem names the admins of that mesh."""
@@ -319,8 +284,8 @@ class StatusCache:
                 found += map(view.with_admin_hint, offline)
         found += general_notes(views, self.node, self._keys_without_backup, self.policy)
         found += withheld_notes(views, self.node, self.policy)  # Routes that are configured, but not advertised.
-        found += short_name_notes(self._short_names_in_force, self._name)
-        found += unserved_short_names(self._short_names_in_force, self._name_services)
+        found += short_name_notes(self._dns.short_names, self._name)
+        found += unserved_short_names(self._dns.short_names, self._dns.services)
         return problems_and_notes(with_dialled_endpoints(found))
 
     def metrics(self, now: float, queues: Mapping[str, QueueStats], process: ProcessUsage) -> str:

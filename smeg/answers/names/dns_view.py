@@ -1,0 +1,65 @@
+"""Caches the newest reports of the two actors that serve names on this host: `hosts` (/etc/hosts) and `dns`."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from smeg import messages as m
+from smeg.answers.names.dns_records import NameServices, NamesReport
+from smeg.answers.shared.mesh_view import MeshView
+from smeg.core import Message
+from smeg.names.external_domains import ExternalDomains
+
+
+class DnsView:
+    def __init__(self) -> None:
+        self.server: m.DnsServed | None = None
+        self.external_domains = ExternalDomains()
+        """The domains outside the meshes' zones that this host has accepted (`smeg-cli name accept`)."""
+        self._actors: set[str] = set()
+        self._avoids_resolved = False
+        """Whether the DNS actor leaves systemd-resolved unconfigured, so that its names do not resolve here."""
+        self._short_names_by_actor: dict[str, m.ShortNamesDecided] = {}
+        self._domains_by_actor: dict[str, Mapping[str, str]] = {}
+        self._records_by_actor: dict[str, m.DnsRecordsApplied] = {}
+
+    def update(self, message: Message) -> None:
+        self.external_domains.update(message)
+        match message:
+            case m.SupervisorReport():
+                before, self._actors = self._actors, {actor.name for actor in message.actors}
+                for ended in before - self._actors:
+                    self._forget(ended)
+            case m.DnsServed():
+                self.server = message
+            case m.ResolvedAvoided():
+                self._avoids_resolved = message.is_avoided
+            case m.DomainsApplied():
+                self._domains_by_actor[message.source] = message.domains
+            case m.DnsRecordsApplied():
+                self._records_by_actor[message.source] = message
+            case m.ShortNamesDecided():
+                self._short_names_by_actor[message.source] = message
+
+    def _forget(self, actor: str) -> None:
+        if actor == "dns":
+            self.server, self._avoids_resolved = None, False
+        self._short_names_by_actor.pop(actor, None)
+        self._domains_by_actor.pop(actor, None)
+        self._records_by_actor.pop(actor, None)
+
+    @property
+    def services(self) -> NameServices:
+        actors = self._actors - {"dns"} if self._avoids_resolved else self._actors
+        return {each: self._records_by_actor.get(each) for each in ("hosts", "dns") if each in actors}
+
+    @property
+    def short_names(self) -> m.ShortNamesDecided | None:
+        """The decisions on single-label names. The resolver reads the hosts file before it queries DNS."""
+        return self._short_names_by_actor.get("hosts") or self._short_names_by_actor.get("dns")
+
+    def report(self, view: MeshView, zone: str) -> NamesReport:
+        services, domains = self.services, self.external_domains
+        is_applied = all(self._domains_by_actor.get(each) == domains.accepted for each in services)
+        lacks_upstream = "dns" in services and self.server is not None and self.server.lacks_upstream
+        return NamesReport(view, domains, zone, services, is_applied=is_applied, lacks_upstream=lacks_upstream)
