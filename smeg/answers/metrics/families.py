@@ -212,8 +212,8 @@ METRICS: Mapping[Family, Callable[[Scrape], Samples]] = {
     Family("smegmesh_detection_latency_seconds", "histogram", "Failure detection time, from the last sign of life "
            "of a watched member until this node pruned it.", "seconds", _MESH):
         lambda scrape: scrape.counted_by_mesh(lambda counters: counters.latency),
-    Family("smegmesh_messages_total", "counter", "Messages between nodes, in and out, by kind: membership, heartbeat, "
-           "join, paths, welcome.", labels=("direction", "kind")):
+    Family("smegmesh_messages_total", "counter", "Messages between nodes, in and out, by kind: "
+           f"{', '.join(_CHANNELS)}.", labels=("direction", "kind")):
         lambda scrape: _by_channel(scrape, "messages"),
     Family("smegmesh_message_bytes_total", "counter",
            "The payload of the messages between nodes.", "bytes", ("direction", "kind")):
