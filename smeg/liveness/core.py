@@ -243,7 +243,7 @@ class Heartbeat(Scheduled):
     def _apply_joins_and_leaves(self, before: Ranks, after: Ranks, now: float) -> None:
         diff = after.since(before)
         for key in [before.keys[rank] for rank in diff.gone]:
-            self._states.forget(key)
+            self._states.drop_member(key)
             self._dissemination.forget(key)
             self._isolation.forget(key)
             self._recipients.forget(key)

@@ -216,7 +216,7 @@ class MemberStates:
             del self._down_until[key]
             self.version += 1
 
-    def forget(self, key: NodeKey) -> None:
+    def drop_member(self, key: NodeKey) -> None:
         """Drop all state about a node that is no longer a member, for whatever reason."""
         self._mark_alive(key)
         self._newest.pop(key, None)

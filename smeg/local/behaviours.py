@@ -37,7 +37,7 @@ class Behaviours:
 
     def __init__(self, context: MeshContext, settings: MeshSettings) -> None:
         self.context = context
-        self.alarms = MembershipAlarms(context)
+        self.membership = MembershipAlarms(context)
         self.contacts = StoredContacts(context)
         self.known_endpoints = KnownEndpoints(context)
         self.presence = PresenceReporter(context)
@@ -55,7 +55,7 @@ class Behaviours:
             self.renewer,
             OwnCertificate(context, self.role, self.key_rotation),
             self.key_rotation,
-            self.alarms,
+            self.membership,
             MemberConfirmer(context),
             TokenExpiry(context),
             TokenRetirement(context),
@@ -79,7 +79,7 @@ class Behaviours:
         """The objects with methods that are decorated with `@method_handles`."""
 
     def resume(self, on_disk: PersistedState, now: float) -> None:
-        self.alarms.has_left = on_disk.left
+        self.membership.has_left = on_disk.left
         self.role.resume(on_disk.record)
         self.known_endpoints.resume(on_disk.record)
         self.profile.resume(on_disk.record)

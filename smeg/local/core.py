@@ -3,7 +3,7 @@
 `Mesh` is a sans-I/O state machine (`smeg.core`) over the states in `lifecycle.py`. It emits `MeshStarted` when the node
 is a member and its signed record is on disk, and `MeshStopped` when the node has left, was removed or failed to join.
 
-Each background task is a `Behaviour`; the one called `alarms` notices when this node has left or was removed.
+Each background task is a `Behaviour`; the one called `membership` notices when this node has left or was removed.
 The `Committer` writes changes to disk before they are gossiped. The `Publisher` signs this node's record and annexes.
 """
 
@@ -149,8 +149,8 @@ class Mesh(Scheduled):
         return out
 
     def _members_changed(self, message: m.MembersChanged, now: float) -> list[Message]:
-        if self._behaviours.alarms.removed and self._lifecycle.is_member:
-            return self._stop(self._behaviours.alarms.why_removed())
+        if self._behaviours.membership.removed and self._lifecycle.is_member:
+            return self._stop(self._behaviours.membership.why_removed())
         if not self._context.directory.is_alone():
             if message.initial_sync is InitialSync.INTERRUPTED:
                 self._introduction.interrupted(self._context.directory.contacts(MAX_CONTACTS), now)
@@ -303,8 +303,8 @@ class Mesh(Scheduled):
             join_seconds = now - self._join_began_at if self._join_began_at is not None else 0.0
             self._introduction.begin(now, just_joined=self._origin is Origin.JOINED, join_seconds=join_seconds)
         out: list[Message] = [m.MayAdmit(self._context.mesh, self._publisher.record.credential)]
-        if self._behaviours.alarms.removed and self._origin is Origin.RESUMED:
-            out += self._stop(self._behaviours.alarms.why_removed())
+        if self._behaviours.membership.removed and self._origin is Origin.RESUMED:
+            out += self._stop(self._behaviours.membership.why_removed())
         return out
 
     def _activate(self) -> list[Message]:

@@ -206,7 +206,7 @@ def test_a_member_that_left_leaves_nothing_behind() -> None:
     for kind in MemberState:
         states.merge(StateUpdate(ONE, 1, 1, kind), 0.0, outdated=False)
     states.prune(ONE, 1, 0.0)
-    states.forget(ONE)
+    states.drop_member(ONE)
     assert (states.digest, len(states.offline), states.incarnation(ONE)) == (0, 0, 0)
 
 
