@@ -189,6 +189,11 @@ class Meshes(dict[str, MeshEntry]):
             return
         if not entry.advance(MeshEvent.LOADED):
             return
+        taken = {other.stored.interface for other in self.values() if other is not entry}
+        if stored.former is not None and stored.interface in taken:
+            # A key rotation has named the new interface without knowing the other meshes.
+            name = interface_name(stored.name, stored.id, {*taken, stored.former.interface})
+            stored = replace(stored, interface=name)
         entry.stored = stored
         if entry.progress is not MeshProgress.STARTED:
             entry.progress = MeshProgress.SAVED

@@ -157,6 +157,7 @@ class KeyRotation(Behaviour):
             stored,
             admission=admission,
             wireguard=stored.planned.secret,
+            # If another mesh has this name, `Meshes.loaded` chooses a free one during the restart.
             interface=interface_name(stored.name, stored.id, {stored.interface}),
             planned=None,
             former=PreviousKey(stored.wireguard, stored.interface, self._listen_port, until),

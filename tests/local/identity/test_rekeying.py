@@ -257,3 +257,17 @@ def test_a_key_that_nobody_signs_now_is_signed_later() -> None:
     assert refusal(host, "rotate-key").code == "no-admin-up"
     admin.start()
     agreed(world, lambda row: row["address"] == answer["address"], host.name)
+
+
+def test_the_new_key_does_not_take_the_interface_of_another_mesh_with_the_same_name() -> None:
+    world = Machines(11, 2)
+    world.start()
+    host, admin = world.hosts
+    for each in world.hosts:
+        each.ask("new-mesh", name="demo")
+    host.ask("join-mesh", token=admin.ask("invite", mesh="demo")["token"])
+    world.run(5.0)
+    before = own_addresses(host)
+    new = host.ask("rotate-key", mesh=mesh_id(admin))["address"]
+    assert world.run(30.0, lambda: own_addresses(host) == {*before, new})
+    assert world.run(5.0, lambda: host.disk.load_mesh(mesh_id(admin)).interface != "smeg-demo")
