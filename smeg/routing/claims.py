@@ -76,7 +76,7 @@ class OwnClaims:
             return
         certificate = members[self._own].certified
         joined_at = certificate.serial  # The serial number is normally the Unix time of the join.
-        configured_at = seniority.held_for(own_annexes, seniority.start_time_key(claim))
+        configured_at = seniority.configured_at(own_annexes, claim)
         if 0 < configured_at <= wall:
             age = wall - configured_at
         elif certificate.invite is not None and joined_at < wall:

@@ -47,8 +47,13 @@ def body(seconds: Mapping[str, int]) -> bytes:
 
 
 def held_for(annexes: Mapping[str, Annex], claim: str) -> int:
-    """The seconds that a member states for a claim (since 1970, for its `start_time_key`). 0 if it states none."""
+    """The seconds that a member states for a claim. 0 if it states none."""
     return _read(annexes[LABEL].body).get(claim, 0) if LABEL in annexes else 0
+
+
+def configured_at(annexes: Mapping[str, Annex], claim: str) -> int:
+    """The Unix time at which a member took a claim that its user chose. 0 if it states none."""
+    return _read(annexes[LABEL].body).get(start_time_key(claim), 0) if LABEL in annexes else 0
 
 
 @reads_json(LABEL, dict[str, int], otherwise={})
