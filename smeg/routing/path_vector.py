@@ -36,6 +36,7 @@ from smeg.model.routes.advertised_routes import MAX_HOPS, AdvertisedRoute, Adver
 from smeg.model.routes.load_balancing import (
     ALL_PARTS,
     DEFAULT_ROUTE,
+    GLOBAL_UNICAST,
     OVERLAY_BITS,
     PARTS,
     bridge_cost,
@@ -50,9 +51,6 @@ from smeg.schedule import Schedule
 
 HOLD_DOWN = 1.0
 """Seconds without a route before a longer one is used: four times the propagation time in a mesh of thousands."""
-GLOBAL_UNICAST = IPv6Network("2000::/3")
-"""The prefix that is split among exit nodes instead of the default route. The rest of the address space carries no
-traffic (RFC 4291, section 2.4)."""
 _NO_COSTS = (0,) * PARTS
 
 
