@@ -84,11 +84,14 @@ def read_seconds(text: str) -> float:
 def _duration_error(normalized: str) -> str:
     if _is_number(normalized):
         return f"has no unit ({_join_with_or(f'{normalized}{unit}' for unit in 'smhd')})"
-    if re.fullmatch(r"[0-9]+(:[0-9]+)+", normalized):
-        first, second, *_ = normalized.split(":")
+    if clock := re.fullmatch(r"([0-9]+):([0-9]+)(?::([0-9]+))?", normalized):
+        first, second, third = clock.groups()
+        if third:
+            return f"has colons (did you mean {int(first)}h{int(second)}m{int(third)}s?)"
         return f"could be minutes or hours (write {int(first)}m{int(second)}s or {int(first)}h{int(second)}m)"
     if re.fullmatch(r"[0-9]+,[0-9]+ *[a-z]+", normalized):
-        return f"has a comma (did you mean {normalized.replace(',', '.')}?)"
+        groups_thousands = re.match(r"[1-9][0-9]{0,2},[0-9]{3} *m(s|illi)", normalized)
+        return f"has a comma (did you mean {normalized.replace(',', '' if groups_thousands else '.')}?)"
     if re.fullmatch(r"[0-9.]+ *M", normalized):
         return f"could be minutes or months (write {normalized[:-1].rstrip()}m, or how many days)"
     if normalized != normalized.lower() and re.fullmatch(DURATION_PATTERN, normalized.lower()):
@@ -102,7 +105,7 @@ def _duration_error(normalized: str) -> str:
         next_smaller = dict(pairwise(SECONDS_PER_UNIT)).get(_UNIT_OF[bare_end["unit"]])
         if next_smaller is not None:
             return f"ends without a unit (did you mean {normalized}{next_smaller}?)"
-    if len(_PARTS.findall(normalized)) == len(units) > 1:
+    if len(units) > 1 and not _PARTS.sub("", normalized).strip():
         return "must have each unit once, from the largest to the smallest"
     return "is not a duration"
 
