@@ -109,7 +109,7 @@ class HostActor(Actor):
         if self._is_released:
             return []
         is_due = schedule.is_due(self._times.next_at)
-        out = list(self._acls.load(check_all=is_due))
+        out = self._acls.load(check_all=is_due)
         if self._awaits_meshes(schedule):
             self._times.next_at = None
         elif is_due or self._current_inputs() != self._reconciled_inputs:

@@ -152,7 +152,7 @@ class MemberDirectory:
         return self.is_up(member.key) and member.key[:PREFIX_BYTES] not in self.dead_before_start
 
     def random_peers(self, limit: int, random: Random) -> tuple[NodeKey, ...]:
-        """A sample of the other live peers on the hash rings."""
+        """A sample of the other live peers."""
         live = [key for key in self.members.peers if key != self.own and key not in self._offline]
         return tuple(random.sample(live, min(limit, len(live))))
 

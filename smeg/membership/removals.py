@@ -24,6 +24,8 @@ from smeg.membership.chain import Chain
 from smeg.membership.replica import Replica
 from smeg.membership.retired_tokens import RetiredTokens
 
+_StorageKey = NodeKey
+
 
 class Removals:
     def __init__(self, replica: Replica, chain: Chain, admins: Admins) -> None:
@@ -31,13 +33,13 @@ class Removals:
         self._chain = chain
         self._admins = admins
         self._admin_changes = replica.admin_changes
-        self._applied: Map[NodeKey, AdminDocument] = Map()
+        self._applied: Map[_StorageKey, AdminDocument] = Map()
         """The documents of admins at the last `update`."""
         self._confirmed: frozenset[bytes] = frozenset()
         """The first 8 bytes of the keys of all nodes that an admin has confirmed as members."""
         self._forgotten_records: Map[bytes, ForgottenRecords] = Map()
         """By the first 8 bytes of the hash of a record: the document that removes its node as dead."""
-        self._revocations: Map[bytes, Map[NodeKey, Revocation]] = Map()
+        self._revocations: Map[bytes, Map[_StorageKey, Revocation]] = Map()
         """The closed revocations, by invitation and key."""
         self.retired = RetiredTokens()
         self._orphan_cache: Map[bytes, bool] = Map()
@@ -52,7 +54,7 @@ class Removals:
         self.retired = other.retired
         self._orphan_cache = other._orphan_cache
 
-    def update(self, changed: Iterable[NodeKey]) -> set[NodeKey]:
+    def update(self, changed: Iterable[_StorageKey]) -> set[NodeKey]:
         """Process the documents under these storage keys. Returns the nodes whose membership may have changed."""
         keys = [key for key in changed if self._replica.admin_documents.get(key) is not self._applied.get(key)]
         affected = self._apply(keys) if keys else set()
@@ -62,7 +64,7 @@ class Removals:
             affected |= set(self._replica.records)
         return affected
 
-    def _apply(self, keys: list[NodeKey]) -> set[NodeKey]:
+    def _apply(self, keys: list[_StorageKey]) -> set[NodeKey]:
         """Update the indexes for the admin documents under these keys. Returns the affected nodes."""
         old = [self._applied[key] for key in keys if key in self._applied]
         new = [self._replica.admin_documents[key] for key in keys if key in self._replica.admin_documents]
@@ -98,7 +100,7 @@ class Removals:
             self._revocations = by_invite.set(invite, others) if others else by_invite.delete(invite)
 
     def _update_retired(self) -> set[NodeKey]:
-        """Returns the nodes whose tokens are retired now and were not before, or the other way round."""
+        """Returns the nodes whose invitations are retired now and were not before, or the other way round."""
         before, self.retired = self.retired, RetiredTokens(self._applied.values())
         tokens = ((each.node, self._token(each)) for each in self._chain.credentials.values())
         return {node for node, token in tokens if (token in before) != (token in self.retired)}
@@ -108,7 +110,7 @@ class Removals:
         return None if invite is None else TokenSummary.of(invite)
 
     def _retired_by(self, certified: CertifiedNode) -> ExpiredTokens | None:
-        """The document that has retired the token of a node. A confirmed permanent node stays: see `_excludes`."""
+        """The document that has retired a node's invitation. A confirmed permanent node stays: see `_excludes`."""
         token = self._token(certified) if self.retired else None
         if token is None or token not in self.retired:
             return None
@@ -164,7 +166,7 @@ class Removals:
         1. The admin that signed the node's invitation or certificate was removed, and that document is void.
         2. The node's invitation was revoked, and the node is not listed as staying.
         3. The peer that countersigned was evicted, and the node is not listed as staying.
-        4. The node's token is retired.
+        4. The node's invitation is retired.
         """
         if not self._is_issuer_valid(certified) or self._retired_by(certified) is not None:
             return True
@@ -212,7 +214,7 @@ class Removals:
 
     def documents_about(self, certified: CertifiedNode) -> list[AdminDocument]:
         """The documents of admins that concern a node, its countersigner, and so on."""
-        by_key: dict[NodeKey, AdminDocument] = {}
+        by_key: dict[_StorageKey, AdminDocument] = {}
         admin_changes: Iterable[AdminDocument] = ()
         for ancestor in certified.with_ancestors():
             for document in (*self._replica.evictions(ancestor.node), *self._revocations_of_invite(ancestor)):

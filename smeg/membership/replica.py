@@ -79,7 +79,7 @@ class Replica:
         """Documents that another admin has replaced, or whose admin was removed. They may become valid again when an
         admin is next appointed or removed (`AdminChange`). They are not in the digest."""
         self._derived_keys: Map[NodeKey, frozenset[NodeKey]] = Map()
-        """By evicted node: the derived keys under which `admin_documents` holds permanent copies of its evictions."""
+        """By `subject`: the keys of the admin documents that are stored under another key than their subject."""
         self._digest = RangeDigest()
         self._undigested: set[NodeKey] = set()
         """Nodes with changes that are not in the digest yet. One message may bring many annexes of one node."""

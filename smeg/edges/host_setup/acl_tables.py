@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-
 from smeg import messages as m
 from smeg.core import Message
 from smeg.edges.host_setup.tables import Tables, fallback_filtering
@@ -28,16 +26,21 @@ class AclTables:
         """Whether any ACL has a copy with `flags owner`, which other processes cannot flush."""
         return any(each.filter is not None and each.filter.has_owned_copy for each in self.wanted.values())
 
-    def load(self, check_all: bool) -> Iterator[Message]:
-        """Load the tables that have changed. `check_all`: also restore the others if the kernel's differ."""
+    def load(self, check_all: bool) -> list[Message]:
+        """Load the tables that have changed. `check_all`: also restore the others if the kernel's differ.
+
+        Tunnels start even after a failure, because a host without nftables has to work in a mesh without rules.
+        `FilterLoaded` then has the error, and the `fallback` that is in effect instead, which `status` reports."""
+        out: list[Message] = []
         meshes = self.wanted.keys() if check_all else self._changed_meshes
         for wanted in [self.wanted[mesh] for mesh in meshes if mesh in self.wanted]:
             error = self._tables.ensure_rules(wanted.interface, wanted.filter, wanted.former_interface)
-            yield m.InterfaceFirewalled(wanted.mesh, wanted.interface)
+            out.append(m.InterfaceFirewalled(wanted.mesh, wanted.interface))
             if wanted.filter is not None:  # None means that the rules are not known yet.
                 fallback = fallback_filtering(wanted.interface) if error else FallbackPolicy.OPEN
-                yield m.FilterLoaded(wanted.mesh, wanted.number, wanted.version, error, fallback)
+                out.append(m.FilterLoaded(wanted.mesh, wanted.number, wanted.version, error, fallback))
         self._changed_meshes.clear()
+        return out
 
     def remove_unused(self, gone_interfaces: set[str]) -> None:
         unused = gone_interfaces - {each.interface for each in self.wanted.values()}

@@ -30,7 +30,7 @@ def open_closed_streams() -> None:
 
 
 def is_output_error(error: BaseException) -> bool:
-    """Whether an exception means that standard output or standard error could not be written."""
+    """Whether this is a write error without a file name. If nothing has caught it, it is blamed on stdout or stderr."""
     return isinstance(error, OSError) and error.filename is None and error.errno in _WRITE_ERRORS
 
 

@@ -116,10 +116,10 @@ def resolve_member(host: str, is_unresponsive: bool = False) -> tuple[str, ...]:
 
 
 def _resolve_directly(host: str, bypass_cache: bool) -> tuple[str, ...]:
-    """Resolve a name at DNS servers outside all meshes; empty on failure."""
+    """Resolve a name at DNS servers outside all meshes; empty on failure. Few daemons need the imported module."""
     try:
         from smeg.edges.dns.direct_lookups import resolve_bypassing_cache, resolve_bypassing_exit
-    except ImportError:
+    except ImportError:  # An upgrade has replaced the installed files.
         # A daemon that uses an exit node has already loaded this module. Any other has nothing to bypass.
         return ()
     return resolve_bypassing_cache(host) if bypass_cache else resolve_bypassing_exit(host)

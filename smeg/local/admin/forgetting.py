@@ -63,7 +63,7 @@ def _sign_forgetting(context: MeshContext, targets: list[Member], wall: int) -> 
 
 
 def _check_connected(directory: MemberDirectory) -> None:
-    """Refuse on a client that reaches no peer on the hash rings. If it forgot all peers, it could never reconnect."""
+    """Refuse on a client that reaches no peer. If it forgot all peers, it could never reconnect."""
     own = directory.members.get(directory.own)
     if own is not None and own.role is Role.CLIENT and not any(map(directory.is_up, directory.members.peers)):
         message = f"this node reaches no peer of {directory.mesh_name}, so it cannot tell who is offline"

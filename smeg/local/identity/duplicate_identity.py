@@ -8,8 +8,8 @@ Nothing on this host tells a clone from a machine that has moved. So a duplicate
 4. The younger daemon pauses (`actors/node/duplicate_identity.py`). It keeps sending challenges, but responds to none.
    When it gets no more responses, it resumes with an uptime of zero.
 
-A daemon that was restored from a backup never pauses. The other daemon stops instead (`backup_recovery.py`). Payload
-kinds and errors call both challenges and responses "hellos" or "greetings".
+A daemon that was restored from a backup never pauses. The other daemon stops instead (`backup_recovery.py`).
+Challenges and responses share the payload kind `DUPLICATE_HELLO`.
 """
 
 from __future__ import annotations
@@ -52,7 +52,7 @@ MAX_PAUSED_DUPLICATES = 1024
 
 
 class _MeshState(Struct):
-    config: m.DuplicateCheckContacts
+    inputs: m.DuplicateCheckContacts
     """The reflectors (`contacts`), and this node's restore time (`restored`) and record sequence number (`counter`)."""
     last_sent_at: float = -MIN_CHALLENGE_INTERVAL
     interval: float = MIN_CHALLENGE_INTERVAL
@@ -100,7 +100,7 @@ class DuplicateDetector:
     def set_reflectors(self, config: m.DuplicateCheckContacts) -> None:
         state = self._meshes.setdefault(config.mesh, _MeshState(config))
         # A paused daemon keeps the reflectors through which it has found the duplicate.
-        state.config = config if self.pause is None else replace(state.config, counter=config.counter)
+        state.inputs = config if self.pause is None else replace(state.inputs, counter=config.counter)
         state.reset_backoff()
 
     def link_restored(self, mesh: str) -> None:
@@ -115,7 +115,7 @@ class DuplicateDetector:
     def receive(self, message: m.Received, now: float) -> list[Message]:
         """Mirror a member's message, or handle a mirrored one. Raises `RemoteError`."""
         if not self._rate_limits.take(message.curve, now):
-            raise RemoteError("member-rate", "the member sends too many greetings")
+            raise RemoteError("member-rate", "the member sends too many identity challenges")
         kind, items = unpack(message.payload)
         (sealed,) = expect(items, identity_challenges.MESSAGE_BYTES)
         if kind is PayloadKind.DUPLICATE_HELLO and message.sender is not None:
@@ -142,7 +142,7 @@ class DuplicateDetector:
 
     def _respond(self, state: _MeshState, request: IdentityMessage, reflector: Contact, now: float) -> list[Message]:
         """Respond to a challenge. It may be a replay, so it does not prove that a duplicate exists."""
-        mesh = state.config.mesh
+        mesh = state.inputs.mesh
         out: list[Message] = [self._message(state, reflector, MessageKind.RESPONSE, request.nonce, now)]
         if request.purpose is MessageKind.CHALLENGE:
             # The sender may be the older daemon. Only its response to a challenge from here can show that.
@@ -153,17 +153,17 @@ class DuplicateDetector:
         return out
 
     def _handle_response(self, state: _MeshState, response: IdentityMessage, now: float) -> list[Message]:
-        config, challenge = state.config, self._sent.get(response.nonce)
+        inputs, challenge = state.inputs, self._sent.get(response.nonce)
         if challenge is None or now - challenge.sent_at > NONCE_LIFETIME:
             return []
-        if response.restored != config.restored:  # The daemon with the later restore time wins, whatever its uptime.
-            was_restored_later = response.restored > config.restored
-            return [m.DuplicateWasRestored(config.mesh, response.restored)] if was_restored_later else []
+        if response.restored != inputs.restored:  # The daemon with the later restore time wins, whatever its uptime.
+            was_restored_later = response.restored > inputs.restored
+            return [m.DuplicateWasRestored(inputs.mesh, response.restored)] if was_restored_later else []
         state.duplicate_counter = max(state.duplicate_counter, response.counter)
         if self.pause is not None:
             self.pause.answered_at = max(self.pause.answered_at, challenge.sent_at)
         elif self._is_younger(response, challenge.sent_at, now):
-            self.pause = Pause(config.mesh, since=now, answered_at=now, timeout=self._random.uniform(*RESUME_AFTER))
+            self.pause = Pause(inputs.mesh, since=now, answered_at=now, timeout=self._random.uniform(*RESUME_AFTER))
         else:
             state.reset_backoff()
         return []
@@ -182,7 +182,7 @@ class DuplicateDetector:
             if mesh in self._used_counters:
                 # A vanished duplicate needs the same cleanup as a paused one: members still have its record.
                 out.append(m.DuplicatePaused(mesh, self._used_counters.pop(mesh)))
-            if state.config.contacts and schedule.is_due(self._next_challenge_at(state)):
+            if state.inputs.contacts and schedule.is_due(self._next_challenge_at(state)):
                 out += self._send_challenge(state, now)
         return out
 
@@ -190,7 +190,7 @@ class DuplicateDetector:
         self.pause, self._id, self._started_at = None, self._random.randbytes(RANDOM_BYTES), now
         for mesh, state in self._meshes.items():
             # The duplicate may have raised its counter by `COUNTER_SKIP` when it learned of this pause.
-            self._used_counters[mesh] = max(state.duplicate_counter, state.config.counter) + COUNTER_SKIP
+            self._used_counters[mesh] = max(state.duplicate_counter, state.inputs.counter) + COUNTER_SKIP
         self._meshes.clear()
         self._sent.clear()
 
@@ -205,12 +205,12 @@ class DuplicateDetector:
         nonce = self._random.randbytes(RANDOM_BYTES)
         self._sent[nonce] = _SentChallenge(now)
         purpose = MessageKind.CHALLENGE if self.pause is None else MessageKind.PAUSED_CHALLENGE
-        return [self._message(state, reflector, purpose, nonce, now) for reflector in state.config.contacts]
+        return [self._message(state, reflector, purpose, nonce, now) for reflector in state.inputs.contacts]
 
     def _message(self, state: _MeshState, to: Contact, purpose: MessageKind, nonce: bytes, now: float) -> Message:
-        config, uptime = state.config, now - self._started_at
-        message = IdentityMessage(purpose, self._id, nonce, uptime, config.restored, config.counter)
+        inputs, uptime = state.inputs, now - self._started_at
+        message = IdentityMessage(purpose, self._id, nonce, uptime, inputs.restored, inputs.counter)
         # A connection with this node's own key leads straight to the duplicate.
         kind = PayloadKind.DUPLICATE_HELLO_FORWARDED if to.curve == self._curve else PayloadKind.DUPLICATE_HELLO
-        payload = pack(kind, [identity_challenges.seal(message, config.mesh, self._identity)])
-        return m.SendToKeyHolders(config.mesh, to.curve, to.endpoints, payload)
+        payload = pack(kind, [identity_challenges.seal(message, inputs.mesh, self._identity)])
+        return m.SendToKeyHolders(inputs.mesh, to.curve, to.endpoints, payload)

@@ -109,7 +109,7 @@ class PathState(Struct, frozen=True):
 
     @property
     def chosen_tcp(self) -> Endpoint | None:
-        """The proxy endpoint to send to, once the ends have agreed on it. `tcp` is any open one, agreed or not."""
+        """The initiator's proxy endpoint, once the ends have agreed. The acceptor follows the observed endpoint."""
         return self.initiated_tcp if self.agreement.initiates_tcp else None
 
     @property

@@ -1,7 +1,8 @@
 """Builds and signs the messages of path negotiation, and chooses the members that they travel through.
 
-An *undiallable* peer is behind NAT. `context.detours` maps a peer without a direct tunnel to the peer that relays.
-The same messages also serve evictions, preshared keys, test handshakes and sequence number resets (`NOT_ABOUT_PATHS`).
+An *undiallable* peer has that role although it is behind NAT, for example because the mesh has no other peer.
+`context.detours` maps a peer without a direct tunnel to the peer that relays.
+The same messages also serve evictions, preshared keys, tunnel diagnosis and sequence number resets (`NOT_ABOUT_PATHS`).
 A `body` is a payload that is specific to the kind of message, such as a key offer.
 """
 
