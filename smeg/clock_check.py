@@ -40,5 +40,5 @@ def skew_text(ahead: int) -> str:
 
 
 def clock_correction_hint(ahead: int) -> str:
-    """The command that corrects a clock that is `ahead` seconds ahead, and how to keep it right."""
+    """The command that corrects a clock that is `ahead` seconds fast, and how to keep it right."""
     return CLOCK_DIFFERS.hint(correction=f"{-ahead:+d}")

@@ -2,7 +2,7 @@
 
 A request is `{"version": 1, "command": str, "arguments": {…}}`. A reply is `{"version": 1, "ok": true, "result": {…}}`
 or `{"version": 1, "ok": false, "error": {"code", "message", "hint"}}`. Other fields are ignored. The commands and their
-arguments are in `smeg/commands/`. A request may contain a secret token, so errors never quote it.
+arguments are in `smeg/commands/`. A request may contain a secret token, so errors and logs never quote it.
 """
 
 from __future__ import annotations
@@ -30,7 +30,6 @@ class Command:
 
     name: str
     arguments: Mapping[str, Any] = field(repr=False)
-    """These may contain a token, so they are never logged."""
 
 
 def encode_request(command: Command) -> bytes:
@@ -75,8 +74,7 @@ def decode_reply(data: bytes) -> dict[str, Any] | Problem:
     """
     if len(data) > MAX_REPLY:
         raise RemoteError("reply-too-big", f"the answer has {len(data)} bytes, and the limit is {MAX_REPLY}")
-    fields = _parse_envelope(data, "bad-reply", "answer")
-    match fields:
+    match _parse_envelope(data, "bad-reply", "answer"):
         case {"ok": True, "result": dict() as result}:
             return result
         case {"ok": False, "error": {"code": str(code), "message": str(message), "hint": str(hint)}}:

@@ -93,8 +93,7 @@ class Introduction:
         self._interval = INTRODUCTION_INTERVAL
         self._just_joined = False
         self._next_round_at: float | None = None
-        self._more_contacts: tuple[Contact, ...] = ()
-        """Peers learned from an interrupted transfer."""
+        self._from_stalled_transfer: tuple[Contact, ...] = ()
 
     def begin(self, now: float, just_joined: bool, join_seconds: float = 0.0) -> None:
         """Start the rounds. `join_seconds`, the duration of the join, is an estimate of the contact's response time."""
@@ -107,13 +106,13 @@ class Introduction:
     def members_changed(self, members: Members, contacts: tuple[Contact, ...]) -> None:
         """Stop the rounds if enough members are known now. For a node that has just joined, any are enough."""
         among_members = [contact for contact in contacts if members.holder(contact.curve) is not None]
-        has_asked_all = 2**self._rounds > len(contacts)
+        has_asked_all = 2**self._rounds > len(contacts)  # N rounds ask 2**N - 1 contacts.
         if self._just_joined or 2 * len(among_members) >= len(contacts) or has_asked_all:
             self._next_round_at = None
 
     def interrupted(self, peers: tuple[Contact, ...], now: float) -> None:
         """Resume the rounds after a transfer has stalled, with `peers` as additional contacts."""
-        self._more_contacts = peers
+        self._from_stalled_transfer = peers
         if self._next_round_at is None:
             self._next_round_at = now
 
@@ -122,7 +121,7 @@ class Introduction:
             return []
         self._next_round_at = schedule.now + self._interval
         stored_curves = {contact.curve for contact in stored.contacts}
-        more = (contact for contact in self._more_contacts if contact.curve not in stored_curves)
+        more = (contact for contact in self._from_stalled_transfer if contact.curve not in stored_curves)
         return introduce(stored, own, self._take_next_contacts((*stored.contacts, *more)))
 
     def _take_next_contacts(self, contacts: tuple[Contact, ...]) -> list[Contact]:

@@ -60,11 +60,9 @@ class Presence:
         self._refreshed_day = other._refreshed_day
 
     def is_outdated(self, wall: int) -> bool:
-        """Whether a record or the date has changed since the last `refresh`."""
         return self._refreshed_records is not self._replica.records or self._refreshed_day != wall // DAY
 
     def refresh(self, ignored: Collection[NodeKey], wall: int) -> None:
-        """Read the reports of all nodes again, except those of the `ignored` ones."""
         self._evidence = self._read_reports(ignored, wall)
         self._refreshed_records = self._replica.records
         self._refreshed_day = wall // DAY

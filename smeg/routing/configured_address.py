@@ -25,8 +25,6 @@ BACKOFF = 2 * TENTATIVE_SECONDS
 
 
 class ConfiguredAddress:
-    """The configured address of the node `own` in one mesh."""
-
     def __init__(self, mesh: str, own: NodeKey) -> None:
         self._own = own
         self.address: IPv4Address | None = None

@@ -62,7 +62,7 @@ class ReceivedAdvertisements:
         self._recovered: dict[NodeKey, float] = {}
         """The nodes that have come back, and when all of their routes count again."""
         self.certificates_changed = False
-        """Whether the certificates of any member have changed since this was last set to False."""
+        """Whether any member's certificates for hops in other meshes have changed. The caller resets this."""
 
     def set_pruned(self, pruned: frozenset[NodeKey], now: float) -> None:
         self._recovered = {node: at for node, at in self._recovered.items() if node not in pruned and at > now}
@@ -110,7 +110,7 @@ class ReceivedAdvertisements:
         self._recovered = {node: at for node, at in self._recovered.items() if at > now}
         for node in sorted(authors(self.annexes, is_for_routes) | self._verified.keys()):
             if (verified := self._track_member(node)) is not None:
-                certificates_before = verified.foreign_proofs  # The certificates of the hops in other meshes.
+                certificates_before = verified.foreign_proofs
                 verified.check(self.members[node], self.annexes[node], overlays, own_grant, wall, now)
                 self.certificates_changed |= verified.foreign_proofs is not certificates_before
             advertisements = self._usable_of(node, policy)
@@ -172,7 +172,6 @@ def _has_same_objects(one: Advertisements, other: Advertisements) -> bool:
 
 
 def _accepted(advertisements: Advertisements, node: NodeKey, policy: MeshPolicy, is_looping: bool) -> Advertisements:
-    """The advertisements of a member that the user's policy accepts."""
     if not policy.imports.rules and DEFAULT_ROUTE not in advertisements:
         return advertisements
     is_accepted_exit = policy.accepts_exit(node_id(node)) and not is_looping

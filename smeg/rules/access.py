@@ -82,7 +82,7 @@ class Access:
         """These names, each once, with every group replaced by the names in it."""
         pending = list(dict.fromkeys(names))
         seen = set(pending)
-        for name in pending:
+        for name in pending:  # Breadth first: the list grows during the loop.
             if name not in self.groups:
                 yield name
             nested = [each for each in self.groups.get(name, ()) if each not in seen]
@@ -109,11 +109,12 @@ class Access:
             name, is_expanded = pending.pop()
             if is_expanded:
                 self._bitmaps[name] = self.bitmap(*self.groups[name])
-            elif name not in self._bitmaps:
+            elif name in self.groups and name not in self._bitmaps:
                 # The 0 is only a placeholder: the parser leaves no cycles among groups.
-                self._bitmaps[name] = 0 if name in self.groups else self._matching(name)
-                if name in self.groups:
-                    pending += [(name, True), *((each, False) for each in self.groups[name])]
+                self._bitmaps[name] = 0
+                pending += [(name, True), *((each, False) for each in self.groups[name])]
+            elif name not in self._bitmaps:
+                self._bitmaps[name] = self._matching(name)
 
     def _matching(self, name: str) -> Bitmap:
         if name == ALL:

@@ -1,7 +1,7 @@
 """Implements `smeg-cli rules`, which shows, checks and changes the access rules (ACL) of a mesh.
 
 The daemon parses the rules and computes their effect. A "trial" is a commit-confirmed change, which is rolled back
-unless it is confirmed in time. "Lost" rules were overridden by another admin's concurrent change. In responses,
+unless it is confirmed in time. "Lost" rules were overwritten by another admin's concurrent change. In responses,
 `gone` lists the names in the rules whose members have left, and `moved` those that now belong to another machine.
 """
 
@@ -56,7 +56,6 @@ allow:
   # - {from: all, to: all, ports: icmp}  # ping
   # - {from: laptop, to: internet}  # through an exit node
 """
-"""The text that the editor starts with in a mesh without rules. It allows everything."""
 NO_RULES = "the mesh has no rules; all traffic is allowed"
 
 _trial_option = click.option(

@@ -45,8 +45,8 @@ def await_names(daemon: DaemonClient, members: Collection[str], mesh: str) -> li
     fqdn_deadline = time.monotonic() + _FQDN_TIMEOUT
     for _ in poll_for(_SHORT_NAMES_TIMEOUT):
         status = daemon.ask(STATUS({}))
-        # A member with the name of this host gets no short name.
         fqdn_only = status.get("long_names", ())
+        # A member with the name of this host gets no short name.
         short_names = {name for name in members if fqdns[name] not in fqdn_only and name != status["name"]}
         if any(note["code"] == RESOLVED_FALLBACK.code for note in status.get("notes", [])):
             # The daemon cannot use systemd-resolved, and writes the hosts file instead.

@@ -25,6 +25,7 @@ _BUILD_REQUIREMENTS = LOCKS / "build-requirements.txt"
 """The packages with which the Dockerfile and `make release` build Python packages from source."""
 _OLDEST_PYTHON = "3.11"
 """The lock file of the Python packages is valid for this and all later versions, on every architecture."""
+_OLDEST_GLIBC = "2.28"
 _OLDEST_GO = "1.24.0"
 """The first version that supports `tool` in go.mod. The Docker image and `make wireguard-go` use an unpinned Go."""
 _WITHOUT_ICU = "pinned_packages: [icu<0]"
@@ -53,7 +54,7 @@ def _lock_conda(lock: Path, arch: Architecture, *packages: str) -> None:
     with TemporaryDirectory() as work:
         (settings := Path(work, "settings.yaml")).write_text(_WITHOUT_ICU)
         arguments = ["--dry-run", "--json", f"python={PYTHON}", *packages]
-        environment = {"CONDA_OVERRIDE_GLIBC": "2.28", "MAMBARC": str(settings)}
+        environment = {"CONDA_OVERRIDE_GLIBC": _OLDEST_GLIBC, "MAMBARC": str(settings)}
         plan = json.loads(conda_create(Path(work, "unused"), arch, *arguments, **environment))
     lines = ["{name}=={version}={build}[sha256={sha256}]\n".format_map(each) for each in plan["actions"]["LINK"]]
     lock.write_text(_HEADER + "".join(sorted(lines)))

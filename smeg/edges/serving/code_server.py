@@ -48,7 +48,7 @@ MAX_LOCAL_REQUEST_BYTES = 64 * 1024
 _EXCHANGE_TIMEOUT_SECONDS = 15.0
 MAX_SILENT_CONNECTIONS = 256
 _LEASE_SECONDS = 600
-"""The port mapping's lifetime in seconds. It is short, in case this process is killed."""
+"""The port mapping's lifetime. It is short, in case this process is killed."""
 
 
 class _TokenRegistration(msgspec.Struct):
@@ -66,7 +66,7 @@ class SilentConnections:
     def add(self, writer: asyncio.StreamWriter) -> None:
         self._hosts[writer] = _source_prefix(writer.get_extra_info("peername"))
         if len(self._hosts) > MAX_SILENT_CONNECTIONS:
-            (busiest, _), *_ = Counter(self._hosts.values()).most_common(1)
+            busiest, _ = Counter(self._hosts.values()).most_common(1)[0]
             oldest = next(each for each, host in self._hosts.items() if host == busiest)
             self.remove(oldest)
             oldest.transport.abort()
@@ -189,7 +189,7 @@ class CodeServer:
         return {"opened": str(endpoint) if endpoint is not None else None}
 
     async def _serve_remote(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        """Handle an unauthenticated TCP client that wants to redeem a code."""
+        """Handle an unauthenticated TCP client that wants to redeem a code. Bad input only ends its connection."""
         with suppress(OSError, EOFError, TimeoutError, RemoteError):
             async with asyncio.timeout(_EXCHANGE_TIMEOUT_SECONDS):
                 await self._exchange(reader, writer)

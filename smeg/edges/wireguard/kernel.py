@@ -231,10 +231,12 @@ def _public_key(device: Attributes) -> bytes:
 def _decode_endpoint(address: memoryview | None) -> Endpoint | None:
     if address is None:
         return None
-    (family,), (port,) = U16.unpack_from(address), _PORT.unpack_from(address, 2)
+    (family,) = U16.unpack_from(address)
+    (port,) = _PORT.unpack_from(address, 2)
     if family == AF_INET:
         return Endpoint(str(IPv4Address(bytes(address[4:8]))), port)
-    host, (scope,) = str(IPv6Address(bytes(address[8:24]))), U32.unpack_from(address, 24)
+    host = str(IPv6Address(bytes(address[8:24])))
+    (scope,) = U32.unpack_from(address, 24)
     if not scope:
         return Endpoint(host, port)
     zone = interface_name(scope)

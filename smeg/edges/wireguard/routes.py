@@ -110,8 +110,8 @@ class Routes:
         # Ignore an exit node's `::/0`. It contains every address, but its traffic is usually masqueraded.
         subnets = [route.prefix for route in routes if route.table == UNMARKED_TABLE and route.prefix.prefixlen]
         has_address_in_subnet = subnets and any(each.ip in network for each in outside_ipv6() for network in subnets)
-        must_move = has_address_in_subnet and TO_OVERLAY_TABLE in (self._ip.rules(6) or ())
-        right_table, wrong_table = (OVERLAY_TABLE, MAIN_TABLE) if must_move else (MAIN_TABLE, OVERLAY_TABLE)
+        uses_overlay = has_address_in_subnet and TO_OVERLAY_TABLE in (self._ip.rules(6) or ())
+        right_table, wrong_table = (OVERLAY_TABLE, MAIN_TABLE) if uses_overlay else (MAIN_TABLE, OVERLAY_TABLE)
         return [route for route in routes if route.table == wrong_table], right_table
 
     def remove_exit_routes(self) -> None:

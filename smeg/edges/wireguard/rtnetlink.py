@@ -160,9 +160,9 @@ class RouteSocket:
         """Look up the route for WireGuard's own (marked) packets. None unless it is a plain unicast route. Raises
         `LocalError` if there is no route. `source` matters for policy routing."""
         without_zone = str(address).partition("%")[0]
-        to_fields = {"dst_len": address.max_prefixlen, "RTA_DST": without_zone}
+        dest_fields = {"dst_len": address.max_prefixlen, "RTA_DST": without_zone}
         source_fields = {} if source is None else {"src_len": source.max_prefixlen, "RTA_SRC": str(source)}
-        query = message(rtmsg, family=FAMILIES[address.version], **to_fields, RTA_MARK=DIRECT_MARK, **source_fields)
+        query = message(rtmsg, family=FAMILIES[address.version], **dest_fields, RTA_MARK=DIRECT_MARK, **source_fields)
         with translate_errors("find the route", str(address)):
             (route,) = self._request(rtnl.RTM_GETROUTE, GET, query)
         is_unicast = route["type"] == rtnl.rt_type["unicast"]

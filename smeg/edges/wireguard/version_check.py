@@ -33,8 +33,7 @@ def version_text(found: Version | None) -> str:
 def running_version(interface: str) -> Version | None:
     """The version of the wireguard-go behind an interface. None for a kernel interface, or without permission.
 
-    Only the daemon may call this: it executes a binary that the daemon controls, which must stay in the daemon's
-    sandbox.
+    Only the daemon may call this: it runs a daemon-controlled binary, which must stay in the daemon's sandbox.
     """
     try:
         pid, user = listener_at(socket_path(interface))

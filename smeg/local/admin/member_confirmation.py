@@ -36,7 +36,7 @@ class MemberConfirmer(Behaviour):
         self._check_at: float | None = None
         """None until the first member list arrives."""
         self._just_quarantined: set[NodeKey] = set()
-        """Nodes that have gone from member to quarantine since the last `act`."""
+        """The earlier users of an overused token: members that were quarantined since the last `act`."""
 
     def update(self, message: Message, now: float) -> None:
         if isinstance(message, m.MembersChanged):
@@ -62,7 +62,6 @@ class MemberConfirmer(Behaviour):
         return invited & before
 
     def problems(self) -> list[Problem]:
-        """On an admin: which nodes are quarantined, and what to do about it."""
         quarantined = self._directory.quarantined
         if not quarantined or self._directory.own not in self._directory.admin_nodes():
             return []

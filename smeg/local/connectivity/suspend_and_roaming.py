@@ -65,6 +65,6 @@ class SuspendAndRoamingDetector:
             self._move_reported_at = now
             self._reported.clear()
         elif len(self._reported) >= MAX_REPORTS:
-            del self._reported[next(iter(self._reported))]
+            del self._reported[next(iter(self._reported))]  # The oldest report.
         self._reported[curve, address.version] = address
         return m.SleptOrMoved(has_slept=False, has_moved=True) if has_moved else None

@@ -67,8 +67,7 @@ class ReflectorChoice(Behaviour):
         contacts = tuple(self._reflectors)
         own_endpoints = publisher.writer.wanted.gossip  # Those for this node's next record.
         direct = tuple(each for each in self._foreign_endpoints if each not in own_endpoints)
-        hash_rings = self._context.directory.members.rings
-        if direct and hash_rings.is_peer(self._context.directory.own):
+        if direct and self._context.directory.members.rings.is_peer(self._context.directory.own):
             # A duplicate has this node's own CURVE key (ZeroMQ's transport key).
             contacts += (Contact(publisher.certified.curve, direct),)
         return [m.DuplicateCheckContacts(stored.id, contacts, stored.restored, publisher.record.counter)]

@@ -90,7 +90,6 @@ def _bytes_to_sign(mesh: str, message: PathMessage) -> bytes:
 
 
 def write(mesh: str, message: PathMessage, signing_key: Secret) -> bytes:
-    """Sign a message, and return its payload."""
     return _payload(message, sign(signing_key, _bytes_to_sign(mesh, message)))
 
 
