@@ -120,4 +120,4 @@ def _take_result(lookup: _Lookup) -> m.CheckResult:
         return m.CheckResult.FOUND
     if lookup.probe.name_in_file is not None:
         return hosts_file_failure(name_sources())
-    return dns_failure(name_sources(), found is not None, lookup.has_arrived)
+    return dns_failure(name_sources(), is_answered=found is not None, has_arrived=lookup.has_arrived)

@@ -44,16 +44,17 @@ class ShortNameManager:
         self._owners = ShortNameOwners(self._saved_bindings, overrules_resolver)
         self._save_problem: Problem | None = None
         self._assignment = Assignment({}, ())
-        self._assigned_revision: tuple[int, int] | None = None
+        self._assigned_stamp: tuple[int, int] | None = None
         self.awaits_resolver = False
         """Whether the last assignment left out a new name because its lookup is still running."""
 
     def decide(self, now: float) -> Assignment:
         """The assignment for the zone's current members. It is cached, and its bindings are saved when they change."""
+        # The owners are settled when no unused name is waiting to be forgotten.
         is_current = self._owners.is_settled and self._save_problem is None and self._lookups.is_current(now)
-        if self._assigned_revision != self._zone.state_stamp or not is_current:
+        if self._assigned_stamp != self._zone.state_stamp or not is_current:
             self._assignment = self._recompute(now)
-            self._assigned_revision = self._zone.state_stamp
+            self._assigned_stamp = self._zone.state_stamp
         return self._assignment
 
     def report(self, clashes: Iterable[m.ShortNameClash]) -> list[m.ShortNamesDecided]:

@@ -33,7 +33,6 @@ def network(text: str) -> str:
 
 
 def tag(text: str) -> str:
-    """A tag as a DNS label."""
     try:
         return values.parse_tag(text)
     except ValueError as error:

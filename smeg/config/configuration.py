@@ -1,8 +1,4 @@
-"""Defines a node's configuration (`Config`), which combines the defaults, the file and the runtime overrides.
-
-`parse` reads YAML, and reports all errors at once, each with its line. This module does no I/O: `defaults` gets the
-host name, the privileges and the environment as arguments.
-"""
+"""Defines a node's configuration (`Config`), which combines the defaults, the file and the runtime overrides."""
 
 from __future__ import annotations
 

@@ -31,7 +31,7 @@ NO_HOOK = ""
 
 
 def table_name(interface: str) -> str:
-    """The name of the table for an interface. nftables accepts only ASCII."""
+    """nftables accepts only ASCII in the name of a table."""
     return interface if interface.isascii() else interface.encode("punycode").decode()
 
 
@@ -89,8 +89,8 @@ class DualStackTable:
     """Renders a table from rule templates that are written once for IPv4 and IPv6.
 
     A template names a set of `networks` as in `daddr @near`, or of `interfaces` as in `iifname @inside`, and expands to
-    one rule for each IP version, or for one version if it begins with `only_ipv(version)`. Rules that cannot match, and
-    chains without rules, are omitted. Named counters and dynamic sets (`update @answered4`) are declared implicitly."""
+    one rule for each IP version, or for one version if it begins with `only_ipv(version)`. Empty chains, and rules that
+    match on an empty set, are omitted. Counters and dynamic sets (`update @answered4`) are declared implicitly."""
 
     def __init__(
         self, networks: Mapping[str, Collection[Network]], interfaces: Mapping[str, Mapping[int, Collection[str]]]
@@ -119,18 +119,17 @@ class DualStackTable:
             return
         limited_to = [each for each in FAMILIES if rule.startswith(only_ipv(each))]
         for family in limited_to or FAMILIES:
-            can_match = all(self._elements(name, family) for _, negated, name in references if not negated)
-            if can_match:
+            if all(self._elements(name, family) for _, negated, name in references if not negated):
                 yield self._for_family(rule.removeprefix(f"{only_ipv(family)} "), family)
 
     def _for_family(self, rule: str, family: int) -> str:
-        def lookup(found: re.Match[str]) -> str:
+        def declare_and_rewrite(found: re.Match[str]) -> str:
             field, negated, name = found.groups("")
             self._declare_set(name, family)
             header = "" if field == "iifname" else f"{FAMILIES[family]} "
             return f"{header}{field} {negated}@{name}{family}"
 
-        return f"{only_ipv(family)} {_SET_REFERENCE.sub(lookup, rule)}"
+        return f"{only_ipv(family)} {_SET_REFERENCE.sub(declare_and_rewrite, rule)}"
 
     def _declare_set(self, name: str, family: int) -> None:
         kind = "ifname" if name in self._interfaces else f"ipv{family}_addr; flags interval"

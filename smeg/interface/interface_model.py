@@ -26,7 +26,7 @@ from smeg.replacing import replace
 
 
 class InterfaceModel:
-    """An interface that operations change. The cost depends on what changes, not on the number of peers."""
+    """The cost of `apply` depends on what changes, not on the number of peers."""
 
     def __init__(self, state: InterfaceState) -> None:
         self._state = replace(state, peers={})
@@ -86,10 +86,9 @@ class InterfaceModel:
         before = peers.get(peer.public_key)
         self._release_prefixes(before)
         for prefix in peer.allowed_ips:
-            owner = owners.get(prefix)
-            if owner is not None:
-                left = tuple(other for other in peers[owner].allowed_ips if other != prefix)
-                peers[owner] = replace(peers[owner], allowed_ips=left)
+            if (owner := owners.get(prefix)) is not None:
+                remaining = tuple(other for other in peers[owner].allowed_ips if other != prefix)
+                peers[owner] = replace(peers[owner], allowed_ips=remaining)
             owners[prefix] = peer.public_key
         if peer.endpoint is None and before is not None and before.endpoint is not None:
             peer = replace(peer, endpoint=before.endpoint)

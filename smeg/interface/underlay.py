@@ -35,12 +35,12 @@ class Underlay(Resolver, Protocol):
         """Send this packet to these endpoints by UDP, from another port than WireGuard's."""
 
     def take_other_port_replies(self) -> list[tuple[Endpoint, bytes]]:
-        """The answers to such packets since the last call, with their senders."""
+        """The replies to `send_from_other_port` since the last call, with their senders."""
 
     def open_port(self, port: int) -> WireGuardPort:
         """Open WireGuard's own UDP port for relayed packets and probes, which WireGuard itself does not handle."""
 
     def on_resolved(self, resolved: Callable[[], None]) -> None:
-        """Register a callback. `resolved` is called, from any thread, whenever a DNS name has been resolved."""
+        """Have `resolved` called, from any thread, whenever a DNS name has been resolved."""
 
     def close(self) -> None: ...

@@ -2,7 +2,7 @@
 
 The *roll call* is a periodic, mesh-wide liveness check in numbered rounds (epochs), each of which every member answers.
 A node's *lag* is the number of seconds by which it is behind with its work, for example under CPU load. The decision
-waits until this node has read its queued messages, and longer while any node reports lag (`prune_delay`).
+waits until this node has read its queued messages, and longer while it or a monitored member lags (`prune_delay`).
 """
 
 from __future__ import annotations

@@ -44,7 +44,7 @@ class CommandQueue:
         return []
 
     def poll_next_due(self, schedule: Schedule) -> bool:
-        """Whether to call `run_next` now. An inactive node does not wait, because it refuses every request."""
+        """Whether to call `run_next` now. An inactive mesh refuses every request, so nothing has to wait."""
         if not self._waiting:
             return False
         if self._context.lifecycle.active and self._has_to_wait(self._waiting[0], schedule):
@@ -69,8 +69,7 @@ class CommandQueue:
         if not lifecycle.active:
             raise LocalError("mesh-not-ready", f"{committer.stored.name} is {lifecycle.state.value}", "try again soon")
         command = find(request.command, request.arguments)
-        needs_initial_sync = "documents" in command.requires
-        if needs_initial_sync and self._context.directory.is_catching_up:
+        if "documents" in command.requires and self._context.directory.is_catching_up:
             message = f"this node is still receiving the documents of {committer.stored.name}"
             raise LocalError("mesh-not-ready", message, "try again in a few seconds")
         # These two commands talk to other members, and send their own replies.

@@ -9,7 +9,7 @@
    annexes that it has (`GET_OTHER_DOCUMENTS`), and gets the others. `GET_OTHER_ANNEXES` does the same in reverse.
 
 A node's documents are its *credential* (the certificate that admitted it), its *statements* (its record, leave and
-eviction), and its *annexes* (further data that it signs). A *range* holds the node keys with one hexadecimal prefix.
+eviction), and its annexes. A *range* holds the node keys with one hexadecimal prefix.
 A node sends the root range's digest or description only if it is *intact*, which means that it has lost no documents.
 
 `Repair` keeps no session state, so an interrupted repair costs nothing. `repair_rounds.py` decides when to open one.
@@ -156,7 +156,7 @@ class Repair:
         credentials = sorted(key for key, certified in self._chain.credentials.items() if certified.invite == invite)
         return _pack_bundles(PayloadKind.DOCUMENTS, (bundle for _, bundle in self._chain.bundles(credentials)))
 
-    # Bundles are groups of documents that have to be in one payload. `sent` has the certificates in earlier bundles.
+    # Bundles are groups of documents that have to be in one payload. Certificates are added to `sent`, and sent once.
 
     def _admin_bundles(self, documents: Iterable[AdminDocument], sent: set[bytes]) -> Iterator[list[bytes]]:
         """Admin changes come first, because they decide which of the other documents are valid."""
@@ -289,7 +289,7 @@ def _read_ranges(items: list[bytes]) -> list[tuple[str, bytes]]:
     """The ranges in a message, each with its digests or its listing."""
     if len(items) % 2 or len(items) > 2 * MAX_RANGES:
         raise RemoteError("malformed", "the number of ranges is wrong")
-    return [(_digits(digits), content) for digits, content in zip(items[::2], items[1::2], strict=True)]
+    return [(_read_range_prefix(digits), content) for digits, content in zip(items[::2], items[1::2], strict=True)]
 
 
 def _split(packed: bytes, entry_bytes: int, max_entries: int, name: str) -> list[bytes]:
@@ -303,8 +303,8 @@ def _read_annex_ids(items: list[bytes]) -> tuple[NodeKey, frozenset[bytes]]:
     return NodeKey(node), frozenset(_split(ids, _ANNEX_ID_BYTES, MAX_ANNEXES, name="list of annexes"))
 
 
-def _digits(raw: bytes) -> str:
-    """Validate the hexadecimal prefix of a range. It is never a whole key: a range of sixteen keys is not split."""
+def _read_range_prefix(raw: bytes) -> str:
+    """The prefix is never a whole key, because a range of sixteen keys is not split."""
     text = raw.decode("ascii", "replace")
     if len(text) >= MAX_DEPTH or text.strip("0123456789abcdef"):
         raise RemoteError("malformed", "the name of the range is not hexadecimal")

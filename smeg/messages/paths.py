@@ -20,8 +20,6 @@ from smeg.model.tunnels.path_state import Silence as Silence
 
 
 class TunnelsPolled(Struct, frozen=True):
-    """The result of polling the tunnels: which ones do not answer, and which direct paths do."""
-
     mesh: str
     silent: Mapping[NodeKey, Silence]
     """Members whose direct (unrelayed) tunnel does not answer."""
@@ -75,7 +73,7 @@ class Ipv4MtusChanged(Struct, frozen=True):
 
 
 class PathsChanged(Struct, frozen=True):
-    """The negotiated paths, which override the default paths."""
+    """The negotiated paths (`agreements`), which override the default paths."""
 
     mesh: str
     agreements: Mapping[NodeKey, Agreement] = field(default_factory=dict)
@@ -143,7 +141,7 @@ class NoKeyReason(Enum):
 
 class PresharedKeyStatus(Struct, frozen=True):
     since: float | None = None
-    """When the two ends agreed on the key, in monotonic seconds. None without a key, or for an adopted one."""
+    """When the two ends agreed on the key, in monotonic seconds. None unless this daemon negotiated one."""
     used: bool = False
     """Whether there was a handshake since the two ends first had a key."""
     no_key_reason: NoKeyReason | None = None

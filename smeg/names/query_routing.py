@@ -77,7 +77,7 @@ class Container(Struct, frozen=True):
 class Device(Struct, frozen=True):
     names: VisibleNames
     hidden: HiddenMeshes
-    peer_id: str
+    peer_id: str  # The id of this node.
     host: m.DeviceServices  # How this host forwards the internet traffic of devices.
     has_exit: bool
     """Whether the device sends all its traffic to this host."""
@@ -86,7 +86,7 @@ class Device(Struct, frozen=True):
 
 class ExitUser(Struct, frozen=True):
     hidden: HiddenMeshes
-    exit_id: str
+    exit_id: str  # The id of this node.
     original_server: Callable[[], tuple[str, int] | None]
     """Returns the original destination of the query, if the user may reach that server through this exit node."""
 

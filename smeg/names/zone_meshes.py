@@ -86,8 +86,7 @@ class ZoneMeshes:
         return address.is_loopback or any(address in network for network in networks)
 
     def mesh_of_external_name(self, name: Name) -> str | None:
-        """The id of the mesh that may define this *external* name, which is outside the meshes' own zones. None unless
-        the owner of this host has *accepted* the name's domain for a mesh."""
+        """The id of the mesh that this host's owner lets define this name. None for names in the meshes' own zones."""
         mesh_id = self.external.mesh_of(dotted(name)) if self.external.accepted else None
         if mesh_id is None:
             return None

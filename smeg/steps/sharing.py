@@ -124,7 +124,8 @@ def _exporting_meshes(meshes: list[MeshOfShare], net: str, *, both_ways: bool) -
 
 
 def _obtain_permission(ask: Ask, meshes: list[MeshOfShare], own_id: str, networks: list[str]) -> list[MeshOfShare]:
-    """Grant this node the networks wherever it is an admin. Returns the meshes that now allow them, at least one."""
+    """Grant this node the networks where it is an admin. Returns the meshes that now allow them, at least one.
+    Their `may_share` keeps its value from before the grant."""
     if allowed := [row for row in meshes if row["may_share"] or try_grant(ask, row["id"], own_id, networks)]:
         return allowed
     options = " ".join(f"--prefix {each}" for each in networks)

@@ -61,13 +61,11 @@ def has_terminal() -> bool:
 
 
 def ask_password(destination: str) -> str | None:
-    """Prompt for the sudo password of a remote machine. None if there is no terminal."""
-    # Without a terminal, getpass would read standard input.
+    """None if there is no terminal, because getpass would then read standard input."""
     return getpass.getpass(f"Password for sudo on {destination}: ") if has_terminal() else None
 
 
 def report_progress(machine: str, text: str, label: str = "step") -> None:
-    """Print a progress line about a machine. Thread-safe."""
     with _print_lock:
         report(label, f"{machine}: {text}")
 

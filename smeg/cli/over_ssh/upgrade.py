@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence, Set
+from collections.abc import Sequence, Set
 from contextlib import closing
 from functools import partial
 from pathlib import Path
@@ -76,7 +76,7 @@ def upgrade(
     logins = MemberLogins(daemon, member_list, user, keys, ssh_ports)
     with common.signals_as_interrupts(), closing(Builds(packages, only_sources=from_source)) as builds:
         upgrader = Upgrader(daemon, builds, mesh_id, logins.log_in, common.ask_password, dry_run)
-        rows = list(_upgrade_sequentially(upgrader, selected))
+        rows = _upgrade_sequentially(upgrader, selected)
     states = {row["state"] for row in rows}
     _report_advice(states, logins.zone)
     if settings.machine_format is not None:
@@ -116,25 +116,28 @@ def _reject_former_names(daemon: DaemonClient, member_list: MemberList, texts: S
                 daemon.ask(IDENTIFY({"mesh": member_list["mesh"]["id"], "node": text}))
 
 
-def _upgrade_sequentially(upgrader: Upgrader, members: Sequence[MemberRow]) -> Iterator[dict[str, object]]:
-    """Upgrade each member, print the outcome, and yield its fields for --json. A dry run continues after a failure."""
-    failed_at: str | None = None
+def _upgrade_sequentially(upgrader: Upgrader, members: Sequence[MemberRow]) -> list[dict[str, object]]:
+    """Upgrade each member and print the outcome. Returns the rows for --json. A dry run continues after a failure."""
+    rows: list[dict[str, object]] = []
+    failed_member: str | None = None
     for member in members:
         name = member["name"]
         row = {"name": name, "node": member["node"]}
         try:
-            if failed_at is None or upgrader.dry_run:
+            if failed_member is None or upgrader.dry_run:
                 outcome = upgrader.upgrade(member, partial(common.report_progress, name))
             else:
-                outcome = Outcome("untouched", f"the upgrade has stopped at {failed_at}")
+                outcome = Outcome("untouched", f"the upgrade has stopped at {failed_member}")
         except SmegError as error:
             common.report_failure(name, error.problem)
-            yield {**row, **Outcome("failed", error.problem.message)._asdict(), "error": problem_fields(error.problem)}
-            failed_at = name
+            outcome = Outcome("failed", error.problem.message)
+            rows.append({**row, **outcome._asdict(), "error": problem_fields(error.problem)})
+            failed_member = name
         except KeyboardInterrupt:
             if not upgrader.dry_run:
                 report("note", AUTO_ROLLBACK_NOTE)
             raise
         else:
             common.report_progress(name, outcome.detail, outcome.state)
-            yield {**row, **outcome._asdict()}
+            rows.append({**row, **outcome._asdict()})
+    return rows

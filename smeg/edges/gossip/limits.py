@@ -10,7 +10,6 @@ from smeg.replacing import replace
 HANDSHAKE_RTTS = 4
 """Round trips of the handshake after the TCP connect: two for the ZMTP greeting, two for CURVE."""
 _NON_GOSSIP_FILES = 192
-"""File descriptors that a daemon needs for everything but gossip."""
 _FILES_PER_OUTBOUND = 2
 """File descriptors that libzmq needs per outbound connection."""
 

@@ -74,7 +74,7 @@ class Target(Struct):
     """The index of the endpoint to try, modulo their number."""
     failures: int = 0
     was_accepted: bool = False
-    """Whether a host has accepted a connection in this round of endpoints."""
+    """Whether a host has accepted a TCP connection in this rotation of the endpoints."""
     rtt: RoundTrip = UNKNOWN_RTT
     """The round-trip time of the last connection."""
     timeout_factor: int = 1
@@ -82,7 +82,6 @@ class Target(Struct):
 
     @property
     def established(self) -> Attempt | None:
-        """The current attempt, if its hello has been answered."""
         return self.attempt if self.attempt is not None and self.attempt.answered_at is not None else None
 
     @property

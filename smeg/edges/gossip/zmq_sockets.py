@@ -131,10 +131,7 @@ class MonitorEvent(Struct, frozen=True):
 def open_monitor(
     context: zmq.Context[zmq.Socket[bytes]], socket: zmq.Socket[bytes], name: str, events: int
 ) -> zmq.Socket[bytes]:
-    """A PAIR socket that reports `events` of `socket`.
-
-    Its queue has no high-water mark: a full queue would block libzmq's I/O thread, and with it every `close`.
-    """
+    """The monitor has no high-water mark: a full queue would block libzmq's I/O thread, and with it every `close`."""
     address = f"inproc://monitor-{name}"
     socket.monitor(address, events)
     monitor = context.socket(zmq.PAIR)
@@ -148,6 +145,6 @@ def monitor_events(monitor: zmq.Socket[bytes], limit: int) -> Iterator[MonitorEv
     for _ in range(limit):
         if not readable(monitor):
             return
-        head, endpoint = monitor.recv_multipart(zmq.NOBLOCK)
+        head, endpoint = monitor.recv_multipart(NO_WAIT)
         event, value = struct.unpack("=HI", head)
         yield MonitorEvent(event, value, endpoint.decode("ascii", "replace"))

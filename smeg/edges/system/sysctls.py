@@ -6,7 +6,6 @@ from pathlib import Path
 from typing import Literal
 
 IPV6_CONF = Path("/proc/sys/net/ipv6/conf")
-_IPV4 = Path("/proc/sys/net/ipv4")
 _DEFAULT_EPHEMERAL_PORT = 32768
 
 
@@ -27,5 +26,5 @@ def ipv6_state(interface: str = "default") -> Literal["on", "off", "absent"]:
 
 def first_ephemeral_port() -> int:
     """The lowest port that the kernel gives to outgoing connections, in both families."""
-    ports = read_kernel_file(_IPV4 / "ip_local_port_range").split()
+    ports = read_kernel_file(Path("/proc/sys/net/ipv4/ip_local_port_range")).split()
     return int(ports[0]) if ports else _DEFAULT_EPHEMERAL_PORT

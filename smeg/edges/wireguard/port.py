@@ -43,7 +43,7 @@ _NEXT_PACKET_IN_BATCH = re.compile(
 )
 """Matches at the second byte of the next packet in a GRO batch of data packets."""
 _UDP_HEADER = struct.Struct(">HHHH")
-"""The UDP header: source port, destination port, length, checksum."""
+"""Source port, destination port, length, checksum."""
 _CHECKSUM_OFFSET = 6
 _SOL_RAW = 255
 _IPV6_CHECKSUM = 7
@@ -55,7 +55,7 @@ _MAX_PACKETS_PER_READ = 512
 
 # Instructions of a socket filter (linux/bpf_common.h). Each is its code, two jumps (if true, if false) and an operand.
 _SKIP_IPV4_HEADER = (0xB1, 0, 0, 0)
-_LOAD_16_BITS = 0x48
+_LOAD_16_BITS = 0x48  # The offsets of both loads count from the UDP header.
 _LOAD_32_BITS = 0x40
 _DROP = (0x06, 0, 0, 0)
 _ACCEPT = (0x06, 0, 0, 0x40000)
@@ -70,7 +70,7 @@ class WireGuardPort:
         self._offload = RelayOffload(port)
         self._background = BackgroundOffload(self._offload)
         self._sockets: dict[int, socket.socket] = {}
-        with suppress(OSError):
+        with suppress(OSError):  # CAP_NET_RAW or IPv6 may be missing. IPv4 alone makes the port usable.
             for family in (socket.AF_INET, socket.AF_INET6):
                 self._sockets[family] = self._open(family)
         self.is_usable = socket.AF_INET in self._sockets

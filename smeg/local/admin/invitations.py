@@ -65,11 +65,12 @@ def invite(context: MeshContext, arguments: commands.InviteRequest) -> Change[Ne
 
 @handles(commands.LIST_TOKENS)
 def list_tokens(context: MeshContext, arguments: InMesh) -> Change[Tokens]:
-    return Change(response={"tokens": _token_rows(context, _invites(context.directory))})
+    return Change(response={"tokens": _token_rows(context, _invitations(context.directory))})
 
 
 def usable_tokens(context: MeshContext, invites: Collection[bytes | None]) -> list[TokenRow]:
-    selected = {hash_: each for hash_, each in _invites(context.directory).items() if hash_ in invites}
+    """The valid tokens among those whose invitations have the hashes in `invites`."""
+    selected = {hash_: each for hash_, each in _invitations(context.directory).items() if hash_ in invites}
     return [row for row in _token_rows(context, selected) if row["state"] == "valid"]
 
 
@@ -108,7 +109,7 @@ def cancel_token(context: MeshContext, arguments: commands.CancelTokenRequest) -
     hash_ = _find_invitation(directory, arguments["token"])
     users = _current_users(directory).get(hash_, [])
     response = CancelledToken(id=_token_id(hash_), used_by=sorted(each.record.name for each in users), changed=True)
-    if hash_ in _cancelled(directory) or TokenSummary.of(_invites(directory)[hash_]) in directory.retired_tokens():
+    if hash_ in _cancelled(directory) or TokenSummary.of(_invitations(directory)[hash_]) in directory.retired_tokens():
         context.authority.require_admin()
         return Change(response={**response, "changed": False})
     return Change(documents=_sign_closing(context, hash_, _users_to_keep(directory, hash_)), response=response)
@@ -147,7 +148,7 @@ class TokenExpiry(Behaviour):
             return now + STARTUP_GRACE
         admin, _ = context.authority.admin()
         closed = {revocation.invite for revocation in directory.documents(Revocation)}
-        invites, retired = _invites(directory), directory.retired_tokens()
+        invites, retired = _invitations(directory), directory.retired_tokens()
         close_times = {
             hash_: self._close_at(invitation, now)
             for hash_, invitation in invites.items()
@@ -201,13 +202,13 @@ def _sign_closing(context: MeshContext, hash_: bytes, staying: Collection[NodeKe
             "cannot be cancelled, and only expires"
         )
         raise LocalError("too-many-admitted", message, "remove unwanted members with `smeg-cli evict`")
-    token = TokenSummary.of(_invites(context.directory)[hash_])
+    token = TokenSummary.of(_invitations(context.directory)[hash_])
     closing = seal_invite_revocation(context.mesh, hash_, admin.document, secret, staying, context.wall(), token)
     return admin.document.raw, closing.raw
 
 
 def _find_invitation(directory: MemberDirectory, text: str) -> bytes:
-    candidates = _invites(directory) if len(text) >= _MIN_ID_PREFIX else {}
+    candidates = _invitations(directory) if len(text) >= _MIN_ID_PREFIX else {}
     found = [hash_ for hash_ in candidates if _token_id(hash_).startswith(text.lower())]
     if len(found) != 1:
         message = f"{text!r} could be any of {len(found)} tokens" if found else f"no token has the id {text!r}"
@@ -215,13 +216,13 @@ def _find_invitation(directory: MemberDirectory, text: str) -> bytes:
     return found[0]
 
 
-def _invites(directory: MemberDirectory) -> dict[bytes, InviteCertificate]:
+def _invitations(directory: MemberDirectory) -> dict[bytes, InviteCertificate]:
     return {hash_: each for hash_, each in directory.issuers.items() if isinstance(each, InviteCertificate)}
 
 
 def _cancelled(directory: MemberDirectory) -> set[bytes]:
     """The hashes of the invitations that were closed before their expiry."""
-    invites = _invites(directory)
+    invites = _invitations(directory)
     closings = (each for each in directory.documents(Revocation) if each.invite in invites)
     return {each.invite for each in closings if not is_expiry(each, invites[each.invite])}
 

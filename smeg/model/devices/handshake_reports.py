@@ -1,4 +1,4 @@
-"""Packs a peer's reports of its devices' handshakes into an annex, a signed document that it gossips under `LABEL`.
+"""Packs a peer's reports of its devices' handshakes into an annex.
 
 The reports also decide failover. A device may have a primary and a backup peer. The one with the higher failover
 `epoch` serves it, and the primary if both are equal. When the device connects to the one that does not serve it, that
@@ -20,7 +20,7 @@ LABEL = "devices-seen"
 MAX_EPOCH = 2**32 - 1
 _PREFIX_BYTES = 12
 _ENTRY = struct.Struct(f">{_PREFIX_BYTES}sII?")
-"""The prefix of a device's key, and the fields of its `HandshakeReport`."""
+"""A device's key, which `pack` truncates to its prefix, and the fields of its `HandshakeReport`."""
 
 
 class HandshakeReport(Struct, frozen=True):

@@ -73,7 +73,7 @@ def why_without_ipv4(network: IPv4Network, device: Device) -> str:
 
 
 def has_numbered_devices(members: Members, annexes: Annexes) -> bool:
-    """Whether a peer has published a device with an IPv4 address. Then all members need one."""
+    """Whether a peer has published a device with an IPv4 address. Then all members need IPv4 addresses."""
     return any(
         (details := device_details.read_body(annex.body)) is not None
         and _parse_device_address(details.ipv4) is not None
