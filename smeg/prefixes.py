@@ -38,7 +38,7 @@ class Prefix(IPv6Network):
 
 @lru_cache(maxsize=CACHE_SIZE)
 def prefix(first_address: int, length: int) -> IPv6Network:
-    """The prefix with this network address and length. Recently used prefixes are interned."""
+    """Recently used prefixes are interned."""
     return Prefix((first_address, length))
 
 
@@ -73,10 +73,12 @@ def disjoint_from(networks: Iterable[Network], avoided: Collection[Network]) -> 
 
 def without_holes(network: Network, holes: Iterable[Network]) -> list[Network]:
     """The widest subnets of a network that overlap none of the holes."""
-    touching = [hole for hole in holes if hole.overlaps(network)]
-    if any(hole.prefixlen <= network.prefixlen for hole in touching):
+    overlapping = [hole for hole in holes if hole.overlaps(network)]
+    if not overlapping:
+        return [network]
+    if any(hole.prefixlen <= network.prefixlen for hole in overlapping):
         return []
-    return [rest for half in network.subnets() for rest in without_holes(half, touching)] if touching else [network]
+    return [rest for half in network.subnets() for rest in without_holes(half, overlapping)]
 
 
 def collapse_networks(networks: Collection[Network]) -> list[Network]:

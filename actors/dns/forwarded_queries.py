@@ -107,7 +107,7 @@ class ForwardedQueries:
     def _ask_upstream(self, to: ToUpstream, received: ReceivedQuery, upstream: Upstream, now: float) -> None:
         """Ask all scopes of the name in parallel, as systemd-resolved does."""
         name, record_type = _question(to.query)
-        # The host name of a member's endpoint has more lenient scopes, because the mesh depends on it.
+        # The mesh depends on the host names of members' endpoints, so their scopes may guess servers, or skip TLS.
         scopes = scopes_for(name, upstream.for_endpoints if to.is_endpoint else upstream.scopes)
         asked = [scope for scope in scopes if not scope.demands_tls]
 
@@ -121,6 +121,7 @@ class ForwardedQueries:
 
         if not asked:
             finish(None)
+            return
         fan_out = _FanOut(len(asked), finish)
         for scope in asked:
             self.forwarder.ask_via_interfaces(scope.servers, to.query, received.raw, received.tcp, fan_out.collect, now)

@@ -30,7 +30,7 @@ MEMBER_READ_INTERVAL_SECONDS = 60.0
 MAX_UNANSWERED_WAIT_SECONDS = 10.0
 """About the longest wait after an attempt that nobody has answered."""
 LONGEST_WAIT_SECONDS = 120.0
-"""The longest wait after any other failure, such as a refusal. Another token is tried at once."""
+"""The longest wait after any other failure, such as a refusal. A changed token is tried at once."""
 
 
 class ConfiguredJoin:
@@ -129,8 +129,7 @@ class ConfiguredJoin:
         config = self._factory.config
         interval = READ_INTERVAL_SECONDS if self._needs_join() else MEMBER_READ_INTERVAL_SECONDS
         is_from_file = config.token is None
-        is_due = self._read_from is not config or (is_from_file and schedule.is_due(self._read_at + interval))
-        if not is_due:
+        if self._read_from is config and not (is_from_file and schedule.is_due(self._read_at + interval)):
             return
         self._read_from, self._read_at = config, schedule.now
         try:

@@ -38,7 +38,7 @@ RATE = 50.0
 """Accepted requests per second and address. Authenticated and anonymous requests have separate buckets."""
 BURST = 200
 MAX_IN_FLIGHT = MAX_CONNECTIONS
-"""Concurrent requests per address, authenticated and anonymous ones apart. A request can outlive its connection."""
+"""Concurrent requests, counted per sender like `RATE`. A request can outlive its connection."""
 REJECTED_RATE = 5.0
 """Rejected requests per second. They have their own bucket, so that token guessing cannot throttle a valid client."""
 REJECTED_BURST = 20
@@ -134,8 +134,6 @@ def _bearer_token(headers: Headers) -> str | None:
 
 
 class Guard:
-    """Wraps an ASGI application, and forwards only the requests that pass all checks."""
-
     def __init__(self, app: ASGIApp, policy: AccessPolicy, mesh_access: MeshAccess | None = None) -> None:
         self._app = app
         self._policy = policy
@@ -249,8 +247,8 @@ def _replay_body(body: bytes, receive: Receive) -> Receive:
 
 def _with_security_headers(send: Send, path: str) -> Send:
     """Wrap `send` to add the headers that forbid caching, framing and cross-origin use of the response."""
-    policy = _API_CSP if path.startswith(API_PREFIX) else _PAGE_CSP
-    added = {**_SECURITY_HEADERS, "content-security-policy": policy, "cache-control": "no-store"}
+    csp = _API_CSP if path.startswith(API_PREFIX) else _PAGE_CSP
+    added = {**_SECURITY_HEADERS, "content-security-policy": csp, "cache-control": "no-store"}
 
     async def send_with_headers(message: Message) -> None:
         if message["type"] == "http.response.start":

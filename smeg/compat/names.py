@@ -65,7 +65,6 @@ def turn_on_forwarding(self: object, setting: ForwardingScope) -> None:
 
 
 def knows(self: StatusCache, mesh: str) -> bool:
-    """Whether this is the id of one of the node's meshes."""
     return mesh in self.meshes
 
 

@@ -46,7 +46,7 @@ def with_domain(accepted: Mapping[str, str], domain: str, mesh: str) -> dict[str
 
 
 def after_accepting(config: Config, meshes: Mapping[str, str], domain: str, mesh: str, read_saved: Reader) -> Outcome:
-    """The result of accepting `domain` for `mesh`. Raises `LocalError` if it is reserved or configured otherwise."""
+    """Raises `LocalError` if the domain is reserved, is configured for another mesh, or would exceed `MAX_DOMAINS`."""
     if domain == config.dns_zone or closest(domain, mesh_zones(config, meshes)):
         raise LocalError("bad-argument", f"{domain} is reserved for the zones of meshes", "use another domain")
     if configured_mesh := config.configured_domains(meshes).get(domain):

@@ -76,7 +76,6 @@ def _diagnose_line(line: str) -> Diagnosis | None:
 
 
 def _quoting_mistake(key_prefix: str, value: str) -> Diagnosis | None:
-    """Explain a value that needs quotes, or has them in the wrong places."""
     shown = value[:60]
     if quoted := re.match(_QUOTED, value):
         if quoted[0] == value:

@@ -69,13 +69,11 @@ def new_secret(entropy: Entropy) -> Secret:
 
 
 def node_key(seed: Secret) -> NodeKey:
-    """The Ed25519 public key of a seed."""
     public, _ = crypto_sign_seed_keypair(_key_bytes(seed))
     return NodeKey(public)
 
 
 def sign(seed: Secret, message: bytes) -> bytes:
-    """An Ed25519 signature, 64 bytes."""
     _, private = crypto_sign_seed_keypair(_key_bytes(seed))
     return crypto_sign(message, private)[:SIGNATURE_BYTES]
 
@@ -129,7 +127,7 @@ def check_ed25519(key: bytes) -> NodeKey:
     """`key` as a `NodeKey`. Raises `RemoteError` if it is not canonical or has a small order.
 
     The eight points of small order have y in {0, 1, -1, ±y8}. On the curve, y8 and -y8 solve d·y⁴ + 2·y² - 1 = 0,
-    because the doubling of a point of order 8 has y = 0 exactly when that holds. This beats eight comparisons.
+    because the doubling of a point of order 8 has y = 0 exactly when that holds.
     """
     if len(key) != KEY_BYTES:
         raise RemoteError("bad-key", f"an Ed25519 key has 32 bytes, not {len(key)}")

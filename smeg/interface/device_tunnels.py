@@ -1,4 +1,4 @@
-"""Tracks the handshakes of devices (plain WireGuard clients, such as phones), and detects their failover to this node.
+"""Tracks the handshakes of devices, and detects their failover to this node.
 
 A device has one config file for each of its two peers, and begins a handshake when its user activates one. When the
 other peer begins to serve a device, this node is on standby and ends its own session with the device. So any later
@@ -29,16 +29,14 @@ JITTER_SECONDS = 2
 
 
 class DeviceTunnels:
-    """`wall` gives seconds since 1970."""
-
     def __init__(self, mesh: str, interface: Interface, wall: Callable[[], int]) -> None:
         self._interface = interface
         self._unix_time = wall
         self._served = m.DevicesServed(mesh, ())
         self._last_report = m.DevicesSeen(mesh, {}, {})
-        self._ended: Mapping[bytes, int] = {}
+        self._ended_in_epoch: Mapping[bytes, int] = {}
         """The devices whose earlier sessions have been ended, each with its *epoch*, which counts its failovers."""
-        self._received: Mapping[bytes, int] = {}
+        self._received_bytes: Mapping[bytes, int] = {}
         """The bytes from each of them, at the last poll."""
         self._rate_limits = TokenBuckets(1 / HANDSHAKE_INTERVAL_SECONDS, HANDSHAKE_BURST, total=None, most=MAX_TRACKED)
         self._handshake_until = -inf
@@ -52,22 +50,22 @@ class DeviceTunnels:
 
     def is_connecting(self, now: float) -> bool:
         """Whether a device for which this node stands by may be about to complete a handshake."""
-        has_sessions_to_end = self._ended != self._served.standby
+        has_sessions_to_end = self._ended_in_epoch != self._served.standby
         return self.stands_by and (has_sessions_to_end or now < self._handshake_until)
 
     def update(self, stats: Mapping[bytes, PeerStats], now: float) -> list[m.DevicesSeen]:
         """End stale sessions, and detect failovers from fresh counters. Returns a report if anything has changed."""
         standby = {key: epoch for key, epoch in self._served.standby.items() if key in stats}
         connected = {key: epoch for key, epoch in standby.items() if has_session(stats[key])}
-        stale = {key for key, epoch in connected.items() if self._ended.get(key) != epoch}
+        stale = {key for key, epoch in connected.items() if self._ended_in_epoch.get(key) != epoch}
         switched = {key: epoch for key, epoch in connected.items() if key not in stale}
 
         received = {key: 0 if key in stale else stats[key].received for key in standby}  # Ending resets the counter.
-        has_new_packets = any(count > self._received.get(key, 0) for key, count in received.items())
+        has_new_packets = any(count > self._received_bytes.get(key, 0) for key, count in received.items())
         if stale or has_new_packets:
             self._handshake_until = now + HANDSHAKE_SECONDS
         self._end_sessions({key: stats[key] for key in sorted(stale)}, now)
-        self._ended, self._received = self._served.standby, received
+        self._ended_in_epoch, self._received_bytes = self._served.standby, received
 
         before = self._last_report
         self._last_report = m.DevicesSeen(before.mesh, self._handshake_times(stats), switched)
@@ -79,11 +77,11 @@ class DeviceTunnels:
         self._interface.reset_peers(tunnels.keys() - to_handshake.keys())  # Over the rate limit: no handshake.
 
     def _handshake_times(self, stats: Mapping[bytes, PeerStats]) -> dict[bytes, int]:
-        wall, known, times = self._unix_time(), self._last_report.handshakes, {}
+        unix_time, known, times = self._unix_time(), self._last_report.handshakes, {}
         for key in (device.wireguard for device in self._served.clients):  # The message calls the devices `clients`.
             age = stats[key].age if key in stats else None
-            if age is not None and abs(wall - age - known.get(key, 0)) > JITTER_SECONDS:
-                times[key] = round(wall - age)
+            if age is not None and abs(unix_time - age - known.get(key, 0)) > JITTER_SECONDS:
+                times[key] = round(unix_time - age)
             elif key in known:
                 times[key] = known[key]
         return {key: at for key, at in times.items() if at > 0}

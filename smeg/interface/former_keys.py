@@ -19,7 +19,6 @@ from smeg.replacing import replace
 
 
 def with_valid_former_key(members: Members, unix_time: int) -> frozenset[NodeKey]:
-    """The members whose former key has not expired yet."""
     former_keys = ((key, members[key].certified.former) for key in members.rekeyed)
     return frozenset(key for key, former in former_keys if former is not None and former.until > unix_time)
 
@@ -33,7 +32,7 @@ def former_peers(
     peers: Mapping[bytes, WgPeer],
 ) -> dict[bytes, WgPeer]:
     """The peers to add or replace among `peers`, for the former keys and addresses of the `rekeyed` members.
-    `direct_candidates` are the members with a hole-punched path."""
+    `direct_candidates` are the members with a hole-punched path, or with candidate endpoints for one."""
     changed: dict[bytes, WgPeer] = {}
 
     def peer(wireguard: bytes) -> WgPeer | None:

@@ -103,7 +103,8 @@ class AntiEntropy:
 
     def _is_new_client(self, sender: NodeKey, beat: HeartbeatMessage) -> bool:
         """Whether a client that this peer monitors has just started. It has missed the floods, so waiting is futile."""
-        is_first_beat, knows_no_failures = not self._probes.monitored[sender].was_heard, beat.states == 0
+        is_first_beat = not self._probes.monitored[sender].was_heard
+        knows_no_failures = beat.states == 0
         return is_first_beat and knows_no_failures and self._recipients.is_own_client(sender)
 
     def report(self, now: float) -> list[Message]:

@@ -193,7 +193,7 @@ class FailureDetector:
         return out
 
     def _alert_observers(self, peer: NodeKey, read_until: float) -> list[Message]:
-        """Tell a silent peer's other observers, which may get no heartbeats from it. In release 0.1 they all do."""
+        """Tell a silent peer's other observers, which may get no heartbeats from it. With release 0.1, all get them."""
         if not self._probes.needs_alert(peer, read_until) or self._recipients.members.has_v0_1_member:
             return []
         milliseconds = round(1000 * self._probes.monitored[peer].silence(read_until)).to_bytes(4, "big")

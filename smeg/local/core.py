@@ -297,8 +297,8 @@ class Mesh(Scheduled):
         if self._origin is not Origin.RESUMED:
             self._activate_at = now + MEMBERS_TIMEOUT
         self._publisher.first_record_saved(now)
-        # Members on disk know this node, and anti-entropy brings what it has missed. A full state transfer to each of
-        # thousands of nodes that start at once would move gigabytes.
+        # A node that has other members on disk skips the initial sync, and anti-entropy brings what it has missed. A
+        # full state transfer to each of thousands of nodes that start at once would move gigabytes.
         if self._context.directory.is_alone():
             join_seconds = now - self._join_began_at if self._join_began_at is not None else 0.0
             self._introduction.begin(now, just_joined=self._origin is Origin.JOINED, join_seconds=join_seconds)
@@ -324,7 +324,7 @@ class Mesh(Scheduled):
         return [m.MeshStopped(self._context.mesh, problem)]
 
 
-def _start_lease(writer: OwnRecordWriter, time: int) -> None:
-    """If this node is ephemeral, start the lease that keeps it from being garbage-collected. `time` is Unix time."""
+def _start_lease(writer: OwnRecordWriter, unix_time: int) -> None:
+    """If this node is ephemeral, start the lease that keeps it from being garbage-collected."""
     if writer.certified.grant.ephemeral:
-        writer.extend_lease(time + EPHEMERAL_LEASE_SECONDS)
+        writer.extend_lease(unix_time + EPHEMERAL_LEASE_SECONDS)

@@ -19,9 +19,9 @@ and idempotent: replicas that have received the same documents are equal, in wha
 exception is the removal of an admin, after which `reselect` restores replaced documents. A replica keeps one per key
 (`fallbacks`), and which one depends on the order of arrival. Anti-entropy then spreads the newest restored one.
 
-Annexes are bounded in two ways. Only a node's `MAX_ANNEXES` newest are stored, and
-its record has a low-water mark (`floor`) that voids all annexes with lower counters. Both rules drop the oldest first,
-so replicas still converge. If a node lowers its mark or rejoins, replicas can differ until the next anti-entropy round.
+Annexes are bounded in two ways. Only a node's `MAX_ANNEXES` newest are stored, and its record has a low-water mark
+(`floor`) that voids all annexes with lower counters. Both rules drop the oldest first, so replicas still converge. If a
+node lowers its mark or rejoins, replicas can differ until the next anti-entropy round.
 
 All maps are immutable, so copies of a replica share their memory.
 """
@@ -48,8 +48,6 @@ V = TypeVar("V")
 
 
 class Outcome(Enum):
-    """The result of offering a document to the replica."""
-
     NEWER = "newer"
     KNOWN = "known"
     OLDER = "older"
@@ -240,7 +238,7 @@ class Replica:
         return obsolete
 
     def statements(self, node: NodeKey) -> list[Record | Remove]:
-        """The record, the eviction and the leave of a node, as far as they exist."""
+        """The record, the admin document and the leave under this key, as far as they exist."""
         maps: tuple[Mapping[NodeKey, Record | Remove], ...] = (self.records, self.admin_documents, self.leaves)
         return [by_node[node] for by_node in maps if node in by_node]
 

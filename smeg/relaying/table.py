@@ -42,7 +42,7 @@ need time to change their tunnels. Later packets are dropped, because WireGuard 
 from, and so a busy tunnel would never leave the relay."""
 RELAYED_SESSION_LIFETIME = SESSION_LIFETIME + RESPONSE_TIMEOUT
 EXPIRE_EVERY = 0.25
-"""The shortest time in seconds between two searches for expired sessions, which look at all sessions."""
+"""The shortest time in seconds between two sweeps for expired sessions, because a sweep scans them all."""
 HANDSHAKE_RATE = 20.0
 """The handshakes that one neighbour may begin per second."""
 HANDSHAKE_BURST = 200.0
@@ -65,7 +65,7 @@ class Flow(Struct, frozen=True):
 
     source: Endpoint
     session: int
-    """The receiver index: octets 4 to 8 of each packet, little-endian."""
+    """The receiver index: `packet[4:8]`, little-endian."""
     to: Endpoint
     packet_bytes: int = 0
     """The size of the packets in the last transfer of this source, if that went to the same endpoint. Otherwise 0."""
@@ -129,7 +129,7 @@ class RelayTable:
         """The last transfer of each neighbour."""
         self._large_packet_runs: dict[bytes, _PacketRun] = {}
         """The packets of each neighbour that may become its next transfer."""
-        self._expired_at = -inf
+        self._last_sweep_at = -inf
         self.flow_changes = 0
         """Grows whenever data packets change `flows`."""
         self._rate_limits = TokenBuckets(HANDSHAKE_RATE, HANDSHAKE_BURST, total=None, most=MAX_SENDERS)
@@ -161,7 +161,6 @@ class RelayTable:
         self._mac1_keys = new | {key: mac for key, mac in self._mac1_keys.items() if key in self._next_hops}
 
     def knows(self, source: Endpoint) -> bool:
-        """Whether a neighbour has this endpoint."""
         return source in self._neighbours
 
     def is_for_this_host(self, handshake: bytes) -> bool:
@@ -222,7 +221,7 @@ class RelayTable:
         if member is None:
             return None
         self._mark_recent(sender)
-        if now >= self._expired_at + EXPIRE_EVERY:
+        if now >= self._last_sweep_at + EXPIRE_EVERY:
             self.expire(now)
         neighbour = self._next_hops[member]
         key = neighbour, packet[4:8]
@@ -285,7 +284,7 @@ class RelayTable:
                 self._sessions[sender, index] = _Session(to, frozenset({sender, to}), until, offload_at=-inf)
 
     def expire(self, now: float) -> None:
-        self._expired_at = now
+        self._last_sweep_at = now
         self._sessions = {key: session for key, session in self._sessions.items() if now < session.until}
         senders = {sender for sender, _ in self._sessions}
         self._large_packet_runs = {sender: run for sender, run in self._large_packet_runs.items() if sender in senders}
@@ -307,7 +306,7 @@ class RelayTable:
         return min((each.offload_at for each in self._sessions.values() if each.offload_at > now), default=inf)
 
     def flows(self, now: float = inf) -> list[Flow]:
-        """The sessions for the kernel at this time, between neighbours whose endpoints are known."""
+        """The sessions to offload by `now` (by default all), between neighbours whose endpoints are known."""
         flows = []
         for (sender, index), session in self._sessions.items():
             source, to = self._endpoints.get(sender), self._endpoints.get(session.to)
@@ -324,5 +323,4 @@ def mac_key(public: bytes) -> bytes:
 
 
 def mac1(signed: bytes, key: bytes) -> bytes:
-    """The MAC that shows to whom a handshake packet is addressed."""
     return blake2s(signed, key=key, digest_size=16).digest()

@@ -151,7 +151,7 @@ class RoutingTable(Scheduled):
         if not (self._policy.probed and policy.probed):
             self._health.uplink_answers = True
         for routed in self._meshes.values():
-            routed.must_publish |= policy.ipv4_for_all != self._policy.ipv4_for_all  # IPv4 for every member.
+            routed.must_publish |= policy.ipv4_for_all != self._policy.ipv4_for_all
             if routed.own_table is not None:
                 routed.own_table.recompute_all()
         self._policy = policy
@@ -161,9 +161,9 @@ class RoutingTable(Scheduled):
         self.path_vector.set_chained_exit(policy.is_chained_exit)
         self._set_policies()
 
-    def _restore_distances(self, own: Mapping[str, Annex], now: float) -> None:
+    def _restore_distances(self, own_annexes: Mapping[str, Annex], now: float) -> None:
         """Restore the distances advertised before the restart, which other nodes use until they are withdrawn."""
-        for prefix, annex in advertised(own).items():
+        for prefix, annex in advertised(own_annexes).items():
             if prefix == DEFAULT_ROUTE and self._policy.is_chained_exit:
                 # Exit chains have their own loop detection, and a hold-down would drop the users' packets.
                 continue
@@ -207,7 +207,7 @@ class RoutingTable(Scheduled):
     def _update_changed_meshes(self, now: float) -> None:
         prefixes = frozenset(map(overlay_prefix, self._meshes))
         if prefixes != self._mesh_prefixes:
-            # No route may cover an own mesh, so joining or leaving one affects all others.
+            # No route may cover one of this node's meshes, so joining or leaving one affects all others.
             self._mesh_prefixes = prefixes
             self._changed_meshes |= self._meshes.keys()
         for mesh in sorted(self._changed_meshes & self._meshes.keys()):

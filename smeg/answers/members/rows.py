@@ -1,6 +1,6 @@
 """Builds the rows of `members`, `device list` and `list-meshes`, and the advertised networks in `status`.
 
-`smeg/commands/` documents the fields. `condition` is the `state` or "unreachable"; `presence` is online or offline.
+`smeg/commands/` documents the fields. `condition` is the `state` or "unreachable"; `presence` simplifies `state`.
 In the JSON, `first_peer` and `spare` are a device's primary and backup peer, `warm` is a client's standby relay, and
 `rights` are a member's permissions. `epoch` counts the leader's liveness rounds. `own` is this node, `now` is monotonic
 seconds, and `wall` is Unix time. `view.table` has the members by key.
@@ -94,7 +94,6 @@ def member_rows(
     only: NodeKey | None = None,
     names: DnsNames = NO_NAMES,
 ) -> list[MemberRow]:
-    """The members in one of these states. `only` limits the list to one member."""
     paths = PathReport(view, own, now=now, wall=wall)
     facts = view.facts
 

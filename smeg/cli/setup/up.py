@@ -251,10 +251,10 @@ def _check_ipv6(is_running: bool) -> None:
         raise LocalError(problem.code, problem.message, problem.hint)
 
 
-def _other_empty_meshes(settings: CliSettings, joined: str) -> list[str]:
+def _other_empty_meshes(settings: CliSettings, joined_id: str) -> list[str]:
     """The ids of the other meshes in which this node is alone. `up` creates such a mesh if it is run without a code."""
     rows = settings.ask(LIST_MESHES({})).get("meshes", [])
-    return [str(row["id"]) for row in rows if row.get("members") == 1 and row["id"] != joined]
+    return [str(row["id"]) for row in rows if row.get("members") == 1 and row["id"] != joined_id]
 
 
 def _name_conflict(settings: CliSettings) -> str:

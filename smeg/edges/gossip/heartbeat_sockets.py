@@ -31,9 +31,9 @@ SEND_BUFFER = RECEIVE_BUFFER
 """A peer sends to all its clients at once."""
 _SO_TIMESTAMP = 29
 """From asm-generic/socket.h."""
-_TIMESTAMP = struct.Struct("ll")
+_TIMEVAL = struct.Struct("ll")
 _IN6_PKTINFO_BYTES = 20
-_ANCILLARY_BYTES = socket.CMSG_SPACE(_IN6_PKTINFO_BYTES) + socket.CMSG_SPACE(_TIMESTAMP.size)
+_ANCILLARY_BYTES = socket.CMSG_SPACE(_IN6_PKTINFO_BYTES) + socket.CMSG_SPACE(_TIMEVAL.size)
 _ANY_INTERFACE = bytes(4)
 
 
@@ -103,11 +103,11 @@ class HeartbeatSockets:
         """Yield (datagram, origin, age in seconds) for all waiting datagrams. The return socket's have no origin."""
         wall_time = time.time()
         for each in filter(None, (self._listening, self._return_socket)):
-            with suppress(OSError):
+            with suppress(OSError):  # `BlockingIOError` ends the loop when the socket is drained.
                 for _ in range(MAX_WAITING):
                     datagram, info, _, source = each.recvmsg(MAX_DATAGRAM_BYTES + 1, _ANCILLARY_BYTES)
                     # The kernel puts the timestamp first.
-                    seconds, microseconds = _TIMESTAMP.unpack(info.pop(0)[2])
+                    seconds, microseconds = _TIMEVAL.unpack(info.pop(0)[2])
                     origin = Origin(source, info) if each is self._listening else None
                     yield datagram, origin, wall_time - seconds - microseconds / 1e6
 

@@ -126,9 +126,9 @@ class ZapHandler:
         for _ in range(limit):
             if (message := self.inbox.take()) is None:
                 return
-            head, request = message
+            routing_id, request = message
             # Skip the empty delimiter frame. It needs no check, because requests come only from this process.
             status, reply = answer(request[1:], self._domain, self._decide, now)
             self.counts[status] += 1
             if reply:
-                self.socket.send_multipart([head.bytes, b"", *reply], zmq.NOBLOCK)
+                self.socket.send_multipart([routing_id.bytes, b"", *reply], zmq.NOBLOCK)

@@ -36,7 +36,7 @@ class ServedDevices(Behaviour):
     def __init__(self, context: MeshContext) -> None:
         self._context = context
         self._directory = context.directory
-        self._own: tuple[Device, ...] = ()
+        self._own_devices: tuple[Device, ...] = ()
         self._served = m.DevicesServed(context.mesh, ())
         self._seen = m.DevicesSeen(context.mesh, {}, {})
         self._reports: Mapping[bytes, HandshakeReport] = {}
@@ -56,7 +56,7 @@ class ServedDevices(Behaviour):
     def serve(self, own: tuple[Device, ...]) -> m.DevicesServed:
         """Recompute the served devices, and set `context.backup_devices`. `own` are this node's saved devices."""
         context = self._context
-        self._own, self._is_outdated = own, False
+        self._own_devices, self._is_outdated = own, False
         backed_up = self._devices_to_back_up()
         context.backup_devices = tuple(backed_up[:MAX_BACKUP_DEVICES])
         keys = {device.wireguard for device in (*own, *context.backup_devices)}
@@ -72,12 +72,12 @@ class ServedDevices(Behaviour):
     def _devices_to_back_up(self) -> list[Device]:
         devices = self._context.facts.devices.values()
         excluded = remembered_as_expired(self._context, (device for _, device in devices))
-        excluded |= {device.wireguard for device in self._own}
+        excluded |= {device.wireguard for device in self._own_devices}
         others = ((peer, device) for peer, device in devices if device.wireguard not in excluded)
         return devices_backed_by(self._directory.own, self._directory.members, others)
 
     def _standby_devices(self, keys: set[bytes]) -> dict[bytes, int]:
-        """Those of these devices for which this node is on standby, each with the epoch of its active peer."""
+        """The devices among `keys` for which this node is on standby, each with the epoch of its active peer."""
         return {
             device.wireguard: published_report(self._directory.facts.annexes, peer, device.wireguard).epoch
             for peer, device in self._context.facts.devices.values()
@@ -90,13 +90,14 @@ class ServedDevices(Behaviour):
     def act(self, schedule: Schedule) -> list[Message]:
         before = self._served
         if self._is_outdated:
-            self.serve(self._own)
+            self.serve(self._own_devices)
         if schedule.is_due(self._update_at):
             self._update_reports(schedule.now)
         return [] if self._served == before else [self._served]
 
     def _update_reports(self, now: float) -> None:
-        wall, keys = self._context.wall(), [device.wireguard for device in (*self._own, *self._context.backup_devices)]
+        wall = self._context.wall()
+        keys = [device.wireguard for device in (*self._own_devices, *self._context.backup_devices)]
         self._update_at = None
         before = {key: self._last_report(key) for key in keys}
         current = {key: self._advance(key, last, wall, now) for key, last in before.items()}
@@ -134,7 +135,7 @@ class ServedDevices(Behaviour):
     def _key_conflicts(self) -> Iterator[Problem]:
         """A problem for each device of this node that another peer has taken or blocked by listing its key."""
         context, directory = self._context, self._directory
-        for device in self._own:
+        for device in self._own_devices:
             claims = context.facts.listings.get(device.wireguard, [])  # Each peer that publishes this key.
             competitors = [peer for peer, _ in claims if peer != directory.own]
             if competitors and ((found := valid_listing(context.mesh, claims)) is None or found[0] != directory.own):

@@ -41,7 +41,6 @@ _PROBLEMS = {
 
 
 def problem_of(verdict: Verdict, mesh: str) -> Problem | None:
-    """The problem to show for this node's membership status (`verdict`). None unless it is in `_PROBLEMS`."""
     if verdict not in _PROBLEMS:
         return None
     kind, message = _PROBLEMS[verdict]
@@ -53,7 +52,7 @@ def _expiry_text(expires: int, wall: int) -> str:
 
 
 def expiry_warning(mesh: str, expires: int, wall: int, *, time_limited: bool, outdated: Collection[str]) -> Problem:
-    """Times are in Unix seconds. `outdated` are the names of members that run release 0.1 or 1.1."""
+    """Times are in Unix seconds. The `outdated` members run release 0.1 or 1.1, which drop an expired member."""
     end = _expiry_text(expires, wall)
     if time_limited:
         return kinds.CERTIFICATE_EXPIRING.problem(f"this node's membership of {mesh} {end}", "limited", mesh=mesh)

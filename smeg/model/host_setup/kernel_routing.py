@@ -145,6 +145,7 @@ class ForeignRule(Struct, frozen=True):
     mask: int = 0
     protocol: int = 0
     ports: range | None = None
+    """The destination ports."""
     users: range | None = None
     """`uidrange`."""
     has_other_selector: bool = False
@@ -190,7 +191,7 @@ class ForeignRuleSummary(Struct, frozen=True):
     """The priority of the rule for the `local` table."""
     has_main_rule: bool = True
     diversion: FullTunnelRule | None = None
-    """The first full-tunnel rule, if it comes before the rule for the main table."""
+    """The first full-tunnel rule that packets reach. One for the main table counts only ahead of smegmesh's rules."""
     listed: tuple[ForeignRule, ...] = ()
     """In the order in which the kernel applies them."""
 

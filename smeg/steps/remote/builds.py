@@ -20,7 +20,7 @@ TOP_FOLDER = "smegmesh"
 _MAX_ENTRIES_SEARCHED = 8
 """The manifest is among this many entries at the start of a tar file."""
 _GZIP_LEVEL = 1
-"""gzip's fastest level. Higher levels take longer than they save on most connections."""
+"""Higher levels take longer than they save on most connections."""
 
 
 @dataclass(frozen=True, slots=True)
