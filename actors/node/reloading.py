@@ -107,7 +107,7 @@ class ReloadHandler:
 
     def _report_failure(self, problem: Problem) -> None:
         if problem.code == "no-configuration":
-            # SIGHUP also comes when a terminal closes. This is no error for a daemon that needs no file.
+            # SIGHUP also comes when a terminal closes. This is not an error for a daemon that needs no file.
             self.runtime.log("info", "nothing to reload", problem=str(problem))
             return
         self.runtime.log("error", "reload failed", code=problem.code, problem=str(problem))

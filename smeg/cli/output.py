@@ -92,7 +92,6 @@ def uses_colour(stream: TextIO | None = None) -> bool:
 
 
 def cell_text(row: Row, name: str) -> str:
-    """A field as text, or `-` if it is missing or empty."""
     value = row.get(name)
     if isinstance(value, list):
         return " ".join(map(str, value)) or "-"
@@ -198,10 +197,7 @@ def _cells(rows: Iterable[R], columns: Mapping[str, Cell[R]]) -> list[list[str]]
 
 
 def show_table(columns: Sequence[str], rows: Iterable[Sequence[str]], optional: Sequence[str] = ()) -> None:
-    """Print a table on standard output.
-
-    `optional` names the columns to drop on a narrow terminal, the least important first. A pipe gets all columns.
-    """
+    """`optional` names the columns to drop on a narrow terminal, least important first. A pipe gets all columns."""
     cells = [[sanitise(cell) for cell in row] for row in rows]
     if not sys.stdout.isatty():
         _print_aligned(columns, [[cell or "-" for cell in row] for row in cells])

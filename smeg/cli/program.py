@@ -39,7 +39,6 @@ UNHEALTHY = 3
 INTERRUPTED = 130
 _COLOURS = {"error": "red", "hint": "cyan", "done": "green"}
 _DEFAULT_HINT = "`smeg-cli status` shows whether smeg-node has a problem"
-"""The hint for daemon errors that carry none."""
 
 _F = TypeVar("_F", bound=Callable[..., Any])
 

@@ -21,8 +21,6 @@ _DEFAULT_TIMEOUT_SECONDS = 10.0
 
 
 class DaemonClient(Protocol):
-    """Anything that can send a command to the daemon, such as `CliSettings`."""
-
     def ask(self, call: Call[R], /) -> R: ...
 
 
@@ -32,7 +30,6 @@ class CliSettings:
 
     socket: Path | None = None
     json: bool = False
-    """The same as the format `json`."""
     format: str | None = None
     """One of `FORMATS`, or one of the command's own formats. None is the command's default."""
     timeout: float | None = None
@@ -43,7 +40,6 @@ class CliSettings:
 
     @property
     def machine_format(self) -> str | None:
-        """`json` or `yaml` if machine-readable output was requested, otherwise None."""
         if self.json:
             return "json"
         return self.format if self.format in MACHINE_FORMATS else None
@@ -63,7 +59,6 @@ class CliSettings:
         return send(self.control_socket, call, self.timeout_or(max(timeout, call.timeout_seconds)))
 
     def show(self, result: R, view: Callable[[R], None]) -> None:
-        """Print a result as JSON or YAML if one of them was requested, and otherwise by calling `view`."""
         if self.machine_format is None:
             view(result)
         else:

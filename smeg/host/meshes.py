@@ -128,8 +128,8 @@ class HostMeshes:
 
     @property
     def _requires_exit(self) -> bool:
-        """Whether `exit use` or `exitUse` applies, which covers IPv4, too. False turns exits off. With None, the key
-        `acceptDefaults` may still allow an exit node for IPv6 (`routes.uses_exit`)."""
+        """Whether `exit use` or `exitUse` applies, which covers IPv4, too. If `exit.use` is False, exits are off. If it
+        is None, `acceptDefaults` may still allow an exit node for IPv6 (`routes.uses_exit`)."""
         return self.settings.exit.use is True
 
     def _update_kill_switch(self) -> None:

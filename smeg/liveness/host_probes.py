@@ -16,7 +16,7 @@ from smeg.documents.keys import NodeKey
 
 PROBE_INTERVAL = 1.0
 MAX_UNANSWERED = 4
-"""So many probes in a row have to be lost before a host counts as gone."""
+"""This many probes in a row have to be lost before a host counts as gone."""
 
 
 class _Host(Struct):
@@ -44,7 +44,6 @@ class HostProbes:
         self._hosts = {key: host for key, host in self._hosts.items() if key in keys}
 
     def answered(self, key: NodeKey) -> None:
-        """The host of a client that was declared down has answered."""
         if key in self._hosts:
             self._hosts[key].unanswered = 0
 
@@ -53,6 +52,7 @@ class HostProbes:
         return (host.probe_at for host in self._hosts.values())
 
     def take_due(self, now: float) -> DueHosts:
+        """Count each due probe as unanswered until its reply comes, and forget the hosts that are gone."""
         due = [key for key, host in self._hosts.items() if host.probe_at <= now]
         gone = [key for key in due if self._hosts[key].unanswered >= MAX_UNANSWERED]
         for key in due:

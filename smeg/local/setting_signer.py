@@ -41,7 +41,7 @@ class SignedVersion(Struct, frozen=True):
 
 
 class SettingSigner:
-    """The methods that sign raise `LocalError` if this node is no admin. `wall` returns Unix seconds."""
+    """The methods that sign raise `LocalError` if this node is not an admin. `wall` returns Unix seconds."""
 
     def __init__(self, mesh: str, authority: Authority, directory: MemberDirectory, wall: Callable[[], int]) -> None:
         self._mesh = mesh
@@ -154,5 +154,5 @@ def _harm_of_overwriting(
     if is_concurrent:
         return _Harm.LOSES_CHANGE
     # A superseded change takes effect again if the later ones are rolled back.
-    was_trial = summary(replaced.setting).until != 0
+    was_trial = summary(replaced.setting).until != 0  # Only a trial has a deadline.
     return _Harm.NONE if is_permanent or was_trial else _Harm.LOSES_SUPERSEDED_CHANGE

@@ -61,7 +61,7 @@ class SnapshotPublisher:
         self.replies: list[m.Reply | m.Published] = []
         """The replies to `Publish`. They wait here, as they must follow the snapshots with the published documents."""
         self.members = Members()
-        """An output: as last announced, but including the hidden members, which `MembersChanged.members` lacks."""
+        """The members that were last announced, plus the hidden ones. Unlike the attributes above, it is an output."""
         self._inputs_of_last_members: tuple[object, ...] | None = None
         no_authority = m.AuthorityChanged(self._mesh, issuers={}, admins=())
         no_members = m.MembersChanged(self._mesh, self.members)

@@ -25,9 +25,10 @@ SMEGD_FIELDS: Mapping[str, Callable[[MemberRow], Any]] = {
 
 
 def search(expression: str, members: list[MemberRow]) -> Any:
-    """Evaluate a JMESPath expression over the members. Returns JSON values. Raises `LocalError` (`bad-query`)."""
+    """Returns JSON values. Raises `LocalError` (`bad-query`)."""
     if len(expression) > MAX_EXPRESSION_CHARACTERS:
         raise LocalError("bad-query", f"the expression has more than {MAX_EXPRESSION_CHARACTERS} characters", _HINT)
+    # The lookahead skips calls, because `type` is also a JMESPath function.
     legacy = [name for name in SMEGD_FIELDS if re.search(rf"\b{name}\b(?!\s*\()", expression)]
     rows = [{**{name: SMEGD_FIELDS[name](row) for name in legacy}, **row} for row in members if isinstance(row, dict)]
     try:

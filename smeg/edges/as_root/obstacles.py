@@ -17,6 +17,7 @@ from smeg.errors import LocalError
 
 _ABSOLUTE_PATH = re.compile(r"""(?<![\w./])/[^\s<>'";|&(),]*""")
 _HELPER_CAPABILITIES = {"CHOWN": 0, "DAC_OVERRIDE": 1, "SETGID": 6, "SETUID": 7, "SETPCAP": 8}
+"""The capabilities that the root helper needs, with their numbers in linux/capability.h."""
 
 
 def refuse_exposed_files(config: Config, config_file: str) -> None:

@@ -53,6 +53,6 @@ def newer_database_error(path: Path, version: int, supported: int) -> LocalError
     copies = (_COPY_SUFFIX.fullmatch(name.removeprefix(path.name)) for name in os.listdir(path.parent))
     older = max((int(match[1]) for match in copies if match is not None and int(match[1]) <= supported), default=None)
     if older is not None:
-        old, new, log = (shlex.quote(str(append_suffix(path, suffix))) for suffix in (f".version-{older}", "", "-wal"))
-        hint += f"; or roll back to the copy from before the upgrade: `rm -f {log} && mv {old} {new}`"
+        old, new, wal = (shlex.quote(str(append_suffix(path, suffix))) for suffix in (f".version-{older}", "", "-wal"))
+        hint += f"; or roll back to the copy from before the upgrade: `rm -f {wal} && mv {old} {new}`"
     return LocalError("database-newer", message, hint)

@@ -68,7 +68,7 @@ class Inbound(Struct, frozen=True):
 
 
 _Handler = Callable[[zmq.Frame, list[bytes], float], Inbound | None]
-"""Takes a message's frames and the time. Returns None for a hello or its reply. Raises `RemoteError` to drop it."""
+"""Takes a message's frames and the time. Returns None for a hello or its answer. Raises `RemoteError` to drop it."""
 
 
 class Batch(Struct, frozen=True):
@@ -250,7 +250,6 @@ class Transport:
         return max(len(self._listener.connections), len(self._dialler)) + _COMMAND_POLL_INTERVAL
 
     def problems(self) -> list[Problem]:
-        """The reasons why other nodes may not be able to connect at the moment."""
         return self._listener.problems()
 
     def act(self, schedule: Schedule) -> tuple[Event, ...]:

@@ -59,7 +59,6 @@ class ControlServer:
 
     @property
     def _is_private(self) -> bool:
-        """Whether no group may use the socket."""
         return self._group is None and self._viewers is None
 
     def _listen(self, bound: UnixSocket, address: str) -> None:
@@ -68,7 +67,7 @@ class ControlServer:
         self.socket.setsockopt(zmq.LINGER, _LINGER_MS)
         self.socket.setsockopt(zmq.ROUTER_MANDATORY, 1)
         try:
-            # Each call adds one user. IPC_FILTER_GID is no option for groups: it knows only members in /etc/group.
+            # Each call adds one user. IPC_FILTER_GID is unsuitable for groups: it knows only members in /etc/group.
             if self._is_private:
                 for user in (os.geteuid(), 0):
                     self.socket.setsockopt(zmq.IPC_FILTER_UID, user)

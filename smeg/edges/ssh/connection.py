@@ -17,7 +17,7 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from functools import partial
 from ipaddress import ip_address
-from itertools import islice
+from itertools import dropwhile, islice
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import IO
@@ -161,11 +161,9 @@ class Connection:
         """Like `run`. `on_line` gets each line of the output as soon as the line arrives."""
         with self._session(_marked_command(script), stdin, seconds) as pipes:
             pipes.end_input()
-            has_begun = False
-            for line in pipes.lines():
-                if has_begun:
-                    on_line(line)
-                has_begun = has_begun or line.endswith(_OUTPUT_MARK)
+            from_mark = dropwhile(lambda line: not line.endswith(_OUTPUT_MARK), pipes.lines())
+            for line in islice(from_mark, 1, None):
+                on_line(line)
             return self._result(pipes)
 
     def run_paced(self, script: str, file: Path) -> Output:
@@ -174,6 +172,7 @@ class Connection:
         It uses stop-and-wait, one block per round trip, so that the upload does not fill any queue on the path.
         """
         blocks = math.ceil(file.stat().st_size / BLOCK_BYTES)
+        # Each mark requests a block. It goes to descriptor 3, the session's output, to bypass the pipe to the script.
         receive = f"echo {_OUTPUT_MARK} >&3; dd bs={BLOCK_BYTES} count=1 iflag=fullblock status=none || exit"
         paced = f"exec 3>&1; for block in $(seq {blocks}); do {receive}; done | ({script})"
         with file.open("rb") as content, self._session(["--", "host", _in_shell(paced)], b"", UPLOAD_SECONDS) as pipes:

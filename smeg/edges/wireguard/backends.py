@@ -50,8 +50,7 @@ def _first_that_works(program: str, spec: InterfaceSpec) -> Backend:
             if error.problem.code not in _TRY_NEXT:
                 raise
             errors.append(error)
-    taken = [each.problem for each in errors if each.problem.code == "interface-taken"]
-    if taken:
+    if taken := [each.problem for each in errors if each.problem.code == "interface-taken"]:
         raise LocalError("interface-taken", "; ".join(problem.message for problem in taken), taken[0].hint)
     if all(each.problem.code == "no-permission" for each in errors):
         raise errors[0]

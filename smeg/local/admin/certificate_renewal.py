@@ -55,7 +55,7 @@ def offered_certificates(body: bytes, containing: bytes = b"") -> Iterator[bytes
 
 
 def renewed_at(certificate: NodeCertificate) -> int:
-    """When an admin renewed this certificate, in Unix seconds; 0 for the first one."""
+    """When an admin renewed this certificate, in Unix seconds; 0 if it is not a renewal."""
     return certificate.renewal.at if certificate.renewal is not None else 0
 
 
@@ -130,7 +130,7 @@ class CertificateRenewer(Behaviour):
 
     def act(self, schedule: Schedule) -> list[Message]:
         if self._authority.has_root() != self._had_root:
-            # The owner may have brought the root key, which certifies admins, only for a moment to renew them.
+            # Renewing the certificates of admins needs the root key, which the owner may remove again soon.
             self._had_root, self._check_at = self._authority.has_root(), _AT_ONCE
         # Before the members are known, the certificates that were resumed would be dropped.
         if self._grace_ends_at is None or not schedule.is_due(self._check_at):
@@ -168,7 +168,7 @@ class CertificateRenewer(Behaviour):
 
     def _responsibility_test(self) -> Callable[[NodeKey], bool]:
         """Returns a predicate: whether this admin renews the certificate of a node. It renews its own. The first
-        admin that is up also renews those of all nodes that are no admins."""
+        admin that is up also renews those of all nodes that are not admins."""
         admin_nodes, first = self._directory.admin_nodes(), self._directory.first_admin_up()
         return lambda node: node == self._directory.own or (first == self._directory.own and node not in admin_nodes)
 
