@@ -151,7 +151,7 @@ class ExpiredTokens(AdminDocument, frozen=True, kw_only=True):
     """Lists the expired tokens that still have users, of those issued under `by` with a deadline in one `period`."""
 
     before: int
-    """In seconds since 1970."""
+    """The time up to which the tokens have expired, in seconds since 1970."""
     in_use: frozenset[bytes]
     """The first 8 bytes of the hashes of the invitations."""
 
@@ -210,7 +210,7 @@ class ForgottenRecords(AdminDocument, frozen=True, kw_only=True):
 
 class HistoryList(AdminDocument, frozen=True, kw_only=True):
     entries: frozenset[bytes]
-    """Ids of entries of the history, 8 bytes each."""
+    """Ids of audit log entries, 8 bytes each."""
 
 
 def period_ending_at(time: int) -> int:
@@ -218,7 +218,6 @@ def period_ending_at(time: int) -> int:
 
 
 def key_prefixes(nodes: Iterable[NodeKey]) -> frozenset[bytes]:
-    """The first bytes of these keys, by which documents list nodes."""
     return frozenset(node[:PREFIX_BYTES] for node in nodes)
 
 

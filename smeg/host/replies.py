@@ -68,7 +68,7 @@ class PendingCommands:
         return _SUCCESS
 
     def _result_of_offer(self, offer: IPv6Network, outcome: Outcome) -> _Result:
-        """The result of an *offer*, to route a subnet or be an exit node (`::/0`). One working mesh is enough."""
+        """An offer succeeds if it works in at least one mesh. That of an exit node is `DEFAULT_ROUTE`."""
         if offer not in self._meshes.settings.routes.offers or not outcome.layout.meshes:
             return _SUCCESS
         result_per_mesh = [failures.get(offer) for report, failures in outcome.offers if offer in report.checked]

@@ -28,7 +28,7 @@ OUTAGE_ECHOES = 5
 USED_FOR = 30.0
 """Seconds after the last packet for which a path's results are reported. Measuring pauses after `ECHO_INTERVAL`."""
 REMEMBER_MTU_FOR = 600.0
-"""Seconds after that for which the MTU of a path is remembered."""
+"""Seconds after `USED_FOR` for which the MTU of a path is remembered."""
 MAX_MEASURED = 32
 """The most paths that are measured or remembered."""
 
@@ -116,7 +116,7 @@ class MeasuredPaths:
         return True
 
     def restart(self, members: Container[NodeKey] | None = None) -> None:
-        """Measure the paths to these members again, by default all paths: they may be other ones now."""
+        """Measure the paths to these members again, by default all paths: their routes may have changed."""
         for key, path in self._paths.items():
             if members is None or key in members:
                 path.restart()
@@ -157,7 +157,7 @@ class MeasuredPaths:
         return {key: max(mtu, MIN_MTU) for key, mtu in mtus.items() if mtu < self._mtu}
 
     def small_packets_only(self) -> frozenset[NodeKey]:
-        """The members in use to which only small packets get through."""
+        """The members whose paths are in use, but carry only small packets."""
         return frozenset(key for key, path in self._paths.items() if path.search.size < MIN_MTU and not path.is_idle)
 
     def quality(self) -> Mapping[NodeKey, Quality]:

@@ -13,9 +13,9 @@ from smeg.membership.address_book import AddressBook
 from smeg.model.tunnels.round_trip import UNKNOWN_RTT, RoundTrip
 
 MIN_REPORTED_RTT = 0.25
-"""In seconds. Only round-trip times of at least this length are reported."""
+"""In seconds."""
 STEPS_PER_DOUBLING = 2
-"""Times are rounded up, so that small changes are not reported."""
+"""Times are rounded up on a logarithmic scale, so that small changes are not reported."""
 MAX_CONNECTIONS = 4096
 
 

@@ -127,8 +127,8 @@ class BootstrapSearch:
             candidate.certificates[certificate.document.hash] = certificate
         if not is_last or not candidate.certificates:
             return False
-        chain = Chain(self._token.mesh, self._verifier)
-        certified = chain.verify_credential(next(reversed(candidate.certificates)), candidate.certificates)
+        credential = next(reversed(candidate.certificates))  # The host sends its issuers first.
+        certified = Chain(self._token.mesh, self._verifier).verify_credential(credential, candidate.certificates)
         if certified.curve != curve or certified.role is not Role.PEER:
             raise RemoteError("no-authority", "its certificates are not those of a peer with its key")
         return True

@@ -60,7 +60,6 @@ class MemberDirectory:
         self.admins: tuple[AdminCertificate, ...] = ()
         """The certificates of the current admins. The longest-serving admin comes first."""
         self.facts = MeshFacts.without_documents(mesh)
-        """The state that is derived from the mesh's documents."""
         self._credentials: Mapping[bytes, CertifiedNode] = {}  # By the hash of the certificate that admitted the node.
         self._tallies: tuple[Tally, ...] = ()
         """Signed counts of token uses, which include ephemeral members that were garbage-collected."""
@@ -152,7 +151,6 @@ class MemberDirectory:
         return self.is_up(member.key) and member.key[:PREFIX_BYTES] not in self.dead_before_start
 
     def random_peers(self, limit: int, random: Random) -> tuple[NodeKey, ...]:
-        """A sample of the other live peers."""
         live = [key for key in self.members.peers if key != self.own and key not in self._offline]
         return tuple(random.sample(live, min(limit, len(live))))
 
@@ -200,9 +198,9 @@ class MemberDirectory:
         all_members = self.all_members()
         if admin.key in all_members:
             return all_members[admin.key]
-        found = [member for member in all_members.values() if is_founder(member.certified, admin)]
+        founders = [member for member in all_members.values() if is_founder(member.certified, admin)]
         # Any admin could forge a founder's certificate, so prefer one that this admin signed.
-        found = [member for member in found if member.certified.admin in self.certificates_of(admin)] or found
+        found = [member for member in founders if member.certified.admin in self.certificates_of(admin)] or founders
         return found[0] if len(found) == 1 else None
 
     def admin_nodes(self) -> list[NodeKey]:

@@ -79,7 +79,6 @@ class _Serials:
             self._above_removal = removal.serial + 1
 
     def take_next(self) -> int | None:
-        """None if there is nothing left to try."""
         serial, self._above_removal = self._above_removal, None
         return serial if serial is not None else next(self._guesses, None)
 
@@ -188,19 +187,18 @@ class JoinHandshake:
             self._rules += [admin.document.raw, raw] if admin is not None else [raw]
         elif isinstance(parsed, Remove):
             self._serials.note_removal(parsed)
-        own = self._keys.node
         if not isinstance(parsed, Record | Leave | Annex):  # These documents of a node share one counter.
             return
-        if parsed.node == own and self._verifier.is_signed_by(parsed, own):
+        if parsed.node == self._keys.node and self._verifier.is_signed_by(parsed, self._keys.node):
             self._earlier_counter = max(self._earlier_counter, parsed.counter)
 
     def _finish_if_countersigned(self) -> None:
         """Set `result` if a countersignature has arrived, and all certificates on which it depends."""
         chain = Chain(self._token.mesh, self._verifier)
-        for key, certificate in self._received_certificates.items():
+        for digest, certificate in self._received_certificates.items():
             if isinstance(certificate, Countersignature) and certificate.certificate == self.certificate.hash:
                 with suppress(MissingDocuments):
-                    certified = chain.verify_credential(key, self._received_certificates)
+                    certified = chain.verify_credential(digest, self._received_certificates)
                     self.result = JoinResult(
                         certified,
                         admission=tuple(chain.ancestry([certified.credential])),

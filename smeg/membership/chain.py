@@ -70,8 +70,9 @@ class Chain(CertificateStore):
 
     def drop_unused_invites(self, is_over: Callable[[InviteCertificate], bool]) -> list[bytes]:
         dropped = super().drop_unused_invites(is_over)
-        for digest in filter(self._credentials_per_invite.__contains__, dropped):
-            self._credentials_per_invite = self._credentials_per_invite.delete(digest)
+        for digest in dropped:
+            if digest in self._credentials_per_invite:
+                self._credentials_per_invite = self._credentials_per_invite.delete(digest)
         return dropped
 
     def pop_displaced(self) -> list[CertifiedNode]:

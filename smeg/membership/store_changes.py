@@ -15,7 +15,7 @@ class StoreChanges(Struct):
     changed: dict[NodeKey, list[Record | Remove]] = field(default_factory=dict)
     """By node: the accepted records, leaves and admin documents. Empty if its documents were only dropped."""
     annexes: list[Annex] = field(default_factory=list)
-    """The accepted annexes, the signed documents that nodes publish beside their records. The oldest comes first."""
+    """The accepted annexes, oldest first."""
     certificates: list[bytes] = field(default_factory=list)
     """The raw certificates that were stored since the last message, issuers first."""
     newly_certified: set[NodeKey] = field(default_factory=set)

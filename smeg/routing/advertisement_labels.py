@@ -74,13 +74,11 @@ def certificates(annexes: Mapping[str, Annex]) -> list[bytes]:
 
 
 def advertised(annexes: Mapping[str, Annex]) -> dict[IPv6Network, Annex]:
-    """The annexes of a member that advertise a prefix, by prefix. Other labels are ignored."""
     prefixes = ((advertised_prefix(label), annex) for label, annex in annexes.items() if annex.body)
     return {prefix: annex for prefix, annex in prefixes if prefix is not None}
 
 
 def advertised_prefix(label: str) -> IPv6Network | None:
-    """The prefix that an annex with this label advertises; None if the label is not for an advertisement."""
     text = label.removeprefix(_ADVERTISEMENT_LABEL_PREFIX)
     return read_prefix(text) if text != label else None
 

@@ -30,9 +30,9 @@ class _Proof:
             # Either kind is a credential: it admits a node to the mesh.
             if isinstance(certificate, Countersignature | NodeCertificate):
                 with suppress(RemoteError):  # It is invalid, or its issuer is missing. The others may still be valid.
-                    self._keep_longest_valid(self.chain.verify_credential(certificate_hash, published))
+                    self._keep_latest_expiring(self.chain.verify_credential(certificate_hash, published))
 
-    def _keep_longest_valid(self, certified: CertifiedNode) -> None:
+    def _keep_latest_expiring(self, certified: CertifiedNode) -> None:
         known = self.certified_nodes.get(certified.node)
         if known is None or known.expires < certified.expires:
             self.certified_nodes[certified.node] = certified

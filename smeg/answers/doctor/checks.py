@@ -118,13 +118,13 @@ def _tun_fault(facts: Facts) -> str:
 
 
 def _slow_wireguard_go(facts: Facts) -> Iterable[Finding]:
-    version, has_faster = facts.slow_wireguard_go
-    if version:
+    slow_version, has_faster = facts.slow_wireguard_go
+    if slow_version:
         steps = [] if has_faster else [f"install a newer one, for example with Go 1.21 or later: `{INSTALL_NEWEST}`"]
         # wireguard-go keeps running during a restart of smeg-node, so that no packet is lost.
         if facts.daemon is not None:
             steps.append("stop smeg-node and start it, because a restart keeps the old one")
-        message = f"wireguard-go {version} is slow: newer versions are about five times as fast"
+        message = f"wireguard-go {slow_version} is slow: newer versions are about five times as fast"
         yield Finding("wireguard", State.WARNING, message, "; then ".join(steps))
 
 
@@ -202,8 +202,8 @@ def _check_clock(facts: Facts, config: Config) -> Iterable[Finding]:
     if facts.wall < facts.installed:  # Both are Unix times.
         yield Finding("clock", State.WRONG, "the clock is wrong: it shows a time before smeg-cli was installed", hint)
     elif facts.synchronised is False:
-        detail = "the clock is not synchronised, so certificates and tokens may expire at the wrong time"
-        yield Finding("clock", State.WARNING, detail, hint)
+        message = "the clock is not synchronised, so certificates and tokens may expire at the wrong time"
+        yield Finding("clock", State.WARNING, message, hint)
     elif facts.synchronised is None:
         yield Finding("clock", State.UNKNOWN, "the kernel does not say whether the clock is synchronised")
     else:

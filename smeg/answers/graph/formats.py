@@ -55,19 +55,20 @@ def to_dot(graph: Graph) -> str:
 
 
 def to_mermaid(graph: Graph) -> str:
-    lines, ids, classes = ["flowchart LR"], _node_ids(graph), dict[str, list[str]]()
+    lines, ids = ["flowchart LR"], _node_ids(graph)
+    ids_by_colour: dict[str, list[str]] = {}
     for key, node in graph.nodes.items():
         _, before, after = _SHAPES[node.kind]
         label = "<br/>".join(_escape_mermaid(line) for line in _label_lines(node))
         lines.append(f'  {ids[key]}{before}"{label}"{after}')
-        classes.setdefault(_colour(node), []).append(ids[key])
+        ids_by_colour.setdefault(_colour(node), []).append(ids[key])
     for edge in graph.edges.values():
         label = f'|"{_escape_mermaid(edge.label)}"|' if edge.label else ""
         _, arrow = _EDGE_STYLES[edge.kind]
         lines.append(f"  {ids[edge.start]} {arrow}{label} {ids[edge.end]}")
-    for number, (colour, members) in enumerate(classes.items()):
+    for number, (colour, coloured_ids) in enumerate(ids_by_colour.items()):
         lines.append(f"  classDef c{number} stroke:{colour},stroke-width:2px")
-        lines.append(f"  class {','.join(members)} c{number}")
+        lines.append(f"  class {','.join(coloured_ids)} c{number}")
     return "\n".join([*lines, ""])
 
 
@@ -94,7 +95,6 @@ def _dot_style(node: Node) -> str:
 
 
 def _printable(text: str) -> str:
-    """The text as one line of printable characters, shortened if it is too long."""
     line = "".join(character if character.isprintable() else "\ufffd" for character in text)
     return line if len(line) <= MAX_LABEL else f"{line[: MAX_LABEL - 1]}…"
 

@@ -48,7 +48,7 @@ _CAUSES: Mapping[Cause, tuple[str, str]] = {
     Cause.UNWATCHED: ("locating the packet loss needs the capability NET_RAW on both hosts", DEFAULT_REMEDY),
     Cause.NO_REPORT: ("{name} has not answered by gossip either, so the cause is not known", DEFAULT_REMEDY),
 }
-"""For each cause: its message, and the name of the hint variant in the `ProblemKind`."""
+"""For each cause: its message, and the name of its remedy in the `ProblemKind`."""
 
 
 def is_confirmed(view: MeshView, member: NodeKey, now: float, far_end: NodeKey) -> bool:
@@ -78,7 +78,6 @@ def cause_clause(view: MeshView, member: NodeKey) -> str:
 
 
 def diagnosed_problem(kind: ProblemKind, message: str, view: MeshView, member: NodeKey) -> Problem:
-    """A problem or a note about a member's tunnel, with the cause and the remedy for that cause."""
     diagnosis = _diagnosis(view, member)
     remedy = DEFAULT_REMEDY if diagnosis is None else _CAUSES[diagnosis.cause][1]
     message += cause_clause(view, member)

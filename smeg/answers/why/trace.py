@@ -94,9 +94,9 @@ class Tracer:
     def _trace_ipv4(self, to: IPv4Address) -> Trace:
         """The steps to a member or a device, to a host in a shared subnet, or through an exit node."""
         for view in self._views.values():
-            for owner, address in self._own_and_device_ipv4(view).items():
-                if address == to:
-                    return self._trace_ipv6(owner)
+            for ipv6, ipv4 in self._own_and_device_ipv4(view).items():
+                if ipv4 == to:
+                    return self._trace_ipv6(ipv6)
         routes = list(self._ipv4_routes(to))
         if steps := self._steps_to_own_share(to, [route.network for route in routes]):
             return {**_empty_trace(str(to)), "steps": steps}

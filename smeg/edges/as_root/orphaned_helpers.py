@@ -29,7 +29,6 @@ def kill_orphaned_helpers(daemon: User) -> None:
 
 
 def _is_orphaned(pid: int, daemon: User) -> bool:
-    """Whether the process is a root helper whose parent is no longer a daemon."""
     process = Path("/proc", str(pid))
     try:
         if (process / "comm").read_bytes() != f"{PROCESS_NAME}\n".encode():

@@ -170,9 +170,8 @@ def _commands_for_rules(rules: Iterable[str]) -> list[str]:
 
 
 def zone_of(interface: str) -> str:
-    """The zone that applies to packets that come in by this interface."""
-    found = run(["firewall-cmd", f"--get-zone-of-interface={interface}"]).output.strip()
-    return found or run(["firewall-cmd", "--get-default-zone"]).output.strip()
+    assigned = run(["firewall-cmd", f"--get-zone-of-interface={interface}"]).output.strip()
+    return assigned or run(["firewall-cmd", "--get-default-zone"]).output.strip()
 
 
 def _parse_rules(listed: str) -> set[str]:

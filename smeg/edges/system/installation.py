@@ -114,5 +114,4 @@ def programs_folder() -> Path:
 
 
 def installer_text() -> str:
-    """The installer, which is a script for a POSIX shell."""
     return (resources.files("smeg.edges") / "packaging" / "install.sh").read_text()

@@ -168,6 +168,7 @@ def decode_foreign_rule(rule: nlmsg) -> ForeignRule:
 
 
 def _parse_range(numbers: str | None) -> range | None:
+    """pyroute2 writes a range as `first:last`, both inclusive."""
     return range(_range_start(numbers, 0), int(numbers.rpartition(":")[2]) + 1) if numbers else None
 
 

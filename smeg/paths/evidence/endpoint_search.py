@@ -53,7 +53,7 @@ CAUTIOUS_HANDSHAKES = 4
 PING_INTERVAL = 0.4
 """Seconds between two polls while an answer is overdue."""
 PINGS_PER_POLL = 2
-"""So ten pings precede a suspicion. With 10 % loss each way, all of them are lost once in ten million times."""
+"""With `PING_INTERVAL`, ten pings precede a suspicion. At 10 % loss each way, all are lost once in ten million."""
 WAKE_DELAY = 0.2
 """Seconds from the first packet until WireGuard is polled."""
 BUSY_POLL = 1.5
@@ -228,7 +228,7 @@ class EndpointSearches:
         keepalives: Mapping[bytes, int] | None = None,
         is_quiet: bool = False,
     ) -> list[bytes]:
-        """Evaluate a poll. Returns the peers whose searches a handshake has ended.
+        """Evaluate a poll. Returns the peers whose searches an answer has ended.
 
         `used`: peers for which this host had packets, even if WireGuard has not sent them. `keepalives`: the number of
         keepalives that this daemon has made WireGuard send to each peer since the last poll. `is_quiet`: only the

@@ -164,8 +164,8 @@ class UdpTests:
         return self._testable_peers(view, silent, stats)[:MEMBERS_TESTED] + with_other_endpoints[:MEMBERS_TESTED]
 
     def _inconclusive_tunnels(self, view: View) -> set[bytes]:
-        """The tunnels whose silence says nothing about UDP: those over TCP, and those still being hole punched,
-        so that the negotiated next hop is not yet the member itself."""
+        """The tunnels whose silence says nothing about UDP: those over TCP, and those still being hole punched."""
+        # Once hole punching has succeeded, the agreed next hop is the member itself.
         being_punched = {key for key in view.direct_candidates if view.agreed_hops.get(key) != key}
         members = (view.members.get(key) for key in being_punched | self._tcp_members)
         return {member.certified.wireguard for member in members if member is not None}
@@ -193,7 +193,6 @@ class UdpTests:
         return due
 
     def sent_to(self, member: NodeKey, now: float) -> None:
-        """A test packet was sent, so keepalives have to follow."""
         self._keepalives_at[member] = [now + delay for delay in KEEPALIVE_DELAYS]
 
     def _testable_peers(self, view: View, silent: AbstractSet[bytes], stats: _Stats) -> list[NodeKey]:
