@@ -1,4 +1,4 @@
-"""Defines the kinds of actors, and the interfaces between an actor and its mailbox."""
+"""Defines the kinds of actors, and the interfaces between an actor and its inbox."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from smeg.core import Message
 
 
 class ActorKind(StrEnum):
-    """The kinds of actors. The values are the names that `status` shows."""
+    """The values are the names that `status` shows."""
 
     NODE = "node"
     STORE = "store"
@@ -35,7 +35,7 @@ class ActorKind(StrEnum):
 
 class CurrentMessage(NamedTuple):
     number: int
-    """A sequence number for each actor."""
+    """Its sequence number among this actor's messages."""
     message: str
     """The name of its type."""
     cpu_seconds: float
@@ -43,7 +43,7 @@ class CurrentMessage(NamedTuple):
 
 
 class Address(Protocol):
-    """The handle of one actor's mailbox. Any thread may call `tell`, which does nothing after the actor has stopped.
+    """The handle of one actor's inbox. Any thread may call `tell`, which does nothing after the actor has stopped.
 
     Only the actor itself calls `arm` and `watch`.
     """
@@ -54,7 +54,7 @@ class Address(Protocol):
 
     @property
     def dropped(self) -> int:
-        """The number of messages that were dropped because the mailbox was full."""
+        """The number of messages that were dropped because the inbox was full."""
 
     @property
     def waiting(self) -> int:

@@ -20,4 +20,4 @@ class InboxTurn:
     def count_message(self) -> bool:
         """Count a handled message. Returns whether the turn is used up although more messages wait."""
         self._messages_left = self._inbox.waiting if self._messages_left is None else self._messages_left - 1
-        return self._messages_left <= 0 < self._inbox.waiting
+        return self._messages_left <= 0 and self._inbox.waiting > 0

@@ -42,20 +42,17 @@ class Connection(H11Protocol):
         self._evict_if_crowded()
         # A limit of 0 makes uvicorn respond with 503. Its global limit would also count unauthenticated requests.
         self.limit_concurrency = 0 if len(self.connections) >= MAX_CONNECTIONS else None
-        self._was_idle = False
-        """Whether the connection was idle at the last check."""
-        self._checked_request = self.cycle
-        """The newest request at the last check."""
+        self._idle_at_last_check = False
+        self._request_at_last_check = self.cycle
         self._timer = self.loop.call_later(IDLE_SECONDS, self._check_idle)
 
     @property
     def _is_idle(self) -> bool:
-        """Whether no request is being read or answered."""
+        """Whether no request is being read or answered. uvicorn's `cycle` is the latest request and its response."""
         return self.cycle is None or self.cycle.response_complete
 
     @property
     def _is_authenticated(self) -> bool:
-        """Whether the latest request had a valid token."""
         return self.cycle is not None and bool(self.cycle.scope.get(AUTHENTICATED))
 
     @property
@@ -81,11 +78,11 @@ class Connection(H11Protocol):
             self.connections.discard(victim)
 
     def _check_idle(self) -> None:
-        if self._is_idle and self._was_idle and self.cycle is self._checked_request:
+        if self._is_idle and self._idle_at_last_check and self.cycle is self._request_at_last_check:
             self.transport.close()
             return
-        self._was_idle = self._is_idle
-        self._checked_request = self.cycle
+        self._idle_at_last_check = self._is_idle
+        self._request_at_last_check = self.cycle
         self._timer = self.loop.call_later(IDLE_SECONDS, self._check_idle)
 
     def connection_lost(self, exc: Exception | None) -> None:
@@ -151,7 +148,7 @@ def listen(address: str, port: int, interface: str | None = None) -> socket.sock
 
 
 def make_server(app: ASGIApp) -> Server:
-    """A server for an application. Its method `run` serves until SIGTERM or SIGINT."""
+    """The server's method `run` serves until SIGTERM or SIGINT."""
     config = uvicorn.Config(
         app,
         http=Connection,

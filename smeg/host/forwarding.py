@@ -61,8 +61,8 @@ class ForwardingPlan(Struct, frozen=True):
         """Whether `smeg-cli share` or `exit offer` makes this host a router, as opposed to its configuration file."""
         layout = self.layout
         is_offered = layout.is_exit or any(each.version == family for each in layout.own_subnets)
-        meshes_with_family = [mesh for mesh in layout.meshes if family == 6 or mesh.address is not None]
-        return is_offered and self.is_filtered and bool(meshes_with_family)
+        has_mesh_address = any(family == 6 or mesh.address is not None for mesh in layout.meshes)
+        return is_offered and self.is_filtered and has_mesh_address
 
     @property
     def _is_ipv6_router_by_config(self) -> bool:

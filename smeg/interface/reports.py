@@ -1,7 +1,7 @@
 """Tells the Paths actor what the polls of WireGuard have shown: which tunnels are used, and which do not answer.
 
-A tunnel that does not answer is *silent*. The Paths actor agrees on another next hop with the member.
-Those are the `agreed_hops`, and `direct_candidates` are the endpoints to try by hole punching. A relay has *roamed* if
+A tunnel that does not answer is *silent*. The Paths actor then agrees with the member on another next hop
+(`agreed_hops`). The `direct_candidates` are the endpoints to try by hole punching. A relay has *roamed* if
 WireGuard reaches it at another endpoint than the planned one. New TCP endpoints are *pinned*: kept in the plan.
 """
 
@@ -24,9 +24,9 @@ from smeg.paths.evidence.endpoint_search import EndpointSearches
 from smeg.replacing import replace
 
 RETRIES_BEFORE_REPORT = 3
-"""Failed handshakes through a relay before they are reported. The first ones often fail because they cross."""
+"""Failed handshakes through a relay before they are reported. The first ones often fail, as both ends initiate."""
 MAX_DETAILED = 16
-"""If more members than this are silent, not every endpoint that is tried is reported."""
+"""If more members than this are silent, trying another endpoint does not trigger a new report."""
 MAX_UDP_SAMPLES = 32
 """The most working tunnels that are examined for `UdpReach`."""
 

@@ -29,8 +29,8 @@ class PersistedState(Struct, frozen=True):
 def documents_mentioning(node: NodeKey, documents: Iterable[bytes]) -> tuple[bytes, ...]:
     """The documents that contain a node's key, which include all that it has signed. A substring search avoids parsing.
     `load_persisted_state` needs no other documents."""
-    name = base64(node).encode()
-    return tuple(raw for raw in documents if name in raw)
+    encoded_key = base64(node).encode()
+    return tuple(raw for raw in documents if encoded_key in raw)
 
 
 def load_persisted_state(stored: StoredMesh, node: NodeKey, verifier: Verifier) -> PersistedState:

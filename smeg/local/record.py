@@ -61,7 +61,7 @@ class OwnRecordWriter:
 
     @property
     def role(self) -> Role:
-        return Role.CLIENT if self.wanted.client else self.certified.role  # `client` is the reason, or empty.
+        return Role.CLIENT if self.wanted.client else self.certified.role  # `client` says why it is one.
 
     def resume(self, record: Record) -> None:
         """Continue from the record on disk, and keep the fields that were found at run time."""
@@ -135,8 +135,7 @@ class OwnRecordWriter:
             self._last_foreign_hash = own.record.hash
             self.set_lease_and_tally(own.record.lease_end, own.record.tally or None)
         self.raise_floor(own.record.floor)
-        has_lost_address = members.at(own.address) != self.certified.node
-        if has_lost_address:
+        if members.at(own.address) != self.certified.node:
             # A member with a lower key has the same address, so this node moves to its next one.
             self.wanted = replace(self.wanted, collision=min(own.record.collision + 1, MAX_COLLISION))
         return is_unexpected

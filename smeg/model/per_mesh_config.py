@@ -11,7 +11,7 @@ T = TypeVar("T")
 
 
 def entry_for_mesh(settings: Mapping[str, T], mesh: str, name: str) -> T | None:
-    """The entry for the mesh with this id and name; None if there is none."""
+    """The entry under the id `mesh`, else under `name`, else under the longest prefix of the id."""
     if not settings:
         return None
     id_prefixes = (mesh[:length] for length in range(len(mesh) - 1, SHORT_ID - 1, -1))

@@ -34,8 +34,7 @@ class NamedMembers:
         filter as all `members` and `others` (devices, subnets, the internet)."""
         self._update_named(members)
         kept = self._named.union((self._own,), *(entity.via for entity in others))
-        has_devices = any(entity.kind is Kind.DEVICE and entity.is_protected_by(self._own) for entity in others)
-        if has_devices:
+        if any(entity.kind is Kind.DEVICE and entity.is_protected_by(self._own) for entity in others):
             # This node filters a device's outgoing packets, which needs the address of every member.
             kept = set(members)
         if self._representative in kept or self._representative not in members:

@@ -38,8 +38,7 @@ from smeg.commands.members import MEMBERS, DeviceRow, MemberList, MemberRow, Mem
 STATES = get_args(MemberState)
 _STATE_CHOICES = ("online", "offline", "disabled", *STATES)
 _MIN_LOSS_SHOWN = 0.01
-_MIN_ROOMY_COLUMNS = 72
-"""On a narrower terminal, the words "last seen" are omitted."""
+_MIN_WIDTH_FOR_LAST_SEEN = 72
 
 
 @click.command()
@@ -79,7 +78,7 @@ def _show_overview(result: MemberList) -> None:
         return
     rows.sort(key=lambda row: cell_text(row, "name"))
     address_field = "ipv4" if any(row.get("ipv4") for row in rows) else "address"
-    has_room = terminal_width() >= _MIN_ROOMY_COLUMNS
+    has_room = terminal_width() >= _MIN_WIDTH_FOR_LAST_SEEN
     states = [presence_text(row, in_full=has_room) for row in rows]
     # The long states, such as "offline, last seen 2 h ago", do not widen the column.
     width = max(len(state) for state in ("STATE", *states) if "," not in state)

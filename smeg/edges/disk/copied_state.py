@@ -16,7 +16,8 @@ def set_aside(folder: Path) -> Path:
     """Move the state to a new folder `copy-N` in the state folder, and return its path. Raises `LocalError`.
 
     The meshes move first, so that after a crash the next daemon finds only unused keys, which it replaces."""
-    target = next(path for number in count(1) if not ((path := folder / f"copy-{number}") / MESHES).exists())
+    candidates = (folder / f"copy-{number}" for number in count(1))
+    target = next(path for path in candidates if not (path / MESHES).exists())
     with store_errors(f"move the state to {target}"):
         refuse_link(target)
         ensure_private_folder(target)

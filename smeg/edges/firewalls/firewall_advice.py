@@ -69,7 +69,7 @@ def _open_port_commands(manager: str, chains: list[FilterChain], port: Port, lin
 
 
 def _allow_pings_commands(manager: str, chains: Iterable[FilterChain], interface: str) -> tuple[str, ...]:
-    """Only pings, because the owner decides which services members may use. ufw allows pings by default."""
+    """Allow only pings, because the host's owner decides which services members may use. ufw already allows pings."""
     if manager == "ufw":
         return ()
     if manager == "firewalld":
@@ -95,7 +95,6 @@ def _port_insertion(chain: FilterChain, port: Port) -> str:
 
 
 def _zone_commands(zone: str, change: str) -> tuple[str, ...]:
-    """The commands that make a change at once and permanently."""
     return f"firewall-cmd --zone={zone} {change}", f"firewall-cmd --permanent --zone={zone} {change}"
 
 

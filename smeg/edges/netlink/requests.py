@@ -39,7 +39,7 @@ HEADER_BYTES = _NLMSGHDR.size
 _ERROR_NUMBER = struct.Struct("=i")
 
 _RECEIVE_BYTES = 1 << 16
-"""In bytes. The kernel puts at most 32 KiB into one datagram."""
+"""The kernel puts at most 32 KiB into one datagram."""
 _TIMEOUT = 30.0
 """In seconds. Only a safeguard: the kernel responds at once."""
 _DUMP_RETRY_SECONDS = 5.0
@@ -97,7 +97,7 @@ class Netlink:
 
     def _send(self, kind: int, flags: int, body: bytes) -> None:
         self._sequence += 1
-        self._socket.send(_NLMSGHDR.pack(_NLMSGHDR.size + len(body), kind, flags, self._sequence, 0) + body)
+        self._socket.send(_NLMSGHDR.pack(HEADER_BYTES + len(body), kind, flags, self._sequence, 0) + body)
 
     def _read_response(self, limit: int | None = None) -> tuple[list[memoryview], bool]:
         """The messages of a response, and whether the dump was not interrupted."""
@@ -120,11 +120,11 @@ class Netlink:
         while True:
             data = memoryview(self._socket.recv(_RECEIVE_BYTES))
             start = 0
-            while start + _NLMSGHDR.size <= len(data):
+            while start + HEADER_BYTES <= len(data):
                 length, kind, flags, sequence, _ = _NLMSGHDR.unpack_from(data, start)
                 if sequence == self._sequence:
                     yield kind, flags, data[start : start + length]
-                start += max((length + 3) & ~3, _NLMSGHDR.size)
+                start += max((length + 3) & ~3, HEADER_BYTES)
 
 
 def attribute(kind: int, value: bytes) -> bytes:

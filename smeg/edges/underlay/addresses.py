@@ -22,8 +22,7 @@ _ANY_PORT = 9
 
 
 def local_addresses() -> tuple[str, ...]:
-    """Addresses at which other hosts may reach this one, IPv4 first. Loopback, link-local and mesh addresses are left
-    out.
+    """Addresses at which other hosts may reach this one, IPv4 first, without loopback, link-local and mesh addresses.
 
     For each family this is the source address of packets to the internet. If there is none, or if it belongs to a
     tunnel, these are the addresses of all interfaces. Addresses of tunnels and container bridges, and temporary ones,
@@ -54,7 +53,6 @@ def _publishable(
 
 
 def has_route(endpoint: Endpoint) -> bool:
-    """Whether the kernel has a route to `endpoint`. This does not test whether the endpoint responds."""
     return source_address(endpoint) is not None
 
 

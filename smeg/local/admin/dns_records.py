@@ -139,8 +139,8 @@ class DnsRecordCommands:
     def _write(self, key: str, record: DnsRecord | None) -> tuple[tuple[bytes, ...], commands.ChangedName]:
         """Sign the record, or a tombstone for None. An unchanged entry is signed only to resolve a conflict."""
         merged = self._directory.facts.settings.merged_names
-        overrode_concurrent_write = key in merged.lost  # The keys for which a write has lost a conflict.
-        is_changed = key not in merged.writes or merged.writes[key].record != record or overrode_concurrent_write
+        has_conflict = key in merged.lost
+        is_changed = key not in merged.writes or merged.writes[key].record != record or has_conflict
         response = commands.ChangedName(
             name=self._full_name(key),
             domain=record.base if record is not None and record.is_external else None,
@@ -194,7 +194,7 @@ def members_denied_access(context: MeshContext, server: dns_records.DnsServer) -
 
 
 def _pack_within_limit(writes: Mapping[str, RecordWrite]) -> bytes:
-    """Drops the tombstones if they do not fit."""
+    """Pack the writes, leaving out the tombstones if they do not fit."""
     packed = pack(writes)
     if len(packed) > MAX_VALUE_BYTES:
         packed = pack({key: each for key, each in writes.items() if each.record is not None})

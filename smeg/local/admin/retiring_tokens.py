@@ -73,8 +73,8 @@ class TokenRetirement(Behaviour):
         used = {invite[:PREFIX_BYTES] for invite in directory.users_by_invite()}
 
         # Wait a whole day for late users to become known. `DateChanged` triggers the next check.
-        yesterday = (self._context.wall() // DAY - 1) * DAY
-        retiring = {token for token in self._tokens if token.deadline < yesterday and token.invite not in used}
+        start_of_yesterday = (self._context.wall() // DAY - 1) * DAY
+        retiring = {each for each in self._tokens if each.deadline < start_of_yesterday and each.invite not in used}
         last_by_period = {token.period: token for token in sorted(retiring, key=lambda token: token.deadline)}
         due = {latest: self._in_use(latest, retiring, used) for latest in last_by_period.values()}
         return {latest: in_use for latest, in_use in due.items() if len(in_use) <= MAX_LIST_ENTRIES}

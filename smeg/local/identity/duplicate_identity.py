@@ -34,10 +34,10 @@ from smeg.schedule import Schedule
 from smeg.wire import PayloadKind, expect, pack, unpack
 
 MIN_CHALLENGE_INTERVAL = 1.0
-"""Seconds between two challenges. The interval doubles with each challenge of a check."""
+"""Seconds between two challenges. The interval doubles with each challenge until `reset_backoff`."""
 MAX_CHALLENGE_INTERVAL = 60.0
 REQUIRED_ECHOES = 2
-"""A check repeats its challenge until reflectors have mirrored this many back to the sender."""
+"""An active daemon sends challenges until reflectors have mirrored this many back to it."""
 PAUSED_CHALLENGE_INTERVAL = 4.0
 NONCE_LIFETIME = 10.0
 """Seconds for which a response to a challenge is accepted."""
@@ -95,7 +95,6 @@ class DuplicateDetector:
         self._used_counters: dict[str, int] = {}
         """After a resume, for each mesh that has not restarted yet: the counter that the duplicate may have reached."""
         self.pause: Pause | None = None
-        """None while this daemon is active."""
 
     def set_reflectors(self, config: m.DuplicateCheckContacts) -> None:
         state = self._meshes.setdefault(config.mesh, _MeshState(config))

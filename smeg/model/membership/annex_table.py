@@ -1,7 +1,7 @@
 """Holds the annexes of all nodes of a mesh in an immutable table, indexed by node and by label.
 
-An annex is a signed document that a node gossips under a label. With IPv4 or access rules every member has one, but
-only a few share subnets, serve devices or advertise routes. The label index finds those few without a scan.
+With IPv4 or access rules every member has an annex, but only a few share subnets, serve devices or advertise routes.
+The label index finds those few without a scan.
 """
 
 from __future__ import annotations
@@ -56,6 +56,7 @@ def annexes_with_label(annexes: Annexes, label: str) -> Mapping[NodeKey, Annex]:
 
 
 def authors(annexes: Annexes, is_wanted: Callable[[str], bool]) -> frozenset[NodeKey]:
+    """The nodes that have an annex whose label `is_wanted`."""
     if isinstance(annexes, AnnexTable):
         return frozenset(node for label, by_node in annexes.by_label.items() if is_wanted(label) for node in by_node)
     return frozenset(node for node, of_node in annexes.items() if any(map(is_wanted, of_node)))

@@ -1,4 +1,4 @@
-"""Negotiates paths with single members: the sans-I/O logic of the Paths actor, which dispatches to these parts.
+"""Negotiates paths with single members: the core of the Paths actor, which dispatches to these parts.
 
 - If the tunnel between two peers does not answer, a third peer relays: a *detour* (`detours.py`).
 - A client punches holes for direct paths to the members that it exchanges packets with (`direct_paths.py`).

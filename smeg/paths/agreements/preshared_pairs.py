@@ -106,7 +106,7 @@ class KeyState(Struct):
         self.pause = PAUSE
 
     def status(self, handshake_at: float | None) -> PresharedKeyStatus:
-        """The state as other actors get it. `handshake_at` is the time of the last handshake."""
+        """A tunnel uses a preshared key only if its last handshake, at `handshake_at`, came after it got one."""
         if self.key is None:
             return PresharedKeyStatus(no_key_reason=self.no_key_reason)
         since = self.protected_since

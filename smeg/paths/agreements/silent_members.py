@@ -2,8 +2,7 @@
 
 A node that sends nothing through a tunnel cannot notice that it is broken, because keepalives get no reply. So a member
 that gets no reply sends `SILENT` by gossip, along the path of its packets, until the path works. Each relay that
-forwards it tests its tunnel to the next hop (in `core.py`), and the ends of a failed tunnel look for another path. The
-addressee restarts a tunnel: a client the one with its relay, and a peer behind NAT the one with the message's author.
+forwards it tests its tunnel to the next hop (in `core.py`), and the ends of a failed tunnel look for another path.
 """
 
 from __future__ import annotations
