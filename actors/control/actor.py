@@ -191,7 +191,7 @@ class ControlActor(Actor):
         """The client's answer. The hint of a problem in a mesh gets the names of that mesh's admins."""
         if reply.problem is None:
             return reply.result or {}
-        with suppress(LocalError):
+        with suppress(LocalError):  # The argument may not identify a mesh.
             if mesh := command.arguments.get("mesh"):
                 return self._cache.find(str(mesh)).with_admin_hint(reply.problem)
         return reply.problem

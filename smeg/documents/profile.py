@@ -160,7 +160,7 @@ def read_profile(fields: Mapping[str, object]) -> NodeProfile:
     if not isinstance(services, list) or len(services) > MAX_SERVICES:
         raise ValueError(f"the services are not a list of at most {MAX_SERVICES}")
     if isinstance(full_text, str) and _printable_in_all_releases(full_text) == description:
-        description = full_text  # Released readers of `text` refuse an invalid one, too. No node writes one.
+        description = full_text  # If it is invalid, `NodeProfile` refuses it, as the released readers of `text` do.
     return NodeProfile(alias, description, tuple(read_service(each, skip_unassigned=True) for each in services))
 
 

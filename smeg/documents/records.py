@@ -51,8 +51,6 @@ _RELEASE_VERSION = re.compile(r"[0-9][0-9a-z.+-]{0,31}")
 
 
 class Record(Struct, frozen=True):
-    """The description that a node gives of itself at one moment."""
-
     document: Document
     node: NodeKey
     counter: int
@@ -69,7 +67,7 @@ class Record(Struct, frozen=True):
     """For clients: first the relay, which is the peer through which the client is reached, then the peers with which
     the client keeps direct tunnels."""
     floor: int = 0
-    """A low-water mark: the annexes of this node (further documents that it signs) with lower counters are void."""
+    """A low-water mark: the annexes of this node with lower counters are void."""
     profile: NodeProfile = EMPTY_PROFILE
     protocol: int = 1
     """The version of gossip that the node understands: see `smeg/gossip_versions.py`."""

@@ -108,7 +108,7 @@ def _source_prefix(address: IPv6Interface, advertised: Collection[IPv6Network]) 
 
 
 def _aggregate(sources: set[IPv6Network]) -> set[str]:
-    """Aggregate the networks into the longest prefixes that `MAX_SOURCES` allows."""
+    """Aggregate the networks into the longest prefixes that `MAX_SOURCES` allows, but not beyond /48."""
     for length in (128, 64, 48):
         found = {str(each if each.prefixlen <= length else each.supernet(new_prefix=length)) for each in sources}
         if len(found) <= MAX_SOURCES:

@@ -82,7 +82,7 @@ def _gets_ipv4_directly(view: View, hops: Hops, neighbour: NodeKey) -> bool:
 
 
 def with_other_peers(view: View, hops: Hops, peers: TrackedMap[bytes, WgPeer], tables: Tables) -> InterfaceState:
-    """The interface with these peers, plus devices, test keys, and the old keys of members in a key rotation."""
+    """The interface with these peers, plus devices, the keys of reachability tests, and members' rotated keys."""
     own = view.members[view.own]
     hole_punched = view.direct_candidates
     peers = peers.change(former_peers(view.mesh, view.members, view.rekeyed - {own.key}, hole_punched, hops, peers))
@@ -172,9 +172,9 @@ def _allowed_ips(view: View, hops: Hops, live: Sequence[_LiveRoute]) -> Iterator
     overlay = overlay_prefix(view.mesh)
     if hops.default is not None:
         yield hops.default, overlay
-    of_devices = set(view.device_ipv4.values())
+    device_addresses = set(view.device_ipv4.values())
     for route in view.ipv4:  # The routes to IPv4 networks get allowed IPs here, but no kernel routes.
-        if _gets_ipv4_directly(view, hops, route.via) and route.prefix not in of_devices:
+        if _gets_ipv4_directly(view, hops, route.via) and route.prefix not in device_addresses:
             yield route.via, route.prefix
     claimed = _reserved_addresses(view) if live else set()
     for route, hop, _ in live:

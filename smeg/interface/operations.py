@@ -50,7 +50,7 @@ def compute_operations(
     one but the interface has another, WireGuard learned the other by roaming, and it stays. After applying the
     operations, the caller keeps the endpoints of all wanted peers as the new `configured`.
 
-    `only`: the peers that may differ. By default all are compared.
+    `only` has the peers that may differ. By default all are compared.
 
     A wanted listen port of 0 accepts any port. The interface is only ever set up, never down. If the public key
     differs, there is a `SetInterface`, with which a backend sets its own key again.
@@ -64,7 +64,7 @@ def compute_operations(
     removed = [RemoveRoute(prefix, table) for table, before, after in routes for prefix in sorted(before - after)]
     keys = sorted({*present.peers, *wanted.peers} if only is None else only)
     operations: list[Operation] = [RemovePeer(key) for key in keys if key in present.peers and key not in wanted.peers]
-    operations += _set_peers(present, wanted, configured, [key for key in keys if key in wanted.peers])
+    operations += _peer_changes(present, wanted, configured, [key for key in keys if key in wanted.peers])
     # The kernel identifies an address without its prefix length, so the old one has to be removed first.
     operations += [RemoveAddress(address) for address in sorted(set(link.addresses) - set(wanted.addresses))]
     operations += [AddAddress(address) for address in sorted(set(wanted.addresses) - set(link.addresses))]
@@ -74,8 +74,7 @@ def compute_operations(
 
 
 def batches(operations: tuple[Operation, ...]) -> Iterator[tuple[Operation, ...]]:
-    """Splits `operations` into batches and keeps their order. Successive operations that set or remove peers are one
-    batch. Every other operation is a batch of its own."""
+    """Batch successive operations that set or remove peers. Every other operation is a batch of its own."""
     for about_peers, run in groupby(operations, key=lambda operation: isinstance(operation, SetPeer | RemovePeer)):
         if about_peers:
             yield tuple(run)
@@ -105,7 +104,7 @@ def _interface_differs(present: InterfaceState, wanted: InterfaceState) -> bool:
     )
 
 
-def _set_peers(
+def _peer_changes(
     present: InterfaceModel, wanted: InterfaceState, configured: Mapping[bytes, Endpoint], keys: Iterable[bytes]
 ) -> list[SetPeer]:
     compared = ((key, _peer_change(present.peers.get(key), wanted.peers[key], configured.get(key))) for key in keys)
@@ -119,7 +118,8 @@ def _releases_first(changes: Mapping[bytes, SetPeer], present: InterfaceModel) -
     owners = ((key, present.owner(prefix)) for key, change in changes.items() for prefix in change.peer.allowed_ips)
     losing = {owner for key, owner in owners if owner != key}
     releases, remaining = [], dict(changes)
-    for key, peer in ((key, change.peer) for key, change in changes.items() if key in losing):
+    for key in (key for key in changes if key in losing):
+        peer = changes[key].peer
         kept = tuple(prefix for prefix in peer.allowed_ips if present.owner(prefix) == key)
         if kept == peer.allowed_ips:
             releases.append(remaining.pop(key))

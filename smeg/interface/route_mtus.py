@@ -59,13 +59,13 @@ def ipv6_route_mtus(
             if route.via not in path_mtus or route.prefix.subnet_of(overlay):
                 continue
             # The kernel may have a larger prefix in place of this one: see `desired_state.aggregate`.
-            candidates = ((table, prefix) for prefix in _enclosing(route.prefix) for table in tables)
+            candidates = ((table, prefix) for prefix in _with_supernets(route.prefix) for table in tables)
             covering = next((candidate for candidate in candidates if candidate in in_kernel), None)
             if covering is not None:
                 mtus[covering] = min(path_mtus[route.via], mtus.get(covering, path_mtus[route.via]))
     return mtus
 
 
-def _enclosing(prefix: IPv6Network) -> Iterable[IPv6Network]:
+def _with_supernets(prefix: IPv6Network) -> Iterable[IPv6Network]:
     yield prefix
     yield from (prefix.supernet(new_prefix=length) for length in reversed(range(OVERLAY_BITS, prefix.prefixlen)))

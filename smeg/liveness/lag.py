@@ -52,7 +52,6 @@ class LagMonitor:
         return self._barrier_sent_at is not None
 
     def send_barrier(self, now: float) -> list[Message]:
-        """Send the barrier, unless one is in flight."""
         if self.awaits_barrier:
             return []
         self._barrier_sent_at, self._paused_seconds = now, 0.0
@@ -69,7 +68,7 @@ class LagMonitor:
     def timer_was_late(self, seconds: float, now: float) -> None:
         paused_seconds = max(0.0, seconds - MAX_COUNTED_PAUSE)
         if self.awaits_barrier:
-            # The delay of the answer will contain this time.
+            # The delay of the reply will contain this time.
             self._paused_seconds += paused_seconds
         else:
             self._add_delay(seconds, paused_seconds, now)

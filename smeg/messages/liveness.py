@@ -21,7 +21,7 @@ class LivenessChanged(Struct, frozen=True):
     timed_out_peers: frozenset[NodeKey] = frozenset()
     """Only on a client: its own peers that have timed out, although others may still reach them."""
     hidden: frozenset[NodeKey] = frozenset()
-    """The ephemeral (temporary) members that have been pruned for longer than the configured time `hideAfter`."""
+    """The ephemeral members that have been pruned for longer than the configured time `hideAfter`."""
     unseen: frozenset[NodeKey] = frozenset()
     """The pruned members that have not answered since this node started or resumed. They may have failed long ago."""
 

@@ -4,7 +4,7 @@ The interface's planner and the commands `why` and `status` all call `choose_pat
 
 | If | The path is | WireGuard is given |
 |---|---|---|
-| the member is dead, or a client has no live relay | `NONE` | still an endpoint, if one is known |
+| the member is pruned, or a client has no live relay | `NONE` | still an endpoint, if one is known |
 | two peers have agreed that a third one relays | `THIRD_PEER` | that peer's endpoint |
 | one end is a client, and the two have no direct tunnel (`derived_paths.py`) | `RELAY` | the relay's endpoint |
 | this node has initiated WireGuard over TCP | `TCP` | a local port |
@@ -100,8 +100,7 @@ def _next_hop(member: NodeKey, view: View, hops: Hops, observed: ObservedEndpoin
     has_own_tunnel = hops.via(member) == member  # Otherwise a relay decrypts the packets.
     if observed_at is None or planned is None or not has_own_tunnel:
         return planned
-    is_at_planned_relay = planned != member and observed_at == observed(planned)
-    if is_at_planned_relay:
+    if planned != member and observed_at == observed(planned):
         return planned
     state = view.state_of(member)
     if observed_at in view.members[member].direct_endpoints or observed_at == state.tcp:

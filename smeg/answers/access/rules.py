@@ -62,7 +62,8 @@ class RulesReport:
         signed, current, entities = rules_of(self._current), self._current, self._entities
         lost = [self._lost_rules(each) for each in self._merged_state.lost]
         # The rules in force may be a re-signed copy. Show who made the original, and when, if its time is known.
-        original = winner.change if (winner := self._merged_state.winner) is not None and winner.change.at else current
+        winner = self._merged_state.winner
+        original = winner.change if winner is not None and winner.change.at else current
         return {
             "mesh": self._view.reference,
             "version": current.version if current is not None else 0,
@@ -103,7 +104,7 @@ class RulesReport:
         if issuer.key in self._view.table:
             return self._view.display_name(NodeKey(issuer.key))
         founders = [each.record.name for each in self._view.table.values() if is_founder(each.certified, issuer)]
-        return founders[0] if len(founders) == 1 else "an admin"  # The founder has created the mesh.
+        return founders[0] if len(founders) == 1 else "an admin"
 
     def _enforcement_rows(self, signed: SignedRules) -> list[EnforcingMember]:
         """Whether each member enforces the rules. Versions before `FIXED_IN` have a bug, and may allow too much."""
@@ -130,7 +131,7 @@ class RulesReport:
         elif not wanted_version or version == wanted_version or is_ahead:
             state = "enforced"
         else:
-            state = "not yet" if liveness in ("alive", "unknown") else "off"  # The member is offline.
+            state = "not yet" if liveness in ("alive", "unknown") else "off"  # "off" means offline.
         return {
             **self._view.node_reference(key),
             "alive": liveness == "alive",
@@ -163,7 +164,7 @@ class RulesReport:
                 {"gained": each.gains, "from": each.sources, "to": each.destinations, "services": each.services}
                 for each in changes
             ],
-            "unable": [row for row in self._enforcement_rows(proposed) if row["state"] == "cannot"],  # To enforce.
+            "unable": [row for row in self._enforcement_rows(proposed) if row["state"] == "cannot"],
             "ends_connection": locks_out,
         }
 
@@ -199,7 +200,7 @@ def verdicts_of_meshes(
             if failure.problem.code in ("no-mesh", "unknown-node"):
                 failure = error
             if addresses and len(reports) > 1:
-                with suppress(LocalError):
+                with suppress(LocalError):  # This mesh may not know the address either.
                     by_address[mesh] = report.why(addresses[0], destination, port, resolve) | {"from": source}
     if not by_name and not by_address:
         raise failure

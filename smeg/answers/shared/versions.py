@@ -16,7 +16,6 @@ def version_of(record: Record) -> str | None:
 
 
 def is_older_than_own(record: Record) -> bool:
-    """Whether the member runs an older version than this process."""
     return record.protocol < VERSION or (bool(record.version) and _parse(record.version) < _parse(__version__))
 
 

@@ -33,7 +33,7 @@ _TRANSIENT_ERRORS = ("no-answer", "timeout", "mesh-not-ready", "busy", "daemon-s
 def join_request_for(ask: Ask, invitation: str | Code) -> JoinMeshRequest:
     """The request for `join-mesh`. A code is exchanged for its token, unless that is cached. Raises `SmegError`."""
     if isinstance(invitation, Code):
-        with suppress(OSError, ValueError, LookupError, LocalError):
+        with suppress(OSError, ValueError, LookupError, LocalError):  # An unusable cache counts as a miss.
             path = _cache_file(invitation)
             if path.exists() and not _has_expired(path):
                 ensure_private_folder(path.parent)

@@ -132,9 +132,9 @@ def _run_all(request: AddRequest, jobs: Mapping[str, AddJob]) -> _Results:
     results: _Results = {}
     with ThreadPoolExecutor(_MAX_PARALLEL) as pool:
         try:
-            hosts = {pool.submit(job.run): host for host, job in jobs.items()}
-            for future in as_completed(hosts):
-                host = hosts[future]
+            host_by_future = {pool.submit(job.run): host for host, job in jobs.items()}
+            for future in as_completed(host_by_future):
+                host = host_by_future[future]
                 try:
                     results[host] = added = future.result()
                 except SmegError as error:

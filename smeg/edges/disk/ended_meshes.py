@@ -21,11 +21,11 @@ MAX_ENDED_MESHES = 20
 
 def read_ended_meshes(folder: Path) -> tuple[EndedMesh, ...]:
     """The recorded meshes, oldest first."""
+    meshes = []
     try:
-        rows = orjson.loads((folder / FILE).read_bytes())["ended"]
-        problems = [Problem(str(row["code"]), str(row["message"]), str(row["hint"])) for row in rows]
-        pairs = zip(rows, problems, strict=True)
-        meshes = [EndedMesh(str(row["mesh"]), problem, int(row["at"])) for row, problem in pairs]
+        for row in orjson.loads((folder / FILE).read_bytes())["ended"]:
+            problem = Problem(str(row["code"]), str(row["message"]), str(row["hint"]))
+            meshes.append(EndedMesh(str(row["mesh"]), problem, int(row["at"])))
     except (OSError, ValueError, LookupError, TypeError):
         return ()
     return tuple(sorted(meshes, key=lambda ended: ended.at)[-MAX_ENDED_MESHES:])

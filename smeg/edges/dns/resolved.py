@@ -42,14 +42,13 @@ TIMEOUT = 20.0
 WITHDRAW_TIMEOUT = 2.0
 """Seconds for which `withdraw_external_domains` may block."""
 _REVERT: tuple[str, ...] = ()
-"""The domains with which a registration reverts the link instead."""
+"""Registering no domains means `resolvectl revert`."""
 
 Generation = tuple[int, int, int]
 """The ifindex, and the inode and ctime of resolved's socket. It changes when either is recreated."""
 
 
 def _is_usable(path: Path) -> bool:
-    """Whether resolved listens at `path`, and `resolvectl` is installed."""
     return is_running(path) and shutil.which(PROGRAM) is not None
 
 
@@ -93,8 +92,7 @@ class ResolvedLinks:
         self._fallback = fallback
         self._is_reverting = False
         """Whether links are being reverted instead of registered, to protect the fallback servers."""
-        self._awaits_fallback = False
-        """Whether the check of the fallback servers is still running."""
+        self._is_checking_fallback = False
         self._links: dict[str, _Link] = {}
         """By mesh id."""
         self._in_progress: _Attempt | None = None
@@ -119,7 +117,7 @@ class ResolvedLinks:
     @property
     def is_up_to_date(self) -> bool:
         """After `register`: whether nothing is pending or has failed."""
-        return self._in_progress is None and not self._awaits_fallback and not self.problems
+        return self._in_progress is None and not self._is_checking_fallback and not self.problems
 
     def has_pending_registration(self) -> bool:
         """Whether resolved runs, and a registration is running or still has to be started."""
@@ -154,8 +152,8 @@ class ResolvedLinks:
             return None
         if self._links and schedule.is_due(self._check_at):
             self._poll_fallback(schedule.now)
-            self._check_at = schedule.now + (POLL_EVERY if self._awaits_fallback else CHECK_EVERY)
-            if not self._awaits_fallback:
+            self._check_at = schedule.now + (POLL_EVERY if self._is_checking_fallback else CHECK_EVERY)
+            if not self._is_checking_fallback:
                 self._start_next(server, schedule.now)
         return problem
 
@@ -196,14 +194,13 @@ class ResolvedLinks:
     def _poll_fallback(self, now: float) -> None:
         if self._fallback is None:
             return
-        self._awaits_fallback = not self._fallback.poll(_is_usable(self._socket), now)
+        self._is_checking_fallback = not self._fallback.poll(_is_usable(self._socket), now)
         if self._is_reverting != bool(self._fallback.depends_on_fallback):
             self._is_reverting = not self._is_reverting
             for link in self._links.values():
                 link.attempted_for = None
 
     def _start_next(self, server: str, now: float) -> None:
-        """Start the registration of the first mesh that needs one."""
         for link in self._links.values():
             generation = _generation(link.interface, self._socket)
             if generation is None:

@@ -64,7 +64,7 @@ class HostReconciler:
         opens_firewalls: bool,
     ) -> ApplyResult:
         """Run the four steps, for the mesh `interfaces` that this daemon has or had. If the main table cannot be
-        loaded, steps 3 and 4 use the fallback plan. Foreign firewalls are changed only if `opens_firewalls`."""
+        loaded, steps 3 and 4 use the fallback plan, which needs no nftables."""
         sysctl_problem = self._sysctls.restore_all_except(plan.sysctls)  # Step 1.
         error = self.tables.ensure_main_table(wanted=plan.packet_path, interfaces=interfaces)  # Step 2.
         boot_problem = self._save_for_boot(plan.at_boot)

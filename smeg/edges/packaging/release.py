@@ -53,10 +53,10 @@ def build(
         signing.check_key(key)
     click.echo("Preparing the tools ...")
     tools = Tools(cache)
-    release = _empty_folder(output / "release")
+    release = _recreate_folder(output / "release")
     for name in processors:
         click.echo(f"Building for {name} ...")
-        folder = _empty_folder(output / "folders" / name) / "smegmesh"
+        folder = _recreate_folder(output / "folders" / name) / "smegmesh"
         _build_folder(tools, ARCHITECTURES[name], folder)
         pack_tar(folder, release, compression=1 if quick else 9)
         if not (quick or tar_only):
@@ -73,7 +73,7 @@ def build(
         signing.sign(release, key)
 
 
-def _empty_folder(folder: Path) -> Path:
+def _recreate_folder(folder: Path) -> Path:
     if folder.exists():
         shutil.rmtree(folder)
     folder.mkdir(parents=True)

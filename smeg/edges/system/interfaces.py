@@ -62,7 +62,7 @@ def ipv4_addresses() -> list[HostAddress[IPv4Address]]:
     found = []
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as probe:
         for _, name in socket.if_nameindex():
-            with suppress(OSError):
+            with suppress(OSError):  # The interface has no IPv4 address, or is gone.
                 address, mask = (
                     fcntl.ioctl(probe, code, struct.pack("256s", os.fsencode(name)))[20:24]  # `sin_addr` in `ifreq`.
                     for code in (_SIOCGIFADDR, _SIOCGIFNETMASK)
@@ -104,7 +104,6 @@ class LocalNetworks(Struct, frozen=True):
         return host in self.own
 
     def is_on_link(self, host: str) -> bool:
-        """Whether an address is in a network on one of this host's links."""
         try:
             address = ip_address(host)
         except ValueError:

@@ -46,7 +46,7 @@ def _derive(shared: bytes, purpose: bytes) -> bytes:
 
 
 class Joiner:
-    """The side of the joiner. Call `prove`, then `decrypt`, then `receipt`. `opening` is its first message."""
+    """Call `prove`, then `decrypt`, then `receipt`. `opening` is its first message."""
 
     def __init__(self, number: int, words: str) -> None:
         self._side = SPAKE2_A(words.encode(), idA=_JOINER, idB=_INVITER + str(number).encode())
@@ -72,7 +72,7 @@ class Joiner:
 
 
 class Inviter:
-    """The side of the inviter. Send `answer`, then call `check_proof`, `encrypt` and `check_receipt`."""
+    """Send `answer`, then call `check_proof`, `encrypt` and `check_receipt`."""
 
     def __init__(self, number: int, words: str, message: bytes) -> None:
         """Raises `RemoteError` if `message` is not a SPAKE2 message."""

@@ -13,7 +13,6 @@ from collections.abc import Collection, Container
 from ipaddress import IPv4Address, IPv6Address
 
 MIN_AGREEING = 2
-"""Members that have to report the same address."""
 MAX_REPORTS = 64
 """Members whose reports are kept. The oldest report is dropped first."""
 MAX_EXTRA_DIALS = 4
@@ -42,7 +41,7 @@ class AddressDiscovery:
         """The extra dials since the last adoption, for each of the newest `MAX_REPORTS` addresses."""
 
     def add_report(self, curve: bytes, raw: bytes) -> None:
-        """Record the source address that a member reports. `curve` is the member's gossip key (ZeroMQ CURVE)."""
+        """Record the source address that a member reports. `curve` is the member's CURVE key."""
         address = parse_reported_address(raw)
         if address is None:
             return
@@ -57,7 +56,7 @@ class AddressDiscovery:
 
     def adopt_majority(self, members: Container[bytes], local: Collection[str]) -> tuple[str, ...]:
         """Count the votes, adopt any new majority, and return the adopted addresses, IPv4 first. `members` are the
-        gossip keys of the members, `local` this host's own addresses."""
+        CURVE keys of the members, `local` this host's own addresses."""
         reported = self._reported_addresses(members, local)
         for version in (4, 6):
             votes = Counter(address for address in reported if address.version == version)

@@ -13,7 +13,6 @@ from smeg.documents.profile import Service
 from smeg.documents.records import OwnRecord
 from smeg.gossip_versions import VERSION
 from smeg.model.membership.role_reasons import CHOSEN, METERED
-from smeg.replacing import replace
 
 
 class RoleSetting(StrEnum):
@@ -32,8 +31,6 @@ class RoleSetting(StrEnum):
 
 
 class MeshSettings(Struct, frozen=True):
-    """The settings from the daemon's configuration for this node's record in a mesh."""
-
     name: str
     role: RoleSetting
     gossip: tuple[Endpoint, ...]
@@ -55,22 +52,19 @@ class MeshSettings(Struct, frozen=True):
     def own_record(self, allowed: Role, port: int) -> OwnRecord:
         """Build the record that the configuration asks for, if the certificate allows the role `allowed` and WireGuard
         listens on `port`. `smeg/local/connectivity/own_role.py` adds the results of reachability tests (dial-back)."""
-        return replace(self._record_for_role(allowed, port), protocol=self.protocol)
-
-    def _record_for_role(self, allowed: Role, port: int) -> OwnRecord:
         if self.role is RoleSetting.METERED:
-            return OwnRecord(self.name, keepalive=self.keepalive, client=METERED)
+            return OwnRecord(self.name, keepalive=self.keepalive, protocol=self.protocol, client=METERED)
         if allowed is Role.CLIENT:
-            return OwnRecord(self.name, keepalive=self.keepalive)
+            return OwnRecord(self.name, keepalive=self.keepalive, protocol=self.protocol)
         if self.role is RoleSetting.CLIENT:
-            return OwnRecord(self.name, keepalive=self.keepalive, client=CHOSEN)
+            return OwnRecord(self.name, keepalive=self.keepalive, protocol=self.protocol, client=CHOSEN)
         gossip = (*self.gossip, *self.lan)
         wireguard = tuple(dict.fromkeys(Endpoint(endpoint.host, port) for endpoint in gossip))
-        return OwnRecord(self.name, gossip[:MAX_ENDPOINTS], wireguard[:MAX_ENDPOINTS])
+        return OwnRecord(self.name, gossip[:MAX_ENDPOINTS], wireguard[:MAX_ENDPOINTS], protocol=self.protocol)
 
 
 def lan_addresses(public: Collection[str], own: Collection[str], listens_at: str) -> list[str]:
-    """The addresses that a host publishes in addition to the `public` addresses or names from its configuration. Many
+    """The private IPv4 addresses that a host publishes besides its configured `public` addresses or names. Many
     routers do not let the hosts behind them connect to the router's public address (they have no hairpin NAT).
 
     `own` are the host's addresses, and `listens_at` is the address of its gossip socket."""

@@ -1,6 +1,6 @@
 """Extracts from a signed version of the access rules (ACL) what the merge needs: a content hash and the trial deadline.
 
-A *trial* is a commit-confirmed change. `smeg.rules.signed_rules` writes the value, and parses the rules in it.
+A *trial* is a change that rolls back unless it is confirmed. `smeg.rules.signed_rules` writes and parses the value.
 """
 
 from __future__ import annotations
@@ -46,8 +46,7 @@ def summary(setting: Setting) -> Summary:
 @lru_cache(maxsize=256)
 def _summary_of_rules(value: bytes) -> Summary:
     with suppress(zlib.error, ValueError, TypeError):
-        content = parse_json(zlib.decompressobj().decompress(value, MAX_UNPACKED))
-        match content:
+        match parse_json(zlib.decompressobj().decompress(value, MAX_UNPACKED)):
             case {"text": str(text), "names": dict(names), "until": int(until)}:
                 rules = orjson.dumps([_VERSION_COMMENT.sub("", text), names], option=orjson.OPT_SORT_KEYS)
                 return Summary(blake2b(rules).digest(), end_of_trial(until))

@@ -29,7 +29,7 @@ PREFIX = "tags:"
 _DEVICE_PREFIX = PREFIX + "device:"
 _INVITATION_PREFIX = PREFIX + "invitation:"
 MAX_TAGS = 32
-"""Tags of one member."""
+"""The limit for one member."""
 NONE: frozenset[str] = frozenset()
 
 
