@@ -24,7 +24,7 @@ from smeg.problems.exits import NO_ANSWER
 from smeg.rules.parser import INTERNET
 
 MAX_PROBES = 8
-"""The limit of concurrent probe threads."""
+"""The limit on concurrent probe threads."""
 _Exits = list[tuple[MeshView, NodeKey]]
 _NO_EXIT = Problem(NO_ANSWER, "no exit node is reachable", "`smeg-cli status` may show why")
 _NOT_TESTED = Problem(
@@ -74,7 +74,7 @@ class ExitChecker:
 
     def _access_problem(self, view: MeshView, wall: int) -> Problem | None:
         """The problem if the access rules of a mesh deny this node the internet, or DNS through the exit node."""
-        if self._cache.node not in view.table:  # The member table.
+        if self._cache.node not in view.table:  # This node is not a member.
             return None
         rules, own = self._cache.rules(view.id, wall), node_id(self._cache.node)
         if not rules.why(own, INTERNET, "")["allowed"]:

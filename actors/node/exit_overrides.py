@@ -1,7 +1,8 @@
 """Handles the `exit` commands, which override at runtime whether this host uses or is an exit node.
 
 They refuse to contradict the configuration keys `exitUse` and `exitOffer`. Only `exit off` always works.
-`or_direct` turns the kill switch off, and `local_names` allows DNS queries to the LAN. `wall` is Unix time.
+`or_direct` turns the kill switch off, and `local_names` allows DNS queries to the LAN.
+The handlers share one signature for `overrides.py`, so all take the Unix time `wall`.
 """
 
 from __future__ import annotations

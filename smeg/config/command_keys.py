@@ -1,7 +1,7 @@
 """Validates the keys that are declarative forms of commands: `share`, `services`, `alias`, `exitOffer` and `exitUse`.
 
 An entry of `share` (a shared subnet) or `services` is a short string, or a mapping with the options of its command. As
-in `values.py`, the validators raise `ValueError`. The caller puts the key first, and what was expected last.
+in `values.py`, the validators raise `ValueError`. The caller prepends the key, and appends what was expected.
 """
 
 from __future__ import annotations

@@ -41,7 +41,7 @@ MAX_PREFIXES = 64
 
 
 class Kind(StrEnum):
-    """The kind of a document. Later decisions of admins reuse `REMOVE`, so that release 0.1 still forwards them."""
+    """The kind of a document. Newer types of admin decision reuse `REMOVE`, so that release 0.1 forwards them."""
 
     ADMIN = "admin"  # The certificate of an admin.
     INVITE = "invite"  # The certificate of an invitation.
@@ -145,7 +145,6 @@ class Fields:
         return name in self.body
 
     def unchecked(self, name: str) -> object:
-        """The value of a field, whatever its type. None if the field is absent."""
         return self.body.get(name)
 
     def flag(self, name: str) -> bool:
@@ -178,7 +177,6 @@ class Fields:
         return self.octets(name, HASH_BYTES)
 
     def optional_digest(self, name: str) -> bytes:
-        """Empty when the field is absent."""
         return self.digest(name) if name in self.body else b""
 
     def signer(self, name: str) -> NodeKey:

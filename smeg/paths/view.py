@@ -36,13 +36,13 @@ class View(Struct, frozen=True, dict=True):
     own_routes: tuple[Route, ...] = ()
     """Routes for packets from this node's own address, where they differ from `routes`."""
     static_clients: tuple[Device, ...] = ()
-    """The devices (plain WireGuard clients, such as phones) that have their tunnel with this node."""
+    """The devices that have their tunnel with this node."""
     standby_keys: tuple[bytes, ...] = ()
     """The keys of devices for which this node is the backup peer. They may handshake here, but get no allowed IPs."""
     ipv4: tuple[Route, ...] = ()
-    """IPv4 networks that are reached through members, as mapped IPv6 prefixes. They get allowed IPs here, no routes."""
+    """IPv4 networks behind members, as IPv4-mapped prefixes. They get allowed IPs here, but no routes."""
     ipv4_addresses: Mapping[NodeKey, IPv6Network] = field(default_factory=dict)
-    """The IPv4 address of each other member, as a mapped IPv6 prefix."""
+    """The IPv4 address of each other member, as an IPv4-mapped prefix."""
     device_ipv4: Mapping[IPv6Network, IPv6Network] = field(default_factory=dict)
     """The IPv4 addresses of devices, by their IPv6 addresses. Both take the same tunnel."""
     states: Mapping[NodeKey, PathState] = field(default_factory=dict)

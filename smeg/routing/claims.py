@@ -107,7 +107,7 @@ class OwnClaims:
         if state.since is None or self.is_tentative(conflict.claim, now):
             return False
         ages = {key: seniority.held_for(annexes[key], conflict.claim) for key in conflict.competitors}
-        senior = max(sorted(ages), key=ages.__getitem__)  # Of equally old ones, that with the lowest key.
+        senior = max(sorted(ages), key=ages.__getitem__)  # The lowest key wins a tie.
         state.refresh_published_age(int(now - state.since), ages[senior])
         if ages[senior] > state.published_age or (ages[senior] == state.published_age and senior < self._own):
             return False

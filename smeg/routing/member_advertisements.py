@@ -75,7 +75,7 @@ class MemberAdvertisements:
         """The members of other meshes that the member's certificates prove."""
         self.advertisements: Mapping[IPv6Network, Advertisement] = {}
         self.until: int | None = None
-        """When the next certificate on which they depend expires, in seconds since 1970."""
+        """When the next certificate of `foreign_proofs` expires, in seconds since 1970."""
         self.check_at: float | None = None
         """The time of a postponed check, in monotonic seconds."""
 

@@ -113,7 +113,6 @@ class Facts(Struct, frozen=True):
     ipv6_disabled: bool
     forwarding: bool
     can_forward_per_interface: bool
-    """Whether the kernel can turn on forwarding for a single interface."""
     bind_errors: Mapping[tuple[str, int], str] = field(default_factory=dict)
     """The error in binding each protocol and port. Empty if it can be bound."""
     synchronised: bool | None = None

@@ -107,8 +107,8 @@ class Journal:
         return events
 
     def since(self, run: str, number: int | None, last: int, mesh: str) -> Events:
-        """The events from `number` on, or the `last` events if `number` is None. If `run` is an earlier run, all events
-        are returned. `mesh` filters by mesh name unless it is empty."""
+        """The events from `number` on, or the `last` events if `number` is None. A `number` of another `run` gives all
+        events. `mesh` filters by mesh name unless it is empty."""
         first = self._next_number - len(self._events)
         start = first
         if number is not None:
@@ -150,7 +150,6 @@ class Journal:
 
 
 def _overflow_event(kind: str, view: MeshView, total: int, text: str) -> Iterator[Event]:
-    """One event that counts the changes beyond `MAX_PER_CHANGE`, if there are any."""
     if total > MAX_PER_CHANGE:
         yield Event(kind, view.name, text=f"{total - MAX_PER_CHANGE} {text}")
 
@@ -207,13 +206,11 @@ def _member_event(kind: str, member: Member, view: MeshView, text: str = "") -> 
 
 
 def _route_events(new: tuple[Route, ...], old: tuple[Route, ...], view: MeshView) -> Iterator[Event]:
-    """An event for each prefix whose next hops have changed."""
     old_routes, new_routes = _next_hops_by_prefix(old), _next_hops_by_prefix(new)
     changed = sorted(each for each in {*old_routes, *new_routes} if old_routes.get(each) != new_routes.get(each))
     for prefix in changed[:MAX_PER_CHANGE]:
-        via = new_routes.get(prefix, ())
-        names = " and ".join(view.display_name(key) for key in via)
-        if via:
+        if via := new_routes.get(prefix):
+            names = " and ".join(view.display_name(key) for key in via)
             yield Event("route", view.name, node_id(via[0]), view.display_name(via[0]), f"{prefix} through {names}")
         else:
             yield Event("route", view.name, text=f"{prefix} can no longer be reached")

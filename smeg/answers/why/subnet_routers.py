@@ -30,7 +30,6 @@ class SubnetRouter(Struct, frozen=True):
         return self.node in self.view.pruned
 
     def prefix_with(self, address: Address) -> Network:
-        """The mapped subnet if it contains the address, and otherwise the real subnet."""
         return self.mapped if self.mapped is not None and address in self.mapped else self.network
 
     def describe_share(self, address: Address) -> str:

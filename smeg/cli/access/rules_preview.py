@@ -14,7 +14,7 @@ from smeg.commands.rules import RULES_CHECK, CheckedRules, CheckRulesRequest, Ru
 from smeg.edges.system.processes import ssh_login
 
 ROLLBACK_SECONDS = 60
-"""The automatic rollback that `rules apply` offers if the rules would end the user's ssh session."""
+"""The delay of the automatic rollback that `rules apply` offers if the rules would end the user's ssh session."""
 _MAX_CHANGES = 20
 """How many losses, and how many gains, are listed."""
 

@@ -1,7 +1,7 @@
 """Implements `smeg-cli device`, which manages phones and other plain WireGuard clients that run no daemon.
 
 A device's "file" is its wg-quick configuration. An optional second file connects to a backup ("spare") peer.
-A shared subnet may also be "mapped" to another prefix by 1:1 NAT; the option `--networks` calls that prefix a range.
+A shared subnet may also be "mapped" to another prefix (its "range") by 1:1 NAT.
 """
 
 from __future__ import annotations

@@ -29,7 +29,7 @@ from smeg.schedule import Schedule
 
 VALID_FOR = 1.0
 """The cache time in seconds. It is short, because resolved does not announce changes, such as a VPN starting."""
-POLL_EVERY = 0.01
+POLL_EVERY = 0.01  # Seconds.
 
 
 class Upstream(Struct, frozen=True):

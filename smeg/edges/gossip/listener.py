@@ -154,7 +154,6 @@ class Listener:
         return [*self._pause_problems.values(), *filter(None, (self._flood_problem, self._full_problem))]
 
     def act(self, schedule: Schedule) -> None:
-        """Sweep the connections, update the problems, and resume accepting when a pause is over."""
         self.connections.sweep(schedule)
         self._flood_problem = _hold(self._flood_problem, self.connections.flooded_at, self._describe_flood, schedule)
         self._full_problem = _hold(self._full_problem, self.connections.full_at, self._describe_full, schedule)
@@ -190,7 +189,7 @@ def _port_of(endpoint: str) -> int:
 
 
 def _clamp_mss(descriptor: int) -> None:
-    """Set the MSS that accepted connections inherit from a listening socket."""
+    """Set the MSS that accepted connections inherit from a listening socket. On failure, the default MSS stays."""
     with contextlib.suppress(OSError), socket.socket(fileno=os.dup(descriptor)) as listening:
         listening.setsockopt(socket.IPPROTO_TCP, socket.TCP_MAXSEG, MSS)
 

@@ -78,9 +78,9 @@ class HostRouting:
     def remove_exit_routing(self) -> None:
         """Remove only the routes and rules for using an exit node. Raises `LocalError`."""
         for rule in sorted(self._own_rules(), key=order_of_adding, reverse=True):
-            # A rule with `not fwmark` (`unmarked`) at the same place belongs to shared subnets, and must stay.
-            is_old = (rule.priority, rule.table) in _EXIT_RULES_OF_RELEASE_1_2 and not rule.unmarked
-            if rule.priority in EXIT_RULES or is_old:
+            # A rule with `not fwmark` (`unmarked`) with the same priority and table belongs to shared subnets.
+            is_legacy = (rule.priority, rule.table) in _EXIT_RULES_OF_RELEASE_1_2 and not rule.unmarked
+            if rule.priority in EXIT_RULES or is_legacy:
                 self._ip.remove_rule(rule)
         # `UNMARKED_TABLE` routes all but WireGuard's own packets. Its default routes are those for the exit node.
         for route in self._ip.routes(4):

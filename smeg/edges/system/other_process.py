@@ -22,7 +22,6 @@ class OtherProcess(Struct, frozen=True):
 
     @classmethod
     def find(cls, pid: int) -> OtherProcess | None:
-        """The process that has this PID now; None if there is none."""
         start_time = _start_time_of(pid)
         return None if start_time is None else cls(pid, start_time)
 
@@ -51,4 +50,4 @@ def _start_time_of(pid: int) -> str | None:
     except (FileNotFoundError, ProcessLookupError):
         return None
     state, start_time = fields[0], fields[19]
-    return None if state in "ZX" else start_time
+    return None if state in "ZX" else start_time  # A zombie (Z) or dead (X) process has ended.

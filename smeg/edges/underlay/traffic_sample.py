@@ -73,7 +73,7 @@ class TrafficSample:
         except BlockingIOError:
             pass
         except OSError:
-            # The interface has been removed. It may be created again, so the next call opens a new socket.
+            # The interface is gone, or CAP_NET_RAW is missing. The next call tries a new socket.
             self.close()
         return frozenset(found)
 

@@ -68,8 +68,7 @@ class DeviceEvictionUpgrade(Behaviour):
             return []
         in_annex, _ = read_evictions(context.mesh, context.publisher.annexes.body(LABEL))
         missing = in_annex - directory.facts.settings.evicted_devices - self._signed
-        has_initial_sync = not directory.is_catching_up
-        if missing and has_initial_sync and context.authority.is_admin():
+        if missing and not directory.is_catching_up and context.authority.is_admin():
             for key in sorted(missing):
                 context.committer.commit(Change(documents=_sign_setting(context, key), retry=True))
             self._signed |= missing

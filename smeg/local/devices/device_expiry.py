@@ -1,7 +1,7 @@
-"""Makes it permanent that a device has expired or was evicted by an admin, so that no clock change can revive it.
+"""Saves a device's expiry or eviction to disk, so that no clock change can revive the device.
 
 The peer that added the device deletes it from its saved list (`statics`). A backup peer (`details.spare`) cannot change
-the list that this peer publishes in an annex. So it saves which listed devices it has seen expire.
+that list, which it reads from an annex. So it saves which listed devices it has seen expire.
 """
 
 from __future__ import annotations

@@ -16,12 +16,12 @@ from smeg.model.per_mesh_config import entry_for_mesh
 from smeg.replacing import replace
 
 MAX_COMMANDS = 8
-"""Commands of one hook."""
+"""The limit for each hook."""
 NAME_VARIABLES = ("SMEG_MESH_ID", "SMEG_MESH", "SMEG_NODE")
 _QUOTED = re.compile(r"""\\.|'[^']*'|"(?:\\.|[^"\\])*\"""", re.DOTALL)
 _SHELL_SYNTAX = re.compile(
     r"""(?<!\S) (?: [0-9&]?>>?(?:&[0-9]|[^\s>]*) | <<?(?=[\s/]|$) | \|\|?(?=\s|$) | &&?(?=\s|$) | ; )  # as a word
-    | ;(?=[\s/]|$) | [|&](?=\s|$)  # behind a word
+    | ;(?=[\s/]|$) | [|&](?=\s|$)  # at the end of a word
     | \$\( | ` | \$\{?SMEG_[A-Z_]+\}?""",
     re.VERBOSE,
 )
@@ -51,7 +51,8 @@ def parse_command(text: str) -> Command:
         raise ValueError(f"cannot be split into words: {str(error).lower()}") from None
     if not words or not words[0].startswith("/"):
         raise ValueError(f"begins with {words[0]!r}" if words else "is empty")
-    if found := _SHELL_SYNTAX.search(_QUOTED.sub("x", text)):
+    quotes_masked = _QUOTED.sub("x", text)
+    if found := _SHELL_SYNTAX.search(quotes_masked):
         advice = "write a list of commands" if found[0] in (";", "&&") else "quote it if it is meant as text"
         raise ValueError(f"holds {found[0]}, which only a shell understands ({advice}, or use /bin/sh -c '…')")
     return Command(words)

@@ -16,7 +16,7 @@ REORDER_WINDOW = 2 * NUMBERS_PER_SECOND
 """A number may be this much lower than the highest one because messages were reordered."""
 MAX_NUMBER = 2**63
 MAX_CORRECTED = 1024
-"""The size of the rate limiter that allows one correction per member and second."""
+"""How many members the rate limiter tracks. Each is told the highest number (*corrected*) at most once a second."""
 
 
 class SequenceNumbers:
@@ -53,7 +53,7 @@ class SequenceNumbers:
         return highest if number < highest - REORDER_WINDOW and self._corrections.take(author, now) else None
 
     def take_if_new(self, author: NodeKey, number: int) -> bool:
-        """Accept a request to change or test a tunnel's route only if it is the newest: a replay would undo changes."""
+        """Accept a request to change or test a tunnel's path only if it is the newest: a replay would undo changes."""
         if number <= self._accepted.get(author, 0):
             return False
         self._accepted[author] = number

@@ -9,7 +9,7 @@ from smeg.model.tunnels.interface import PeerStats, has_session
 WINDOW = 60.0
 """Seconds after which counting starts again."""
 MIN_BYTES = 1000
-"""Bytes within that time, in both directions together. Handshakes and keepalives take at most 350."""
+"""The threshold for one window, in both directions together. Handshakes and keepalives take at most 350."""
 
 
 class TunnelsInUse:
