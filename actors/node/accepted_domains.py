@@ -37,8 +37,7 @@ def decline_domain(reloading: ReloadHandler, request_id: int, domain: str, now: 
 
 def _apply(reloading: ReloadHandler, request_id: int, domain: str, wanted: Config, now: float) -> list[Message]:
     response = ChangedDomain(domain=domain, changed=bool(compare(reloading.factory.config, wanted).at_once))
-    out = reloading.apply_config(wanted, now)
-    return [*out, *domain_state(reloading), m.Reply(request_id, response)]
+    return [*reloading.apply_config(wanted, now), *domain_state(reloading), m.Reply(request_id, response)]
 
 
 def domain_state(reloading: ReloadHandler) -> list[Message]:

@@ -42,7 +42,7 @@ class Child(Struct):
     restart_at: float | None = None
     """Set from a failure until the next start."""
     last_error: str = ""
-    """Deleted after a day without another failure."""
+    """Cleared after a day without another failure."""
     failed_at: float = 0.0
     fallback_replies: deque[m.Reply] = field(default_factory=lambda: deque(maxlen=MAX_PENDING_REQUESTS))
     """An error reply for each request that was forwarded to the actor. They are sent when the actor exits."""

@@ -4,8 +4,7 @@ Pykka gives each actor a thread (`ActorThread`). The thread waits in one `epoll`
 deadline, and turns the last two into `Readable` and `Tick`.
 
 Waking a thread costs more than sending a heartbeat. So while the Gossip actor is idle, the actors in `INLINE_RUNNERS`
-run it inline, on their own thread, for a few messages. `_run_lock` keeps two threads from running one actor at the same
-time.
+run it inline, on their own thread, for a few messages. `_run_lock` keeps two threads from running one actor at once.
 """
 
 from __future__ import annotations

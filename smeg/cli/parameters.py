@@ -125,8 +125,7 @@ def _member_names(context: click.Context) -> list[str]:
 
 
 def _device_names(context: click.Context) -> list[str]:
-    devices = (row for response in _member_lists(context) for row in response.get("statics", ()))
-    return [device["name"] for device in devices]
+    return [device["name"] for response in _member_lists(context) for device in response.get("statics", ())]
 
 
 def _token_ids(context: click.Context) -> list[str]:

@@ -1,6 +1,6 @@
 """Writes the configuration as text: YAML values, a file that explains every key, and the reference table.
 
-The text is made from `KEYS` and a `Config`, so that it always agrees with the reader. This module is pure.
+The text is made from `KEYS` and a `Config`, so that it always agrees with the reader.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ _WIDTH = 100
 _SHORT_TYPE_CHARACTERS = 40
 _PLAIN = re.compile(r"[a-z][a-z-]*|/[A-Za-z0-9_./-]+")
 _YAML_KEYWORDS = {"null", "true", "false", "yes", "no", "on", "off", "y", "n"}
-"""Words that YAML 1.1 does not take for text."""
+"""Words that YAML 1.1 does not parse as strings."""
 
 
 def value_text(value: Any) -> str:

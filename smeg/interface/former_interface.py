@@ -28,7 +28,7 @@ KEEP_TUNNELS_FOR = 10.0
 """Seconds for which the former interface keeps its own peers, because the restarted actors agree on paths again."""
 BATCH_SIZE = 32
 BATCH_INTERVAL = 0.25
-"""Handshakes are started in batches of `BATCH_SIZE`, with so many seconds between two batches."""
+"""Seconds between two batches of handshakes."""
 
 
 class FormerInterface:
@@ -49,7 +49,7 @@ class FormerInterface:
         self.name = previous_key.interface if previous_key is not None else ""
         self._expires_at_unix = previous_key.until if previous_key is not None else 0
         self._interface: Interface | None = None
-        """None if there is no former key, or no longer. Then all methods do nothing."""
+        """None without a former key, and after `close`. Then all methods do nothing."""
         if previous_key is not None:
             spec = replace(spec, name=previous_key.interface, private_key=previous_key.secret)
             self._interface = Interface(spec, open_backend, (previous_key.port,))
@@ -87,7 +87,7 @@ class FormerInterface:
             self._handshake_at = schedule.now + BATCH_INTERVAL
 
     def check(self, now: float) -> None:
-        """Check whether the former key has expired, and whether another process has changed the interface."""
+        """Remove the interface if the former key has expired, and restore it if another process has changed it."""
         interface = self._interface
         if self._expires_at_unix <= self._wall():
             self.close()

@@ -20,7 +20,6 @@ from smeg.problems.daemon import CLOCK_DIFFERS
 from smeg.wire import PayloadKind, expect, pack
 
 MAX_SAMPLES = 16
-"""Members whose clocks are compared."""
 SAMPLE_LIFETIME_SECONDS = 3600.0
 IGNORED_ERROR = 3
 """Offsets of up to this many seconds are attributed to rounding and link latency."""

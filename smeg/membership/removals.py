@@ -100,7 +100,7 @@ class Removals:
             self._revocations = by_invite.set(invite, others) if others else by_invite.delete(invite)
 
     def _update_retired(self) -> set[NodeKey]:
-        """Returns the nodes whose invitations are retired now and were not before, or the other way round."""
+        """Rebuild `retired`. Returns the nodes whose invitations have entered or left it."""
         before, self.retired = self.retired, RetiredTokens(self._applied.values())
         tokens = ((each.node, self._token(each)) for each in self._chain.credentials.values())
         return {node for node, token in tokens if (token in before) != (token in self.retired)}
@@ -118,7 +118,7 @@ class Removals:
         return None if stays else self.retired.list_for(token)
 
     def _update_confirmed(self) -> set[NodeKey]:
-        """Returns the nodes that are confirmed now and were not before, or the other way round."""
+        """Rebuild `_confirmed`. Returns the nodes that have entered or left it."""
         lists = (each.members for each in self._applied.values() if isinstance(each, Confirmation))
         confirmed = frozenset[bytes]().union(*lists)
         differing = confirmed ^ self._confirmed

@@ -87,7 +87,7 @@ class StateTransfer:
         self._store = store
         self.initial_sync = InitialSync.COMPLETE
         self.may_lack_removals = False
-        """Whether `store.roster`, the table of members, may have some whose removals are still to come."""
+        """Whether `store.roster`, the table of members, may list nodes whose removals are still to come."""
         self.taken_host_numbers: frozenset[int] | None = None
         """The taken host numbers that a sender has listed; None once the state is complete."""
         self._transfers: dict[bytes, _Transfer] = {}

@@ -190,19 +190,18 @@ class Zone(ZoneMeshes):
     def _service_records(
         self, mesh: NamedMesh, keys: tuple[NodeKey, ...], labels: tuple[str, str], kinds: tuple[str, ...]
     ) -> LookupResult:
-        index = mesh.index
-        offered = ((key, each) for key in keys for each in index.services(key))
+        offered = ((key, each) for key in keys for each in mesh.index.services(key))
         services = [(key, each) for key, each in offered if (f"_{each.name}", f"_{each.protocol}") == labels]
         if not services:
             return LookupResult(self.apex, exists=False)
         zone = (self._mesh_label(mesh), *self.apex)
-        targets = {key: (label, *zone) for key, label in index.canonical_labels(dict(services)).items()}
+        targets = {key: (label, *zone) for key, label in mesh.index.canonical_labels(dict(services)).items()}
         records: dict[str, tuple[Data, ...]] = {
             "SRV": tuple(ServiceLocation(each.port, targets[key]) for key, each in services),
             # A service without texts has one empty text (RFC 6763, 6.1).
             "TXT": tuple(dict.fromkeys(Texts(tuple(t.encode() for t in each.text) or (b"",)) for _, each in services)),
         }
-        additional = {target: index.members[key].address for key, target in targets.items()}
+        additional = {target: mesh.index.members[key].address for key, target in targets.items()}
         return LookupResult(self.apex, records={kind: records[kind] for kind in kinds}, additional=additional)
 
     def _reverse_ipv6(self, name: Name) -> LookupResult | None:
@@ -216,7 +215,7 @@ class Zone(ZoneMeshes):
             return LookupResult(apex, exists=False)
         number = int("".join(reversed(name)), 16)
         if missing_bits := 4 * (_ADDRESS_LABELS - len(name)):
-            # A part of an address has no records, but exists if any address begins with it.
+            # An address prefix has no records, but exists if any address begins with it.
             addresses = (*(member.address for member in mesh.index.members.table.values()), *mesh.index.devices)
             return LookupResult(apex, exists=any(int(each) >> missing_bits == number for each in addresses))
         return self._ptr_record(mesh, IPv6Address(number), apex) or LookupResult(apex, exists=False)
@@ -228,7 +227,7 @@ class Zone(ZoneMeshes):
             if mesh_id in self.started and _reverse_ipv4_zone(network) == apex:
                 if name == apex:
                     return LookupResult(apex, records={"NS": (Target(self.nameserver_name),)})
-                # A part of an address must not get NXDOMAIN, because there may be names below it (RFC 8020).
+                # An address prefix must not get NXDOMAIN, because there may be names below it (RFC 8020).
                 without_records = LookupResult(apex, exists=len(name) == len(apex) + 1)
                 return self._ipv4_ptr_record([self.started[mesh_id]], name, apex) or without_records
         return self._ipv4_ptr_record(self.started.values(), name, name)

@@ -27,8 +27,7 @@ def bridged_by_others(meshes: Collection[RoutedMesh]) -> frozenset[tuple[str, st
     started = [mesh for mesh in meshes if mesh.is_routing]  # The others have no routes yet.
     unbridged = {mesh.id for mesh in started if not mesh.policy.bridge}
     bridged = [mesh for mesh in started if mesh.policy.bridge]
-    forwards_between_meshes = len(bridged) > 1
-    if not unbridged or not forwards_between_meshes:
+    if not unbridged or len(bridged) < 2:
         return frozenset()
     # `crossed_meshes` are those through which the routes that were received in a mesh lead.
     return frozenset((crossed, mesh.id) for mesh in bridged for crossed in unbridged & mesh.received.crossed_meshes())

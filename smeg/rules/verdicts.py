@@ -171,8 +171,6 @@ class _SideResolver:
 
 
 class Evaluator(_SideResolver):
-    """Judges connections between resolved sides."""
-
     def verdict(self, source: Side, destination: Side, services: Services) -> Verdict:
         """Whether the source reaches any of these services."""
         destination = self._destination_for(source.entity, destination)

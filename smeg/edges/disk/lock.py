@@ -41,7 +41,6 @@ def wait_until_unlocked(folder: Path, seconds: float, clean_up_seconds: float = 
 
 
 def _read_pid(path: Path) -> str:
-    """The pid in a lock file. Empty if it cannot be read."""
     try:
         return path.read_text().strip()
     except (OSError, ValueError):

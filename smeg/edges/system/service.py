@@ -205,7 +205,7 @@ class Background:
 
     def start(self) -> None:
         """Raises `LocalError` (`log-failed`, `start-failed`)."""
-        command = [executable_path()]
+        executable = executable_path()
         try:
             self._log_file.parent.mkdir(mode=0o755, parents=True, exist_ok=True)
             if self._log_file.exists() and self._log_file.stat().st_size > _MAX_LOG:
@@ -214,11 +214,11 @@ class Background:
             with open(os.open(self._log_file, flags, 0o640), "ab") as log:
                 self._log_size_at_start = log.tell()
                 self._process = subprocess.Popen(
-                    command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, cwd="/", start_new_session=True
+                    [executable], stdin=subprocess.DEVNULL, stdout=log, stderr=log, cwd="/", start_new_session=True
                 )
         except OSError as error:
-            if str(error.filename) == str(command[0]):
-                message = f"cannot run {command[0]}: {error.strerror}"
+            if str(error.filename) == str(executable):
+                message = f"cannot run {executable}: {error.strerror}"
                 raise LocalError("start-failed", message, "install smegmesh again") from error
             message = f"cannot write {self._log_file}: {error.strerror}"
             raise LocalError("log-failed", message, "free some disk space") from error
@@ -242,7 +242,7 @@ class Background:
             return False
         if not pid:
             return False  # The daemon is in another PID namespace.
-        # If the daemon takes too long, its own SIGALRM kills it. A daemon that hangs sets no alarm.
+        # A slow shutdown ends by the daemon's own SIGALRM. A daemon that hangs sets no alarm, and needs SIGKILL.
         process = OtherProcess.find(pid)
         if process is None or process.signal_and_wait(how, MAX_SHUTDOWN_SECONDS):
             return True

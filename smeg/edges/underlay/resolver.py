@@ -149,8 +149,8 @@ class Resolver:
                 found += [Endpoint(address, endpoint.port) for address in self._get_and_refresh(endpoint.host, now)]
         if self._has_route(_ANY_IPV4_HOST, now):
             return tuple(found)
-        is_all_routable = all(":" in each.host or self._has_route(each, now) for each in found)
-        return tuple(found) if is_all_routable else self._through_nat64(found, now)
+        is_ipv4_routable = all(":" in each.host or self._has_route(each, now) for each in found)
+        return tuple(found) if is_ipv4_routable else self._through_nat64(found, now)
 
     def _through_nat64(self, known: list[Endpoint], now: float) -> tuple[Endpoint, ...]:
         """Replace each unroutable IPv4 endpoint by its NAT64 addresses, if there are any."""

@@ -69,7 +69,7 @@ class MessageRouter:
         its_peers = {relay, *context.members.rings.upstream(addressee, context.pruned)}  # By consistent hashing.
         is_own_message = message.author == context.own
         if is_own_message and context.members[context.own].is_undiallable_peer and len(its_peers) > 1:
-            # Only another peer can tell the client where this node's packets come from.
+            # Only another peer can tell the client this node's public endpoint.
             its_peers.discard(context.own)
         is_first_peer = is_own_message or (message.hops == 0 and not context.members.is_peer(message.author))
         if context.own in its_peers and not is_first_peer:

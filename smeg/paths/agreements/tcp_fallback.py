@@ -159,7 +159,7 @@ class TcpFallback:
     def handle_request(self, message: PathMessage, sender: NodeKey, now: float) -> list[Message]:
         key = message.author
         if sender != key or (key in self._asked and self._context.own < key):
-            # A forwarded request shows no connection for the tunnel. If both ends ask at once, the lower key counts.
+            # A forwarded request does not prove a direct connection. If both ends ask at once, the lower key wins.
             return []
         tunnel = self._reset_for_request(key, Event.TCP_AGREED_HERE, message)
         tunnel.fails_at = now + HANDSHAKE_TIMEOUT
@@ -228,7 +228,7 @@ class TcpFallback:
     def _earliest_request_at(self, key: NodeKey) -> float:
         """When a tunnel over TCP may be requested. The first call for a member draws its random delay."""
         paused_until = self._backoffs.until(key)
-        # If gossip has reached no member's address, only localhost, all may be behind NAT. Then await their handshakes.
+        # If gossip works only through localhost, all members may be behind NAT. Then wait for their handshakes.
         is_urgent = self._context.udp_blocked and not self._context.gossips_only_via_localhost
         if is_urgent or key not in self._context.silent:
             return paused_until
