@@ -58,7 +58,7 @@ class Since:
     # Release 1.1 speaks version 5.
 
     IDLE_EPOCHS: Final = 5
-    """While a member is older, the leader starts a liveness round even when idle (`smeg/liveness/leader.py`), and no
+    """While a member is older, the leader starts a roll call even when idle (`smeg/liveness/leader.py`), and no
     link counts as metered (`smeg/model/membership/members.py`)."""
     PRESHARED_KEYS: Final = 5
     """Tunnels with older members have no preshared key: `smeg/paths/agreements/preshared_keys.py`."""
@@ -100,7 +100,7 @@ class Since:
     DEVICE_STATUS: Final = 7
     """Older peers do not publish whether their devices are connected: `smeg/answers/members/rows.py`."""
     EPHEMERAL: Final = 7
-    """Ephemeral members vanish once they stay offline. Older members are not asked for how long one has been pruned
+    """Ephemeral members vanish once they stay offline. Older members are not asked how long one has been pruned
     (`smeg/liveness/hiding.py`). While a member is older, nobody drops the documents of ephemeral members:
     `smeg/membership/garbage_collection.py`, `smeg/membership/gc_driver.py`."""
 

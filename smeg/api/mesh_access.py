@@ -30,7 +30,6 @@ from smeg.errors import LocalError, Problem, SmegError
 RECONCILE_INTERVAL_SECONDS = 2.0
 """How often the listening sockets are reconciled with this node's addresses."""
 MEMBERS_MAX_AGE_SECONDS = 2.0
-"""How long the daemon's member list is cached."""
 SWEEP_INTERVAL_SECONDS = 30.0
 """How often the sign-ins of removed machines are revoked, even if no request arrives."""
 REFRESH_TIMEOUT_SECONDS = 10.0

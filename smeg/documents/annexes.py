@@ -19,7 +19,7 @@ from smeg.problems.routes import ANNEX_TOO_LARGE
 
 MAX_LABEL_BYTES = 160
 MAX_ANNEXES = 1024
-"""Labels of one node, withdrawn ones included."""
+"""Labels of one node, tombstones included."""
 MAX_COUNTER_LEAD = 2**31
 """How far an annex's counter may exceed the record's. The next record must pass it within `MAX_COUNTER_STEP`."""
 
@@ -33,7 +33,6 @@ class Annex:
     label: str
     counter: int
     body: bytes = field(repr=False)
-    """Empty if the annex withdraws the label."""
 
     @property
     def order(self) -> tuple[int, bytes]:

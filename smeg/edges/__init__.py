@@ -5,6 +5,4 @@ of the three knows what an eviction is: they move bytes and apply operations, an
 and the simulator can replace this package with fakes, and keep all the logic.
 
 `as_root` is the privileged helper of a daemon that has dropped root.
-
-Apart from the clients (`steps`, `cli` and `api`), nothing else in `smeg` uses a clock, a socket, a thread or a file.
 """

@@ -46,7 +46,7 @@ class RepairRounds:
         self._interval = interval
         self.due_at: float | None = None
         self._intact_since = 0.0
-        """When this node started, or last was not *intact*: its database had lost documents."""
+        """The time of the start, or of the last round in which the database still lacked lost documents."""
         self.changed_at = 0.0
         """When documents, or the liveness of members, last changed. The owner of this object sets it."""
 

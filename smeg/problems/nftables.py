@@ -28,7 +28,6 @@ _REMEDY_BY_OUTPUT = {
 
 
 def nft_problem_kind(code: str, severity: Severity, meaning: str, **remedies: str) -> ProblemKind:
-    """A kind of problem that has `NFT_REMEDIES` in addition to its own `remedies`."""
     return ProblemKind(code, severity, meaning, explains=(), **remedies, **NFT_REMEDIES)
 
 

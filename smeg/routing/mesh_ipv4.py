@@ -50,7 +50,7 @@ class Ipv4Changes(NamedTuple):
 
 
 class MeshIpv4:
-    """The IPv4 state of the node `own` in one mesh. Its number and ranges share the conflict resolution."""
+    """The IPv4 state of the node `own` in one mesh."""
 
     def __init__(self, mesh: str, own: NodeKey) -> None:
         self._own = own
@@ -207,8 +207,7 @@ class MeshIpv4:
         # The key order matters: if the routers of one site have several ranges, all of them take the first.
         in_agreed_order = subnets.range_holders({**others, self._own: held})
         # Later operands override the holder: of the ranges that others claim, this node holds only those it has kept.
-        held_by_others = subnets.range_holders(others)
-        return kept, in_agreed_order | held_by_others | kept
+        return kept, in_agreed_order | subnets.range_holders(others) | kept
 
     def _try_keep_range(self, share: Share, facts: MeshFacts, now: float) -> bool:
         members, by_node = facts.members, facts.shares
@@ -254,6 +253,7 @@ class MeshIpv4:
             self._claims.begin(number_claim(self.number), wall)
         if knows_taken and not self.number:
             automatic = ipv4.choose_number(self._own, self._fallback_number, self._taken(facts))
+            # If all numbers are published, take one that no current member holds.
             self.number = automatic or ipv4.choose_number(self._own, previous=0, taken={*valid_numbers.values()})
             if not self.number:
                 self._unmet_problems.append(problems.ipv4_full(self._network))

@@ -98,8 +98,7 @@ def _own_upstreams(view: MeshView, chains: Chains, own: NodeKey, policy: RoutePo
     """The ids of the exit nodes that this node is set to use. If none is configured, any loop-free one will do.
     If no member matches the configured name or id, the result is that text."""
     settings = policy.of(view.id, view.name)
-    accepts_default_routes = policy.uses_exit and settings.accept_defaults
-    if not accepts_default_routes:
+    if not policy.uses_exit or not settings.accept_defaults:
         return []
     if settings.exit:
         matching = [node_id(key) for key in chains if settings.accepts_member_as_exit(key, view.table)]

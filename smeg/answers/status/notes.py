@@ -32,7 +32,7 @@ from smeg.problems.tunnels import MEMBER_UNREACHABLE, NO_ML_KEM, PATH_MTU_TOO_SM
 def general_notes(
     views: Collection[MeshView], node: NodeKey, keys: KeysWithoutBackup, policy: RoutePolicy
 ) -> list[Problem]:
-    """The notes about keys, exit nodes, load, names and versions. `keys` are the keys that have no backup."""
+    """The notes about keys, exit nodes, load, names and versions."""
     notes = [*_keys_without_backup(views, keys), *_ipv6_only_exits(views, policy), *_paused_exit(policy)]
     if any(view.preshared.no_key_reason is NoKeyReason.UNSUPPORTED for view in views):
         message = "the Python package cryptography has no ML-KEM here, so tunnels have no post-quantum preshared keys"
@@ -120,7 +120,6 @@ def _keys_without_backup(views: Collection[MeshView], keys: KeysWithoutBackup) -
 
 
 def _ipv6_only_exits(views: Collection[MeshView], policy: RoutePolicy) -> Iterator[Problem]:
-    """Notes if this node uses or is an exit node that carries only IPv6."""
     if policy.ipv4:
         return
     for view in views:

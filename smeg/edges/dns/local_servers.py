@@ -34,8 +34,8 @@ def serves_dns_to_network() -> bool:
     if not sockets:
         return False
     internal = {each.address for each in all_addresses() if each.in_mesh or is_container_bridge(each.interface)}
-    own_descriptors = _own_descriptors()
-    return any(each.address not in internal and f"socket:[{each.inode}]" not in own_descriptors for each in sockets)
+    own_targets = _own_descriptor_targets()
+    return any(each.address not in internal and f"socket:[{each.inode}]" not in own_targets for each in sockets)
 
 
 def _address(column: str) -> IPv4Address | IPv6Address:
@@ -45,7 +45,7 @@ def _address(column: str) -> IPv4Address | IPv6Address:
     return (address.ipv4_mapped or address) if address.version == 6 else address
 
 
-def _own_descriptors() -> set[str]:
+def _own_descriptor_targets() -> set[str]:
     found = set()
     with suppress(OSError):
         for number in os.listdir("/proc/self/fd"):

@@ -27,7 +27,7 @@ MAX_SILENCE = 120.0
 
 
 class PortMappings:
-    """Keeps a set of ports mapped on the default router. Calls block. Not thread-safe."""
+    """Keeps a set of ports mapped on the default router. Not thread-safe."""
 
     def __init__(self, nonce: bytes, lease: int = LIFETIME_SECONDS) -> None:
         """`nonce`: 12 secret bytes for PCP. After a restart, the same nonce reclaims the same ports. `lease`: the

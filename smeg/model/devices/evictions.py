@@ -32,7 +32,6 @@ MAX_EVICTED = 64
 _SIGNATURE_DOMAIN = b"smegmesh/1/static-evicted\0"
 NOBODY: frozenset[bytes] = frozenset()
 PREFIX = "evicted-device:"
-"""The prefix of the settings' names."""
 _SETTING_NAME = re.compile(PREFIX + "([0-9a-f]{64})")
 _SETTING_VALUE = re.compile(r"evicted ([a-z0-9.-]{0,127})(?:: (.{1,200}))?")
 

@@ -1,7 +1,7 @@
 """Maps the signed versions of one setting to the admins' changes and their version vectors, for `merged_state.py`.
 
 A *version* is a signed value with a number above all numbers that its signer knew. Numbers alone do not order versions
-causally: partitioned admins count on independently, and daemons re-sign old values under new numbers. So each version
+causally: partitioned admins number independently, and daemons re-sign old values under new numbers. So each version
 is read as two things:
 
 - The *change* that it stands for (`Version.change`), identified by the admin's certificate and the number under which
@@ -120,8 +120,7 @@ def _is_void(original: SettingChange, settings: Sequence[Setting], removals: Col
         return False
     later = (each for each in settings if each.by == original.by and each.version >= original.number)
     # `original_at` is the time of the change that a version carries, so a later copy of an older change does not count.
-    has_valid_successor = any(each.original_at >= original.at for each in later)
-    return not has_valid_successor
+    return not any(each.original_at >= original.at for each in later)
 
 
 @lru_cache(maxsize=64)

@@ -7,7 +7,7 @@ without any effect on the session. But a handshake fails if their keys differ. S
 2. It waits for a handshake, and then tells the other end to switch to that key, which it stores as `proposed`.
 3. When the other end has confirmed, that key becomes the `key` in use here, too. Without a confirmation, it asks again.
 
-If a handshake fails, or a member is back, the two ends *sync*: they compare fingerprints, and drop a key that one has
+If a handshake fails, or a member returns, the two ends *sync*: they compare fingerprints, and drop a key that one has
 lost in a restart. The coordinator sends `SWITCH`, which the other end can ask for with `RESYNC`. The messages are
 signed, so an attacker who can only drop packets cannot force this downgrade.
 
@@ -39,7 +39,7 @@ from smeg.schedule import Schedule
 RENEW_AFTER = 3600.0
 """Seconds for which a key is used. It is used for longer while no packets pass."""
 SWITCH_WINDOW = 100.0
-"""Keys may be changed for so many seconds after a handshake, because the next handshake is not near."""
+"""Seconds after a handshake in which keys may be changed, because the next handshake is not due yet."""
 OVERDUE_AFTER = 140.0
 """Seconds after a handshake from which the next one is overdue."""
 ANSWER_TIMEOUT = 2.0
@@ -87,7 +87,7 @@ class KeyNegotiator:
         self._failing_since: dict[NodeKey, float] = {}
         """The members whose tunnels are *silent*: they complete no handshake, directly or through a relay."""
         self._deferred: dict[NodeKey, tuple[PathMessage, NodeKey]] = {}
-        """The last comparison that each member asked for before the interface was ready, and its last hop."""
+        """The last sync that each member asked for before the interface was ready, and its last hop."""
         self._wanted = m.PresharedWanted(context.mesh, version=0, keys={})
         """The keys for the interface with the public key `own`. `PresharedApplied.wanted` acknowledges a version."""
 
