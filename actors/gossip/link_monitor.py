@@ -3,7 +3,6 @@
 The failure detector needs fresh results, so lost links are redialled. A `curve` is a node's CurveZMQ public key.
 """
 
-from collections.abc import Iterator
 from random import Random
 
 from actors.gossip.outbox import Outbox
@@ -62,22 +61,25 @@ class LinkMonitor:
             for curve, rtt in transport.rtts().items():
                 self.rtts.record(curve, rtt)
 
-    def connected(self, curve: bytes, endpoint: Endpoint) -> Iterator[Message]:
+    def connected(self, curve: bytes, endpoint: Endpoint) -> list[Message]:
         """Report the connection, and the host that has answered. WireGuard tries that host first."""
-        yield from self.monitored.connected(curve, endpoint)
+        out: list[Message] = [*self.monitored.connected(curve, endpoint)]
         for mesh in self._address_book.meshes_of(curve):
             before = self._reached_hosts.get(mesh, frozenset())
             if endpoint.host not in before and len(before) < MAX_REACHED_HOSTS_PER_MESH:
                 self._reached_hosts[mesh] = before | {endpoint.host}
-                yield m.HostsReached(mesh, self._reached_hosts[mesh])
+                out.append(m.HostsReached(mesh, self._reached_hosts[mesh]))
+        return out
 
-    def connect_failed(self, event: ConnectFailed, transport: Transport, now: float) -> Iterator[Message]:
+    def connect_failed(self, event: ConnectFailed, transport: Transport, now: float) -> list[Message]:
         """Report a failed attempt to every mesh for which the key was dialled, and to the failure detector."""
         curve, endpoint, reason = event.curve, event.endpoint, event.reason
         is_silent, is_timeout = reason is Reason.UNREACHABLE, reason in _HANDSHAKE_TIMEOUTS
-        for mesh in self._address_book.meshes_of(curve):
-            yield m.LinkFailed(mesh, curve, endpoint, str(reason), silent=is_silent, handshake_timed_out=is_timeout)
+        failures: list[Message] = [
+            m.LinkFailed(mesh, curve, endpoint, str(reason), silent=is_silent, handshake_timed_out=is_timeout)
+            for mesh in self._address_book.meshes_of(curve)
+        ]
         if transport.reaches(curve):
             self.monitored.reached(curve)
-        else:
-            yield from self.monitored.attempt_failed(curve, endpoint, OUTCOMES.get(reason, Outcome.UNTRIED), now)
+            return failures
+        return [*failures, *self.monitored.attempt_failed(curve, endpoint, OUTCOMES.get(reason, Outcome.UNTRIED), now)]

@@ -183,7 +183,7 @@ class VirtualHost:
         self.offset = 0.0
         """Virtual time at which this host's monotonic clock was 0."""
         self.rate = 1.0
-        """The seconds that this clock counts in one second. See `drift`."""
+        """The seconds that this clock counts in one virtual second. See `drift`."""
         self.wall_error = 0.0
         """The seconds by which the host's wall clock is ahead."""
         self.stopped = False

@@ -16,7 +16,6 @@ from smeg.documents.signing import Document, Fields, Kind, document_hash, parse
 from smeg.errors import RemoteError
 
 Statement = Certificate | Record | Leave | AdminDocument | Annex
-"""A parsed document of any kind. An annex is further signed data that a node publishes beside its record."""
 
 
 class Verifier:
@@ -72,6 +71,5 @@ def _size_of(statement: Statement) -> int:
 
 
 def check_mesh(statement: Statement, mesh: str) -> None:
-    """Raise `RemoteError` (`wrong-mesh`) if a document belongs to another mesh."""
     if statement.document.mesh != mesh:
         raise RemoteError("wrong-mesh", f"the document belongs to mesh {statement.document.mesh[:12]}, not {mesh[:12]}")

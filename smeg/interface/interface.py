@@ -50,7 +50,6 @@ class Interface:
         self.private_key = spec.private_key
         self.public_key = x25519_public(spec.private_key)
         self.backend: Backend | None = None
-        """None while there is no interface."""
         self._host_backend: BackendOnHost | None = None
         """The same backend, if its interface is a real one."""
         self._cached: InterfaceModel | None = None
@@ -153,7 +152,7 @@ class Interface:
         return key in self.planned and self.planned[key].endpoint is not None
 
     def reload(self) -> bool:
-        """Read the open interface into the cache. Returns whether it was still as planned."""
+        """Read the open interface into the cache. Returns whether the cache was still correct."""
         assert self.backend is not None, "the interface is open"
         try:
             found = self.backend.read()
@@ -167,7 +166,7 @@ class Interface:
 
     @property
     def descriptors(self) -> tuple[int, ...]:
-        """Descriptors that can be read when another process has changed something."""
+        """File descriptors that become readable when another process has changed something."""
         return self._host_backend.descriptors if self._host_backend is not None else ()
 
     def poll_host_changed(self) -> bool:

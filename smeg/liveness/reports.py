@@ -1,7 +1,7 @@
 """Builds the messages that tell other actors which members are alive or lagging, and whether this node is isolated.
 
-A member is *down* if its host answers but its daemon does not. Unlike a pruned member, it keeps its tunnels. The *roll
-call* is a mesh-wide liveness check in numbered rounds (epochs).
+A member is *down* if its host answers but its daemon does not. Unlike a pruned member, it keeps its tunnels.
+An *epoch* is one round of the roll call.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from smeg.model.timeouts import MAX_LAG, decode_announced_lag
 from smeg.schedule import Schedule
 
 SILENCE_SECONDS = 10.0
-"""A node that hears nobody for so long is isolated. Meanwhile it pings other peers, and a reachable one answers."""
+"""A node that hears nobody for this long is isolated. Meanwhile it pings other peers, and a reachable one answers."""
 
 
 class Reachability(Enum):

@@ -43,7 +43,7 @@ class MeshFacts(Struct, frozen=True, eq=False, dict=True):
     members: Members
     """Without the ephemeral members that this node considers dead."""
     annexes: Annexes
-    """The labelled data that nodes sign, such as their IPv4 addresses and devices. Former members' is included."""
+    """Includes the annexes of former members."""
     wall: int
     """The time by which expiries are judged, in seconds since 1970."""
     _number_cache: _HostNumberCache = field(default_factory=_HostNumberCache)

@@ -205,7 +205,7 @@ class MemberEndpoints:
         return outside_overlay((*known, *learned), self._overlay)
 
     def may_use(self, member: Member, endpoint: Endpoint, now: float) -> bool:
-        """Whether an endpoint is published, or else is not routed into a VPN."""
+        """An endpoint that may be routed into a VPN is usable only if the member publishes it."""
         return not self._resolver.may_be_overlay(endpoint, now) or endpoint in self.resolved_published(member, now)
 
     def with_keepalives(self, state: InterfaceState, view: View) -> InterfaceState:
@@ -256,7 +256,6 @@ class MemberEndpoints:
         return self._by_preference(self._resolver.candidates(endpoints, now), self.gossip_hosts)
 
     def _by_preference(self, endpoints: tuple[Endpoint, ...], gossip_hosts: Container[str] = ()) -> list[Endpoint]:
-        """Sort the endpoints: first where WireGuard worked last, then those at `gossip_hosts`, then the others."""
         if len(endpoints) < 2:
             return list(endpoints)
         ranks = {endpoint: rank for rank, endpoint in enumerate(self._last_working)}

@@ -166,7 +166,7 @@ def _unpack(archive: bytes, folder: Path) -> None:
 
 
 def _mark_restored(folder: Path) -> list[_RestoredMesh]:
-    """Mark each readable mesh as stale and as backed up. Returns their names, and this node's name in each."""
+    """Mark each readable mesh as stale and as backed up."""
     node = node_key(read_secret(folder / "identity.key"))
     with closing(DocumentTable(folder / DATABASE)) as table:
         documents_by_mesh = table.read()

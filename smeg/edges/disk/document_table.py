@@ -30,11 +30,9 @@ _CORRUPT_CODES = (sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB, sqlite3.SQLITE_
 _READ_ERROR_CODES = (sqlite3.SQLITE_IOERR_READ, sqlite3.SQLITE_IOERR_SHORT_READ, sqlite3.SQLITE_IOERR_CORRUPTFS)
 _PRIMARY_CODE_MASK = 0xFF
 _SQLITE_ERRORS = (sqlite3.Error, UnicodeDecodeError)
-"""The exceptions that `sqlite3` raises for a damaged database. Names in it may not be valid text, and an error message
-that contains one cannot be decoded."""
+"""`sqlite3` cannot decode an error message that quotes a corrupt name from a damaged database."""
 _WRITE_VERSION_OFFSET = 18
-"""Offset of the write version in the header of the database (https://www.sqlite.org/fileformat.html, section 1.3). 1
-stands for a journal, 2 for a write-ahead log."""
+"""This header byte is 1 for a rollback journal, or 2 for WAL (https://www.sqlite.org/fileformat.html, section 1.3)."""
 _CACHE_KIB = 256
 """The page cache, in KiB. It can be small, because everything is read only once, at the start."""
 _INSERT = "INSERT INTO documents (mesh, hash, bytes) VALUES (?, ?, ?) ON CONFLICT DO NOTHING"
@@ -47,7 +45,6 @@ class DocumentTable:
     damaged. It is then moved aside, nothing is saved, and the next call writes into a new one."""
 
     def __init__(self, path: Path, steps: Sequence[str] = MIGRATIONS) -> None:
-        """`steps` are the schema migrations (`schema.py`)."""
         self._path = path
         self._migrations = steps
         self._connection: sqlite3.Connection | None = None
@@ -87,6 +84,7 @@ class DocumentTable:
         if corrupt_rows:
             message = f"{len(corrupt_rows)} documents in {self._path} were damaged and have been dropped"
             self._problems.append(DATABASE_DAMAGED.problem(message))
+            # If this fails, the next read drops them again.
             with suppress(LocalError), self._transaction() as database:
                 database.executemany("DELETE FROM documents WHERE rowid = ?", corrupt_rows)
         return {row_mesh: tuple(documents) for row_mesh, documents in by_mesh.items()}
@@ -123,7 +121,6 @@ class DocumentTable:
         return bool(self._problems)
 
     def take_problems(self) -> tuple[Problem, ...]:
-        """The damage that was found since the last call."""
         problems = tuple(self._problems)
         self._problems.clear()
         return problems

@@ -34,33 +34,34 @@ def effective_nameservers(files: tuple[Path, Path] = _RESOLV_CONFS) -> list[IPv4
 
 def libc_servers(file: Path = _RESOLV_CONFS[0]) -> list[Server]:
     """The servers in resolv.conf, in order, with the zone of link-local addresses. Defaults to 127.0.0.1."""
-    return [(host, PORT) for host in dict.fromkeys(_nameserver_lines(file))] or [("127.0.0.1", PORT)]
+    return [(host, PORT) for host in dict.fromkeys(_hosts_in(file))] or [("127.0.0.1", PORT)]
 
 
 def servers_in_all_files() -> list[Server]:
     """The servers in all files, also those behind a cache on this host."""
-    return [(host, PORT) for file in (*_RESOLV_CONFS, _NETWORK_MANAGER_CONF) for host in _nameserver_lines(file)]
+    return [(host, PORT) for file in (*_RESOLV_CONFS, _NETWORK_MANAGER_CONF) for host in _hosts_in(file)]
 
 
 def has_libc_server() -> bool:
     """Whether /etc/resolv.conf names a server. While a host is offline, it often does not."""
-    return any(_nameserver_lines(_RESOLV_CONFS[0]))
+    return any(_hosts_in(_RESOLV_CONFS[0]))
 
 
 def network_manager_servers() -> list[Server] | None:
     """The servers that NetworkManager got from the network. None if /etc/resolv.conf is not NetworkManager's, because
     another resolver may use other servers."""
-    managed = list(_nameserver_lines(_NETWORK_MANAGER_CONF.with_name("resolv.conf")))
-    if not managed or managed != list(_nameserver_lines(_RESOLV_CONFS[0])):
+    managed = list(_hosts_in(_NETWORK_MANAGER_CONF.with_name("resolv.conf")))
+    if not managed or managed != list(_hosts_in(_RESOLV_CONFS[0])):
         return None
-    return [(host, PORT) for host in _nameserver_lines(_NETWORK_MANAGER_CONF)]
+    return [(host, PORT) for host in _hosts_in(_NETWORK_MANAGER_CONF)]
 
 
 def _addresses_in(file: Path) -> Iterator[IPv4Address | IPv6Address]:
-    return (ip_address(host.partition("%")[0]) for host in _nameserver_lines(file))
+    return (ip_address(host.partition("%")[0]) for host in _hosts_in(file))
 
 
-def _nameserver_lines(file: Path) -> Iterator[str]:
+def _hosts_in(file: Path) -> Iterator[str]:
+    """The valid `nameserver` addresses, with their zones. A missing or unreadable file has none."""
     with suppress(OSError):
         for line in file.read_text(errors="replace").splitlines():
             match line.split():

@@ -79,8 +79,7 @@ class OwnRelay:
 
     def _wanted_direct_peers(self, published: tuple[NodeKey, ...]) -> list[NodeKey]:
         direct = set(self._next_hops or ())
-        has_decrypting_relays = bool(Relays(self._members, self._pruned).decrypted_members())
-        if has_decrypting_relays:
+        if Relays(self._members, self._pruned).decrypted_members():
             # A relay that decrypts packets and routes them on uses direct paths too, so all members must know them.
             direct.update(self._direct_peers or ())
         is_starting = self._next_hops is None or self._direct_peers is None
@@ -102,8 +101,8 @@ class RelayChoice:
         self._tried: _Keys = frozenset()
         """Relays whose tunnels did not answer during the present search."""
         self._next_try_at: float | None = None
-        self._timed_relay: NodeKey | None = None  # The relay in use since `_timed_since`.
-        self._timed_since = 0.0
+        self._last_relay: NodeKey | None = None  # The relay in use since `_relay_since`.
+        self._relay_since = 0.0
 
     def update(
         self,
@@ -128,11 +127,11 @@ class RelayChoice:
             return
         if self.relay is None or self.relay in pruned or not members.is_peer(self.relay):
             self.relay = best
-        if self._timed_relay != self.relay:
-            self._timed_relay, self._timed_since = self.relay, schedule.now
+        if self._last_relay != self.relay:
+            self._last_relay, self._relay_since = self.relay, schedule.now
         if self.relay in silent | unfit:
             self._better_peer = None
-            if lag and not schedule.is_due(self._timed_since + relay_move_delay(lag)):
+            if lag and not schedule.is_due(self._relay_since + relay_move_delay(lag)):
                 return
             self.relay = _replacement(self.relay, self._peers_with_tunnel(members, pruned), silent, unfit)
         if self.relay in silent:  # No peer with an open tunnel could replace it.

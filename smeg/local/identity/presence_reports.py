@@ -38,8 +38,7 @@ class PresenceReporter(Behaviour):
         """Whether the clock was wrong at the start. Then it is unknown for how long this node was off."""
         self._needs_recheck = False
         """Whether the last report may list offline members as seen."""
-        self._previously_seen: Mapping[bytes, int] = {}
-        """`PresenceReport.seen` of the previous report."""
+        self._seen_in_previous_report: Mapping[bytes, int] = {}
         self._check_at: float | None = None
         self._no_check_before = 0.0
 
@@ -79,7 +78,7 @@ class PresenceReporter(Behaviour):
             self._write_report(last, today)
         elif last is None or abs(today - last.day) >= MONTH:
             self._needs_recheck, self._check_at = True, now + STARTUP_GRACE
-            self._previously_seen = last.seen if last is not None else {}
+            self._seen_in_previous_report = last.seen if last is not None else {}
             self._write_report(last, today)
 
     def _write_report(self, last: PresenceReport | None, today: int) -> None:
@@ -123,8 +122,8 @@ class PresenceReporter(Behaviour):
         # Trust the member's own report for a month, because other nodes may not have checked during that time.
         days = [report.day] if report is not None and 0 <= today - report.day < MONTH else []
         prefix = node[:KEY_PREFIX_BYTES]
-        if prefix in self._previously_seen:
-            return max([*days, self._previously_seen[prefix]])
+        if prefix in self._seen_in_previous_report:
+            return max([*days, self._seen_in_previous_report[prefix]])
         # This node has not listed the member before, but others may have seen it.
         days += [each.seen[prefix] for each in self._reports() if prefix in each.seen]
         return max((day for day in days if day > 0), default=None)  # Day 0 means that it was never seen.

@@ -39,7 +39,7 @@ T_co = TypeVar("T_co", covariant=True)
 class Candidate(NamedTuple, Generic[T_co]):
     value: T_co
     id: str
-    """Empty if it has none. It may be a prefix, because a text is cut to the length of the longest stored id."""
+    """Empty if it has none. Ids may be truncated: a text is compared only up to the length of the longest one."""
     names: tuple[str, ...] = ()
     rank: int = 0  # The precedence among several matches: the lowest wins.
 

@@ -21,7 +21,6 @@ _HEAD = struct.Struct(f">c B Q {FINGERPRINT_BYTES}s")
 class Step(bytes, Enum):
     # The steps of the coordinator.
     OFFER = b"o"
-    """Offers a public key."""
     SWITCH = b"t"
     """Asks the other member to use this key from now on if it knows the key, otherwise none, and to confirm it."""
 

@@ -36,7 +36,7 @@ _NONCE_AT = len(_REQUEST)
 _SENDER_AT = _NONCE_AT + _NONCE_BYTES
 _PADDING = bytes(MIN_MTU + MIN_DATA_BYTES - len(MAGIC) - _SENDER_AT - KEY_BYTES - _MAC_BYTES)
 FIRST_INTERVAL = 0.25
-"""Seconds between two probes at first."""
+"""The initial interval between probes, in seconds."""
 INTERVAL_FRACTION = 1 / 8
 """Later the interval is this fraction of the time since the first probe."""
 LONGEST_INTERVAL = 60.0
@@ -47,7 +47,7 @@ translating WireGuard's port to its old address until the mapping is idle for 18
 MAX_OBSERVED = 4
 """The most endpoints of one member that are learned from its own probes (peer-reflexive candidates)."""
 MAX_NONCES = 8
-"""Only the answers to so many latest probes count."""
+"""A reply counts only if it answers one of this many most recent probes."""
 
 
 class _ProbedMember(Struct):
@@ -101,7 +101,6 @@ class PathProbes:
             self._members[member].long_pause_at = now + STALE_MAPPING_AFTER
 
     def take_due(self, now: float) -> list[tuple[bytes, Endpoint]]:
-        """The packets to send now, and where."""
         probes = []
         for member, target in self._members.items():
             if member in self.answered or now < target.next_at:
