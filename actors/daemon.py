@@ -108,7 +108,7 @@ def _open_store(config: Config, runtime: Runtime) -> Store:
     except LocalError as error:
         if error.problem.code != "already-running":
             raise
-    wait_until_unlocked(config.state_dir, 0.0, SHUTDOWN_TIMEOUT_SECONDS)
+    wait_until_unlocked(config.state_dir, seconds=0.0, clean_up_seconds=SHUTDOWN_TIMEOUT_SECONDS)
     return Store(config.state_dir, runtime.entropy)
 
 

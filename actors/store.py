@@ -66,8 +66,7 @@ class Disk(Protocol):
 
     def mark_backed_up(self, meshes: Iterable[str]) -> None: ...
 
-    def mark_root_exported(self, mesh: str) -> None:
-        """Record that the user has a copy of the root key."""
+    def mark_root_exported(self, mesh: str) -> None: ...
 
     def save_endpoints(self, mesh: str, endpoints: Iterable[Endpoint]) -> None: ...
 

@@ -61,7 +61,6 @@ class UdpHeartbeats:
         return [] if self.paused_until is not None and now < self.paused_until else self.read_now(transport, now)
 
     def read_now(self, transport: Transport, now: float) -> list[m.HeartbeatsReceived]:
-        """Like `read`, but also during a pause."""
         datagrams = self._datagrams.receive()
         meshes = {mesh_hash(mesh): mesh for mesh in self._address_book.meshes()} if datagrams else {}
         # Equal heartbeats become one message: the senders are grouped by mesh, payload and arrival time.

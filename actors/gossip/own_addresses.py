@@ -41,7 +41,7 @@ class OwnAddresses:
             self.refresh_at = min(self.refresh_at, now + DEBOUNCE_SECONDS)
 
     def refresh(self, now: float) -> set[str]:
-        """Returns the local addresses that are gone."""
+        """Read the local addresses again, and return those that are gone."""
         self.refresh_at = now + REFRESH_INTERVAL_SECONDS
         before, found = self.local, local_addresses()
         self._networks = read_local_networks()

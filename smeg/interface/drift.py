@@ -52,7 +52,7 @@ class FormerRelays:
 
 def drifted_to_relay(view: View, relayed: Iterable[NodeKey], stats: Stats, planned: Planned) -> Corrections:
     """Corrections for a client's direct tunnels that have roamed to another member, which has relayed a late packet.
-    The tunnels of the `relayed` members are meant to do so."""
+    The `relayed` members are skipped, because their tunnels are meant to use another member's endpoint."""
     members = view.members
     if members.is_peer(view.own):
         return {}

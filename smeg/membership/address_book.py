@@ -104,7 +104,6 @@ class AddressBook:
         return sorted({*self._members, *(mesh for mesh, _ in self._dialled)})
 
     def members_by_curve(self, mesh: str, curves: Iterable[bytes]) -> dict[bytes, Member]:
-        """The members of a mesh that hold these keys, by key. Keys that no member holds are left out."""
         members = self._members.get(mesh, Members())
         return {curve: members[members.curves[curve]] for curve in curves if curve in members.curves}
 
@@ -118,7 +117,6 @@ class AddressBook:
         return sorted({*dialled, *(mesh for mesh, _ in self.members_with(curve))})
 
     def members_with(self, curve: bytes) -> list[tuple[str, NodeKey]]:
-        """The members that hold this key, with their meshes."""
         holders = ((mesh, members.holder(curve)) for mesh, members in sorted(self._members.items()))
         return [(mesh, holder) for mesh, holder in holders if holder is not None]
 

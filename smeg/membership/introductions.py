@@ -115,6 +115,5 @@ def proof_of_gc(store: DocumentStore) -> list[bytes]:
 
 
 def introduced_member(store: DocumentStore, records: Iterable[Record], curve: bytes) -> Member | None:
-    """The member that has introduced itself with one of these records."""
     members = (store.roster.members.get(record.node) for record in records)
     return next((member for member in members if member is not None and member.certified.curve == curve), None)

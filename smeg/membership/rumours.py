@@ -83,20 +83,19 @@ class ClientRumours(Rumours):
 
     def __init__(self, store: DocumentStore) -> None:
         super().__init__(store)
-        self._clients = 0
-        """How many clients got the last rumour."""
+        self._last_client_count = 0
         self._sent_digest: bytes | None = None
         self.lagging_digest: bytes | None = None
         """While a batch is queued: the digest of a client that has all earlier ones, and so needs no anti-entropy."""
 
     def add(self, changes: StoreChanges, sender: NodeKey | None, now: float, pause: float = 0.0) -> None:
         # If the last batch had no receivers, `pause` does not apply: a first client should not have to wait.
-        pause = max(pause, PAUSE_PER_CLIENT * self._clients) if self._clients else 0.0
+        pause = max(pause, PAUSE_PER_CLIENT * self._last_client_count) if self._last_client_count else 0.0
         super().add(changes, sender, now, pause)
         if pause > RUMOUR_WINDOW:
             self.lagging_digest = self._sent_digest
 
     def send(self, neighbours: Sequence[NodeKey], now: float) -> list[Message]:
-        self._clients = len(neighbours)
+        self._last_client_count = len(neighbours)
         self._sent_digest, self.lagging_digest = self._store.replica.digest.of(), None
         return super().send(neighbours, now)

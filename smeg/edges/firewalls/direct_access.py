@@ -29,6 +29,7 @@ from smeg.problems.routes import CONTAINERS_BLOCKED
 
 MAX_SHOWN = 3
 _OPTION = re.compile(r'(! )?(-[\w-]+)((?: (?:"[^"]*"|[^-!\s]\S*))*)')
+"""An iptables option: its negation, its name and its values."""
 _IGNORED_OPTIONS = ("-A", "-m", "--comment")
 _PROTOCOLS = ("tcp", "udp", "sctp", "icmp", "icmpv6", "icmp6", "l4proto")
 
@@ -50,8 +51,8 @@ class _Rule(Struct):
     def may_accept(self, interface: str, destination: Network) -> bool:
         """Whether this accept rule may match. Unknown conditions are assumed to match, but a rule for one protocol
         counts only if it names an input interface."""
-        covers = self.destination is None or self.destination.overlaps(destination)
-        return covers and self.applies_to(interface) and (bool(self.interfaces) or not self.has_protocol)
+        overlaps = self.destination is None or self.destination.overlaps(destination)
+        return overlaps and self.applies_to(interface) and (bool(self.interfaces) or not self.has_protocol)
 
 
 class _Blocked(Struct, frozen=True):
@@ -74,10 +75,9 @@ class DirectAccessCheck:
 
     def check(self, shared_subnets: Mapping[str, Collection[Network]]) -> None:
         """Update `problems` for the subnets that this host shares or advertises, given by mesh interface."""
-        sharing = {interface: subnets for interface, subnets in shared_subnets.items() if subnets}
-        if sharing:
+        if any(shared_subnets.values()):
             self._refresh()
-        blocked = list(self._find_blocked(sharing))
+        blocked = list(self._find_blocked(shared_subnets))
         self.problems = [_problem(blocked)] if blocked else []
 
     def _find_blocked(self, shared_subnets: Mapping[str, Collection[Network]]) -> Iterator[_Blocked]:

@@ -49,7 +49,6 @@ class FilterRule(Struct, frozen=True):
     """The rule as nftables prints it in JSON, or as iptables prints it."""
     comment: str = ""
     handle: int = 0
-    """The number by which nftables deletes the rule."""
 
 
 class FilterChain(Struct, frozen=True):
@@ -62,7 +61,7 @@ class FilterChain(Struct, frozen=True):
     hook: str
     """`input`, `output`, `forward`, `prerouting` …"""
     policy: str
-    """`accept` or `drop`: what happens to a packet that matches no rule."""
+    """`accept` or `drop`."""
     rules: tuple[FilterRule, ...]
     reachable_rules: tuple[str, ...]
     """The text of all rules that may apply to a packet, including those in the chains to which this one jumps."""
@@ -76,6 +75,7 @@ class FilterChain(Struct, frozen=True):
 
     @property
     def drops(self) -> bool:
+        """Whether it can drop any packet."""
         return self.policy == "drop" or any(_DROPS.search(text) for text in self.reachable_rules)
 
     @property

@@ -29,7 +29,7 @@ from smeg.model.tunnels.round_trip import RoundTrip
 from smeg.schedule import Schedule
 
 _NEVER_RECONNECT_MS = 24 * 3600 * 1000
-"""In milliseconds. libzmq adds a random time of up to the same length, and keeps the sum in 32 bits."""
+"""libzmq adds a random time of up to the same length, and keeps the sum in 32 bits."""
 _CONFLICT_WAIT = 1.0
 """Seconds to wait for another key's attempt at the same endpoint. After a host is reinstalled, its old key is still
 dialled there, and fails within this time."""
@@ -288,16 +288,12 @@ class Dialler:
             else:
                 self._fail(target, attempt, attempt.timeout_reason(), now)
 
-    def _new_attempt(self, target: Target, endpoint: Endpoint, now: float, is_redial: bool) -> Attempt:
+    def _connect(self, target: Target, endpoint: Endpoint, now: float, is_redial: bool = False) -> None:
         # libzmq reserves the routing ids that begin with a zero byte.
         routing_id = b"\x01" + next(self._routing_ids).to_bytes(8, "big")
         attempt = Attempt(routing_id, endpoint, address=f"tcp://{endpoint}", started_at=now, is_redial=is_redial)
         attempt.connect_timeout = target.connect_timeout(self._limits)
         attempt.timeout_factor = target.timeout_factor
-        return attempt
-
-    def _connect(self, target: Target, endpoint: Endpoint, now: float, is_redial: bool = False) -> None:
-        attempt = self._new_attempt(target, endpoint, now, is_redial)
         if not self.may_dial(target.curve):
             del self._targets[target.curve]
             return
@@ -319,7 +315,7 @@ class Dialler:
         target.attempt = attempt
         self._connecting[attempt.address] = self._connecting.get(attempt.address, 0) + 1
         self._by_routing_id[attempt.routing_id] = self._by_address[attempt.address] = target
-        with contextlib.suppress(zmq.ZMQError):
+        with contextlib.suppress(zmq.ZMQError):  # Without its hello, the attempt times out.
             self.socket.send_multipart([attempt.routing_id, *HELLO_FRAMES], zmq.NOBLOCK)
 
     def _handle_lost_connection(self, target: Target, attempt: Attempt, now: float) -> None:

@@ -42,7 +42,6 @@ def seconds(text: str) -> float:
 
 
 def parse_argument(read: Callable[[str], _T], text: str) -> _T:
-    """Parse `text` with a function that raises `ValueError`."""
     try:
         return read(text)
     except ValueError as error:

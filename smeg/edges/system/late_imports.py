@@ -55,7 +55,6 @@ def refuse_replaced_files(*packages: str) -> None:
 
 @contextmanager
 def late_imports() -> Iterator[None]:
-    """Raises `LocalError` if an import in the block fails."""
     try:
         yield
     except (ImportError, SyntaxError, OSError) as error:

@@ -44,7 +44,6 @@ class Code:
     """Both words, with a dash between them."""
     endpoint: Endpoint
     lan: Endpoint | None = None
-    """The address for machines behind the same router."""
 
     @property
     def dial_endpoints(self) -> tuple[Endpoint, ...]:
@@ -78,7 +77,6 @@ def parse_code(text: str) -> Code:
 
 
 def _normalise(text: str) -> str:
-    """The text without quotes, punctuation and other artefacts of pasting, in lower case."""
     return normalise_pasted(text).strip(_SURROUNDING).lower()
 
 
@@ -101,8 +99,7 @@ class ActiveCode:
 
 
 class ActiveCodes:
-    """The valid codes of this machine. `entropy` returns the given number of random bytes, `wall` the seconds since
-    1970. Codes are never written to disk."""
+    """The valid codes of this machine, which are never written to disk. `wall` returns Unix time."""
 
     def __init__(self, entropy: Callable[[int], bytes], wall: Callable[[], float]) -> None:
         self._entropy = entropy

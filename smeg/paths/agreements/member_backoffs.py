@@ -1,4 +1,4 @@
-"""Keeps an exponential backoff for each member: a pause that doubles with each attempt, until it is reset."""
+"""Keeps an exponential backoff for each member."""
 
 from __future__ import annotations
 

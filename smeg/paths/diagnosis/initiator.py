@@ -6,7 +6,7 @@ path works. A diagnosis lasts until the next test, or until the trouble ends or 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Container, Iterator, Mapping
+from collections.abc import Callable, Container, Mapping
 from math import inf
 
 from msgspec import Struct
@@ -147,10 +147,10 @@ class Initiator:
                 test.has_requested_report, test.next_at = True, self._timeout(key, now)
                 # This reset is remote: the other end removes this node as a WireGuard peer, and adds it again.
                 due.steps.append((key, ReportRequest(test.index, test.challenge, asks_for_reset=self.is_stuck(key))))
-        due.steps += self._begin_tests(in_use, now)
+        self._begin_tests(due, in_use, now)
         return due
 
-    def _begin_tests(self, in_use: Container[NodeKey], now: float) -> Iterator[tuple[NodeKey, Step]]:
+    def _begin_tests(self, due: DueActions, in_use: Container[NodeKey], now: float) -> None:
         waiting = [key for key, trouble in self._troubles.items() if key not in self._tests and now >= trouble.test_at]
         for key in sorted(waiting, key=lambda key: (key not in in_use, self._troubles[key].pause_began_at)):
             if not self._rate_limit.take(now):
@@ -160,7 +160,7 @@ class Initiator:
             trouble.pause_began_at, trouble.pause = now, min(max(FIRST_PAUSE, 2 * trouble.pause), LONGEST_PAUSE)
             entropy = self._entropy(ENTROPY_BYTES)
             test = self._tests[key] = HandshakeTest(key, entropy, trouble.since, self._timeout(key, now))
-            yield key, Announcement(test.index, self._own)
+            due.steps.append((key, Announcement(test.index, self._own)))
 
     def _timeout(self, member: NodeKey, now: float) -> float:
         return now + STEP_TIMEOUT + 4 * self._margin(member)

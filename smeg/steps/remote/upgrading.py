@@ -84,7 +84,7 @@ def plan(info: MachineInfo, builds: Builds) -> Outcome:
 
 @dataclass(frozen=True, slots=True)
 class Upgrader:
-    own: LocalNode  # The daemon on this machine.
+    own: LocalNode
     builds: Builds
     mesh: str  # The id of the mesh.
     log_in: Callable[[MemberRow], Connection]
