@@ -129,7 +129,7 @@ def _apply_rules(context: CommandContext, arguments: ApplyRulesRequest) -> list[
 
 @handles(DEVICE_HOST)
 def _describe_host_for_device(context: CommandContext, arguments: InMesh) -> list[Message]:
-    """Reply with this host's addresses and DNS setup, for the WireGuard file of a device (such as a phone)."""
+    """Reply with this host's addresses and DNS setup, for the WireGuard file of a device."""
     mesh = context.meshes.find_running(arguments["mesh"]).stored
     host = read_peer_host(context.factory.config, mesh, context.devices.services(mesh).forwards_ipv6)
     return [m.Reply(context.request.request_id, host)]
@@ -180,7 +180,7 @@ def _note_backup(context: CommandContext, arguments: BackupWrittenRequest) -> li
     return context.to_store(m.NoteBackup(context.request.request_id, known))
 
 
-@handles(ROOT_EXPORTED)  # The root key is the trust anchor of a mesh's certificates.
+@handles(ROOT_EXPORTED)
 def _note_root_key_export(context: CommandContext, arguments: InMesh) -> list[Message]:
     mesh = context.meshes.find_running(arguments["mesh"]).stored.id
     return context.to_store(m.NoteExport(context.request.request_id, mesh))

@@ -92,7 +92,7 @@ class ActorFactory:
     def make_interface_actor(
         self, stored: StoredMesh, ports: tuple[int, ...], origin: Origin = Origin.RESUMED, is_cleanup_only: bool = False
     ) -> WireGuardDeviceActor:
-        """The actor for the mesh's WireGuard interface. `ports`: the UDP ports to try in turn."""
+        """`ports` are the UDP ports to try in turn."""
         environment = self.environment
         spec = InterfaceSpec(stored.interface, stored.wireguard, stored.listen_port, self.config.mtu)
         # Tunnels wait for the firewall, except on a new member. Nobody knows its key, and its join needs an address.
@@ -102,7 +102,7 @@ class ActorFactory:
             configured=self.interface_configured(stored),
             handshake_interval=environment.handshake_interval,
             former=stored.former,  # The key from before a rotation.
-            worked=stored.worked,  # Fallback endpoints.
+            worked=stored.worked,  # Endpoints that responded after others had failed.
             awaits_firewall=awaits_firewall,
             is_cleanup_only=is_cleanup_only,
         )
@@ -120,7 +120,6 @@ class ActorFactory:
         return m.InterfaceConfigured(stored.id, config.mtu, config.keep_alive_wg, bridge, hooks)
 
     def _membership_core(self, stored: StoredMesh, origin: Origin) -> Membership:
-        """A `curve` is a node's CURVE key (ZeroMQ's transport key)."""
         store = self.environment.document_store(stored.id)
         own_curve = x25519_public(self._keys.curve)
         return Membership(

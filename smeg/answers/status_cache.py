@@ -108,8 +108,8 @@ class StatusCache:
             case m.MeshStopped():
                 self.meshes.pop(message.mesh, None)
             case m.SupervisorReport():
-                before, self._supervision = self._supervision, message
-                ended = {actor.name for actor in before.actors} - {actor.name for actor in message.actors}
+                ended = {actor.name for actor in self._supervision.actors} - {actor.name for actor in message.actors}
+                self._supervision = message
                 self._forget_actors(ended)
             case m.Reconfigured():
                 self._name = message.name

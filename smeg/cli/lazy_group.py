@@ -12,8 +12,6 @@ from smeg.cli.sections import SectionedGroup
 
 
 class CommandEntry(NamedTuple):
-    """One line of `--help`, and where to find the command."""
-
     name: str
     module: str
     """The module that defines the command, relative to `smeg.cli`."""

@@ -37,7 +37,7 @@ def _wrap_line(text: str, width: int, prefix: str) -> str:
     lines, indent = [prefix], width_on_terminal(prefix)
     for gap, word in _WORD.findall(text):
         fits = width_on_terminal(lines[-1] + gap + word) <= width
-        # A break right after the prefix is useless if the word is too long for any line. Only the first has no gap.
+        # Only the first word has no gap. A break before it is useless if it is too long for any line.
         is_overlong_first_word = not gap and width_on_terminal(word) > width
         if fits or is_overlong_first_word:
             lines[-1] += gap + word

@@ -101,8 +101,8 @@ def scalar(node: Node) -> str | None:
         raise ValueError(f"is {short_repr(tagged)}, whose ! has a special meaning in YAML (put quotes around it)")
     text = str(node.value)
     straight = with_straight_quotes(text)
-    has_typographic = node.style is None and straight != text
-    if has_typographic and len(text) > 1 and straight[0] == straight[-1] and straight[0] in "'\"":
+    looks_quoted = len(text) > 1 and straight[0] == straight[-1] and straight[0] in "'\""
+    if looks_quoted and node.style is None and straight != text:
         # The text is in typographic quotes, which mean nothing to YAML.
         text = text[1:-1]
     if mistake := encoding_problem(text):

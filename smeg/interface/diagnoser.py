@@ -132,9 +132,9 @@ class Diagnoser:
         key = test.member
         is_peer, is_stuck = self._planner.view.members.is_peer(key), self.initiator.is_stuck(key)
         udp_works_elsewhere = is_peer and self._udp.has_worked_since(test.troubled_since)
-        own = Observation(
+        observation = Observation(
             test.was_sent, test.was_answered, test.is_relayed, is_stuck, udp_works_elsewhere, self._wall()
         )
-        self.initiator.conclude(key, diagnose(own, test.report))
+        self.initiator.conclude(key, diagnose(observation, test.report))
         if test.was_answered or (test.report is not None and test.report.has_reset_peer):
             self._searches.retry_by([self._wireguard_key(key)], now + RETRY_AFTER_TEST)

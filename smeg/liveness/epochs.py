@@ -43,8 +43,6 @@ REQUEST_EVERY = 0.3
 
 
 class Epochs:
-    """One node's part in the roll call, steps 1 to 6 above. `receive` takes messages, and `act` runs timers."""
-
     def __init__(
         self,
         own: NodeKey,
@@ -93,8 +91,8 @@ class Epochs:
         is_request = not answers
         if (is_outdated or is_request) and self._recipients.try_reserve_reply(sender, now):
             return out + ([self.send_recent_answers(sender)] if is_outdated else self._send_last_two_epochs(sender))
-        fills_gaps_of_sender = not (is_request or self._forwards(sender) or self._recipients.is_metered)
-        if fills_gaps_of_sender and self._roll_call.is_incomplete(epoch, member_list_hash, answers):
+        may_fill_gaps = not (is_request or self._forwards(sender) or self._recipients.is_metered)
+        if may_fill_gaps and self._roll_call.is_incomplete(epoch, member_list_hash, answers):
             return out + self._send_last_two_epochs(sender)
         return out
 

@@ -32,8 +32,6 @@ from smeg.model.membership.members import Members
 
 
 class Verdict(Enum):
-    """The reason why a node is a member, or is not."""
-
     MEMBER = "member"
     UNKNOWN = "unknown"
     """The node has no record, or no valid certificate."""
@@ -199,7 +197,7 @@ class Roster:
         """Returns the users of an invitation that has crossed its use limit, in either direction.
 
         Evicted and orphaned nodes release their use. So evicting a peer that admits fake nodes undoes the harm.
-        An eviction from an earlier membership counts too. All releases have to agree on this rule.
+        An eviction from an earlier membership counts too. All versions of smegmesh have to agree on this rule.
         """
         was_excluded = node in self._evicted_or_orphaned
         is_excluded = after is not None and (bool(self._replica.evictions(node)) or self.removals.is_orphaned(after))

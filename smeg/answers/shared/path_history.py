@@ -62,7 +62,7 @@ class PathHistory:
         self.wireguard: dict[NodeKey, Attempts] = {}
         """The failed WireGuard handshakes, by member."""
         self.gossip: dict[bytes, Attempts] = {}
-        """The failed gossip connections, by the member's CurveZMQ key."""
+        """The failed gossip connections, by the member's CURVE key."""
         self._tried: Mapping[NodeKey, Collection[Endpoint]] = {}
         """The endpoints that were tried for each tunnel that gets no response now."""
         self.paths: Mapping[NodeKey, Path] = {}
@@ -105,7 +105,6 @@ class PathHistory:
         return now - self._online_since
 
     def stays_absent(self, member: NodeKey, now: float) -> bool:
-        """Whether a member has been absent for at least `ABSENT_SECONDS`."""
         return member in self._absent and now >= self._absent_since.get(member, -inf) + ABSENT_SECONDS
 
     def seconds_unchanged(self, member: NodeKey, now: float) -> float:

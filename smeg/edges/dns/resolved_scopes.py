@@ -183,7 +183,7 @@ def _read_links(indexes: Iterable[int]) -> dict[int, _Link]:
             # D-Bus paths escape a leading digit in hexadecimal: link 12 is `_312`.
             links[index] = _read_properties(_Link, f"{_PATH}/link/_3{index}")
         except UnknownScopesError:
-            if index in dict(socket.if_nameindex()):
+            if index in dict(socket.if_nameindex()):  # A link that no longer exists is skipped.
                 raise
     return links
 

@@ -159,7 +159,7 @@ class HeartbeatChannel:
         backoff = OFFER_FIRST_WAIT
         if previous is not None:
             del self._inbound[old_key_id]
-            if not previous.highest_counter:
+            if not previous.highest_counter:  # No datagram has arrived since the last offer.
                 backoff = min(OFFER_MAX_WAIT, 2 * previous.backoff)
         key_id = os.urandom(KEY_ID_BYTES)
         inbound = self._inbound[key_id] = _Inbound(curve, os.urandom(MAC_KEY_BYTES), now, backoff)
@@ -251,8 +251,7 @@ class HeartbeatChannel:
         if (outbound := self._outbound.get(curve)) is None:
             return
         outbound.repeats = 0
-        is_lost = outbound.loss_detector.record_ping(now)
-        if is_lost:
+        if outbound.loss_detector.record_ping(now):
             self.forget(curve)
 
     def forget(self, curve: bytes) -> None:

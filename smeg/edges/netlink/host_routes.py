@@ -74,7 +74,7 @@ class RoutedIpv4:
         self._networks: list[IPv4Network] | None = None
 
     def networks(self) -> list[IPv4Network]:
-        if self._watch.take_changed() or not self._watch.descriptors:
+        if self._watch.take_changed() or not self._watch.descriptors:  # Without a subscription, nothing is cached.
             self._networks = None
         if self._networks is None:
             self._networks = routed_ipv4()
@@ -125,6 +125,7 @@ def _coverage(network: IPv6Network, route_prefix: IPv6Network, is_own_address: b
 
 
 def _has_carrier(interface: str) -> bool:
+    """Also True if the interface's flags cannot be read."""
     with suppress(OSError), socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
         response = fcntl.ioctl(sock, _SIOCGIFFLAGS, struct.pack("256s", os.fsencode(interface)))
         return bool(struct.unpack_from("=H", response, 16)[0] & _IFF_RUNNING)

@@ -82,7 +82,6 @@ def _respond(connection: Connection, status: HTTPStatus, text: str) -> None:
 
 
 def _has_loopback_host(headers: list[str]) -> bool:
-    """Whether there is a `Host` header, and each one names a loopback address or localhost."""
     hosts = [value.strip() for name, _, value in (each.partition(":") for each in headers) if name.lower() == "host"]
     return bool(hosts) and all(map(_names_loopback, hosts))
 

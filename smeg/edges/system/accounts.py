@@ -46,7 +46,6 @@ def add_to_group(user: str, group: str) -> bool:
 
 
 def is_listed(user: str, group: str) -> bool:
-    """Whether the group database lists `user` as a member of `group`."""
     try:
         return user in grp.getgrnam(group).gr_mem
     except KeyError:

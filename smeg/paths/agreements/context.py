@@ -1,7 +1,7 @@
 """Keeps the state that all parts of path negotiation share, and answers their questions about members and tunnels.
 
 `Reports` holds what other actors have reported, and only its `update` writes it. `PathContext` draws the conclusions.
-A *silent* tunnel does not answer. A *detour* relays between two peers.
+A *silent* tunnel does not answer. A *detour* is a relayed path between two peers.
 """
 
 from __future__ import annotations
@@ -46,7 +46,7 @@ class Reports:
         """WireGuard's counters at the last poll, by public key."""
         self.own_endpoints: tuple[Endpoint, ...] = ()
         """The endpoints at which this node's own WireGuard may be reached on its networks."""
-        self.tcp: m.TcpTunnels = m.TcpTunnels(mesh)
+        self.tcp = m.TcpTunnels(mesh)
         """The members whose packets go over TCP."""
         self.udp_restored: frozenset[NodeKey] = frozenset()
         """The members among them that UDP would reach again."""

@@ -45,7 +45,7 @@ def initiation(own: Secret, peer: bytes, unix_time: float, entropy: bytes) -> by
     chain, key = _derive(chain, shared_secret(own, peer))
     timestamp = encrypt(_TIMESTAMP.pack(_TAI64 + int(unix_time), int(unix_time % 1 * 1e9)), digest, _NONCE, key)
     message = INITIATION + index + public + static + timestamp
-    return message + mac1(message, mac_key(peer)) + bytes(16)
+    return message + mac1(message, mac_key(peer)) + bytes(16)  # mac2 is zero without a cookie.
 
 
 def is_response_to(packet: bytes, entropy: bytes) -> bool:
