@@ -65,6 +65,4 @@ def is_visible(text: str) -> bool:
     """Whether every character of a text can be seen, or shapes one that can. A character that is newer than this
     Python's Unicode counts as visible."""
     legible_text = without_shaping(text)
-    if legible_text.isprintable():
-        return True
-    return all(character.isprintable() or category(character) == "Cn" for character in legible_text)
+    return legible_text.isprintable() or all(each.isprintable() or category(each) == "Cn" for each in legible_text)

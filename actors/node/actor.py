@@ -117,7 +117,7 @@ class Node(Actor):
             out += self._reloading.confirm_overrides()
             if self._has_started_meshes:
                 out += end_exit_pause(self._reloading, schedule)  # The end of `exit off --for`.
-                expire_exit_off(self._reloading)
+                expire_exit_off(self._reloading)  # `exit off` also ends when `exitUse` changes.
                 self._configured_join.act(schedule)
         elif self._shutdown.advance(now):  # All other actors have stopped.
             self.address.tell(m.Stop())
@@ -329,7 +329,7 @@ class Node(Actor):
     def end(self) -> None:
         assert self._shutdown is not None, "only `act` stops this actor"
         if self._shutdown.leftovers is m.Leftovers.TUNNELS and self._meshes:
-            self._factory.environment.remove_later()
+            self._factory.environment.remove_later()  # Removes the interfaces, unless a successor adopts them.
         super().end()
         self._finished(self._shutdown.problem)
 

@@ -135,7 +135,7 @@ class Layout(Struct, frozen=True, dict=True):
                 if address in share.network:
                     yield mesh, mapped[int(address) - int(share.network.network_address)]
 
-    # The meshes, their devices (plain WireGuard clients such as phones), and the subnets that other members share.
+    # The meshes, their devices, and the subnets that other members share.
 
     @cached_property
     def own_meshes(self) -> list[Network]:
@@ -167,7 +167,6 @@ class Layout(Struct, frozen=True, dict=True):
 
     @cached_property
     def remote_subnets(self) -> list[Network]:
-        """The subnets that other members share."""
         return [network for mesh in self.meshes for network in mesh.remote_subnets]
 
     @cached_property

@@ -125,4 +125,5 @@ class HeartbeatSchedule:
         return self._recipients.without_metered(key for key in clients if (key[-1] + self._round) % turns == 0)
 
     def lag_for_clients(self, lag: float) -> float:
+        """The lag to report to clients. It is raised to announce that they get fewer heartbeats."""
         return announced_lag(lag, self._announced_turns)

@@ -40,7 +40,7 @@ class GarbageCollector:
         self.published: Map[NodeKey, Tally] = Map()
         """The tallies in all records."""
         self.trusted: dict[NodeKey, Tally] = {}
-        """The tallies that are trusted: signed by a peer, and not dated in the future."""
+        """The tallies that a peer has signed, and that are not dated in the future."""
         self.horizon = NO_TALLY
         self._own_tally = NO_TALLY
         """The uses that this node knew at its last collection. The horizon's signer may have missed some."""
@@ -111,7 +111,7 @@ class GarbageCollector:
         return (is_use_tallied or has_invite_expired) and not self._replica.evictions(certified.node)
 
     def collectable_nodes(self, horizon: Tally | None = None) -> list[NodeKey]:
-        """The nodes for whose records `is_collectable` holds. Scans all records."""
+        """Scans all records."""
         return sorted(node for node, record in self._replica.records.items() if self.is_collectable(record, horizon))
 
     def unneeded_credentials(self) -> list[CertifiedNode]:

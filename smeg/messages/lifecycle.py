@@ -18,7 +18,7 @@ class Readable(Struct, frozen=True):
     """A file descriptor that the actor polls has become readable. The event may be spurious."""
 
     descriptors: frozenset[int] = frozenset()
-    """The descriptors that can be read. Empty in the simulator."""
+    """Empty in the simulator."""
 
 
 class SleptOrMoved(Struct, frozen=True):

@@ -9,5 +9,5 @@ For example, a subnet router loses the link to its subnet:
 
 To add a code, declare it in the file for its subject, and run `python -m tests.generated_pages`, which writes
 `docs/reference/problems.md`. The errors of commands are not in the catalogue, unless `status` can show them, too. If an
-old code is to be reported in more situations than before, move it in `first_checked.py`.
+old code is to be reported in more situations than before, update its version in `first_checked.py`.
 """

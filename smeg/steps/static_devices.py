@@ -25,8 +25,8 @@ from smeg.steps.devices import NewDeviceFields, undo_add
 def new_static_device(
     ask: Ask, mesh: str, name: str, expires: int | None, dns: Sequence[str]
 ) -> Iterator[tuple[NewDeviceFields, str]]:
-    """Add a device for the older command `export --static`. Yields its name, address and expiry, and its config file.
-    That holds the only copy of the private key, so the device is removed again if the `with` block raises."""
+    """Add a device. Yields its name, address and expiry, and its config file.
+    The file has the only copy of the private key, so the device is removed again if the `with` block raises."""
     key = new_secret(os.urandom)
     public = wireguard_text(x25519_public(key))
     plan = ask(PLAN({"mesh": mesh}))

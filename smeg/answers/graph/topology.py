@@ -89,7 +89,7 @@ def graph_of(
     routes: Iterable[RouteRow],
     devices: Iterable[DeviceRow] = (),
 ) -> Graph:
-    """Build the graph. `members` is by mesh id, and `routes` covers all meshes. Older daemons may omit any field."""
+    """`members` is by mesh id, and `routes` covers all meshes. Older daemons may omit any field."""
     graph = Graph()
     mesh_keys: dict[str, str] = {}
     meshes_by_member: dict[str, set[str]] = {}
@@ -140,7 +140,7 @@ def _add_route(graph: Graph, route: RouteRow, mesh_keys: Mapping[str, str]) -> N
     if not mesh_names or not hops:
         return
     prefix = str(route.get("prefix", ""))
-    mesh = _mesh_key(graph, mesh_names[0], mesh_keys)
+    mesh = _ensure_mesh(graph, mesh_names[0], mesh_keys)
     for index, name in enumerate(hops):
         is_first, is_last, is_bridge = index == 0, index == len(hops) - 1, index + 1 < len(mesh_names)
         # Only the first hop is known by its id. The others are told apart by name and mesh.
@@ -150,7 +150,7 @@ def _add_route(graph: Graph, route: RouteRow, mesh_keys: Mapping[str, str]) -> N
         if is_new or not is_first:  # Otherwise it has its edge as a member.
             graph.add_edge(mesh, key, EdgeKind.BRIDGE)
         if is_bridge:
-            mesh = _mesh_key(graph, mesh_names[index + 1], mesh_keys)
+            mesh = _ensure_mesh(graph, mesh_names[index + 1], mesh_keys)
             if (mesh, key, EdgeKind.MEMBER) not in graph.edges:
                 graph.add_edge(key, mesh, EdgeKind.BRIDGE, prefix if is_last else "")
         else:
@@ -164,7 +164,7 @@ def _add_prefix(graph: Graph, prefix: str, advertiser: str) -> None:
     graph.add_edge(advertiser, graph.add(Node(f"behind {prefix}", NodeKind.PREFIX, label)), EdgeKind.ADVERTISES)
 
 
-def _mesh_key(graph: Graph, name: str, mesh_keys: Mapping[str, str]) -> str:
+def _ensure_mesh(graph: Graph, name: str, mesh_keys: Mapping[str, str]) -> str:
     """The key of the mesh with this name. A mesh that this node is not in is added to the graph."""
     return mesh_keys.get(name) or graph.add(Node(f"distant {name}", NodeKind.REMOTE_MESH, name))
 

@@ -34,7 +34,7 @@ _FULL_WINDOW_BYTES = 16 * 1024
 """With this many unread bytes, the receive window may be closed."""
 _MICROSECOND = 1e-6
 _LONG_RTO_SECONDS = 0.75
-"""From this retransmission timeout on, in seconds, reconnecting is faster than waiting."""
+"""From this retransmission timeout on, reconnecting is faster than waiting."""
 
 
 class TcpInfo(Struct, frozen=True):
@@ -78,7 +78,6 @@ def receive_idle_time(descriptor: int) -> float | None:
 
 
 def is_backing_off(descriptor: int) -> bool:
-    """Whether TCP is retransmitting with a timeout of at least `_LONG_RTO_SECONDS`."""
     if (info := _read_tcp_info(descriptor, _RETRANSMISSION.size)) is None:
         return False
     retransmits, rto = _RETRANSMISSION.unpack(info)

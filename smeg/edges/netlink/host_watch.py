@@ -42,8 +42,7 @@ _NFTABLES_GROUP = 1 << 6
 _NFT_MSG_GETGEN = 10 << 8 | 16
 _NFT_MSG_NEWGEN = 10 << 8 | 15
 """From linux/netfilter/nf_tables.h. Each change of the rules ends with a new generation number."""
-_TYPE_OFFSET = 4
-"""The position of the type in a netlink message."""
+_NLMSG_TYPE_OFFSET = 4
 _PREFIX_LENGTH_OFFSET = 17
 _PROTOCOL_OFFSET = 21
 """The positions of the prefix length and of the protocol in a message about a route."""
@@ -67,7 +66,7 @@ class _NetlinkWatch:
 
     def take_changed(self) -> bool:
         """Drain the notifications, and return whether there were any."""
-        changed = [discard_waiting(sock) for sock in self._sockets]
+        changed = [discard_waiting(sock) for sock in self._sockets]  # A list, so that `any` skips no socket.
         return any(changed)
 
     def close(self) -> None:
@@ -134,7 +133,7 @@ def nftables_generation() -> int:
         # struct nlmsghdr (length, type, flags, sequence, port), and an empty struct nfgenmsg.
         sock.sendto(struct.pack("=IHHIIBBH", 20, _NFT_MSG_GETGEN, GET, 1, 0, 0, 0, 0), (0, 0))
         response = sock.recv(4096)
-        if struct.unpack_from("=H", response, _TYPE_OFFSET) == (_NFT_MSG_NEWGEN,):
+        if struct.unpack_from("=H", response, _NLMSG_TYPE_OFFSET) == (_NFT_MSG_NEWGEN,):
             # The generation comes after the netlink header, the netfilter header and the header of the attribute.
             return int(struct.unpack_from("!I", response, 16 + 4 + 4)[0])
     return 0
@@ -153,10 +152,11 @@ def _subscribe(protocol: int, groups: int, program: Sequence[Instruction]) -> so
 def _bpf_for_types(*types: int, routes: bool = False) -> list[Instruction]:
     """A BPF program that accepts messages of these types. With `routes` it also accepts those about default routes, and
     about the removal of smegmesh's own routes."""
+    # BPF loads the type in network byte order, but netlink uses host byte order.
     # A jump is (opcode, instructions to skip if true, instructions to skip if false, operand).
     route_checks = [
-        (JUMP_IF_EQUAL, 3, 0, _byte_swapped(_RTM_NEWROUTE)),  # If true, go to the prefix length.
-        (JUMP_IF_EQUAL, 0, 4, _byte_swapped(_RTM_DELROUTE)),  # If false, go to `_DROP`.
+        (JUMP_IF_EQUAL, 3, 0, socket.htons(_RTM_NEWROUTE)),  # If true, go to the prefix length.
+        (JUMP_IF_EQUAL, 0, 4, socket.htons(_RTM_DELROUTE)),  # If false, go to `_DROP`.
         (LOAD_BYTE, 0, 0, _PROTOCOL_OFFSET),
         (JUMP_IF_EQUAL, 3, 0, PROTOCOL),  # If true, go to `_ACCEPT`.
         (LOAD_BYTE, 0, 0, _PREFIX_LENGTH_OFFSET),
@@ -164,10 +164,5 @@ def _bpf_for_types(*types: int, routes: bool = False) -> list[Instruction]:
     ]
     checks = [*route_checks, _DROP] if routes else [_DROP]
     for kind in reversed(types):
-        checks.insert(0, (JUMP_IF_EQUAL, len(checks), 0, _byte_swapped(kind)))  # If true, go to `_ACCEPT`.
-    return [(LOAD_TWO_BYTES, 0, 0, _TYPE_OFFSET), *checks, _ACCEPT]
-
-
-def _byte_swapped(kind: int) -> int:
-    """A message type as BPF sees it: BPF loads in network byte order, but netlink uses host byte order."""
-    return int(struct.unpack("!H", struct.pack("=H", kind))[0])
+        checks.insert(0, (JUMP_IF_EQUAL, len(checks), 0, socket.htons(kind)))  # If true, go to `_ACCEPT`.
+    return [(LOAD_TWO_BYTES, 0, 0, _NLMSG_TYPE_OFFSET), *checks, _ACCEPT]

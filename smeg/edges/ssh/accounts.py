@@ -21,6 +21,7 @@ class Account:
     environment: Mapping[str, str] = field(repr=False)
 
     def process_options(self) -> dict[str, Any]:
+        """The keyword arguments with which `subprocess` runs a command as this user."""
         if self.user.pw_uid == os.geteuid():
             return {"env": self.environment}
         groups = os.getgrouplist(self.user.pw_name, self.user.pw_gid)

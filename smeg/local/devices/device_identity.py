@@ -36,16 +36,16 @@ def with_address(context: MeshContext, details: DeviceDetails) -> DeviceDetails:
     directory = context.directory
     own_saved_devices = context.committer.stored.statics
     others = (*own_saved_devices, *listed_by_anybody(directory.facts.annexes))
-    network, random_number = context.facts.network, int.from_bytes(details.wireguard)
-    address = choose_address(context.mesh, network, directory.own, directory.members, others, random_number)
-    return replace(details, ipv4=str(address), added=context.setting_signer.mesh_time())  # The members' median time.
+    network, seed = context.facts.network, int.from_bytes(details.wireguard)
+    address = choose_address(context.mesh, network, directory.own, directory.members, others, seed)
+    return replace(details, ipv4=str(address), added=context.setting_signer.mesh_time())
 
 
 def change_tags(
     context: MeshContext, peer: NodeKey, device: Device, requested: Iterable[str], revoke: bool = False
 ) -> tuple[tuple[bytes, ...], list[str]]:
     """Sign the change of the tags of a device that `peer` has added. Returns the documents and the resulting tags.
-    Raises `LocalError`, also if this node is no admin and something changes."""
+    Raises `LocalError`, also if this node is not an admin and something changes."""
     state = context.directory.setting(tags.device_setting_name(peer, device))
     before, checked = tags.merged_device_tags(device, state), tags.parse_tags(requested)
     after = tags.apply_change(before.tags, checked, revoke)

@@ -1,6 +1,6 @@
 """Tracks the members' host numbers (the host parts of their IPv4 addresses) incrementally.
 
-Each node publishes its number in an annex, a signed document that it gossips. Only changed annexes are read again.
+Each node publishes its number in an annex. Only changed annexes are read again.
 Invariant: `HostNumbers.kept` equals `ipv4.resolve_numbers` over all published numbers.
 """
 

@@ -174,7 +174,6 @@ class Rings:
         return self._walk(ring, index, 1, skip, excluded)
 
     def _before(self, ring: int, index: int, skip: Container[NodeKey], *excluded: NodeKey) -> NodeKey | None:
-        """The first peer before an index of a ring."""
         return self._walk(ring, index - 1, -1, skip, excluded)
 
     def _walk(
@@ -189,7 +188,7 @@ class Rings:
         return None
 
     def subjects(self, key: NodeKey, skip: Container[NodeKey] = NOBODY) -> list[NodeKey]:
-        """The members that a node monitors: a peer's successor on each ring and clients, or a client's upstream."""
+        """The members that a node monitors: a peer's ring successors and its clients, or a client's upstream."""
         if not self.is_peer(key):
             return self.upstream(key, skip)
         next_peers = [self._after(ring, index, skip, key) for ring, index in enumerate(self._indexes(key))]
@@ -258,8 +257,8 @@ class Rings:
         if not self.clients or not self.is_peer(peer) or peer in skip:
             return []
         first_ring, second_ring = 0, 1
-        previous = self._previous(second_ring, peer, skip)
-        if previous is None or self._previous(second_ring, previous, skip) == peer:
+        previous = self._previous_live_peer(second_ring, peer, skip)
+        if previous is None or self._previous_live_peer(second_ring, previous, skip) == peer:
             # With at most two live peers, every client connects to all of them.
             return [key for key in self.clients if key not in skip]
         found = {*self._arc(first_ring, peer, skip), *self._arc(second_ring, peer, skip)}
@@ -267,13 +266,12 @@ class Rings:
         found |= set(self._arc(first_ring, previous, skip)).intersection(self._arc(second_ring, previous, skip))
         return sorted(key for key in found if key not in skip)
 
-    def _previous(self, ring: int, peer: NodeKey, skip: Container[NodeKey]) -> NodeKey | None:
-        """The live peer before a peer."""
+    def _previous_live_peer(self, ring: int, peer: NodeKey, skip: Container[NodeKey]) -> NodeKey | None:
         return self._before(ring, self._rings[ring].index(ring_positions(peer)[ring], peer), skip, peer)
 
     def _arc(self, ring: int, peer: NodeKey, skip: Container[NodeKey]) -> list[NodeKey]:
         """The clients whose first live peer on a ring is this peer. There has to be another live peer."""
-        previous = self._previous(ring, peer, skip)
+        previous = self._previous_live_peer(ring, peer, skip)
         assert previous is not None
         low, high = ring_positions(previous)[ring], ring_positions(peer)[ring]
         clients = self._client_rings[ring]

@@ -74,11 +74,9 @@ def unreachable_error(
         *_hints("on this machine", local_causes),
         *(port_advice if is_port_closed or not knows_cause else ()),
         *_hints("on that machine", remote_advice.notes),
-        "then run this command again",
     ]
-    if len(hints) == 1:
-        hints.insert(0, "run `smeg-cli doctor` on both machines")
-    return LocalError("not-reached", "\n".join(messages), "\n".join(hints))
+    advice = "\n".join(hints or ["run `smeg-cli doctor` on both machines"])
+    return LocalError("not-reached", "\n".join(messages), f"{advice}\nthen run this command again")
 
 
 def _messages(prefix: str, findings: Sequence[Finding]) -> Iterator[str]:
