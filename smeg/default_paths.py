@@ -33,8 +33,7 @@ def default_config_file(root: bool, environ: Mapping[str, str]) -> Path:
 def config_files(root: bool, environ: Mapping[str, str]) -> tuple[Path, ...]:
     """The configuration files to try if none is given. The first one that exists is used.
 
-    For root, the second one is in the state folder. It is for systems with a read-only `/etc`, such as some containers
-    and image-based systems.
+    Root has a second one in the state folder, for containers and image-based systems with a read-only `/etc`.
     """
     primary = default_config_file(root, environ)
     return (primary, default_folders(root, environ)[0] / _CONFIG) if root else (primary,)

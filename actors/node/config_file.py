@@ -43,7 +43,7 @@ class ConfigFile:
     ) -> None:
         """`state_dir` overrides the value in the file."""
         self.environ = environ
-        self.source = config_source(named, state_dir, self.environ)
+        self.source = config_source(named, state_dir, environ)
         self._text = ConfigText()
 
     def read(self) -> Config:

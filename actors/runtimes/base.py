@@ -25,7 +25,7 @@ class Actor(Scheduled):
     """The address of the Node actor, which gets `ActorFailed` or `ActorStopped` when this actor exits."""
 
     def __init__(self, runtime: Runtime, mesh: str = "") -> None:
-        """`mesh`: the id of the actor's mesh. Empty for daemon-wide actors."""
+        """`mesh` is the id of the actor's mesh, or empty for a daemon-wide actor."""
         self.runtime = runtime
         self.mesh = mesh
         self.name = f"{self.kind.value}@{mesh}" if mesh else self.kind.value
@@ -81,7 +81,7 @@ class Actor(Scheduled):
             return
         # `settle` runs the actor's timers and reports (`act`). To batch work, it waits until the inbox is empty, but
         # for one batch of messages at most, so that an inbox that never empties cannot starve it.
-        is_batch_complete = self._inbox_turn.count_message() if self.address.waiting else True
+        is_batch_complete = not self.address.waiting or self._inbox_turn.count_message()
         if is_batch_complete:
             self._inbox_turn.end()
             out = self.settle(now)

@@ -39,7 +39,7 @@ _SessionCheck = Callable[[], Awaitable[bool]]
 
 
 def _session_check(request: Request) -> _SessionCheck | None:
-    """A function that returns whether the browser session of a request is still valid."""
+    """A function that returns whether a request's browser session is still valid. None without `MeshAccess`."""
     access = request.app.state.mesh_access
     return None if access is None else partial(access.revalidate_request, request.scope)
 

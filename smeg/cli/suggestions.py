@@ -102,7 +102,7 @@ def _candidates(command: str, *rest: str) -> Iterator[tuple[str, str]]:
     for word in (*rest[:1], *options):
         typed = f"{command} {word}".strip()
         if word in options:
-            yield word if command in ("up", "set") else typed, f"option {word!r}"
+            yield (word if command in ("up", "set") else typed), f"option {word!r}"
         else:
             yield typed, f"command {typed!r}"
     yield command.strip(), f"command {command.strip()!r}"

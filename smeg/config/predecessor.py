@@ -35,7 +35,6 @@ RENAMED: Mapping[str, str] = {
     "publicIP": "publicEndpoint",
     "KeepAliveWg": "keepAliveWg",
 }
-"""The present name of each key that was renamed."""
 EXIT_WARNING = (
     "this makes the node an exit node, to which others may send their internet traffic; leave it out if that is not "
     "intended"
@@ -45,7 +44,6 @@ _SMEGMESH_ONLY_KEYS = {*_KEYS, MESHES} - {
     "role", "publicEndpoint", "advertiseRoutes", "advertiseDefaults", "keepAliveWg", "logLevel", "heartBeatInterval",
     "ipDiscovery", "preUp", "postUp", "preDown", "postDown"
 }  # fmt: skip
-"""The keys that smegd did not have."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -131,7 +129,6 @@ def _is_one_of(node: Node, *words: str) -> bool:
 
 
 def _display_value(node: Node) -> str:
-    """A scalar as `short_repr` shows it, without the quotes."""
     if not isinstance(node, ScalarNode):
         return describe_node(node)
     quoted = short_repr(str(node.value))

@@ -37,7 +37,7 @@ class Setting:
     at: int
     """When it was signed, in seconds since 1970."""
     tie_break: bytes
-    """The hash of its first document. Of two versions with one number, release 1.2 takes that with the greater hash."""
+    """The hash of its first document. Of two versions with one number, release 1.2 prefers the greater hash."""
     causal_context: CausalContext | None = field(default=None, compare=False)
     """The version vectors. None if release 1.2 has signed it."""
     key: bytes = b""

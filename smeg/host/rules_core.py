@@ -3,7 +3,7 @@
 1. The rules are a mesh setting that an admin has signed. They arrive in `FactsChanged`, and so does a rollback.
 2. `rules_of` unpacks the setting: the YAML text, and the id that each name had when it was signed.
 3. `KnownEntities` lists the members, devices and subnets, and `targets` computes which of their addresses may reach
-   which local ports. This is repeated when members change, or the signed documents (annexes) that they publish.
+   which local ports. This is repeated when the members or their annexes change.
 4. `rules_filter` renders chains and sets. The actor in `actors/host.py` loads them, and replies with `FilterLoaded`.
 5. `RulesEnforced` reports the version or the error to the other members, for `smeg-cli rules status`.
 
@@ -78,7 +78,7 @@ class _CompiledAccess(Struct):
 class _Mesh(Struct):
     id: str
     access: _CompiledAccess
-    facts: MeshFacts  # The mesh's current members, annexes and settings.
+    facts: MeshFacts
     started: bool = False
     has_facts: bool = False
     interface: str | None = None
@@ -120,7 +120,7 @@ class Rules(Scheduled):
     def __init__(
         self, own: NodeKey, random: Random, stopwatch: Callable[[], float], dry_run: DryRunTables | None = None
     ) -> None:
-        """`stopwatch` gives monotonic seconds, to measure an update. `dry_run` is for a node without a Host actor."""
+        """`stopwatch` reads the clock of `now`, to time an update. `dry_run` is for a node without a Host actor."""
         self._own = own
         self._random = random
         self._stopwatch = stopwatch

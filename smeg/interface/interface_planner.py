@@ -50,7 +50,7 @@ class InterfacePlanner:
     def __init__(
         self, view: View, resolver: Resolver, wall: Callable[[], int], worked: Iterable[Endpoint] = ()
     ) -> None:
-        """`wall` gives seconds since 1970. `worked`: endpoints at which WireGuard has answered to earlier daemons."""
+        """`wall` gives seconds since 1970. `worked` has the members' endpoints that worked for earlier daemons."""
         self.view = view
         self.is_outdated = False
         """Whether the desired state may have changed since the last `update_plan`."""
@@ -68,7 +68,7 @@ class InterfacePlanner:
         self._inherited_peers: Mapping[bytes, WgPeer] | None = None
         """The tunnels that the previous daemon has left, until the members are known."""
         self._devices: tuple[Device, ...] = ()
-        """All devices (plain WireGuard clients) of this node, including expired ones."""
+        """All devices of this node, including expired ones."""
         self._standby: Container[bytes] = ()
         """The WireGuard keys of the devices for which this node is an idle backup peer."""
 
@@ -193,7 +193,6 @@ class InterfacePlanner:
         return [m.PresharedApplied(self.view.mesh, self._with_keys.applied_keys, self._preshared.version)]
 
     def wireguard_keys(self, members: Iterable[NodeKey]) -> dict[NodeKey, bytes]:
-        """The WireGuard key of each of these nodes that is a member."""
         table = self.view.members.table
         return {key: table[key].certified.wireguard for key in members if key in table}
 

@@ -47,7 +47,7 @@ class UdpTester:
 
     def send_test(self, key: NodeKey, packet: bytes, used: Endpoint | None, now: float) -> bool:
         """Send a test packet to a member's published endpoints, and to the one that its tunnel has `used`. Returns
-        whether it can have left this host, which needs an address of the same family as one of them.
+        False if there is no endpoint in an address family that this host has.
 
         The member's WireGuard roams to the packet's source. So WireGuard's port sends it if possible, or a relay would
         drop this node's packets for a moment. A tunnel on TCP is tested from another port, so that it stays on TCP.

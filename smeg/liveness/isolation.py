@@ -3,8 +3,8 @@
 The isolated node pings random peers until enough have answered. These *contacts* get its gossip, too. That keeps the
 small side connected, although its neighbours on the hash rings are mostly on the other side.
 
-An isolated client also sends heartbeats to a few contacts. Their replies bring it the current round of the mesh-wide
-liveness check (roll call) and the failures that it has missed, so it is not pruned, and learns which peers monitor it.
+An isolated client also sends heartbeats to a few contacts. Their replies bring it the current round of the roll call
+and the failures that it has missed, so it is not pruned, and learns which peers monitor it.
 """
 
 from __future__ import annotations
@@ -80,5 +80,5 @@ class Isolation:
             return []
         self._rounds += 1
         count = EAGER_PINGS if self._rounds <= EAGER_ROUNDS else LATER_PINGS
-        unknown = [key for key in peers if key not in hidden and key not in self.contacts]
-        return self._random.sample(unknown, min(count, len(unknown)))
+        candidates = [key for key in peers if key not in hidden and key not in self.contacts]
+        return self._random.sample(candidates, min(count, len(candidates)))

@@ -67,6 +67,7 @@ def create_mesh(
 
 
 def _new_root(entropy: Entropy, routed: Collection[IPv4Network]) -> Secret:
+    """A root key whose mesh gets a free IPv4 network, or else the last one tried."""
     for _ in range(ROOT_KEY_ATTEMPTS):
         root = new_secret(entropy)
         network = ipv4.derived_network(mesh_id(node_key(root)))

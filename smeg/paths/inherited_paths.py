@@ -18,7 +18,7 @@ from smeg.replacing import replace
 
 
 def inherited_paths(view: View, peers: Collection[WgPeer]) -> dict[NodeKey, NodeKey]:
-    """Member → its agreed next hop, which is the member itself for a direct path. `peers` are WireGuard's."""
+    """Member → its agreed next hop, which is the member itself for a direct path. `peers` are WireGuard peers."""
     own, is_peer = view.members.get(view.own), view.members.is_peer
     if own is None or not any(peer.allowed_ips for peer in peers):
         return {}

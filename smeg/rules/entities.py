@@ -205,7 +205,6 @@ def _networks(facts: MeshFacts, advertisers: Annexes) -> Iterable[Entity]:
 
 
 def as_network(text: str) -> Network | None:
-    """None if the text is no address or network."""
     try:
         return ip_network(text) if "." in text or ":" in text else None
     except ValueError:

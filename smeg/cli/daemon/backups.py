@@ -120,7 +120,7 @@ def _show_restored(result: Mapping[str, Any]) -> None:
 
 @contextmanager
 def state_archive(settings: CliSettings, config_file: Path | None) -> Iterator[tuple[bytes, Callable[[], object]]]:
-    """Yield the state as a tar archive, and a function that records that the backup was written."""
+    """Yield the state as a tar archive, and a function to call once the backup has been written."""
     try:
         if config_file is not None and settings.socket is None:
             settings = CliSettings(socket=load_config(config_file).control_socket, timeout=settings.timeout)

@@ -34,7 +34,7 @@ DomainReader = Callable[[], Container[str]]
 
 
 def write_hosts(request: WriteHosts, configs: Sequence[Config], accepted: DomainReader) -> tuple[bool, frozenset[str]]:
-    """Returns whether it was written, and its single-label names. Only the `last` attempt overwrites a busy file."""
+    """Returns whether the file was written, and its single-label names. Only a `last` request overwrites a busy one."""
     path, zone = request.file
     _check_file_and_zones(request, configs)
     names = [(label, mesh, tuple(map(_mesh_address, addresses))) for label, mesh, addresses in request.names]

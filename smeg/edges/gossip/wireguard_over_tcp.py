@@ -37,7 +37,7 @@ LINGER = 2.0
 BATCH = 32
 """Packets of one member that are read before others get their turn."""
 MAX_PACKET = 16 * 1024
-"""In bytes; a larger packet is dropped."""
+"""The read buffer in bytes. A packet that fills it may be truncated, and is dropped."""
 _HANDSHAKE_INITIATION = b"\x01\x00\x00\x00"
 _NOT_INITIATOR = b"n"
 """The flag in a responder's acknowledgements. Releases up to 1.4 neither send nor read it."""

@@ -85,7 +85,7 @@ class CounterCheck:
         previous_counts, self._counts = self._counts, Counter(dict(map(_name_and_packets, self._raw_counters)))
         if previous_raw is None:
             return Counter()
-        was_reset = not self._counts >= previous_counts
+        was_reset = any(self._counts[name] < count for name, count in previous_counts.items())
         return self._counts - (Counter() if was_reset else previous_counts)
 
     def _listing_commands(self, hook: str, families: Collection[int]) -> Sequence[str]:

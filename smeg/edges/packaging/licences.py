@@ -30,7 +30,7 @@ class Component:
 
 
 def conda_components(environment: Path, bundled: set[str]) -> Iterator[Component]:
-    """The packages from which the bundled files come."""
+    """The conda packages that contain any of the `bundled` paths."""
     records = [json.loads(file.read_text()) for file in sorted(environment.glob("conda-meta/*.json"))]
     folders = {record["name"]: Path(record["extracted_package_dir"]) for record in records}
     for record in records:

@@ -103,7 +103,7 @@ def let_group_enter(folder: Path, group: int) -> bool:
 
 
 def let_group_connect(control: Path, group: int) -> None:
-    """Admit a further group to a socket, by an ACL entry. On failure, that group simply gets no access."""
+    """Admit a further group to a socket, by an ACL entry. On failure, that group gets no access."""
     _add_acl_entry(control, group, _WRITE)
 
 

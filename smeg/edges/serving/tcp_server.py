@@ -127,13 +127,13 @@ class TcpServer:
                 self._paused_until = now + ACCEPT_PAUSE
                 self._epoll.unregister(self._listener)
                 return
-            if not is_allowed(source_address(host)):
+            if not is_allowed(client := source_address(host)):
                 sock.close()
                 continue
             sock.setblocking(False)
             if len(self._connections) >= self._max_connections:
                 self._disconnect(min(self.connections, key=lambda each: each.timer_started_at))
-            self._connections[sock.fileno()] = Connection(sock, source_address(host), now)
+            self._connections[sock.fileno()] = Connection(sock, client, now)
             self._epoll.register(sock, select.EPOLLIN)
 
     def _write(self, connection: Connection) -> None:

@@ -54,7 +54,6 @@ class CommandSequence:
         return True
 
     def close(self) -> None:
-        """Kill the command that still runs."""
         if self._running is not None:
             _kill(self._running)
             self._running = None

@@ -38,7 +38,7 @@ _MAX_REPLIES_PER_READ = 256
 
 
 class Echo:
-    """A socket for one echo request, which may be resent. If it cannot be opened or bound, `send` returns False."""
+    """A socket for one echo request, which may be resent. Without a socket or a route, `send` returns False."""
 
     def __init__(self, address: str, source: str = "::", mark: bytes = SELF_TEST_PREFIX) -> None:
         """`source` is the local address. The payload starts with `mark`, by which packet filters recognise it."""
@@ -52,7 +52,6 @@ class Echo:
             self.close()
 
     def send(self) -> bool:
-        """Send the request. Returns False if there is no route to the address, or no socket."""
         with suppress(OSError):
             if self.socket is not None:
                 self.socket.sendto(_HEADER.pack(_ECHO_REQUEST, 0, 0, 0, 1) + self._data, self._to)

@@ -27,7 +27,7 @@ _TUNSETIFF, _IFF_TUN, _IFF_NO_PI, _IFF_VNET_HDR = 0x400454CA, 0x0001, 0x1000, 0x
 
 
 def launch(program: str, name: str, output: int = subprocess.DEVNULL) -> subprocess.Popen[bytes]:
-    """Run `program -f name`. Raises `LocalError`."""
+    """Start `program` in the foreground for the interface `name`. Raises `LocalError`."""
     # WG_SUDO keeps boringtun from dropping the privileges that it needs.
     environment = {"PATH": os.environ.get("PATH", os.defpath), "LOG_LEVEL": "error", "WG_SUDO": "1"}
     try:
@@ -51,8 +51,7 @@ def launch(program: str, name: str, output: int = subprocess.DEVNULL) -> subproc
                 start_new_session=True,
             )
     except OSError as error:
-        message = f"cannot start {program}: {os.strerror(error.errno or errno.ENOENT)}"
-        raise NO_BACKEND.error(message) from error
+        raise NO_BACKEND.error(f"cannot start {program}: {os.strerror(error.errno or errno.ENOENT)}") from error
 
 
 def _descriptors_from_helper(program: str, name: str, cleanup: ExitStack) -> dict[str, int]:

@@ -1,9 +1,8 @@
 """Serialises and edits a peer's list of devices, the annex `LABEL`, and merges all peers' lists into the valid devices.
 
-A device ("static client" in errors) is a plain WireGuard client without a daemon, such as a phone. It connects to the
-peer that lists its key, or to a backup peer (`spare` in the JSON). It is not a member, and does not gossip. Its address
-is derived from its key, so a peer cannot claim a member's address for it. A device is valid until it expires, an admin
-evicts it (`evictions.py`), or its primary peer removes it or stops being a member. Every `wall` is Unix time.
+A device ("static client" in errors) connects to the primary peer that lists its key, or to a backup peer (`spare` in
+the JSON). Its address is derived from its key, so a peer cannot claim a member's address for it. It is valid until it
+expires, an admin evicts it (`evictions.py`), or its primary peer removes it or stops being a member.
 """
 
 from __future__ import annotations
@@ -137,7 +136,7 @@ def by_address(
 
 
 def listings(members: Members, annexes: Annexes, wall: int) -> dict[bytes, list[Listing]]:
-    """The devices that peers list and that have not expired, by their keys. Peers with lower keys come first."""
+    """The listed devices, by key, that have not expired at the Unix time `wall`. Peers with lower keys come first."""
     found: dict[bytes, list[Listing]] = {}
     for node in sorted(annexes_with_label(annexes, LABEL)):
         member = members.get(node)

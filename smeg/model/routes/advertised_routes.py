@@ -33,7 +33,7 @@ HOP_BYTES = _HOP.size + 2 + SIGNATURE_BYTES
 """Bytes of a hop without names."""
 MAX_NAME = 63
 MAX_ROUTE_BYTES = 5600
-"""Bytes of all routes of one advertisement, which has to fit into a document. With short names this is enough for about
+"""The limit for all routes of one advertisement, which has to fit into a document. With short names it allows about
 forty hops. Hops that several routes share count once."""
 _NO_MESH = bytes(MESH_ID_BYTES)
 _SIGNATURE_DOMAIN = b"smegmesh/1/hop\0"
@@ -55,7 +55,7 @@ class Hop(Struct, frozen=True):
     mask: int = ALL_PARTS
     """The parts of the prefix for which the bridge uses this route."""
     name: str = ""
-    """The name of the bridge. This name and the next one are only for display."""
+    """The name of the bridge. Like `mesh_name`, it is only for display."""
     mesh_name: str = ""
     signature: bytes = b""
 

@@ -32,7 +32,7 @@ from smeg.problems.members import IPV4_CONFLICT, RULES_CONFLICT, TAGS_CONFLICT
 from smeg.problems.names import DNS_RECORDS_CONFLICT
 
 MAX_NAMED = 5
-"""Tags or names that a message lists."""
+"""The most tags or names that a message lists."""
 MergedStates = Mapping[str, MergedState]
 
 
