@@ -9,7 +9,7 @@ from smeg.notation import short_repr, single_spaced
 
 MAX_LENGTH = 253
 MAX_DOMAINS = 100
-"""The split DNS domains that a mesh may use, or a host accept. systemd-resolved takes about 250 for a link."""
+"""The most split DNS domains that a mesh may use or a host may accept. systemd-resolved takes about 250 for a link."""
 DEFAULT_ZONE = "smeg"
 
 
@@ -41,7 +41,6 @@ def external_domain(text: str) -> str:
 
 
 def is_within(name: str, parent: str) -> bool:
-    """Whether `name` is `parent`, or a name below it."""
     return name == parent or name.endswith(f".{parent}")
 
 

@@ -40,7 +40,6 @@ class Schedule:
         return False
 
     def wake_at(self, time: float | None) -> None:
-        """Request a wake-up at `time`. None does nothing."""
         if time is not None and (self.deadline is None or time < self.deadline):
             self.deadline = time
 

@@ -100,7 +100,8 @@ class PeerSearch:
             return DialResult.NO_ROUTE
         return DialResult.OTHER_NETWORK if is_private(host) and not self._address_book.is_on_link(host) else result
 
-    def act(self, outbox: Outbox, schedule: Schedule) -> Iterator[m.PeersDialled]:
+    def act(self, outbox: Outbox, schedule: Schedule) -> list[m.PeersDialled]:
+        out = []
         for mesh, search in self._search_by_mesh.items():
             if schedule.is_due(search.round_at):
                 search.round_at = schedule.now + DIAL_EVERY
@@ -108,7 +109,9 @@ class PeerSearch:
                     member.certified.curve: self._dial(mesh, member, search, outbox, schedule.now)
                     for member in self._address_book.best_peers(mesh, self._own, MAX_PEERS)
                 }
-            yield m.PeersDialled(mesh, tuple(each for peer in search.peer_by_curve.values() for each in peer.report()))
+            results = tuple(each for peer in search.peer_by_curve.values() for each in peer.report())
+            out.append(m.PeersDialled(mesh, results))
+        return out
 
     def _dial(self, mesh: str, member: Member, search: _Search, outbox: Outbox, now: float) -> _Peer:
         """Redial one peer. Returns its new state, with the earlier results for the endpoints that it still has."""

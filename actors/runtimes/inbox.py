@@ -1,9 +1,8 @@
-"""Implements an actor's bounded mailbox, which coalesces state messages. Both runtimes use it.
+"""Implements an actor's bounded inbox, which coalesces state messages. Both runtimes use it.
 
-A state message (`STATES` in `wiring.py`) describes something completely, and is never dropped. A newer one replaces a
-waiting one of the same kind, unless a non-state message lies between them: that message may depend on the older state,
-as a `Reply` does, or undo it, as `MeshStopped` does. So each non-state message is handled with exactly the states that
-were sent before it.
+A state (`STATES`) is never dropped. A newer one replaces a waiting one of the same kind, unless a non-state message
+lies between them: that message may depend on the older state, as a `Reply` does, or undo it, as `MeshStopped` does.
+So each non-state message is handled with exactly the states that were sent before it.
 """
 
 from __future__ import annotations
@@ -68,7 +67,7 @@ class WaitingMessages:
         return True
 
     def take(self) -> Message:
-        """Dequeue the next message. The mailbox must not be empty."""
+        """Dequeue the next message. The inbox must not be empty."""
         if not self._queue:
             return self._newest_states.pop(next(iter(self._newest_states)))
         message = self._queue.popleft()

@@ -47,8 +47,8 @@ class CheckedForClient(CheckedRules):
 def check_rules(daemon: Daemon, arguments: RulesText, request: Request) -> CheckedForClient:
     """Find errors in new rules, and the access that members would gain or lose by them. Nothing is changed."""
     client, (server, port) = request.scope["client"][0], request.scope["server"]
-    connection: CheckRulesRequest = {**arguments, "client": client, "server": server, "port": port}
-    checked = daemon.ask(RULES_CHECK(connection))
+    check_request: CheckRulesRequest = {**arguments, "client": client, "server": server, "port": port}
+    checked = daemon.ask(RULES_CHECK(check_request))
     message = f"the rules would block this browser or script: they deny {client} access to TCP port {port}"
     lockout = Lockout(client=client, port=port, message=message)
     return {**checked, "lockout": lockout if checked.get("ends_connection") else None}

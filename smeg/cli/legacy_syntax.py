@@ -24,10 +24,9 @@ NOW_POSITIONAL: Mapping[str, Mapping[str, str]] = {
 }
 """By command: the old options that are now positional arguments, in the order of those arguments."""
 
-_NODE_SETTING = "it is now a setting of the whole node in the configuration file"
 _USE_TOKEN = "a token replaces it: run `smeg-cli invite MESH` on a member, then `smeg-cli join-mesh FILE` here"
 _NOW_SETTINGS = {
-    option: f"{_NODE_SETTING}: {key}"
+    option: f"it is now a setting of the whole node in the configuration file: {key}"
     for key, options in {
         "wireguardPort": ("-p", "--wgport"),
         "publicEndpoint": ("-e", "--endpoint"),

@@ -117,8 +117,7 @@ def _bind_error(kind: socket.SocketKind, address: str, port: int) -> str:
 
 
 def _is_clock_synchronised() -> bool | None:
-    """Whether the clock is synchronised; None if that is unknown. `modes`, the first field of struct timex, is 0, so
-    adjtimex(2) changes nothing."""
+    """None if unknown. `modes`, the first field of struct timex, is 0, so adjtimex(2) changes nothing."""
     try:
         state = int(ctypes.CDLL(None).adjtimex(ctypes.create_string_buffer(1024)))
     except (OSError, AttributeError):

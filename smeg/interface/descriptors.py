@@ -27,7 +27,7 @@ class Descriptors:
         return set_descriptors
 
     def close(self) -> None:
-        """Wait for no descriptor any more."""
+        """Stop polling, and ignore later changes."""
         if not self._is_closed and any(self._parts):
             self._set_all(())
         self._is_closed = True

@@ -323,7 +323,7 @@ class TunnelMonitor:
         self._udp_restored &= by_tcp.keys()
         # The other end may have asked for a relay, although the direct tunnel seems to work from here. So test it.
         relayed = {key for key, hop in planner.view.agreed_hops.items() if key != hop}
-        untested = self._those_with_older_version(relayed - self._relayed_by_agreement - by_tcp.keys())
+        untested = self._decrypted_by_relays(relayed - self._relayed_by_agreement - by_tcp.keys())
         self._relayed_by_agreement = relayed
         self._searches.suspect(self._interface.peers.keys() & planner.wireguard_keys(untested).values(), now)
         new_by_tcp = planner.wireguard_keys(by_tcp.keys() - self._tcp_in_last_plan.keys())
@@ -341,8 +341,8 @@ class TunnelMonitor:
             view, stats = self._planner.view, interface.read_stats()
             interface.send_keepalives(drift.stuck_on_closed_tcp(view, closed, stats, interface.planned))
 
-    def _those_with_older_version(self, keys: Iterable[NodeKey]) -> set[NodeKey]:
-        """The members among these for which an older version is in use, so that a relay has to decrypt."""
+    def _decrypted_by_relays(self, keys: Iterable[NodeKey]) -> set[NodeKey]:
+        """Those that run an older version, or are clients whose relay cannot forward encrypted packets."""
         return set(filter(Relays(self._planner.view.members, self._planner.view.pruned).relays_decrypt, keys))
 
     def _diagnoses(self) -> Mapping[NodeKey, Diagnosis]:
@@ -378,7 +378,7 @@ class TunnelMonitor:
         restored = self._planner.wireguard_keys(self._udp_tests.answering_by_udp - self._udp_restored)
         if restored and self.port.is_usable:
             # Large packets have to get through, too. Members of an older version do not answer probes.
-            older = self._those_with_older_version(restored)
+            older = self._decrypted_by_relays(restored)
             restored = {key: wg for key, wg in restored.items() if wg in self._probes.answered or key in older}
         if restored:
             self._udp_restored |= restored.keys()

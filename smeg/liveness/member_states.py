@@ -99,8 +99,6 @@ class _OfflineBefore(Container[NodeKey]):
 
 
 class MemberStates:
-    """The states of all members. `expire` prunes those whose daemons have been down for `restart_grace` seconds."""
-
     def __init__(self, restart_grace: float) -> None:
         self._restart_grace = restart_grace
         self._newest: dict[NodeKey, StateUpdate] = {}
@@ -211,7 +209,7 @@ class MemberStates:
         return True
 
     def expire(self, now: float) -> None:
-        """Prune the members whose daemons have been down for too long."""
+        """Prune the members whose daemons have been down for `restart_grace` seconds."""
         for key in [key for key, until in self._down_until.items() if until <= now]:
             del self._down_until[key]
             self.version += 1

@@ -40,11 +40,9 @@ class Outcome(Enum):
     REFUSED = "refused"
     """The host is up, and nobody listens there."""
     SILENT = "silent"
-    """Nothing came back."""
     ACCEPTED = "accepted"
     """The connection was accepted, but the handshake failed."""
     UNTRIED = "untried"
-    """It could not be tried."""
 
 
 class Redial(Struct, frozen=True):
@@ -94,7 +92,7 @@ class MonitoredLinks:
         self._drop_unmonitored()
         curves = set()
         for member in before - self._monitored[message.mesh]:
-            with suppress(RemoteError):
+            with suppress(RemoteError):  # It is no longer a member.
                 curves.add(self._address_book.target_of_member(message.mesh, member).curve)
         return curves
 

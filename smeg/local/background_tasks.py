@@ -26,7 +26,6 @@ class BackgroundTasks:
         """For each failed task: its problem, and when to retry."""
 
     def run(self, task: Task, schedule: Schedule) -> list[Message]:
-        """Run a task, unless it is waiting for a retry."""
         if task in self._failures:
             if not schedule.is_due(self._failures[task][1]):
                 return []

@@ -61,7 +61,7 @@ class RangeDigest:
         return self._range(digits)._digest
 
     def parts(self, digits: str) -> list[bytes]:
-        """The digests of the sixteen parts of a range."""
+        """The digests of the sixteen subranges."""
         return [self.of(f"{digits}{digit:x}") for digit in range(FAN_OUT)]
 
     def size(self, digits: str) -> int:

@@ -209,5 +209,5 @@ class TimeoutMargin(Generic[Key]):
 
     @property
     def least(self) -> float:
-        """Seconds of additional time if any member may answer."""
+        """The margin for a response that may come from any member."""
         return self._default_rtt.response_time

@@ -95,7 +95,6 @@ class NamesForDevices:
         self._up_to_date: set[str] = set()
 
     def update(self, message: Message) -> None:
-        """Store a state update of a mesh. Other messages are ignored."""
         if isinstance(message, m.MeshStopped):
             self._latest.pop(message.mesh, None)
             self._visible.pop(message.mesh, None)

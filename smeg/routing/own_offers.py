@@ -1,4 +1,4 @@
-"""Decides which of this node's *offers*, its subnets and its exit node service, it advertises in one mesh.
+"""Decides which of its offers this node advertises in one mesh.
 
 An offer is withheld, so that another member takes over, if the host has no route to it, if the host's setup for it or
 the uplink's health check has failed, or if a chained exit node has lost its upstream exit node (`NO_EXIT`, `LOOP`).
@@ -75,10 +75,10 @@ class OwnOffers:
     def update(self, policy: RoutePolicy, health: UplinkHealth, exit_failure: str) -> frozenset[IPv6Network]:
         """Update `withheld`, and return the offers that enter or leave it. `exit_failure` is a reason, or empty."""
         wanted = policy.offers
-        of_exit = {DEFAULT_ROUTE: exit_failure} if exit_failure else {}
+        exit_failures = {DEFAULT_ROUTE: exit_failure} if exit_failure else {}
         # Quoted, because other hosts display the reason, where "this host" would seem to mean them.
-        of_host = dict.fromkeys(self._report.failed, f'it reports "{self._report.reason}"')
-        failures = {**of_exit, **health.failures(policy), **of_host}
+        host_failures = dict.fromkeys(self._report.failed, f'it reports "{self._report.reason}"')
+        failures = {**exit_failures, **health.failures(policy), **host_failures}
         self.failures = {prefix: reason for prefix, reason in failures.items() if prefix in wanted}
         any_impairment = max(health.impairments.values(), default="")  # An arbitrary, but stable choice.
         self.impaired = {DEFAULT_ROUTE: any_impairment} if any_impairment and DEFAULT_ROUTE in wanted else {}

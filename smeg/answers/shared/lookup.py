@@ -121,7 +121,7 @@ class Lookup(Struct, frozen=True):
 
     def _matches(self, text: str) -> Iterator[RecordMatch]:
         for view in self.views.values():
-            with suppress(ValueError):
+            with suppress(ValueError):  # The text is not a valid name for a record of this mesh.
                 key = key_of(text, (view.name, view.id), self.zone)
                 if (record := view.facts.settings.dns_records.covering(key)) is not None:
                     yield RecordMatch(view, record)

@@ -15,10 +15,10 @@ class MemberRateLimiter:
     def __init__(self, limits: Limits) -> None:
         self._gossip = TokenBuckets(limits.member_bytes_rate, limits.member_bytes_burst, None, limits.max_inbound)
         self._tunnels = TokenBuckets(limits.tunnel_bytes_rate, limits.tunnel_bytes_burst, None, limits.max_inbound)
-        self._bytes_per_message = limits.member_message_bytes
+        self._surcharge_per_message = limits.member_message_bytes
 
     def take(self, curve: bytes, channel: bytes, size: int, now: float) -> bool:
         """Charge `size` bytes to the member with the ZeroMQ public key `curve`. Returns False if over the limit."""
         if channel == _TUNNEL:
             return self._tunnels.take(curve, now, size)
-        return self._gossip.take(curve, now, size + self._bytes_per_message)
+        return self._gossip.take(curve, now, size + self._surcharge_per_message)

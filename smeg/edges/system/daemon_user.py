@@ -40,6 +40,7 @@ class User(NamedTuple):
 
 
 def daemon_user() -> User | None:
+    """None if the user does not exist, or has root's id."""
     try:
         entry = pwd.getpwnam(USER_NAME)
     except KeyError:

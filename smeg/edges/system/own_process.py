@@ -18,7 +18,7 @@ aborts the process if it runs out of file descriptors."""
 
 
 def own_resource_usage() -> ProcessUsage:
-    """The resident memory and the CPU time since the start."""
+    """The resident memory in bytes (0 if /proc cannot be read), and the CPU seconds since the start."""
     used = resource.getrusage(resource.RUSAGE_SELF)
     try:
         pages = int(Path("/proc/self/statm").read_text().split()[1])

@@ -33,7 +33,7 @@ def new_file(path: Path, mode: int, *, for_sudo_user: bool = True) -> Iterator[C
         raise LocalError("file-failed", f"cannot create {path}: {error.strerror}", "choose another path") from error
 
     if for_sudo_user and mode == PRIVATE and os.geteuid() == 0 and os.environ.get("SUDO_UID", "").isdecimal():
-        with suppress(OSError):
+        with suppress(OSError):  # The file then stays root's.
             os.fchown(descriptor, int(os.environ["SUDO_UID"]), -1)
 
     def write(content: str | bytes) -> None:

@@ -1,4 +1,4 @@
-"""Resolves remote hosts by DNS and NAT64, and connects to them, outside the meshes: none is reachable through itself.
+"""Resolves remote hosts by DNS and NAT64, and connects to them over the underlay, so that no mesh depends on itself.
 
 Packets with the fwmark `DIRECT_MARK` bypass an exit node, and those with `EXIT_MARK` take it.
 """
@@ -73,9 +73,8 @@ def _look_up(host: str, results: SimpleQueue[tuple[str, ...] | LocalError]) -> N
         # No server has responded, perhaps because queries are routed to an exit node that is down.
         is_timeout = error.errno == socket.EAI_AGAIN
         kind = NoAnswerError if is_timeout else LocalError
-        failure = _unresolvable_error(host, error.strerror or "not a host name", kind)
         direct = _resolve_directly(host, bypass_cache=False) if is_timeout else ()
-        results.put(direct or failure)
+        results.put(direct or _unresolvable_error(host, error.strerror or "not a host name", kind))
     except (OSError, UnicodeError) as error:
         results.put(_unresolvable_error(host, getattr(error, "strerror", None) or "not a host name"))
     finally:
@@ -116,7 +115,7 @@ def resolve_member(host: str, is_unresponsive: bool = False) -> tuple[str, ...]:
 
 
 def _resolve_directly(host: str, bypass_cache: bool) -> tuple[str, ...]:
-    """Resolve a name at DNS servers outside all meshes; empty on failure. Few daemons need the imported module."""
+    """Resolve a name at DNS servers outside all meshes; empty on failure. The import is lazy: few daemons need it."""
     try:
         from smeg.edges.dns.direct_lookups import resolve_bypassing_cache, resolve_bypassing_exit
     except ImportError:  # An upgrade has replaced the installed files.

@@ -24,8 +24,7 @@ def set_ipv4(context: MeshContext, arguments: SetIpv4Request) -> Change[SignedIp
     value = str(network) if for_all else NONE
     state = context.directory.setting(SETTING)
     # If another admin's concurrent change has lost, even an unchanged value is signed, which resolves the conflict.
-    has_conflict = bool(state.lost)
-    if (current.network, current.for_all) == (network, for_all) and not has_conflict:
+    if (current.network, current.for_all) == (network, for_all) and not state.lost:
         return Change(response={"range": value, "changed": False})
     documents = context.setting_signer.sign_change(state, lambda _: value.encode()).documents
     return Change(documents=documents, response={"range": value, "changed": True})

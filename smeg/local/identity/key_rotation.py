@@ -80,7 +80,7 @@ class KeyRotation(Behaviour):
         return self._change_keys(replace(stored, planned=planned), self._response(planned))
 
     def _check_can_rotate(self, stored: StoredMesh) -> None:
-        """Devices have this node's key in their config files. A "spare file" is that for a device's backup peer."""
+        """Devices have this node's key in their config files. A "spare file" is the one for a backup peer."""
         if own_devices := stored.statics:
             message = f"{len(own_devices)} devices without smeg-node connect to this node with its current key"
             hint = "remove them first (`smeg-cli device remove`), and give them new configurations afterwards"

@@ -54,7 +54,7 @@ class MeshNetwork(Struct, frozen=True):
 def read_network(mesh: str, setting: Setting | None) -> MeshNetwork:
     """The mesh's network. `setting` is the winning version of `SETTING`, if any."""
     if setting is not None:
-        with suppress(ValueError):
+        with suppress(ValueError):  # The value is `NONE`, or malformed.
             return MeshNetwork(parse_mesh_network(setting.value.decode()), for_all=True)
     return MeshNetwork(derived_network(mesh))
 

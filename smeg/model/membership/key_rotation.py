@@ -1,7 +1,6 @@
 """Defines the state of a WireGuard key rotation: the keys kept on disk, and the node's request for a new certificate.
 
-The request is an annex, a signed document that the node gossips under `LABEL`. It proves possession of the new key.
-An admin's daemon responds with a renewed certificate.
+The request is the annex `LABEL`. An admin's daemon responds with a renewed certificate.
 """
 
 from __future__ import annotations

@@ -121,6 +121,7 @@ def pack(writes: Mapping[str, RecordWrite]) -> bytes:
 
 @lru_cache(maxsize=16)
 def unpack(value: bytes) -> Mapping[str, RecordWrite] | None:
+    """The inverse of `pack`. None if the value is malformed, or exceeds `MAX_UNPACKED`."""
     try:
         content = msgspec.convert(parse_json(zlib.decompressobj().decompress(value, MAX_UNPACKED)), _Value)
         targets = [read_target(each) for each in content.targets]

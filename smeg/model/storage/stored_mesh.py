@@ -38,7 +38,7 @@ class StoredMesh:
     documents: tuple[bytes, ...] = field(default=(), repr=False)
     """All signed documents that are known: this node's own and those of others."""
     statics: tuple[Device, ...] = ()
-    """The devices (WireGuard clients without a daemon) that this peer has added."""
+    """The devices that this peer has added."""
     profile: NodeProfile = EMPTY_PROFILE
     """This node's alias, description and services in this mesh."""
     planned: PlannedKey | None = None

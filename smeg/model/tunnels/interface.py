@@ -73,8 +73,7 @@ class InterfaceState(Struct, frozen=True):
     """Whether the `routes` have to move to another table of the kernel. `SetInterface` moves them."""
 
     def routes_in(self, table: Table) -> tuple[IPv6Network, ...]:
-        by_table = {Table.MAIN: self.routes, Table.UNMARKED: self.unmarked_routes, Table.OWN: self.own_routes}
-        return by_table[table]
+        return {Table.MAIN: self.routes, Table.UNMARKED: self.unmarked_routes, Table.OWN: self.own_routes}[table]
 
 
 INITIATION_BYTES = 148
@@ -85,8 +84,6 @@ SESSION_LIFETIME = 180.0
 
 
 class PeerStats(Struct, frozen=True):
-    """WireGuard's counters for one peer, and its endpoint, at this moment."""
-
     endpoint: Endpoint | None
     age: float | None
     """Seconds since the last handshake; None if there was none."""
