@@ -94,8 +94,8 @@ class UplinkMonitor:
     def _relevant_buckets(self, increments: Counter[str], now: float) -> set[str]:
         """The buckets with new requests. Unknown destinations count only if none is known, or the uplink is down."""
         knows_none = now - self._answered_at > RECENT_SECONDS
-        unknown = _BUCKETS if knows_none or self.is_down else ()
-        return {name for name in (*_KNOWN_BUCKETS, *unknown) if increments[name]}
+        of_any_destination = _BUCKETS if knows_none or self.is_down else ()
+        return {name for name in (*_KNOWN_BUCKETS, *of_any_destination) if increments[name]}
 
     def _has_enough_buckets(self) -> bool:
         known = self._unanswered_buckets.intersection(_KNOWN_BUCKETS)

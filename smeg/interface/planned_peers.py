@@ -9,7 +9,7 @@ The result is always equal to that of `desired_state.py`. *Neighbours* are the m
 
 The cache is rebuilt for all members if this node itself changes, or if a client's own relays do. No cache is kept
 (`_plan_without_cache`) while relays of older versions decrypt packets, or two members claim one key or address.
-A *peer* is a publicly reachable member, which can be a relay. WireGuard's entries are `wg_peers`.
+A *peer* is a member with that role. WireGuard's entries are `wg_peers`.
 """
 
 from __future__ import annotations

@@ -29,7 +29,6 @@ class FalseDeathAlarm:
         self._reports: deque[tuple[float, bytes, NodeKey]] = deque(maxlen=MAX_REPORTS)  # Time, report, sender.
         self._suppressed_until = -inf
         self.culprit: NodeKey | None = None
-        """The member that the alarm names. None while there is no alarm."""
         self.problem: Problem | None = None
 
     def suppress(self, now: float) -> None:

@@ -204,7 +204,8 @@ class Probes:
         return member.is_primary and not member.timed_out and member.is_missed(now)
 
     def control_targets(self, pinged: list[NodeKey], now: float) -> list[NodeKey]:
-        """The members to ping as a test of this node's own link: the most recently seen. Empty unless one is missed."""
+        """The members to ping as a test of this node's own link: the most recently seen. Empty unless a `pinged`
+        member is missed."""
         if not any(self.monitored[key].is_missed(now) for key in pinged):
             return []
         silent = set(pinged)

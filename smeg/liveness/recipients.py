@@ -67,9 +67,9 @@ class Recipients:
         rings, offline, own = self.members.rings, self._states.offline, self._own
         self.own_clients = tuple(rings.clients_of(own, offline)) if self.is_peer else ()
         self._metered_clients = self.members.metered.intersection(self.own_clients)
-        self.observers = observers = tuple(rings.observers(own, offline))
-        is_staggered = self.is_peer and len(observers) > PRIMARY_OBSERVERS
-        self.staggered_observers = observers[1::2] if is_staggered else ()
+        self.observers = tuple(rings.observers(own, offline))
+        is_staggered = self.is_peer and len(self.observers) > PRIMARY_OBSERVERS
+        self.staggered_observers = self.observers[1::2] if is_staggered else ()
         self._neighbouring_peers = rings.neighbouring_peers(own, offline)
         self.neighbours = [*self._neighbouring_peers, *self.own_clients]
         connected = _distinct(self.neighbours, self.observers, self._probes.monitored)
@@ -111,8 +111,7 @@ class Recipients:
 
     def roll_call_clients(self) -> list[NodeKey]:
         """The clients that get roll-call answers from this peer: its own, and those among its contacts."""
-        is_peer = self.members.is_peer
-        contacts = [key for key in self._isolation.contacts if not is_peer(key)] if self.is_peer else ()
+        contacts = [key for key in self._isolation.contacts if not self.members.is_peer(key)] if self.is_peer else ()
         return self.without_metered(_distinct(self.own_clients, contacts))
 
     def without_metered(self, keys: Iterable[NodeKey]) -> list[NodeKey]:

@@ -69,7 +69,7 @@ class Admission:
         """Older tokens are refused, because this node has lost their cancellations. In seconds since 1970."""
 
     def answer(self, kind: PayloadKind, request: list[bytes], curve: bytes) -> Iterator[bytes]:
-        """Respond to a request of the joining node with this CURVE key. Raises `RemoteError`."""
+        """Raises `RemoteError`."""
         if kind is PayloadKind.CREDENTIAL_REQUEST:
             return self.show_credential(request, curve)
         return self.welcome(self.admit(request, curve))

@@ -85,8 +85,8 @@ class RepairSessions:
             return []
         # Send the time, too: a member whose clock is behind keeps the documents that others have garbage-collected.
         has_collected_garbage = self._store.gc.horizon.before > 0  # The horizon is the cut-off time.
-        time = [time_payload(wall)] if has_collected_garbage else []
-        return [*time, self._store.repair.opening()]
+        clock = [time_payload(wall)] if has_collected_garbage else []
+        return [*clock, self._store.repair.opening()]
 
     def answer(self, member: NodeKey, is_peer: bool, kind: PayloadKind, items: list[bytes], now: float) -> list[bytes]:
         """Respond to a repair message. An equal digest shows that this node lacks nothing. Raises `RemoteError`."""

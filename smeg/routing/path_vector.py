@@ -77,7 +77,6 @@ class CandidateRoute(Struct, frozen=True):
 
 class _OwnMesh(Struct):
     position: int
-    """The part of the mesh's prefix that has this node's address."""
     bridged: bool
     """Whether this node advertises the mesh to its other bridged meshes, and those to the mesh."""
     advertisements: dict[NodeKey, Advertisements] = field(default_factory=dict)
@@ -87,8 +86,6 @@ class _OwnMesh(Struct):
 
 
 class _PrefixState(Struct):
-    """This node's route to one prefix."""
-
     distance: int | None = None
     """None while there is no route."""
     chosen: tuple[CandidateRoute, ...] = ()
@@ -110,12 +107,9 @@ class PathVector:
         self._mesh_prefixes: dict[IPv6Network, str] = {}
         self._states: dict[IPv6Network, _PrefixState] = {}
         self._dirty: set[IPv6Network] = set()
-        self._topology_changed = False
-        """Whether the own meshes, or the originated prefixes, have changed since the last `recompute`."""
+        self._is_all_dirty = False
         self._formerly_own: set[IPv6Network] = set()
         """Prefixes that belonged to an own mesh or were originated here before."""
-
-    # Input.
 
     def join(self, mesh: str, position: int, bridged: bool) -> None:
         is_new = mesh not in self._meshes
@@ -134,7 +128,7 @@ class PathVector:
         before, self._originated = self._originated, frozenset(originated)
         if before != self._originated:
             self._formerly_own |= before
-            self._topology_changed = True
+            self._is_all_dirty = True
 
     def set_chained_exit(self, is_chained: bool) -> None:
         """A *chained* exit node originates the default route, but also uses another exit node. The caller has to filter
@@ -148,11 +142,11 @@ class PathVector:
 
     def recompute_all(self) -> None:
         """Make the next `recompute` return all prefixes."""
-        self._topology_changed = True
+        self._is_all_dirty = True
 
     def _update_mesh_prefixes(self) -> None:
         self._mesh_prefixes = {overlay_prefix(mesh): mesh for mesh in self._meshes}
-        self._topology_changed = True
+        self._is_all_dirty = True
 
     def receive(self, mesh: str, node: NodeKey, advertisements: Advertisements) -> None:
         """Set everything that a member advertises now. It is empty if the node is no longer a member, or not alive."""
@@ -178,12 +172,10 @@ class PathVector:
         state.stale_until = until
         self._dirty.add(prefix)
 
-    # Choosing routes.
-
     def recompute(self, schedule: Schedule) -> set[IPv6Network]:
         """Rerun route selection for changed inputs. Returns the prefixes whose route or advertisement may differ."""
         due = {prefix for prefix, state in self._states.items() if schedule.is_due(state.held_until)}
-        if self._topology_changed:
+        if self._is_all_dirty:
             due |= self._advertised_prefixes() | self._states.keys() | self._formerly_own
         changed: set[IPv6Network] = set()
         for prefix in sorted(self._dirty | due | self._advertised_inside(self._dirty)):
@@ -194,11 +186,11 @@ class PathVector:
                 changed.add(prefix)
             if not state.chosen and state.held_until is None:
                 del self._states[prefix]
-        if self._topology_changed:
+        if self._is_all_dirty:
             changed |= due | self._mesh_prefixes.keys() | self._originated
         self._dirty.clear()
         self._formerly_own.clear()
-        self._topology_changed = False
+        self._is_all_dirty = False
         return changed
 
     def _select(self, prefix: IPv6Network, state: _PrefixState, schedule: Schedule) -> None:
@@ -300,8 +292,6 @@ class PathVector:
         common = transit_links + own_link + bridges
         tie = sum(tie_breaker(hop.node) for hop in hops)
         return [(link + common if mask >> part & 1 else inf, tie) for part, link in enumerate(last_link_by_part)]
-
-    # Output.
 
     def prefixes(self) -> list[IPv6Network]:
         return sorted(self._advertised_prefixes())

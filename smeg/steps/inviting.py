@@ -73,7 +73,6 @@ def may_be_admin(ask: Ask, mesh: str) -> bool:
 
 
 def may_belong_to_code(token: TokenRow) -> bool:
-    """Whether a row of `list-tokens` may be the token behind a short code."""
     return bool(token["uses"] == 1 and token["expires"] - token["made"] <= CODE_TOKEN_SECONDS)
 
 

@@ -63,7 +63,8 @@ def _sample_lines(family: Family, samples: Samples, label_values: tuple[str, ...
         if isinstance(samples, Histogram):
             yield from _histogram_lines(name, samples, labels)
         else:
-            yield f"{name}{_label_set(labels)} {int(samples) if isinstance(samples, bool) else samples!r}"
+            number = int(samples) if isinstance(samples, bool) else samples
+            yield f"{name}{_label_set(labels)} {number!r}"
 
 
 def _histogram_lines(name: str, histogram: Histogram, labels: list[tuple[str, str]]) -> Iterator[str]:

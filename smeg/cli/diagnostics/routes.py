@@ -17,8 +17,7 @@ from smeg.commands.routes import PLAN, ROUTES, InterfacePlan, PeerRow, RouteList
 @with_settings
 def routes(settings: CliSettings, mesh: str | None, offered: bool) -> None:
     """List the routes that members advertise, and which are used."""
-    result = settings.ask(ROUTES({"mesh": mesh}))
-    settings.show(result, show_advertised if offered else show_routes)
+    settings.show(settings.ask(ROUTES({"mesh": mesh})), show_advertised if offered else show_routes)
 
 
 def show_routes(result: RouteList) -> None:

@@ -130,5 +130,5 @@ def write_file(path: Path, data: bytes, mode: int) -> None:
     except OSError as error:
         raise store_failed(f"write {path}", error) from error
     finally:
-        with suppress(OSError):
+        with suppress(OSError):  # It is gone after the rename. The next write removes any leftover.
             temporary.unlink()

@@ -38,10 +38,6 @@ class _Request(Struct, frozen=True):
     existing: frozenset[str]
 
     @property
-    def is_empty(self) -> bool:
-        return not _needs_rules(self.openings)
-
-    @property
     def foreign_interfaces(self) -> frozenset[str]:
         """The mesh interfaces of other daemons on this host."""
         return self.existing - self.interfaces
@@ -82,7 +78,7 @@ class Firewalls:
         if self._retry_at is not None and time.monotonic() >= self._retry_at:
             self._invalidate()
         try:
-            if request != self._reconciled or (not request.is_empty and self._refresh_chains()):
+            if request != self._reconciled or (_needs_rules(request.openings) and self._refresh_chains()):
                 self._reconcile(request)
         except LocalError as error:
             # The root helper has failed. Openings that were open are still open.
@@ -127,7 +123,7 @@ class Firewalls:
                 break
         self._blocked = {each: problem for each in request.openings if (problem := self._blocked_problem(each))}
         self._allowed = set(request.openings) - self._blocked.keys()
-        has_failed = self._errors or (self._unreadable and not request.is_empty)
+        has_failed = self._errors or (self._unreadable and _needs_rules(request.openings))
         self._retry_at = time.monotonic() + RETRY_SECONDS if has_failed else None
 
     def _apply_changes(self, request: _Request) -> bool:

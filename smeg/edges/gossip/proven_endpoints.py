@@ -25,7 +25,6 @@ from smeg.public_addresses import is_public
 class UnderlayView(Struct, frozen=True):
     links: LocalNetworks
     is_routed: Callable[[Endpoint], bool]
-    """Whether the kernel has a route to an endpoint."""
     in_mesh: Callable[[str], bool]
     """Whether the route to an address leads through a mesh."""
 
@@ -63,8 +62,10 @@ def proven_endpoints(address: str, published: Iterable[Endpoint], network: Under
 
 
 def _is_proven_by(host: str, source: IPv4Address | IPv6Address, network: UnderlayView) -> bool:
-    if host == str(source) or source.version == 4:
-        return host == str(source)
+    if host == str(source):
+        return True
+    if source.version == 4:
+        return False
     address = parse_address(host)
     subnet = IPv6Network((int(source), 64), strict=False)
     return address is not None and _is_other_host(address, network) and address in subnet

@@ -61,11 +61,10 @@ class SocketPoller:
 
     def pending(self) -> bool:
         """Check the marked sockets, and unmark the empty ones. Returns whether any has input."""
-        if self._to_check:
-            self._to_check = set(filter(self._has_more, self._to_check))
+        self._to_check = set(filter(self._has_input, self._to_check))
         return bool(self._to_check)
 
-    def _has_more(self, socket: zmq.Socket[bytes]) -> bool:
+    def _has_input(self, socket: zmq.Socket[bytes]) -> bool:
         inbox = self._inboxes.get(socket)
         return inbox.has_message() if inbox is not None else readable(socket)
 

@@ -26,7 +26,7 @@ def check_key(key: Path) -> None:
 
 
 def sign(release: Path, key: Path) -> None:
-    """Write the apt index, and sign it and the checksums. The repository is flat, so any static host can serve it."""
+    """Write the apt index, and sign it and the checksums. Any static web host can serve the result."""
     (release / "Packages").write_text(run("apt-ftparchive", "packages", ".", cwd=release).replace(": ./", ": "))
     (release / "Release").write_text(run("apt-ftparchive", "release", ".", cwd=release))
     with _gpg_with(key) as gpg:

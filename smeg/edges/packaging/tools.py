@@ -96,5 +96,6 @@ class Tools:
         return run(*command, cwd=None, UV_LINK_MODE="copy", **environment)
 
     def nfpm(self) -> Path:
+        # This file is the input, because it pins the version.
         built = self.cached("nfpm", [Path(__file__)], lambda to: self.go("install", _NFPM, GOBIN=str(to)))
         return built / "nfpm"

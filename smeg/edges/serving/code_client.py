@@ -28,13 +28,11 @@ def fetch_token(code: Code) -> tuple[str, Endpoint]:
         for endpoint in code.dial_endpoints:
             with suppress(OSError):
                 return _fetch_from(code, endpoint, connect(endpoint, _FIRST_ROUND_TIMEOUT)), endpoint
-    is_on_same_lan = code.lan is not None and read_local_networks().is_on_link(code.lan.host)
-    likeliest = code.lan if code.lan is not None and is_on_same_lan else code.endpoint
+    likeliest = code.lan if code.lan is not None and read_local_networks().is_on_link(code.lan.host) else code.endpoint
     return _fetch_from(code, likeliest, _connect_or_explain(likeliest)), likeliest
 
 
 def _connect_or_explain(endpoint: Endpoint) -> socket.socket:
-    """Connect, or raise a `LocalError` with troubleshooting hints."""
     host, port = endpoint.host, endpoint.port
     forward_hint = f"if {host} belongs to a router or a cloud, it has to forward them to that machine"
     ports = f"{in_words(inviter_ports(wireguard=port))} (with the default gossipPort)"

@@ -17,7 +17,6 @@ class TcpProbe:
     def __init__(self) -> None:
         self._sockets: list[socket.socket] = []
         self.reached = False
-        """Whether a connection has been established."""
 
     @classmethod
     def start(cls, targets: Iterable[HostPort]) -> TcpProbe:

@@ -106,9 +106,9 @@ def _find_target(directory: MemberDirectory, name: str, node: NodeKey, may_be_go
     """The member or forgotten node to evict. None if `may_be_gone` is set and only members that it had admitted are
     left. Raises `LocalError`."""
     check_not_self(directory, node)
-    all_members = directory.all_members()
     if node in directory.forgotten:
         return directory.forgotten[node]
+    all_members = directory.all_members()
     if may_be_gone and node not in all_members and admitted_by(all_members, node):
         return None
     return as_member(directory, name, node)

@@ -4,7 +4,7 @@ During such a conflict, each member publishes for how long it has held its claim
 longer duration wins, then the lower key. Release 1.2 compares only keys. While any member runs it, all members do the
 same, and the durations only tell the two claimants which of them must yield (`smeg/routing/claims.py`).
 
-The durations are in an annex, a signed document that the member gossips under `LABEL`. Its body has two kinds of keys:
+The durations are in the annex `LABEL`. Its body has two kinds of keys:
 
 - A claim (`number_claim`, `range_claim`) maps to its duration in seconds.
 - A `start_time_key` maps to the Unix time at which the member took a number that its user chose. The member reads that
@@ -42,7 +42,6 @@ def start_time_key(claim: str) -> str:
 
 
 def body(seconds: Mapping[str, int]) -> bytes:
-    """Encode durations and start times, both in seconds, as the body of the annex."""
     return orjson.dumps(seconds, option=orjson.OPT_SORT_KEYS) if seconds else b""
 
 

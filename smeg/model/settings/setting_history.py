@@ -90,7 +90,7 @@ def _describe(write: RecordWrite, member_name: MemberName) -> str:
 
 
 def split_dns_lines(versions: Sequence[Setting], member_name: MemberName) -> Iterator[HistoryLine]:
-    """A line for each split DNS domain's options, from the oldest version that their admin has signed."""
+    """A line for each split DNS domain's options, from the oldest version in which their author has signed them."""
     lines = {}
     for version in versions:  # Older versions come later, and overwrite the lines of newer ones.
         for (key, change_id), options in (split_dns_options.unpack(version.value) or {}).items():
