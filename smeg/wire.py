@@ -19,8 +19,7 @@ _LENGTH = struct.Struct(">H")
 
 @unique
 class PayloadKind(bytes, Enum):
-    """The first byte of a payload. "Documents" are the signed entries of the membership CRDT. Among them are annexes,
-    the named documents that a node publishes beside its member record."""
+    """The first byte of a payload. "Documents" are the signed entries of the membership CRDT."""
 
     DOCUMENTS = b"D"
     """Signed documents, each after the certificates of its issuers."""

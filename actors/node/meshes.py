@@ -76,9 +76,9 @@ class Meshes(dict[str, MeshEntry]):
             raise LocalError("name-taken", f"this node is already in a mesh called {name}", "choose another name")
         entropy = self._runtime.entropy
         wireguard, wall = new_secret(entropy), self._runtime.wall()
-        taken = [*self._factory.environment.routed(), *(derived_network(mesh) for mesh in self)]
+        taken_ipv4 = [*self._factory.environment.routed(), *(derived_network(mesh) for mesh in self)]
         stored = mesh_creation.create_mesh(
-            name, keys.identity, keys.curve, wireguard, _NO_INTERFACE, _NO_PORT, entropy, wall, routed=taken
+            name, keys.identity, keys.curve, wireguard, _NO_INTERFACE, _NO_PORT, entropy, wall, routed=taken_ipv4
         )
         self._add(MeshEntry(stored, MeshProgress.CREATING, request_ids=[request_id]))
 

@@ -110,7 +110,6 @@ def allowed_hosts(address: str, port: int, names: tuple[str, ...]) -> frozenset[
 
 
 def loopback_names(address: str) -> frozenset[str]:
-    """The loopback host names, or none if `address` is not a loopback address."""
     return frozenset(("localhost", "127.0.0.1", "[::1]") if ip_address(address).is_loopback else ())
 
 

@@ -17,7 +17,7 @@ from smeg.model.membership.name_resolution import MIN_ID_PREFIX
 def confirm_id_prefix(
     settings: CliSettings, mesh: str, text: str, action: str, devices: bool = False, daemon: DaemonClient | None = None
 ) -> str:
-    """Return the full id if `text` is a short id prefix and the user confirms the match, and otherwise `text`.
+    """Return the full id if `text` is a short id prefix and the user confirms it. Other texts stay unchanged.
 
     Only a user at a terminal is asked. `action` is the question, with `{}` for the member. With `devices`, `text` may
     be a device's name. `daemon` replaces `settings` as the connection. Raises `click.Abort` and `LocalError`.
@@ -38,6 +38,5 @@ def confirm_id_prefix(
     if match is None:
         return text
     member = name_and_id(match["name"], match["node"])
-    question = f"No member is called {text!r}, but one id begins with it. {action.format(member)}?"
-    confirm(question, abort=True)
+    confirm(f"No member is called {text!r}, but one id begins with it. {action.format(member)}?", abort=True)
     return match["node"]

@@ -47,7 +47,7 @@ class Contact:
 
     @property
     def dial_endpoints(self) -> tuple[Endpoint, ...]:
-        """The endpoints at which to dial the member, the most promising first."""
+        """The most promising endpoint comes first."""
         return gossip_endpoints(self.found, self.endpoints)
 
 

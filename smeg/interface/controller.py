@@ -139,8 +139,7 @@ class InterfaceController:
         self._former_interface.act(schedule)
         if not self._interface.is_open:
             return out
-        needs_apply = self._planner.is_outdated or self._interface.needs_apply
-        if needs_apply and not self._awaits_firewall:
+        if (self._planner.is_outdated or self._interface.needs_apply) and not self._awaits_firewall:
             if self._interface.needs_apply:
                 self._waits.paused_until = -inf
             if self._planner.view.members:
@@ -224,8 +223,7 @@ class InterfaceController:
         # An adopted interface may need no operations, but it is still reported once.
         if operations or not self._has_applied:
             self._has_applied = True
-            counts = dict(interface.operation_counts)
-            out.append(m.InterfaceApplied(self._mesh, planner.reported_state(), counts))
+            out.append(m.InterfaceApplied(self._mesh, planner.reported_state(), dict(interface.operation_counts)))
         return [*out, *planner.report_preshared_keys()]
 
     def _plan_failed(self, problem: Problem, now: float) -> list[Message]:

@@ -147,7 +147,7 @@ class RollCall:
         return missing
 
     def missing_twice(self) -> int:
-        """The members that have answered neither the newest epoch nor the one before it, as bits by rank."""
+        """The bitmap of the members that have answered neither the newest epoch nor the one before it."""
         if (before := self._epochs.get(self.epoch - 1)) is None:
             return 0
         return self._expected_bits & ~(before.answered | before.exempt | self._epochs[self.epoch].answered)
@@ -185,7 +185,7 @@ class RollCall:
         return not listed_for_epoch & self.ranks.bits((self._own,)) or bool(known & ~listed)
 
     def _decode(self, tag: bytes, items: Iterable[bytes]) -> Iterator[tuple[int, int | None]]:
-        """The answers to the remembered epochs, as bits by rank. They are None if their list is unknown."""
+        """The answers to the remembered epochs, as bitmaps. They are None if their list is unknown."""
         ranks = next((ranks for ranks in self._member_lists if ranks.tag == tag), None)
         for item in items:
             if len(item) < _HEAD.size:
@@ -211,7 +211,7 @@ class RollCall:
         return [self.ranks.keys[rank] for rank in ranks_in(bits)]
 
     def message(self, epochs: Iterable[int]) -> bytes:
-        """The payload with the answers to these epochs."""
+        """The `REFRESH` payload with the answers to these epochs."""
         chosen = sorted(epoch for epoch in epochs if epoch in self._epochs)
         answers = [_pack_answers(epoch, self._epochs[epoch].answered, self.ranks) for epoch in chosen]
         return pack(PayloadKind.REFRESH, [_EPOCH.pack(self.epoch) + self.ranks.tag, *answers])

@@ -1,4 +1,4 @@
-"""Signs this node's annexes in one mesh. An annex is a labelled, signed blob that is gossiped beside the node's record.
+"""Signs this node's annexes in one mesh. Each annex has a label and a body.
 
 Background tasks `set` the bodies, and the routing code supplies the route advertisements. `publisher.py` has the
 changed annexes signed and commits them. Nothing is signed before the first `AdvertisementsChanged`. After a restart the
@@ -27,6 +27,7 @@ from smeg.routing.advertisement_labels import annex_bodies as bodies_of_advertis
 from smeg.routing.received_advertisements import RESTART_DELAY
 
 MIN_INTERVAL = 0.1
+"""Seconds between two batches of signed annexes."""
 CONFLICT_DELAY = 1.0
 """Seconds to wait after seeing a newer annex of this node that this daemon did not sign. A second daemon may run with a
 copy of the state, and the two must not race."""

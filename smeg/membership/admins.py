@@ -107,8 +107,7 @@ def _resolve(removals: list[AdminRemoval]) -> list[AdminRemoval]:
     valid: list[AdminRemoval] = []
     while removals:
         unchallenged = [removal for removal in removals if not any(_contests(other, removal) for other in removals)]
-        most_senior = removals[0]
-        accepted = unchallenged or [most_senior]
+        accepted = unchallenged or removals[:1]
         valid += accepted
         undecided = (removal for removal in removals if removal not in accepted)
         removals = [removal for removal in undecided if not any(_contests(one, removal) for one in accepted)]

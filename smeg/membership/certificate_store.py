@@ -103,7 +103,6 @@ class CertificateStore:
         return self.ancestry(sorted((*self.issuers, *self.credentials)))
 
     def pop_new(self) -> list[bytes]:
-        """The documents that were stored since the last call."""
         new, self._unsaved = self._unsaved, {}
         return list(new.values())
 

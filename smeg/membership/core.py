@@ -1,7 +1,5 @@
 """The sans-I/O state machine of the Membership actor: accepts signed documents, gossips them and publishes the members.
 
-The documents are certificates, admins' decisions, and each node's record (its name and endpoints) and annexes.
-
 1. A document arrives by gossip (`Received`), or this node has signed and saved it (`Publish`).
 2. `document_store.py` verifies and merges it, and `roster.py` recomputes the members.
 3. A new document goes to disk (`DocumentsLearned`), and to the gossip neighbours (`rumours.py`). An eviction also goes

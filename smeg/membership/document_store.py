@@ -353,7 +353,7 @@ class DocumentStore:
             self.replica.drop_annexes(subject)
 
     def _verify_remove(self, remove: Leave | AdminDocument, batch: _Batch) -> Leave | AdminDocument:
-        """Returns it with its final type: only the signer's key tells a list of audit log entries from an eviction."""
+        """Return `remove` with its final type: only the signer's key tells audit log entries from an eviction."""
         if isinstance(remove, Leave) and remove.node not in self.replica.records:
             raise RemoteError("unknown-node", "an unknown node leaves")
         signer = remove.node if isinstance(remove, Leave) else self._verify_authority(remove, batch).key

@@ -23,7 +23,7 @@ RANDOM_BYTES = 3
 """The length of the random suffix of a test label, which is written in hexadecimal."""
 _MAX_DOMAIN_LENGTH = MAX_LENGTH - len(f"{CHECK_LABEL_PREFIX}.") - 2 * RANDOM_BYTES
 _MAX_EXPONENT = 20
-"""Caps the exponent. The wait has reached `LONGEST_RETRY` by then."""
+"""The wait has reached `LONGEST_RETRY` by then."""
 
 
 class _DomainState(Struct):
@@ -51,7 +51,6 @@ class ResolverChecks:
         self._domains = {domain: _DomainState(now) for domain in self._domains}
 
     def next_lookup(self) -> tuple[float, str] | None:
-        """The time and the domain of the next lookup."""
         waiting = [(state.due_at, domain) for domain, state in self._domains.items() if state.due_at is not None]
         return min(waiting, default=None)
 

@@ -16,7 +16,7 @@ _ALL_MINUS = r"^(all|any|\*)\s*[!^~-]\W"
 NEGATION = re.compile(f"{_SIGN_OF_NEGATION}|{_WORD_OF_NEGATION}|{_ALL_MINUS}", re.IGNORECASE)
 """The ways in which users try to write an exception."""
 _MAX_NAME_CHARACTERS = 200
-"""A longer text gets no advice, because some of the patterns would take long."""
+"""A longer text is not matched against `_ADVICE_BY_PATTERN`, because some of the patterns would take long."""
 _IPV4_RANGE = r"[0-9]+\.[0-9]+\.[0-9.]*[^a-z0-9./:].*"
 _LIKE_IPV4 = r"[0-9]+(\.[0-9x]+){2,}\.?"
 _IPV6_RANGE = r"[0-9a-f]*:[0-9a-f]*:[0-9a-f:]* ?-.*"

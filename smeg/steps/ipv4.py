@@ -39,7 +39,7 @@ def disable_ipv4(ask: Ask, mesh: str) -> SignedIpv4Network:
 
 
 def sign_ipv4_network(ask: Ask, mesh: str, network: str) -> SignedIpv4Network:
-    """Sign the IPv4 network of a mesh: a prefix, `NO_IPV4`, or `_CURRENT_NETWORK`. On a non-admin, a prefix raises
+    """Sign the IPv4 network of a mesh: a prefix, `NO_IPV4`, or "" to keep it. On a non-admin, a prefix raises
     `LocalError`. The other two return an empty `range`, so that the caller can publish or withdraw a request."""
     tolerated = ["not-an-admin"] if network in (_CURRENT_NETWORK, NO_IPV4) else []
     with suppress_codes(*tolerated):

@@ -76,7 +76,8 @@ class NamesReport:
         }
 
     def notes(self) -> Iterator[Problem]:
-        view, states = self._view, {record: self._state(record) for record in self._records.by_key.values()}
+        view = self._view
+        states = {record: self._state(record) for record in self._records.by_key.values()}
         if not view.facts.settings.merged_names.is_complete:
             message = f"an admin of {view.name} has signed DNS records that this node cannot read"
             yield problems.DNS_RECORDS_UNREADABLE.problem(message)

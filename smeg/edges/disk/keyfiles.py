@@ -28,9 +28,7 @@ def write_secret(path: Path, secret: Secret) -> None:
 
 
 def read_secret(path: Path) -> Secret:
-    """The key, 32 bytes, from a key file that only this user can read.
-
-    Raises `LocalError`:
+    """The key, 32 bytes, from a key file that only this user can read. Raises `LocalError`:
 
     - `key-file-missing`
     - `key-file-exposed` if the group or others have any access to the file, if it belongs to another user than root or
@@ -45,7 +43,7 @@ def read_secret(path: Path) -> Secret:
         except FileNotFoundError:
             raise LocalError("key-file-missing", f"there is no key file {path}", "restore it from a backup") from None
         except OSError as error:
-            if error.errno in (errno.ELOOP, errno.ENXIO):
+            if error.errno in (errno.ELOOP, errno.ENXIO):  # A symlink, or a socket.
                 raise _not_regular_error(path) from None
             raise
         cleanup.callback(os.close, descriptor)

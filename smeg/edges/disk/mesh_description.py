@@ -99,7 +99,7 @@ def secret_keys(mesh: StoredMesh) -> dict[str, Secret]:
         "planned": mesh.planned.secret if mesh.planned is not None else None,
         "former": mesh.former.secret if mesh.former is not None else None,
     }
-    return {stem: seed for stem, seed in by_stem.items() if seed is not None}
+    return {stem: secret for stem, secret in by_stem.items() if secret is not None}
 
 
 def encode(mesh: StoredMesh) -> bytes:
@@ -195,7 +195,7 @@ def _check_required_fields(fields: object, mesh: str) -> None:
                 raise ValueError("mesh.json belongs to another mesh")
             if not 0 < len(name.encode()) <= 255 or not _INTERFACE.fullmatch(interface) or not _is_port(port):
                 raise ValueError("mesh.json has an invalid name, interface or port")
-            has_unknown_keys = not others.keys() <= PUBLIC_KEY_OF.keys() - {*ROTATION_KEYS}
+            has_unknown_keys = any(stem not in PUBLIC_KEY_OF or stem in ROTATION_KEYS for stem in others)
             if has_unknown_keys or len(admission) > MAX_CERTIFICATES or len(contacts) > MAX_CONTACTS:
                 raise ValueError("mesh.json has an unknown key, or too many certificates or contacts")
         case _:

@@ -85,7 +85,7 @@ class HostsFile:
                     self._busy_since = None
                 elif self._busy_since is None:
                     self._busy_since = now
-                if self._is_waiting_for_lease(now) and not force:
+                if not force and self._busy_since is not None and now < self._busy_since + BUSY_TIMEOUT:
                     return False
                 self._rewrite(file, inputs)
         except OSError as error:
@@ -93,9 +93,6 @@ class HostsFile:
             reason = f"{_REPLACED_REASON}, or it is read-only" if error.errno == EROFS else error.strerror or str(error)
             raise _write_error(self._path, reason, is_full=error.errno == ENOSPC) from error
         return True
-
-    def _is_waiting_for_lease(self, now: float) -> bool:
-        return self._busy_since is not None and now < self._busy_since + BUSY_TIMEOUT
 
     def _rewrite(self, file: FileIO, inputs: _Inputs) -> None:
         if os.fstat(file.fileno()).st_size > _MAX_BYTES:
@@ -108,7 +105,7 @@ class HostsFile:
 
 
 class _HostsFileInHelper(HostsFile):
-    """Has the root helper write the file. The helper uses its own clock instead of `now`, and calls `force` `last`."""
+    """Has the root helper write the file. The helper uses its own clock instead of `now`."""
 
     def write(
         self,

@@ -20,7 +20,6 @@ _UNUSED_STDLIB = shutil.ignore_patterns(
     "__pycache__", "site-packages", "config-3*", "ensurepip", "venv", "pydoc_data", "test", "_test*", "*_test.*",
     "xx*", "_xx*", "idlelib", "tkinter", "_tkinter*", "turtle*", "curses", "_curses*", "readline.*.so",
 )  # fmt: skip
-"""The parts of Python's standard library that a release leaves out."""
 
 
 def runtime(tools: Tools, arch: Architecture) -> Path:

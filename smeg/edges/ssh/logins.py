@@ -137,7 +137,7 @@ def _host_keys(known_hosts: str) -> dict[str, str]:
     """The keys in `known_hosts` text, by OpenSSH's SHA256 fingerprint."""
     keys = {}
     for key in _HOST_KEY.findall(known_hosts):
-        with suppress(ValueError):
+        with suppress(ValueError):  # Skip a key with invalid base64.
             digest = sha256(b64decode(key.partition(" ")[2])).digest()
             keys[f"SHA256:{b64encode(digest).decode().rstrip('=')}"] = key
     return keys

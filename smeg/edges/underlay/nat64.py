@@ -67,7 +67,7 @@ def synthesise(host: str, translators: Iterable[IPv6Network]) -> Iterator[str]:
 
 def advertised_prefixes() -> tuple[IPv6Network, ...]:
     """The NAT64 prefixes from the first router that advertises any. Only routers with a default route of this host are
-    asked. Empty if this process may not open a raw socket."""
+    asked. Empty after a timeout, or if this process may not open a raw socket."""
     with suppress(OSError), socket.socket(socket.AF_INET6, socket.SOCK_RAW, socket.IPPROTO_ICMPV6) as sock:
         accept_only_icmp6_type(sock, _ADVERTISEMENT)
         # Routers ignore solicitations with another hop limit, because they may come from another network.

@@ -14,14 +14,12 @@ _MAX_REPLIES_PER_READ = 64
 
 
 class UdpProbes:
-    """Opens one socket per address family, on first use."""
-
     def __init__(self) -> None:
         self._sockets: dict[socket.AddressFamily, socket.socket] = {}
 
     def send(self, packet: bytes, endpoints: Iterable[Endpoint]) -> None:
         for endpoint in endpoints:
-            with suppress(OSError):
+            with suppress(OSError):  # A probe that cannot be sent is like one that gets no reply.
                 self._socket_for(family_of(endpoint.host)).sendto(packet, (endpoint.host, endpoint.port))
 
     def take_replies(self) -> list[tuple[Endpoint, bytes]]:
@@ -31,7 +29,7 @@ class UdpProbes:
             for _ in range(_MAX_REPLIES_PER_READ):
                 try:
                     packet, address = each.recvfrom(_MAX_PACKET)
-                except OSError:
+                except OSError:  # Usually EAGAIN: no more replies are waiting.
                     break
                 replies.append((Endpoint(address[0].partition("%")[0], address[1]), packet))
         return replies

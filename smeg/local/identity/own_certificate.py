@@ -111,7 +111,7 @@ class OwnCertificate(Behaviour):
         own_key = base64(self._directory.own).encode()
         bodies = (annex.body for annex in annexes_with_label(self._directory.facts.annexes, LABEL).values())
         for raw in (raw for body in bodies if body for raw in offered_certificates(body, own_key)):
-            with suppress(RemoteError):
+            with suppress(RemoteError):  # Skip an invalid offer.
                 certificate = self._context.verifier.read(raw)
                 if isinstance(certificate, NodeCertificate) and certificate.issuer in admins:
                     admission = admins[certificate.issuer].document.raw, raw

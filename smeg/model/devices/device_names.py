@@ -1,4 +1,4 @@
-"""Resolves names to devices (plain WireGuard clients without a daemon, each attached to a peer) within one mesh.
+"""Resolves names to devices within one mesh. Each device is attached to a peer.
 
 NAME matches every device with that name. A member with the same name takes precedence, so no peer can hijack a member's
 name by adding a device. NAME.PEER matches one device. PEER is the primary peer, even while the backup peer serves it.

@@ -242,7 +242,6 @@ class Members(Mapping[NodeKey, Member]):
 
     @property
     def has_v0_1_member(self) -> bool:
-        """Whether any member runs release 0.1, which supports less of the gossip protocol."""
         return self._oldest_protocol < Since.ROLES_AND_OBSERVERS
 
     @property

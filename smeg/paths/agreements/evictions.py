@@ -76,7 +76,7 @@ class EvictionChecks:
         return progress, [out for request in requests for out in self._router.send_via_relays(request)]
 
     def _track(self, eviction: int) -> _Check:
-        """Remember the eviction as the most recent one."""
+        """Remember the eviction as the most recent one, and add this node's own confirmation if it is applied here."""
         check = self._checks[eviction] = self._checks.pop(eviction, _Check())
         if len(self._checks) > MAX_REMEMBERED:
             del self._checks[next(iter(self._checks))]

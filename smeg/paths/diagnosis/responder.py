@@ -79,7 +79,7 @@ class Responder:
         # WireGuard's counter starts at 0 again when a tunnel is restarted.
         has_accepted = knows_key and stats[key].received not in (0, test.received_bytes_before)
         wants_reset = step.asks_for_reset and knows_key and not has_accepted
-        resets = self._reset_limits.take(key, now) if wants_reset else False
+        resets = wants_reset and self._reset_limits.take(key, now)
         has_arrived = None if arrived is None else step.index in arrived
         wall = max(0, self._wall())
         return Report(

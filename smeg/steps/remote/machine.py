@@ -254,7 +254,7 @@ class RemoteMachine:
     def cli(self, result_type: type[_T], *arguments: str, stdin: str = "", seconds: float = COMMAND_SECONDS) -> _T:
         """Run `smeg-cli --json`, and decode its output. An error of the command is raised with the same code."""
         output = self._run([self.info.cli, "--json", *arguments], stdin.encode(), seconds)
-        with suppress(*_DECODE_ERRORS):
+        with suppress(*_DECODE_ERRORS):  # Output that is no `_Failure` is decoded as a result below.
             problem = msgspec.json.decode(output.text, type=_Failure).error
             fields = problem.code, problem.message, problem.hint
             code, message, hint = (each[:MAX_REASON_CHARACTERS] for each in fields)
@@ -270,7 +270,7 @@ class RemoteMachine:
 
 
 def _values_by_key(text: str) -> defaultdict[str, list[str]]:
-    """Reads lines of the form `key=value`. A key may be repeated. Raises `ValueError`."""
+    """Read lines of the form `key=value`. A key may be repeated. Raises `ValueError`."""
     if len(text) > _MAX_CHECK_CHARACTERS or "\0" in text:
         raise ValueError("its answer is too long, or is not text")
     values: defaultdict[str, list[str]] = defaultdict(list)
