@@ -193,7 +193,7 @@ class ExitDnsActor(Actor):
         found = {}
         for mesh, ready in self._ready_interfaces.items():
             for name in filter(None, (ready.interface, ready.former_interface)):
-                with suppress(OSError):
+                with suppress(OSError):  # The interface may have gone meanwhile.
                     found[socket.if_nametoindex(name)] = (mesh, name)
         return found
 

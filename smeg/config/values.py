@@ -110,7 +110,6 @@ def parse_address(text: str) -> IPv4Address | IPv6Address:
 
 
 def _address_suggestion(text: str) -> str:
-    """A hint at the address that the user probably meant, if there is one."""
     if re.fullmatch(r"[0-9]{1,3}(\.[0-9]{1,3}){3}", text) and all(int(part) < 256 for part in text.split(".")):
         decimal = ".".join(str(int(part)) for part in text.split("."))
         return f", as a part of it begins with 0 (did you mean {decimal}?)"
@@ -244,7 +243,6 @@ def prefix_to_advertise(value: str | None) -> IPv6Network:
 
 
 def parse_prefix(text: str) -> IPv6Network:
-    """Read an IPv6 prefix, such as `2001:db8::/32`."""
     shown = short_repr(text)
     if "/" not in text:
         # A bare address would be parsed as a /128, which is rarely intended.

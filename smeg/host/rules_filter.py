@@ -228,7 +228,7 @@ class _ChainBuilder:
         self._port = port
         self.chains: list[str] = []
         self.sets: dict[str, frozenset[str]] = {}
-        self._names: dict[Sources, str] = {}
+        self._chain_names: dict[Sources, str] = {}
 
     def entry_chain(self, name: str, target: Target) -> str:
         rules = [self._jump(target.everything)] if target.everything else []
@@ -254,12 +254,13 @@ class _ChainBuilder:
         return f"{match} jump {name}"
 
     def _jump(self, sources: Sources) -> str:
-        if sources not in self._names:
-            name = self._names[sources] = f"{self._prefix}{len(self._names)}"
-            self.chains.append(chain(name, self._accepting(name, sources)))
-        return f"jump {self._names[sources]}"
+        """A jump to the chain that accepts these addresses. The first use creates that chain and its sets."""
+        if sources not in self._chain_names:
+            name = self._chain_names[sources] = f"{self._prefix}{len(self._chain_names)}"
+            self.chains.append(chain(name, self._accept_rules(name, sources)))
+        return f"jump {self._chain_names[sources]}"
 
-    def _accepting(self, name: str, sources: Sources) -> Iterator[str]:
+    def _accept_rules(self, name: str, sources: Sources) -> Iterator[str]:
         """Single addresses are in hash sets. Networks have rules of their own."""
         for version, family in FAMILIES.items():
             networks = [each for each in sources if each.version == version]

@@ -98,7 +98,7 @@ class PathMeter:
         for echo in echoes:
             self._send(echo)
         may_have_lower_mtus = self._route_mtus is None or bool(self._route_mtus)
-        # Such routes may have changed, so each round of requests checks them.
+        # Routes with a lowered MTU may have changed, so each round of requests checks them.
         if (echoes and may_have_lower_mtus) or self._paths.mtus() != self._member_mtus:
             self._apply_route_mtus()
         members = self._planner.view.members

@@ -156,7 +156,7 @@ class Heartbeat(Scheduled):
                 out = self._receive_beats(senders, payload, arrived_at, now) if self._has_heartbeats else []
             else:
                 out = [message for sender in senders for message in self._receive(sender, payload, arrived_at, now)]
-        except RemoteError:
+        except RemoteError:  # Invalid messages are dropped.
             return []
         out += [message for sender in senders[:ASKED_MEMBERS] for message in self._hiding.ask_for_pruned(sender, now)]
         return out + self._reports.member_heard(now)

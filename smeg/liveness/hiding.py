@@ -135,7 +135,7 @@ class HiddenMembers:
             return []
         if not self._pruned_since or not self._reply_limits.take(sender, now):
             return []
-        entries = (_ENTRY.pack(key, int(now - since)) for key, since in self._pruned_since.items())
+        entries = (_ENTRY.pack(key[:PREFIX_BYTES], int(now - since)) for key, since in self._pruned_since.items())
         return [self._recipients.send(sender, payload) for payload in chunks(PayloadKind.PRUNED_EPHEMERALS, entries)]
 
     def _prune_listed(self, dead_for: Mapping[bytes, float], now: float) -> None:

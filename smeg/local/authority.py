@@ -33,8 +33,6 @@ _SEE_HELP = "see `smeg-cli invite --help`"
 
 
 class Authority:
-    """Signs as an admin of one mesh, if this node holds an admin key."""
-
     def __init__(
         self,
         stored: StoredMesh,

@@ -1,5 +1,4 @@
-"""Defines the state that this node's command handlers and background tasks in one mesh share, and the base class of the
-background tasks."""
+"""Defines the state that the command handlers and background tasks of one mesh share, and the tasks' base class."""
 
 from __future__ import annotations
 

@@ -33,7 +33,6 @@ from smeg.schedule import Schedule
 
 RECORD_INTERVAL = 1.0
 """The minimum seconds between two records. A record that announces a client's new relay is exempt."""
-
 FIRST_PAUSE = 1.0
 """Seconds for which publishing pauses after a conflict. The time doubles with each further conflict."""
 LONGEST_PAUSE = 32.0

@@ -160,8 +160,7 @@ def listed_ids(history: Iterable[HistoryEntry]) -> frozenset[bytes]:
     return frozenset(entry.id for entry in history if entry.what in listed_events and not entry.ephemeral)
 
 
-def _signed_lists(store: DocumentStore) -> list[HistoryList]:
-    """The lists of entries that the current admins have signed."""
+def _lists_of_current_admins(store: DocumentStore) -> list[HistoryList]:
     admins = store.roster.admins.current()
     keys = (history_list_key(admin.key, part) for admin in admins for part in range(1, HISTORY_LISTS + 1))
     return [each for each in map(store.replica.admin_documents.get, keys) if isinstance(each, HistoryList)]
@@ -176,8 +175,7 @@ def _founder_name(store: DocumentStore, admin: AdminCertificate) -> str:
     return names[0] if len(names) == 1 else ""
 
 
-def _key_names(store: DocumentStore) -> dict[bytes, str]:
-    """The names to show for the keys of admins, the root key and the keys of nodes."""
+def _display_names_by_key(store: DocumentStore) -> dict[bytes, str]:
     admins = [admin for admin in store.chain.issuers.values() if isinstance(admin, AdminCertificate)]
     names: dict[bytes, str] = {admin.key: _founder_name(store, admin) or "an admin key" for admin in admins}
     names |= {admin.root: "the root key" for admin in admins}
@@ -205,10 +203,10 @@ def history_as_json(store: DocumentStore) -> History:
     """The history as JSON values. `missing` counts the entries that admins have listed and that `store` lacks.
     `listed` is the time of the newest list, or 0."""
     history = entries(store)
-    lists = _signed_lists(store)
+    lists = _lists_of_current_admins(store)
     missing = {entry for each in lists for entry in each.entries} - {entry.id for entry in history}
     listed_at = max((each.at for each in lists), default=0)
-    names = _key_names(store)
+    names = _display_names_by_key(store)
     rows: list[HistoryRow] = [
         {
             "at": entry.at,

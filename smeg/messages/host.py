@@ -86,7 +86,7 @@ class Ipv4Routed(Struct, frozen=True):
 
 
 class DeviceServices(Struct, frozen=True):
-    """How this host serves the devices (plain WireGuard clients) of a mesh, or would serve a new one."""
+    """How this host serves the devices of a mesh, or would serve a new one."""
 
     mesh: str
     exit_interface: str = ""
@@ -98,7 +98,7 @@ class DeviceServices(Struct, frozen=True):
     problem: Problem | None = None
     """Why devices cannot resolve names."""
     forwards_ipv6: bool = True
-    """False if forwarding is off, and the configuration does not allow to turn it on."""
+    """False if forwarding is off, and the configuration does not allow turning it on."""
 
 
 class ExitDnsServed(Struct, frozen=True):

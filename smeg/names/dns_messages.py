@@ -78,7 +78,7 @@ def fresh_query(query: dns.message.Message) -> bytes:
 
 
 def error_header(flags: dns.flags.Flag, rcode: dns.rcode.Rcode) -> bytes:
-    """The answer to a query that cannot be read: only a header, with the error code."""
+    """The answer to a query that cannot be read: only a header with the error code. The caller sets the id."""
     response = dns.message.Message(id=0)
     response.flags = dns.flags.QR | (flags & dns.flags.RD)
     response.set_opcode(dns.opcode.from_flags(flags))

@@ -43,7 +43,7 @@ class DeviceIndex:
         self._by_name: dict[str, dict[NodeKey, IPv6Address]] = {}
 
     def replace_all(self, devices: Devices) -> bool:
-        """Replace all devices. Returns whether that changes anything."""
+        """Returns whether anything has changed."""
         if devices == self._devices:
             return False
         self._devices = devices
@@ -109,9 +109,9 @@ class MeshNames:
             return (target,) if not isinstance(target, SubnetHost) and target in self.members else ()
         if claimants := self._aliases.get(label):
             return (alias_holder(self.members, claimants, self._pruned),)
-        # `name_keepers` resolves a name conflict: it selects the members that had the name first.
         named = self._prefer_alive(self._names.get(label, ()))
-        return tuple(sorted(name_keepers(self.members, named))[:MAX_MEMBERS])
+        earliest_holders = name_keepers(self.members, named)
+        return tuple(sorted(earliest_holders)[:MAX_MEMBERS])
 
     def is_dead(self, key: NodeKey) -> bool:
         return key in self._pruned

@@ -20,7 +20,7 @@ from smeg.replacing import replace
 from smeg.schedule import Schedule
 
 REFRESH_FOR_HANDSHAKE = 1.0
-"""Seconds after which the endpoints of the peers are read again when a handshake is to be forwarded."""
+"""The age in seconds at which the peers' endpoints are read again before a handshake is forwarded."""
 REFRESH_FOR_UNKNOWN_SOURCE = 0.05
 """The same when a packet comes from an unknown endpoint: a NAT may have changed the port of a peer."""
 REFRESH_PAUSE_FACTOR = 5.0
@@ -149,7 +149,7 @@ class SharedPort:
         return has_unforwarded_handshake
 
     def _route(self, port: WireGuardPort, source: Endpoint, packet: bytes, now: float) -> Endpoint | None:
-        """Where to forward a packet. None if it is not to be relayed, be it for this host's WireGuard or invalid."""
+        """Where to forward a packet. None if it is invalid or for this host, whose own handshakes are recorded."""
         kind = packet[:4]
         if kind == INITIATION and packet[4:8] in self._awaited_initiations:
             self.arrived_initiations.add(packet[4:8])

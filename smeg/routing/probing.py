@@ -19,8 +19,6 @@ RECOVERED_AFTER = 10.0
 
 
 class HealthCheck:
-    """Whether one destination is reachable, judged by the latest probes."""
-
     def __init__(self) -> None:
         self.reached: bool | None = None
         """None until the first probe has ended."""
@@ -28,7 +26,7 @@ class HealthCheck:
         self._succeeding_since: float | None = None
 
     def record(self, reached: bool, now: float) -> bool:
-        """Count the result of a probe. Returns whether `reached` has changed."""
+        """Count the result of a probe. Returns whether `self.reached` has changed."""
         before = self.reached
         if reached:
             self._failures = 0

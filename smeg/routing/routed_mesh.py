@@ -45,7 +45,7 @@ class RoutedMesh:
     def __init__(self, mesh: str, own: NodeKey, verifier: Verifier) -> None:
         self.id = mesh
         self._own = own
-        self.facts = MeshFacts.without_documents(mesh)  # All that the mesh's signed documents imply.
+        self.facts = MeshFacts.without_documents(mesh)
         self.received = ReceivedAdvertisements(mesh, own, verifier)
         self.unusable = UnusableNextHops(mesh)
         self.faulty_exits = FaultyExits()
@@ -91,7 +91,6 @@ class RoutedMesh:
 
     @property
     def is_member(self) -> bool:
-        """Whether the mesh has started, and this node is among its members."""
         return self._own in self.received.members and self.started_at is not None
 
     @property

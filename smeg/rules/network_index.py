@@ -9,7 +9,7 @@ from typing import Generic, TypeVar
 
 _Value = TypeVar("_Value")
 _Key = tuple[int, int, int]
-"""The version of IP, the first address and the length of the prefix."""
+"""The IP version, the first address and the prefix length."""
 
 
 class NetworkIndex(Generic[_Value]):

@@ -14,7 +14,6 @@ from smeg.steps.device_plan import FilePlan
 
 
 def private_endpoint_warning(endpoint: Endpoint) -> str:
-    """A warning if the peer's best endpoint is a private address. Otherwise empty."""
     if not is_private(endpoint.host):
         return ""
     return (

@@ -1,4 +1,4 @@
-"""Adds, renews and removes devices (plain WireGuard clients, such as phones), and builds their wg-quick config files.
+"""Adds, renews and removes devices, and builds their wg-quick config files.
 
 A device connects to the peer that added it, and can have a second file for a backup peer (`spare` in the JSON).
 "Static" is the older word for a device, which error codes still use.

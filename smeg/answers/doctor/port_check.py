@@ -174,7 +174,6 @@ def _missed_probe_finding(result: _ProbeResult, interface: str, facts: Facts, co
 
 
 def _unreached_ports(facts: Facts, config: Config) -> list[Port]:
-    """This host's ports that no probe has reached."""
     reached = {each.port for test in facts.tests for each in _probe_results(test, facts, config) if each.reached}
     return [port for port in own_ports(facts, config) if port not in reached]
 

@@ -1,8 +1,7 @@
 """Builds the notes of `status` about members that are offline.
 
-Laptops sleep, and machines are switched off. That is not a fault, and `members` shows it. So an offline member gets a
-note only if other machines depend on it, and the note says what they are missing. An offline member is either
-pruned (its host does not respond) or down (only its daemon does not).
+An offline member is pruned (its host does not respond) or down (only its daemon does not). Laptops sleep, so that is
+no fault. A member gets a note only if other machines depend on it.
 """
 
 from __future__ import annotations

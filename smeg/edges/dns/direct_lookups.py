@@ -22,7 +22,7 @@ from smeg.edges.system.sockets import family_of, underlay_socket
 from smeg.model.routes.exit_choice import EXIT_DNS_IPS
 from smeg.model.tunnels.interface import DIRECT_MARK
 
-_TIMEOUT = 2.0
+_TIMEOUT_SECONDS = 2.0
 _MAX_REMOTE_SERVERS = 6
 
 
@@ -97,7 +97,7 @@ def _query(query: dns.message.Message, server: Server) -> dns.message.Message | 
     ):
         # A connected socket learns of a closed port at once.
         sock.connect(socket.getaddrinfo(host, port, flags=socket.AI_NUMERICHOST)[0][4])
-        return dns.query.udp(query, host, _TIMEOUT, port, sock=sock)
+        return dns.query.udp(query, host, _TIMEOUT_SECONDS, port, sock=sock)
     return None
 
 

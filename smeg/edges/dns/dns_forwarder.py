@@ -313,7 +313,7 @@ def _addresses(route: ToSplitDns, server: DnsServer) -> list[Server]:
 
 
 def is_conclusive(response: bytes | None) -> bool:
-    """Whether a result of `DnsForwarder.ask` is conclusive. NXDOMAIN is; a timeout or server failure is not."""
+    """NXDOMAIN is conclusive. A timeout or a server failure is not."""
     return response is not None and rcode_of(response) not in _FAILURE_RCODES
 
 

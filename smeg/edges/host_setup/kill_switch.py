@@ -40,7 +40,7 @@ def is_kill_switch_on() -> bool:
 
 
 def remove_kill_switch(folder: Path) -> None:
-    """Remove the kill switch while no daemon runs. Running meshes keep their other rules. Raises `LocalError`."""
+    """Mesh interfaces that still exist keep their other rules. Raises `LocalError`."""
     if mesh_interfaces():
         error = remove_exit_chains()
     else:

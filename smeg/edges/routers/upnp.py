@@ -28,8 +28,8 @@ from smeg.text_decoding import short_line
 
 MAX_PORTS_TRIED = 16
 """Consecutive external ports to try, because other hosts behind the router may hold the first ones."""
-_NOT_ALLOWED = "606"
-_NO_SUCH_ENTRY = "714"
+_ERROR_NOT_ALLOWED = "606"
+_ERROR_NO_SUCH_ENTRY = "714"
 SEARCHES = 2
 SEARCH_TIMEOUT = 1.0
 """Seconds to wait for a response to each SSDP search."""
@@ -59,8 +59,6 @@ _MAX_ERROR_CHARACTERS = 100
 
 
 class Upnp:
-    """Manages port mappings on one router."""
-
     def __init__(self, router: str) -> None:
         self._router = router
         self._service: Service | None = None
@@ -127,7 +125,7 @@ class Upnp:
                 return external, self._add_mapping(service, port, external, seconds)
             except ServiceError as error:
                 problem = str(error)
-                if error.code == _NOT_ALLOWED:
+                if error.code == _ERROR_NOT_ALLOWED:
                     break
         raise RemoteError("port-refused", f"the router opens no port for {protocol} {internal}: {problem}")
 
@@ -136,7 +134,7 @@ class Upnp:
         try:
             entry = service.call("GetSpecificPortMappingEntry", self._deadline, **_mapping_key(protocol, external))
         except ServiceError as error:
-            if error.code == _NO_SUCH_ENTRY and (protocol, external) in self._mapped:
+            if error.code == _ERROR_NO_SUCH_ENTRY and (protocol, external) in self._mapped:
                 self._lost_mappings = True
             # Some routers lack this query. They refuse `AddPortMapping` instead if the port is taken.
             return None

@@ -77,7 +77,7 @@ class ConfigSource:
 def check_trusted(path: Path) -> None:
     """Check that only this user and root can write or replace a file, because the commands in it are run.
 
-    Raises `LocalError`: `hooks-exposed`.
+    Raises `LocalError` (`hooks-exposed`).
     """
     for each in daemon_user.traversed_paths(path, seen_links=set()):
         status = each.lstat()

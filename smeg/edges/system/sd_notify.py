@@ -56,11 +56,10 @@ def notify_ready(interfaces: Collection[str]) -> None:
 
 def _await_addresses(interfaces: frozenset[str]) -> None:
     deadline = time.monotonic() + READY_TIMEOUT
-    while time.monotonic() < deadline and not interfaces <= _usable_interfaces():
+    while time.monotonic() < deadline and not interfaces <= _bindable_interfaces():
         time.sleep(POLL_EVERY)
     notify(READY)
 
 
-def _usable_interfaces() -> set[str]:
-    """The interfaces with an address that can be bound."""
+def _bindable_interfaces() -> set[str]:
     return {each.interface for each in ipv6_addresses() if each.is_routable and not each.tentative}

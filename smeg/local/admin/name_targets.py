@@ -34,7 +34,6 @@ class TargetFinder:
         self._site = label_or_text(site or "")
 
     def address_record(self, key: str, text: str) -> DnsRecord:
-        """The record that gives the name `key` to the target in `text`."""
         target = self._find(text)
         if self._site and not isinstance(target, SubnetHost):
             raise LocalError("bad-argument", f"{text[:60]!r} is a member", "a name of a member needs no site")

@@ -40,7 +40,7 @@ class Hysteresis:
         self.is_proven = False
         """Whether the accepted outcome is `DIALLABLE`, confirmed from outside this network at the current endpoints."""
         self._contradictions = 0
-        """Consecutive rounds that would change the role."""
+        """Consecutive rounds that contradict the accepted outcome."""
         self._retries_left = 0
         self._held_until = -inf
         self._hold_backoff = Backoff(first=FIRST_HOLD_DOWN, longest=MAX_HOLD_DOWN, reset_after=HOLD_RESET_AFTER)
