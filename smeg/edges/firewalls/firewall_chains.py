@@ -34,6 +34,7 @@ _IPTABLES_CONDITION = r" -[^mjA-] |-m (?!comment )"
 """A short option such as `-s` or `-i`, or a match extension other than a comment."""
 _HAS_CONDITION = re.compile(f"{_NFT_CONDITION}|{_IPTABLES_CONDITION}")
 _JUMP_TARGET = re.compile(r'"(?:jump|goto)":\{"target":"([^"]+)"|-[jg] (\S+)')
+_REFUSED_VMAP_ENTRY = re.compile(r'\[(?:\d+|\{"range":\[\d+,\d+\]\}),\{"(?:drop|return|continue)":null\}\]')
 _PORT_RANGE = re.compile(r'(?:(?:"range":\[|(?=\d+:))(\d+)[,:])?(\d+)')
 """The first and the last port of `"range":[1,9]` or `1:9`. For a single port, the first is empty."""
 _COUNTER_VALUES = re.compile(r'"packets":\d+,"bytes":\d+')
@@ -122,7 +123,7 @@ def destination_ports(text: str, protocol: str) -> Iterator[range]:
     nft_ports = rf'(?:"==","left"|"key"):\{{"payload":\{{"protocol":"{protocol}","field":"dport"\}}\}}(.*?)\}}\}}'
     iptables_ports = rf"-p {protocol} .*(?<!! )--dports? (\S+)"
     for in_nft, in_iptables in re.findall(f"{nft_ports}|{iptables_ports}", text):
-        for first, last in _PORT_RANGE.findall(in_nft or in_iptables):
+        for first, last in _PORT_RANGE.findall(_REFUSED_VMAP_ENTRY.sub("", in_nft) or in_iptables):
             yield range(int(first or last), int(last) + 1)
 
 

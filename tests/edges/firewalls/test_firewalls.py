@@ -277,6 +277,10 @@ def nft_rule(field: str, right: str, operator: str = "==") -> str:
     return '[{"match":{"op":"' + operator + '","left":' + left + ',"right":' + right + '}},{"accept":null}]'
 
 
+def verdict_map(entries: str) -> str:
+    return '[{"vmap":{"key":{"payload":{"protocol":"udp","field":"dport"}},"data":{"set":[' + entries + "]}}}]"
+
+
 @pytest.mark.parametrize(
     ("rule", "is_accepted"),
     [
@@ -294,6 +298,9 @@ def nft_rule(field: str, right: str, operator: str = "==") -> str:
         (nft_rule("dport", '{"set":[53,60000]}'), False),
         (nft_rule("dport", "51820", "!="), False),
         (nft_rule("sport", "51820"), False),
+        (verdict_map('[53,{"drop":null}],[51820,{"accept":null}]'), True),
+        (verdict_map('[53,{"accept":null}],[51820,{"drop":null}]'), False),
+        (verdict_map('[53,{"accept":null}],[{"range":[51800,51899]},{"drop":null}]'), False),
     ],
 )
 def test_a_rule_opens_only_its_destination_ports(rule: str, is_accepted: bool) -> None:
