@@ -80,3 +80,14 @@ def test_flow_style_is_refused(config_file: Path, text: str, mesh: MeshName | No
     with pytest.raises(LocalError, match="YAML style"):
         update_config({"ipv4Address": "10.0.0.5"}, mesh)
     assert config_file.read_text() == text
+
+
+@pytest.mark.parametrize("is_daemons", [False, True])
+def test_the_daemons_user_cannot_choose_a_file_to_create(
+    config_file: Path, monkeypatch: pytest.MonkeyPatch, is_daemons: bool
+) -> None:
+    hosts = config_file.with_name("hosts")
+    config_file.write_text(f"hostsFile: {hosts}\n")
+    monkeypatch.setattr("smeg.cli.daemon.config_update.belongs_to_daemon", lambda _: is_daemons)
+    update_config({})
+    assert hosts.exists() != is_daemons

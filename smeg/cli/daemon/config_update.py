@@ -50,14 +50,15 @@ def update_config(values: Mapping[str, str], mesh: MeshName | None = None) -> bo
     default_file, existing, writable = files[0], filter(os.path.exists, files), filter(can_write, files)
     path = next(existing, None) or next(writable, default_file)
     text, config = _updated_text(path, values, mesh)
-    if config.hosts_file and not os.path.exists(config.hosts_file):
+    is_trusted = not belongs_to_daemon(path)  # The daemon's user must not choose where root writes.
+    if is_trusted and config.hosts_file and not os.path.exists(config.hosts_file):
         _write_atomically(Path(config.hosts_file), _NEW_HOSTS)
     if text is None:
         return False
     if path != default_file and not os.path.exists(path):
         # The fallback file is in the state folder, which smeg-node refuses if other users can read it.
         ensure_private_folder(path.parent)
-    if os.path.exists(path) and not belongs_to_daemon(path):  # The daemon's user must not redirect root's write.
+    if is_trusted and os.path.exists(path):
         path = path.resolve()  # The rename would otherwise replace a symlink instead of its target.
     with _locked_folder_of(path):
         # Another `smeg-cli up` may have changed the file meanwhile.
