@@ -34,13 +34,13 @@ class Priority(IntEnum):
 def priority_of(message: Gossip) -> Priority:
     if isinstance(message, m.HeartbeatsReceived):
         return Priority.LIVENESS
-    kind, is_unicast = message.payload[:1], isinstance(message, m.SendMember)
+    kind, to_one_member = message.payload[:1], isinstance(message, m.SendMember)
     match message.channel:
         case m.Channel.HEARTBEAT if kind in _LIVENESS:
             return Priority.LIVENESS
-        case m.Channel.HEARTBEAT if is_unicast and kind in _LIVENESS_SYNC:
+        case m.Channel.HEARTBEAT if to_one_member and kind in _LIVENESS_SYNC:
             return Priority.ANTI_ENTROPY
-        case m.Channel.MEMBERSHIP if not is_unicast and kind == PayloadKind.DOCUMENTS.value:
+        case m.Channel.MEMBERSHIP if not to_one_member and kind == PayloadKind.DOCUMENTS.value:
             return Priority.EVICTION if _REMOVE in message.payload else Priority.UPDATE
         case m.Channel.MEMBERSHIP if kind not in _STATE_TRANSFER:
             return Priority.ANTI_ENTROPY

@@ -55,7 +55,7 @@ class DnsView:
 
     @property
     def short_names(self) -> m.ShortNamesDecided | None:
-        """The decisions on single-label names. The resolver reads the hosts file before it queries DNS."""
+        """Which single-label names resolve to members. The resolver reads the hosts file before it queries DNS."""
         return self._short_names_by_actor.get("hosts") or self._short_names_by_actor.get("dns")
 
     def report(self, view: MeshView, zone: str) -> NamesReport:
