@@ -108,7 +108,8 @@ class PlannedPeers:
         if any(key in view.members.decrypting_relays and view.members.is_peer(key) for key in peers):
             # Any client may use this peer as its relay, and then its packets are decrypted.
             return None
-        clients = self._dependencies.clients_of([*peers, _ANY_PEER] if peers else ())
+        # Any changed peer may displace this node as a standby relay, so this node's own clients are affected, too.
+        clients = self._dependencies.clients_of([*peers, view.own, _ANY_PEER] if peers else ())
         return changed | clients | changed_keys(last.ipv4_addresses, view.ipv4_addresses)
 
     def _update_hops(self, view: View, affected: Collection[NodeKey]) -> list[bytes]:

@@ -49,7 +49,7 @@ def check_random_changes(seed: int) -> None:
 
 
 @pytest.mark.slow_variations
-@pytest.mark.parametrize("seed", [*range(6), *long_cases(*range(6, 20))])
+@pytest.mark.parametrize("seed", [19, *range(6), *long_cases(*range(6, 19))])
 def test_after_any_changes_the_interface_is_what_a_full_plan_gives(seed: int) -> None:
     check_random_changes(seed)
 
