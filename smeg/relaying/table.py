@@ -136,10 +136,15 @@ class RelayTable:
 
     def set_endpoints(self, tunnels: Mapping[bytes, PeerStats], relayed: Collection[bytes], now: float) -> None:
         """Update the endpoints of all peers of the interface. The endpoint of a `relayed` peer is that of another
-        relay. If such a peer was a neighbour until now, it may still send its packets here for a moment."""
+        relay. If such a peer was a neighbour until now, it may still send its packets here for a moment.
+
+        A `relayed` peer at any other endpoint has roamed, and so is a neighbour. For example, it still uses a direct
+        path that this node has ended while the peer was asleep."""
+        known = {key: tunnel.endpoint for key, tunnel in tunnels.items() if tunnel.endpoint is not None}
+        possible_relays = {endpoint for key, endpoint in known.items() if key not in relayed}
+        relayed = {key for key in relayed if key not in known or known[key] in possible_relays}
         self._update_former_neighbours(tunnels, relayed, now)
-        known = ((key, tunnel.endpoint) for key, tunnel in tunnels.items() if tunnel.endpoint is not None)
-        self._current_endpoints = {key: endpoint for key, endpoint in known if key not in relayed}
+        self._current_endpoints = {key: endpoint for key, endpoint in known.items() if key not in relayed}
         self._endpoints = {key: to for key, (to, _) in self._former_neighbours.items()} | self._current_endpoints
         self._neighbours = {endpoint: key for key, endpoint in self._endpoints.items()}
         self._update_next_hops(tunnels, relayed)

@@ -223,6 +223,13 @@ def test_a_member_may_send_to_its_former_relay_until_it_knows_the_new_one() -> N
         assert table.route(data(ONE), B, now) == expected
 
 
+def test_a_member_that_sends_directly_is_a_neighbour_although_the_plan_has_a_relay() -> None:
+    tunnels = {KEYS[each]: PeerStats(ENDPOINTS[each], 1.0, 0, 0) for each in (ALICE, BOB, CAROL)}
+    table = RelayTable(KEYS[RELAY])
+    table.set_endpoints(tunnels, [KEYS[BOB]], 0.0)
+    assert connected(table).route(data(ONE), B, 1.0) == A
+
+
 def test_a_lost_initiation_blocks_nothing_once_a_later_one_was_answered() -> None:
     table = relay()
     assert table.route(initiate(BOB, 5), A, 0.0) == B
