@@ -269,7 +269,11 @@ class TunnelMonitor:
             self._set_idle(wake_on=None)
         elif not self._searches.is_busy:
             self._set_idle(wake_on=self._underlay.traffic_descriptor())
-        polled = self._reports.evaluate(stats, interface.planned, self._prober.use_answers(), now)
+        proven = self._prober.use_answers()
+        if self._udp_tests.udp_blocked and any(view.agreed_hops.get(key, key) != key for key in proven):
+            # The direct path beside a detour has answered a probe. So UDP works, if not with the members on TCP.
+            self._udp_tests.handshake_completed(now)
+        polled = self._reports.evaluate(stats, interface.planned, proven, now)
         test_steps = self._diagnoser.poll(stats, polled, in_use, now)
         udp_blocked, diagnoses = self._udp_tests.udp_blocked, self._diagnoses()
         polled = replace(polled, udp_restored=self._udp_restored, udp_blocked=udp_blocked, diagnoses=diagnoses)

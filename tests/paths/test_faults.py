@@ -62,3 +62,15 @@ def test_a_peer_notices_that_its_idle_tunnel_with_the_relay_of_a_client_is_broke
     sender = next(host for host in stage.hosts if stage.path(host, "hotel-1") == "relay")
     stage.internet.blocked.add(frozenset((sender, stage.relay("hotel-1"))))
     assert talk(stage, [(sender, "hotel-1")], 15.0) == []
+
+
+@pytest.mark.slow
+def test_a_peer_leaves_its_detours_when_udp_returns_to_all_but_its_relay():
+    stage, others = started_stage({"open": 5}, seed=0), ["open-2", "open-3", "open-4", "open-5"]
+    pairs = [("open-1", other) for other in others]
+    stage.internet.blocked = set(map(frozenset, pairs))
+    assert talk(stage, pairs, 20.0) == []
+    detoured = [pair for pair in pairs if stage.path(*pair) == "relay"]
+    stage.internet.blocked -= set(map(frozenset, detoured))
+    assert talk(stage, pairs, 40.0) == []
+    assert {stage.path(*pair) for pair in detoured} == {"direct"}
