@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import socket
+import struct
 import time
 from contextlib import closing
 from select import select
@@ -19,6 +20,24 @@ from tests.helpers.nodes import GENEROUS
 from tests.liveness.liveness_bench import CLIENT, EVERYBODY, MESH, changed
 
 BEAT = HeartbeatMessage(1, bytes(8), 0, 0.0).pack(PayloadKind.BEAT.value)
+SO_TIMESTAMPNS = 35
+
+
+def wait_for_kernel_timestamps() -> None:
+    """Linux enables receive timestamps asynchronously. Until then, it stamps a datagram when it is read."""
+    deadline = time.monotonic() + GENEROUS
+    with socket.socket(type=socket.SOCK_DGRAM) as probe:
+        probe.bind((HOST, 0))
+        probe.setsockopt(socket.SOL_SOCKET, SO_TIMESTAMPNS, 1)
+        while time.monotonic() < deadline:
+            probe.sendto(b"x", probe.getsockname())
+            assert select([probe], [], [], GENEROUS)[0]
+            arrived_by = time.time_ns()
+            ((_, _, timestamp),) = probe.recvmsg(1, 64)[1]
+            seconds, nanoseconds = struct.unpack("ll", timestamp)
+            if seconds * 10**9 + nanoseconds < arrived_by:
+                return
+    raise TimeoutError("the kernel does not timestamp datagrams on arrival")
 
 
 def test_frequent_datagrams_wait_for_a_moment_and_none_is_lost() -> None:
@@ -51,6 +70,7 @@ def test_frequent_datagrams_wait_for_a_moment_and_none_is_lost() -> None:
         assert read(1.0) == 1
 
         # A client reads later, and takes the time of arrival from the kernel.
+        wait_for_kernel_timestamps()
         beats.reads_after_sending = True
         before = time.time()
         send(103)
