@@ -49,7 +49,7 @@ def as_alice(command: str) -> str:
 
 @contextmanager
 def timed(what: str) -> Iterator[None]:
-    """Print the seconds of a step, for docs/reference/comparison.md."""
+    """Print the seconds of a step, for docs/reference/performance.md."""
     began = time.monotonic()
     yield
     print(f"{time.monotonic() - began:.1f} s: {what}")
