@@ -1,9 +1,11 @@
-"""Repeats a check until a deadline."""
+"""Waits, or repeats a check, until a deadline."""
 
 from __future__ import annotations
 
 import time
 from collections.abc import Iterator
+
+_MAX_SIGNAL_DELAY = 0.1
 
 
 def poll_until(deadline: float, interval: float = 0.1) -> Iterator[None]:
@@ -16,3 +18,10 @@ def poll_until(deadline: float, interval: float = 0.1) -> Iterator[None]:
 
 def poll_for(seconds: float, interval: float = 0.1) -> Iterator[None]:
     return poll_until(time.monotonic() + seconds, interval)
+
+
+def interruptible_sleep(seconds: float) -> None:
+    """Sleep in short steps. Python handles a signal that arrives just before `time.sleep` blocks only afterwards."""
+    deadline = time.monotonic() + seconds
+    while (remaining := deadline - time.monotonic()) > 0:
+        time.sleep(min(remaining, _MAX_SIGNAL_DELAY))

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import sys
-import time
 
 import click
 
 from smeg.cli.program import report, report_with_hint
 from smeg.cli.settings import CliSettings
+from smeg.steps.polling import interruptible_sleep
 from smeg.steps.removal_impact import removal_warnings
 
 CANCEL_WINDOW_SECONDS = 5.0
@@ -28,4 +28,4 @@ def warn_of_losses(settings: CliSettings, mesh: str, node: str | None, yes: bool
         report_with_hint("warning", loss)
     if losses and not yes and sys.stdin.isatty():
         report("hint", f"press Ctrl-C within {CANCEL_WINDOW_SECONDS:g} seconds to cancel")
-        time.sleep(CANCEL_WINDOW_SECONDS)
+        interruptible_sleep(CANCEL_WINDOW_SECONDS)

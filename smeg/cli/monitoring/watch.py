@@ -18,6 +18,7 @@ from smeg.cli.settings import CliSettings
 from smeg.commands.node import EVENTS, EventRow, EventsRequest
 from smeg.edges.system.argument_types import BoundedInt, seconds
 from smeg.errors import LocalError
+from smeg.steps.polling import interruptible_sleep
 
 _DAEMON_STOPPED_CODES = ("daemon-not-running", "daemon-stopped", "daemon-stopping", "down")
 _COLOURS = {
@@ -53,7 +54,7 @@ def watch(settings: CliSettings, mesh: str | None, last: int, count: int | None,
             if not was_stopped:
                 report("away", "smeg-node is not running; waiting for it")
             was_stopped = True
-            time.sleep(every)
+            interruptible_sleep(every)
             continue
         was_stopped = False
         if response.get("missed"):
@@ -65,7 +66,7 @@ def watch(settings: CliSettings, mesh: str | None, last: int, count: int | None,
                 return
         # `since` is a sequence number. It is valid only for the daemon process that `run` identifies.
         arguments = {"mesh": mesh, "run": response.get("run"), "since": response.get("next")}
-        time.sleep(every)
+        interruptible_sleep(every)
 
 
 def _show(settings: CliSettings, event: EventRow) -> None:
