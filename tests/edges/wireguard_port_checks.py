@@ -9,6 +9,7 @@ import subprocess
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.wireguard.port import WireGuardPort
 from smeg.paths.evidence.path_probes import MAGIC
+from tests.helpers.local_routes import wait_for_local_route
 
 PORT, RELAYED, OWN = 51820, 0x01020304, 0x05060708
 
@@ -73,6 +74,7 @@ def check_receiving_and_sending(here: str) -> None:
     # Packets leave from a second address for as long as the host has it.
     second = "fd79::3" if ":" in here else "10.79.0.3"
     subprocess.run(["ip", "address", "add", second, "dev", "lo", *["nodad"] * (":" in here)], check=True)
+    wait_for_local_route(second)
     assert list(port.local_addresses.candidates(Endpoint(here, 9))) == [here, second]
     sender.sendto(data(RELAYED), (second, PORT))
     assert arrived(1)

@@ -6,15 +6,15 @@ import select
 import subprocess
 
 from smeg.edges.netlink.host_watch import AddressWatch, HostWatch, nftables_generation
+from tests.helpers.nodes import wait_for
 
 
 def check_host_watch() -> None:
     def run(command):
         return subprocess.run(["sh", "-ec", command], check=True, capture_output=True, text=True).stdout
 
-    # The kernel gives the link an address of its own shortly after it is up.
-    while "fe80" not in run("ip -6 address show dev eth0 scope link"):
-        select.select((), (), (), 0.05)
+    # The kernel gives the link an address of its own shortly after it is up. It adds the route after the report.
+    wait_for("the link-local address", lambda: "fe80" in run("ip -6 route show table local dev eth0"), 2)
     watch = HostWatch()
 
     def is_reported(command):
