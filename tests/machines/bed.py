@@ -22,6 +22,7 @@ _PROGRAMS = {
 _FIRST_NUMBER = 7
 _REPORT = """
 systemctl --failed --no-legend
+systemctl --failed --no-legend --plain | while read -r unit _; do journalctl --no-pager --lines=15 --unit="$unit"; done
 ip -brief address
 ! command -v smeg-cli >/dev/null || timeout 20 smeg-cli status || true
 journalctl --no-pager --no-hostname --output=short-precise --lines=40

@@ -53,3 +53,16 @@ def test_only_up_connects_a_machine_again(bed: Bed) -> None:
     laptop.run("systemctl unmask --runtime smeg-node; smeg-cli up")
     wait_until_seen_as(laptop, paris)
     paris.eventually(ping(laptop))
+
+
+def test_the_kill_switch_is_restored_without_tmp(bed: Bed) -> None:
+    """At boot, systemd-tmpfiles empties /tmp while the unit starts."""
+    paris, laptop = bed.boot("paris", "laptop")
+    install(paris, laptop)
+    form_mesh(paris, laptop)
+    paris.run("smeg-cli exit offer")
+    laptop.eventually("smeg-cli exit use")
+    laptop.run("smeg-cli down --keep-block; ip rule flush protocol 83; nft flush ruleset")
+    laptop.eventually(ping(INTERNET))
+    laptop.run("mount -t tmpfs -o ro tmpfs /tmp; systemctl restart smeg-exit")
+    assert not laptop.succeeds(ping(INTERNET))
