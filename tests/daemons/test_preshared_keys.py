@@ -22,7 +22,8 @@ HANDSHAKE = 150.0
 @pytest.fixture(scope="module")
 def nodes() -> Iterator[list[Node]]:
     with make_world() as world:
-        made = [Node(world.host(name), world.wireguard()) for name in ("one", "two")]
+        # Three of the tests' short intervals can pass while a daemon starts, and then its tunnel is removed.
+        made = [Node(world.host(name), world.wireguard(), heartBeatInterval=None) for name in ("one", "two")]
         start_mesh(made, MESH)
         yield made
 

@@ -41,6 +41,7 @@ class End:
         """Whether it has no tunnel to the other member."""
         self.key_report = m.PresharedKeyStatuses(MESH.id)
         self.messages = 0
+        self.tunnel_restarts = 0
 
     def start(self, interface_takes: float = 0.0) -> None:
         """Start the daemon, which finds the key that an earlier one has left in WireGuard. `interface_takes`: seconds
@@ -91,6 +92,7 @@ class End:
                 case m.PresharedKeyStatuses():
                     self.key_report = out
                 case m.RestartTunnel():
+                    self.tunnel_restarts += 1
                     couple.later(0.01, couple.shake_hands)
 
     def _take(self, core: Paths, wanted: m.PresharedWanted) -> None:

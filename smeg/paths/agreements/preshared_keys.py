@@ -18,6 +18,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 from itertools import islice
+from math import inf
 
 from smeg import messages as m
 from smeg.core import Message
@@ -79,7 +80,7 @@ class KeyNegotiator:
             self._no_key_reason = m.NoKeyReason.UNSUPPORTED if is_enabled else m.NoKeyReason.OFF
         self._states: dict[NodeKey, KeyState] = {}
         self._in_use = TunnelsInUse()
-        self._polled_at = 0.0
+        self._polled_at = -inf
         self._rate_limit = TokenBucket(REQUEST_RATE, REQUEST_BURST)
         self._applied: m.PresharedApplied | None = None
         self._inherited: Mapping[bytes, Secret] = {}
@@ -295,7 +296,7 @@ class KeyNegotiator:
                 self._finish_offer(state, message.author, body, request.seed, now)
             case Step.CONFIRM if is_coordinator and request is not None and request.step is Step.SWITCH:
                 differs = state.keys_differ or body.key != fingerprint(state.proposed)
-                self._note_handshake_needed(state, message.author, differs)
+                state.needs_handshake |= differs or message.author in self._failing_since
                 state.use_key(state.key_with_fingerprint(body.key), now)
                 state.note_keys_equal(now)
             case Step.RESYNC if is_coordinator:
@@ -310,16 +311,12 @@ class KeyNegotiator:
     def _switch_key(self, state: KeyState, message: PathMessage, body: KeyMessage, sender: NodeKey, now: float) -> None:
         """Use the preshared key whose fingerprint the coordinator has sent, or none if it is unknown here."""
         is_unknown = body.key not in (fingerprint(state.key), fingerprint(state.next_key))
-        self._note_handshake_needed(state, message.author, is_unknown)
+        state.needs_handshake |= is_unknown or message.author in self._failing_since
         state.use_key(state.key_with_fingerprint(body.key) if self._no_key_reason is None else None, now)
         state.note_keys_equal(now)
         state.pending_reply = message.number, sender
         if state.key is None:
             state.note_refusal(now)  # Do not ask for a key for a while. It is the coordinator's turn to offer one.
-
-    def _note_handshake_needed(self, state: KeyState, node: NodeKey, differs: bool) -> None:
-        """Both ends will have the same key. Start a handshake if different keys have prevented one."""
-        state.needs_handshake = node in self._failing_since or (differs and self._last_handshake(state) is None)
 
     def _answer_offer(self, state: KeyState, message: PathMessage, body: KeyMessage, sender: NodeKey) -> list[Message]:
         state.pending = None
@@ -352,9 +349,10 @@ class KeyNegotiator:
             state.pending_reply = None
             content = KeyMessage(Step.CONFIRM, fingerprint(state.key), number, self._no_key_reason)
             out.append(self._router.send_via(sender, self._router.new_message(Kind.KEY, node, pack(content))))
-        if state.needs_handshake:
+        if state.needs_handshake and self._polled_at > -inf:  # Only a poll shows whether an adopted tunnel works.
             state.needs_handshake = False
-            out.append(m.RestartTunnel(self._context.mesh, state.wireguard))
+            if node in self._failing_since or self._last_handshake(state) is None:
+                out.append(m.RestartTunnel(self._context.mesh, state.wireguard))
         return out
 
     def _publish_wanted_keys(self) -> list[Message]:

@@ -52,7 +52,7 @@ class KeyState(Struct):
     pending_reply: tuple[int, NodeKey] | None = None
     """The sequence number and the last hop of the request to confirm, once the interface has the key."""
     needs_handshake: bool = False
-    """Whether to start a handshake once the interface has the key."""
+    """Whether to start a handshake once the interface has the key, unless the tunnel works."""
     last_number: int = 0
     """The highest sequence number from the other end."""
     received_at: float = -inf
