@@ -189,7 +189,11 @@ class FailureDetector:
             out.append(m.PeerHeartbeatMissed(self._recipients.mesh))
         for key in silent:
             is_peer = self._recipients.members.is_peer(key)
-            out += self._alert_observers(key, read_until) if is_peer else self._ping_host(key, now)
+            if is_peer:
+                out += self._alert_observers(key, read_until)
+            # Only a peer whose connection has closed is redialled. The hosts of other members need a ping.
+            if not is_peer or (self._recipients.is_peer and not self._probes.monitored[key].was_heard):
+                out += self._ping_host(key, now)
         return out
 
     def _alert_observers(self, peer: NodeKey, read_until: float) -> list[Message]:
@@ -199,10 +203,10 @@ class FailureDetector:
         milliseconds = round(1000 * self._probes.monitored[peer].silence(read_until)).to_bytes(4, "big")
         return self._send_to_observers(peer, pack(PayloadKind.MISSED, [peer, milliseconds]))
 
-    def _ping_host(self, client: NodeKey, now: float) -> list[Message]:
-        """Ping a client's host through the tunnel, to tell a dead host from a stopped daemon."""
+    def _ping_host(self, member: NodeKey, now: float) -> list[Message]:
+        """Ping a member's host through the tunnel, to tell a dead host from a stopped daemon."""
         is_allowed = self._budget.try_spend(Cost.HOST_PROBE, now, is_essential=False)
-        return [m.HostProbeNeeded(self._recipients.mesh, client)] if is_allowed else []
+        return [m.HostProbeNeeded(self._recipients.mesh, member)] if is_allowed else []
 
     def _probe_hosts(self, now: float) -> list[Message]:
         mesh, due = self._recipients.mesh, self._host_probes.take_due(now)

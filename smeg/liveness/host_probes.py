@@ -1,4 +1,4 @@
-"""Schedules ICMP pings through the tunnel to a client whose daemon is silent, to notice when its host fails, too.
+"""Schedules ICMP pings through the tunnel to a member whose daemon is silent, to notice when its host fails, too.
 
 One reply does not prove that the host stays up: a suspending laptop still answers briefly. So the host is probed for as
 long as its daemon is silent, and indefinitely if this peer cannot gossip with it. This module counts the unanswered
@@ -34,7 +34,7 @@ class HostProbes:
         self._hosts: dict[NodeKey, _Host] = {}
 
     def start(self, key: NodeKey, now: float) -> None:
-        """Start probing, because this node suspects that only the daemon of this client is down."""
+        """Start probing, because this node suspects that only the daemon of this member is down."""
         self._hosts[key] = _Host(now + PROBE_INTERVAL)
 
     def forget(self, key: NodeKey) -> None:

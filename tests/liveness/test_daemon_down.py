@@ -98,6 +98,21 @@ def test_a_client_whose_daemon_is_killed_is_down_as_long_as_its_host_answers_by_
     assert bench.run(3.0, bench.agree)
 
 
+@pytest.mark.parametrize("peers", [2, 3, 5, *long_cases(12)])
+def test_daemons_that_start_while_that_of_a_peer_is_down_keep_its_tunnel_until_its_host_fails(peers: int) -> None:
+    bench = Bench(members(peers))
+    bench.run(12.0)
+    slow, *others = bench.known
+    bench.hosts = {slow}
+    bench.kill(slow)
+    for key in others:
+        bench.start(key)
+    bench.run(15.0)
+    assert all((bench.views[key].down, bench.views[key].pruned) == ({slow}, set()) for key in others)
+    bench.hosts = set()
+    assert bench.run(7.0, lambda: all(bench.views[key].pruned == {slow} for key in others))
+
+
 @pytest.mark.parametrize("peers", [1, 2])
 def test_a_laptop_whose_network_goes_to_sleep_after_its_daemon_is_soon_pruned(peers: int) -> None:
     bench = Bench(members(peers, 2))
