@@ -64,6 +64,7 @@ def test_during_a_backlog_a_message_of_a_connection_that_has_ended_counts_as_old
     began_by = time.monotonic()
     client.transport.close()
     assert server.transport._listener.monitor.poll(1000 * GENEROUS), "the connection ends"
+    server.transport._recheck_sockets(server.transport._listener.monitor)  # The poll may have consumed the wake-up.
     server.step(time.monotonic() + 2 * BACKLOG_SECONDS)
     assert server.count("connections-in") == 0
     assert server.messages[-1].arrived_at <= began_by
