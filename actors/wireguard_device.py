@@ -52,7 +52,7 @@ class InterfaceSettings(Struct, frozen=True):
     worked: tuple[Endpoint, ...] = ()
     """The fallback endpoints that worked for earlier daemons, after a member's other endpoints had failed."""
     awaits_firewall: bool = False
-    """Whether a new interface gets no tunnels until the Host actor has sent `InterfaceFirewalled`."""
+    """Whether a new interface gets no tunnels until `InterfaceFirewalled`."""
     is_cleanup_only: bool = False
     """Whether the actor only has to remove the interface of a failed predecessor. Then it skips `preUp`."""
 

@@ -84,7 +84,7 @@ LISTENERS: Mapping[type[Message], tuple[ActorKind, ...]] = {
     m.InterfaceApplied: (ActorKind.PATHS, ActorKind.CONTROL),
     m.InterfaceConfigured: (ActorKind.WIREGUARD_DEVICE,),
     m.InterfaceFailed: (ActorKind.MESH, ActorKind.CONTROL),
-    m.InterfaceFirewalled: (ActorKind.WIREGUARD_DEVICE,),
+    m.InterfaceFirewalled: (ActorKind.WIREGUARD_DEVICE, ActorKind.RULES),
     m.InterfaceReady: (
         ActorKind.NODE,
         ActorKind.MESH,

@@ -30,7 +30,13 @@ from smeg.host.dry_run import DryRunRulesTable
 from smeg.host.rules_filter import open_filter, rules_filter
 from smeg.model.addressing.ipv4 import exported_device_network
 from smeg.model.mesh_facts import MeshFacts
-from smeg.model.settings.enforced_rules import FallbackPolicy, differ_only_in_reports, enforcement_problems
+from smeg.model.settings.enforced_rules import (
+    FallbackPolicy,
+    differ_only_in_reports,
+    enforcement_problems,
+    may_start_tunnels,
+)
+from smeg.replacing import replace
 from smeg.rules.entities import Entity, KnownEntities, Network
 from smeg.rules.named_members import NamedMembers
 from smeg.rules.senders import Senders, senders
@@ -85,6 +91,10 @@ class _Mesh(Struct):
     """None until the interface is ready."""
     former_interface: str = ""
     """During a key rotation, the second interface with the old key. The rules apply to its packets, too."""
+    awaits_firewall: bool = False
+    """From `InterfaceReady`."""
+    firewalled_interface: str = ""
+    """From `InterfaceFirewalled`."""
     is_outdated: bool = True
     paused_until: float = 0.0
     last_sent: tuple[object, ...] = ()
@@ -134,7 +144,11 @@ class Rules(Scheduled):
             case m.FactsChanged():
                 self._mesh(message.mesh).update_facts(message.facts)
             case m.InterfaceReady():
-                return self._set_interface(self._mesh(message.mesh), message.interface, message.former_interface)
+                mesh = self._mesh(message.mesh)
+                mesh.awaits_firewall = message.awaits_firewall
+                return self._set_interface(mesh, message.interface, message.former_interface)
+            case m.InterfaceFirewalled():
+                self._mesh(message.mesh).firewalled_interface = message.interface
             case m.MeshStarted():
                 mesh = self._mesh(message.mesh)
                 mesh.started = mesh.is_outdated = True
@@ -147,7 +161,7 @@ class Rules(Scheduled):
                 for mesh in self._meshes.values():
                     mesh.is_outdated = True
             case m.FilterLoaded() if message.mesh in self._meshes:
-                self._record_loaded(self._meshes[message.mesh], message, now)
+                return self._on_loaded(self._meshes[message.mesh], message, now)
         return []
 
     def act(self, schedule: Schedule) -> Iterator[Message]:
@@ -206,6 +220,17 @@ class Rules(Scheduled):
         number = next(self._sequence_numbers)
         mesh.last_sent, mesh.loading = inputs, (number, now)
         yield m.FilterWanted(mesh.id, interface, wanted, number=number, version=version, former_interface=former)
+
+    def _on_loaded(self, mesh: _Mesh, loaded: m.FilterLoaded, now: float) -> list[Message]:
+        """After a failure, either let waiting tunnels start, or report that they still wait."""
+        out: list[Message] = []
+        if loaded.error and mesh.interface and mesh.knows_rules:
+            if may_start_tunnels(mesh.rules.text is not None, loaded.error, loaded.fallback):
+                out.append(m.InterfaceFirewalled(mesh.id, mesh.interface))
+            elif mesh.awaits_firewall and mesh.firewalled_interface != mesh.interface:
+                loaded = replace(loaded, fallback=FallbackPolicy.NO_TUNNELS)
+        self._record_loaded(mesh, loaded, now)
+        return out
 
     def _record_loaded(self, mesh: _Mesh, loaded: m.FilterLoaded, now: float) -> None:
         number, sent_at = mesh.loading or (None, now)

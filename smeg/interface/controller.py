@@ -182,6 +182,7 @@ class InterfaceController:
             relays=self._monitor.port.is_usable,  # Whether this node can relay for others.
             former_interface=self._former_interface.name,
             program_version=interface.program_version(),
+            awaits_firewall=self._awaits_firewall,
         )
         return [ready, *self._planner.take_inherited_paths()]
 

@@ -61,7 +61,7 @@ class FilterLoaded(Struct, frozen=True):
 
 
 class InterfaceFirewalled(Struct, frozen=True):
-    """The Host actor has loaded the access rules for this interface, or has tried and failed. Tunnels may start."""
+    """Tunnels may start: the table for this interface is loaded, or `may_start_tunnels` accepts the failure."""
 
     mesh: str
     interface: str

@@ -56,6 +56,8 @@ class InterfaceReady(Struct, frozen=True):
     """The interface with the key from before a key rotation, if it still exists."""
     program_version: str = ""
     """The version of the wireguard-go that runs the interface, if it is known."""
+    awaits_firewall: bool = False
+    """Whether the interface gets no tunnels until `InterfaceFirewalled`."""
 
 
 class InterfaceApplied(Struct, frozen=True):

@@ -29,13 +29,14 @@ class AclTables:
     def load(self, check_all: bool) -> list[Message]:
         """Load the tables that have changed. `check_all`: also restore the others if the kernel's differ.
 
-        Tunnels start even after a failure, because a host without nftables has to work in a mesh without rules.
-        `FilterLoaded` then has the error, and the `fallback` that is in effect instead, which `status` reports."""
+        After a failure, `FilterLoaded` has the error and the `fallback` that is in effect instead. The Rules actor
+        then decides whether tunnels may start."""
         out: list[Message] = []
         meshes = self.wanted.keys() if check_all else self._changed_meshes
         for wanted in [self.wanted[mesh] for mesh in meshes if mesh in self.wanted]:
             error = self._tables.ensure_rules(wanted.interface, wanted.filter, wanted.former_interface)
-            out.append(m.InterfaceFirewalled(wanted.mesh, wanted.interface))
+            if not error:
+                out.append(m.InterfaceFirewalled(wanted.mesh, wanted.interface))
             if wanted.filter is not None:  # None means that the rules are not known yet.
                 fallback = fallback_filtering(wanted.interface) if error else FallbackPolicy.OPEN
                 out.append(m.FilterLoaded(wanted.mesh, wanted.number, wanted.version, error, fallback))

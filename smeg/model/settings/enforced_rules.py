@@ -34,6 +34,8 @@ class FallbackPolicy(Enum):
     EARLIER_RULES = auto()
     """The last loaded rules still apply, to the members that were known then."""
     UNKNOWN = auto()
+    NO_TUNNELS = auto()
+    """No table has been loaded since the boot, so the tunnels still wait."""
 
 
 _FALLBACK_PROBLEMS = {
@@ -41,7 +43,14 @@ _FALLBACK_PROBLEMS = {
     FallbackPolicy.CLOSED: (ACL_FAILED_CLOSED, "blocks all members"),
     FallbackPolicy.EARLIER_RULES: (ACL_OUTDATED, "still enforces earlier rules"),
     FallbackPolicy.UNKNOWN: (ACL_FAILED_OPEN, "may allow all members"),
+    FallbackPolicy.NO_TUNNELS: (ACL_FAILED_CLOSED, "does not start its tunnels"),
 }
+
+
+def may_start_tunnels(has_rules: bool, error: str, fallback: FallbackPolicy) -> bool:
+    """Whether tunnels may start although their table has failed to load. Installing nftables is optional."""
+    is_filtered = fallback in (FallbackPolicy.CLOSED, FallbackPolicy.EARLIER_RULES)
+    return not has_rules or is_filtered or nft_remedy(error) == "nft_missing"
 
 
 def enforcement_problems(version: int, error: str, fallback: FallbackPolicy) -> list[Problem]:
