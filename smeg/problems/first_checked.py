@@ -43,7 +43,10 @@ CODES_BY_VERSION = {
     "1.5.0": """
         container-dns-unusable misrouted-by-source no-default-route no-peer tunnel-misrouted
     """,
-    "1.6.0": "",
+    "1.6.0": """
+        containers-blocked documents-lost ipv4-taken ipv4-unfit
+    """,
+    "1.7.0": "",
 }
 
 

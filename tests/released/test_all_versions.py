@@ -25,6 +25,7 @@ OLD = (
     {"one": 4, "two": 3, "four": 2, "five": 1},
     {"one": 5, "two": 4, "four": 3, "five": 2},
     {"one": 6, "two": 5, "four": 4, "five": 3},
+    {"one": 7, "two": 6, "four": 5, "five": 4},
 )
 """The releases with which some hosts start: the founder of a mesh, a bridge, a client, and a host that is evicted. The
 others run today's version."""

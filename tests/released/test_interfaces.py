@@ -162,7 +162,7 @@ def holds(today: Any, before: Any) -> bool:
     return bool(today == before)
 
 
-OTHER_DEFAULTS = {1: {"role": "auto"}, 2: {}, 3: {}, 4: {}, 5: {}, 6: {}}
+OTHER_DEFAULTS = {1: {"role": "auto"}, 2: {}, 3: {}, 4: {}, 5: {}, 6: {}, 7: {}}
 """Defaults that have changed since each release, with their old values. `docs/guides/upgrade.md` explains the
 consequences."""
 

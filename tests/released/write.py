@@ -52,7 +52,7 @@ from tests.released.network import (
     until,
 )
 
-NUMBERS = {"0.1.0": 1, "1.1.0": 2, "1.2.0": 3, "1.3.0": 4, "1.4.0": 5, "1.5.0": 6}
+NUMBERS = {"0.1.0": 1, "1.1.0": 2, "1.2.0": 3, "1.3.0": 4, "1.4.0": 5, "1.5.0": 6, "1.6.0": 7}
 """The number of each release by the version that its programs report."""
 CONFIGURATIONS = (
     "",
@@ -147,9 +147,15 @@ CONFIGURATIONS = (
     dnsUpstream: [192.0.2.53, "[2001:db8::53]:5353"]
     containerDns: true
     """,
+    """
+    ipv4Address: 10.20.0.5
+    meshes:
+      office: {ipv4Address: 172.20.127.255}
+      guests: {ipv4Address: auto}
+    """,
 )
-"""The last four have the keys that are new in releases 2, 4, 5 and 6. Release 3 has no new keys."""
-KNOWN_CONFIGURATIONS = {1: 4, 2: 5, 3: 5, 4: 6, 5: 7, 6: 8}
+"""The last five have the keys that are new in releases 2 and 4 to 7. Release 3 has no new keys."""
+KNOWN_CONFIGURATIONS = {1: 4, 2: 5, 3: 5, 4: 6, 5: 7, 6: 8, 7: 9}
 """How many of these configurations each release can read."""
 ENVIRONMENTS = (
     fleet.VARIABLES,
@@ -167,9 +173,10 @@ ENVIRONMENTS = (
     },
     {"SMEG_DEVICE_DNS": "192.168.1.2", "SMEG_ACCEPT_NAMES": "office.lan,lab.example.org"},
     {"SMEG_DNS_UPSTREAM": "192.0.2.53,[2001:db8::53]:5353", "SMEG_CONTAINER_DNS": "true"},
+    {"SMEG_IPV4_ADDRESS": "10.20.0.5"},
 )
-"""Variables that configure a daemon, since release 4. The last two have those that are new in releases 5 and 6."""
-KNOWN_ENVIRONMENTS = {4: 2, 5: 3, 6: 4}
+"""Variables that configure a daemon, since release 4. The last three have those that are new in releases 5 to 7."""
+KNOWN_ENVIRONMENTS = {4: 2, 5: 3, 6: 4, 7: 5}
 
 
 def state(node: Node) -> dict[str, str]:
@@ -192,6 +199,8 @@ def record_office() -> dict[str, Any]:
         nodes = office.make(world)
         side_by_side(*(node.start for node in nodes.values()))
         office.play(nodes)
+        # Since release 7, a relay hands a session to the kernel only after 16 packets.
+        nodes["four"].host.run(["ping", "-c40", "-i0.05", nodes["one"].members("home")["two"]["address"]])
         until("the kernel relays", lambda: any("relay" in name for name in office.table_names(nodes["one"].host)))
         kept = {
             "answers": answers([nodes["one"]], office.TOUR),
@@ -256,6 +265,17 @@ def record_workstation() -> dict[str, Any]:
         kept, server = workstation.play(nodes), nodes["server"]
         server.ask("down")
         return kept | {"server": get_state(workstation.folder(server, workstation.STATE))}
+
+
+def record_lab() -> dict[str, Any]:
+    """The files and answers of release 7 and later ones, for manifests, an accepted loss and a chosen address."""
+    from tests.released import lab
+
+    with World() as world:
+        nodes = lab.make(world)
+        kept = lab.play(nodes)
+        side_by_side(*(node.stop for node in nodes.values()))
+        return kept | {"states": {name: state(nodes[name]) for name in ("one", "two")}}
 
 
 def record_installation(number: int) -> dict[str, Any]:
@@ -331,6 +351,7 @@ def later_parts(number: int) -> dict[str, Callable[[], Any]]:
         4: {"fleet": record_fleet, "jobs": record_jobs, "variables": partial(record_variables, number)},
         5: {"household": record_household, "installation": partial(record_installation, number)},
         6: {"workstation": record_workstation},
+        7: {"lab": record_lab},
     }
     return {name: part for first, parts in by_first_release.items() if first <= number for name, part in parts.items()}
 
