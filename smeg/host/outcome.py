@@ -25,7 +25,7 @@ from smeg.problems import host as kinds
 from smeg.problems.exits import RESOLVER_LINK_LOCAL
 from smeg.problems.kind import DEFAULT_REMEDY
 from smeg.problems.names import CONTAINER_DNS_UNUSABLE
-from smeg.problems.nftables import nft_remedy
+from smeg.problems.nftables import nft_remedy, owned_table_remedy
 
 _SYSTEMD_RESOLVED_STUB = IPv4Address("127.0.0.53")
 
@@ -117,7 +117,7 @@ class Outcome(Struct, frozen=True, dict=True):
             yield _nat_problem(error)
         if error := self.applied.owned_table_error:
             message = f"after a reload of the firewall, smegmesh's tables are missing for a moment: {error}"
-            yield kinds.TABLES_NOT_OWNED.problem(message)
+            yield kinds.TABLES_NOT_OWNED.problem(message, owned_table_remedy(error))
 
     def _sysctl_off_problem(self, mesh: MeshOnHost, family: int) -> Problem | None:
         forwarding = ForwardingPlan(self.layout, is_filtered=not self.applied.table_error)

@@ -164,7 +164,8 @@ TABLES_NOT_OWNED = ProblemKind(
     "tables-not-held",
     Severity.NOTE,
     "A reload of the host's firewall would remove the nftables tables of smegmesh for a moment.",
-    "tables that survive a reload need Linux 5.12 and libnftables",
+    "smeg-node tries again",
+    unsupported="tables that survive a reload need Linux 5.12 and libnftables",
 )
 SLOW_RELAY = nft_problem_kind(
     "slow-relay",

@@ -25,6 +25,8 @@ _REMEDY_BY_OUTPUT = {
     "not supported": "nft_refuses",
     "No such file or directory": "nft_refuses",
 }
+_OWNER_FLAG_UNSUPPORTED = ("libnftables", "syntax error", "not supported", "Invalid argument")
+"""From the errors of a missing library, an old library and old kernels."""
 
 
 def nft_problem_kind(code: str, severity: Severity, meaning: str, **remedies: str) -> ProblemKind:
@@ -33,3 +35,8 @@ def nft_problem_kind(code: str, severity: Severity, meaning: str, **remedies: st
 
 def nft_remedy(error: str) -> str:
     return next((remedy for fragment, remedy in _REMEDY_BY_OUTPUT.items() if fragment in error), DEFAULT_REMEDY)
+
+
+def owned_table_remedy(error: str) -> str:
+    """The remedy of `tables-not-held`."""
+    return "unsupported" if any(fragment in error for fragment in _OWNER_FLAG_UNSUPPORTED) else DEFAULT_REMEDY

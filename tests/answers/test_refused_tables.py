@@ -11,6 +11,8 @@ from scenarios.simulated.simulation import World
 from smeg import messages as m
 from smeg.errors import Problem
 from smeg.model.settings.enforced_rules import FallbackPolicy, enforcement_problems, may_start_tunnels
+from smeg.problems.host import TABLES_NOT_OWNED
+from smeg.problems.nftables import owned_table_remedy
 from smeg.relaying.port import OffloadResult
 from smeg.relaying.table import MOVE_GRACE, OFFLOAD_PACKETS, Flow
 from tests.relaying.packets import ALICE, BOB, KEYS, ONE, B, data
@@ -75,6 +77,19 @@ def test_a_host_without_nftables_is_healthy_until_the_mesh_has_rules(world: Worl
 )
 def test_unfiltered_tunnels_start_only_without_rules_or_without_nft(has_rules, error, fallback, may_start):
     assert may_start_tunnels(has_rules, error, fallback) is may_start
+
+
+@pytest.mark.parametrize(
+    ("error", "blames_version"),
+    [
+        ("the process that holds the tables cannot be started: [Errno 11] Resource temporarily unavailable", False),
+        ("the process that holds the tables has ended with status -9", False),
+        ("Error: Could not process rule: Operation not supported", True),
+        ("libnftables.so.1: cannot open shared object file: No such file or directory", True),
+    ],
+)
+def test_a_missing_held_copy_is_blamed_on_versions_only_if_the_error_says_so(error: str, blames_version: bool) -> None:
+    assert ("Linux 5.12" in TABLES_NOT_OWNED.problem(error, owned_table_remedy(error)).hint) is blames_version
 
 
 def test_a_relay_whose_kernel_refuses_has_a_note_while_it_relays(world: World) -> None:

@@ -1,4 +1,4 @@
-"""Gives this process as many descriptors as a peer with a thousand clients has."""
+"""Gives this process as many descriptors as a peer with a thousand clients has, or none at all."""
 
 from __future__ import annotations
 
@@ -22,3 +22,14 @@ def crowded() -> Iterator[None]:
         for _ in range(SELECT_LIMIT):
             stack.callback(os.close, os.open(os.devnull, os.O_RDONLY))
         yield
+
+
+@contextmanager
+def without_descriptors() -> Iterator[None]:
+    """Within the block, whatever needs a new descriptor fails with EMFILE."""
+    limits = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (0, limits[1]))
+    try:
+        yield
+    finally:
+        resource.setrlimit(resource.RLIMIT_NOFILE, limits)

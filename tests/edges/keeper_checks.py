@@ -15,14 +15,17 @@ from random import Random
 
 from scenarios.real.sysctls import add_namespace
 from smeg.edges.host_setup.kill_switch import is_kill_switch_on, remove_kill_switch
+from smeg.edges.host_setup.owned_tables import OwnedTables
 from smeg.edges.host_setup.reconciler import HostReconciler
 from smeg.edges.host_setup.sysctl_manager import SysctlManager
 from smeg.edges.netlink.host_watch import HostWatch
 from smeg.edges.system.other_process import OtherProcess
 from smeg.host.layout import GLOBAL_FORWARDING
+from smeg.host.nft_text import chain
 from smeg.host.outcome import ApplyResult
 from smeg.host.packet_path import KILL_SWITCH_CHAIN, TABLE
 from smeg.model.host_setup.forwarding import Mode
+from smeg.model.host_setup.host_plan import Filter
 from smeg.model.host_setup.kernel_routing import UNMARKED_TABLE
 from smeg.model.routes.exit_choice import ExitOverride
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE
@@ -30,7 +33,7 @@ from smeg.model.routes.local_shares import LocalShares
 from smeg.model.routes.shares import Share
 from smeg.model.tunnels.interface import EXIT_MARK
 from smeg.replacing import replace
-from tests.edges.crowded import crowded
+from tests.edges.crowded import crowded, without_descriptors
 from tests.host.hosts import DEVICE, FAR_LAN, FAR_LAN_6, HOME, LAN, LAN_6, WORK, Case, random_case
 
 NETWORKS = """
@@ -155,6 +158,16 @@ def tables_are_held_with_thousands_of_descriptors_and_again_after_their_holder_w
         assert f"{TABLE}.held" not in sh("nft list tables")
         assert keeper.set_up(EVERYTHING).owned_table_error == ""
         assert f"{TABLE}.held" in sh("nft list tables")
+
+
+def a_holder_that_could_not_be_started_is_started_for_the_same_table_later(folder: Path) -> None:
+    wanted = Filter(chain("test", ["tcp dport 22 accept"]))
+    with closing(OwnedTables()) as owned:
+        with without_descriptors():
+            owned.ensure("smeg-test", wanted)
+        assert "cannot be started" in owned.error
+        owned.ensure("smeg-test", wanted)
+        assert (owned.error, "smeg-test.held" in sh("nft list tables")) == ("", True)
 
 
 def the_next_daemon_knows_which_forwarding_is_the_owners(folder: Path) -> None:
@@ -299,6 +312,7 @@ CHECKS = (
     whatever_another_program_removes_comes_back,
     the_held_table_survives_a_flush_and_ends_with_its_owner,
     tables_are_held_with_thousands_of_descriptors_and_again_after_their_holder_was_killed,
+    a_holder_that_could_not_be_started_is_started_for_the_same_table_later,
     the_next_daemon_knows_which_forwarding_is_the_owners,
     ipv6_forwarding_for_the_whole_host_becomes_the_owners_when_the_owner_turns_it_on_too,
     ipv6_forwarding_that_release_4_turned_on_is_not_the_owners,

@@ -24,8 +24,8 @@ class OwnedTables:
     def __init__(self) -> None:
         self._holder: _Holder | None = None
         self._loaded: dict[str, Filter] = {}
-        self._failed: dict[str, tuple[Filter, str]] = {}
-        """The contents that could not be loaded, and why. They are not tried again."""
+        self._errors: dict[str, str] = {}
+        """Why the last `ensure` of a table has failed."""
 
     def __contains__(self, name: str) -> bool:
         return name in self._loaded and self._holder is not None and self._holder.is_running
@@ -33,15 +33,13 @@ class OwnedTables:
     @property
     def error(self) -> str:
         """Why a table could not be loaded; empty if all were."""
-        return next((error for _, error in self._failed.values()), "")
+        return next(iter(self._errors.values()), "")
 
     def ensure(self, name: str, wanted: Filter | None) -> None:
-        """Create or update the owned copy of the table `name`. None removes it."""
+        """Create or update the owned copy of the table `name`. None removes it. Each call retries a failure."""
         self._forget_lost_tables()
         current = self._loaded.get(name)
-        if name in self._failed and self._failed[name][0] == wanted:
-            return
-        self._failed.pop(name, None)
+        self._errors.pop(name, None)
         if current == wanted:
             return
         table = f"{name}{SUFFIX}"
@@ -51,7 +49,7 @@ class OwnedTables:
             if not error:
                 self._loaded[name] = wanted
                 return
-            self._failed[name] = wanted, error
+            self._errors[name] = error
         # An outdated copy would refuse packets that are allowed now. Closing the socket removes it in any case.
         self._loaded.pop(name, None)
         if removal and self._run(removal) != "":
@@ -75,7 +73,6 @@ class OwnedTables:
         """If the holder was killed, its tables are gone, and the next `ensure` of each table loads it again."""
         if self._holder is not None and not self._holder.is_running:
             self.close()
-            self._failed.clear()
 
     def _run(self, commands: str) -> str:
         """Returns an error message, which is empty on success."""
