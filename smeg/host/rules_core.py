@@ -9,7 +9,7 @@
 
 A new interface gets a deny-all table until its rules are known. After a boot, its tunnels wait for that table; during a
 join they do not. The previous daemon's table stays until the rules replace it. A node that has lost the rules along
-with its database denies everything.
+with its database denies everything. A table that is not loaded within `LOAD_SECONDS` counts as failed until it is.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ from smeg.model.settings.enforced_rules import (
     enforcement_problems,
     may_start_tunnels,
 )
-from smeg.replacing import replace
+from smeg.problems.nftables import nft_remedy
 from smeg.rules.entities import Entity, KnownEntities, Network
 from smeg.rules.named_members import NamedMembers
 from smeg.rules.senders import Senders, senders
@@ -48,6 +48,8 @@ PAUSE_AFTER_UPDATE = 5.0
 """The pause after an update, as a multiple of its duration. It delays membership changes, but not new rules."""
 REPORTS_PER_SECOND = 500.0
 """Members report new rules after a random delay, so that a whole mesh sends about this many reports a second."""
+LOAD_SECONDS = 20.0
+"""How long to wait for `FilterLoaded`. If `nft` hangs, the Host actor sends it only after several timeouts."""
 DryRunTables = Callable[[str], DryRunRulesTable]
 
 
@@ -101,6 +103,8 @@ class _Mesh(Struct):
     """The inputs of the last `FilterWanted`, to skip an unchanged table."""
     loading: tuple[int, float] | None = None
     """The sequence number and the time of the `FilterWanted` that awaits its `FilterLoaded`."""
+    overdue_at: float | None = None
+    """When the wait for a `FilterLoaded` ends. Further requests do not postpone it."""
     enforced: _Enforcement = _Enforcement()
     reported: _Enforcement = _Enforcement()
     """The value of `enforced` that the other members know."""
@@ -125,6 +129,29 @@ class _Mesh(Struct):
         settings = self.facts.settings
         return DENY_ALL if settings.are_rules_lost else rules_of(settings.rules.setting)
 
+    @property
+    def version(self) -> int:
+        """The version of `rules`. 0 if the mesh has none, or this node has lost them."""
+        settings = self.facts.settings
+        has_version = self.rules.text is not None and not settings.are_rules_lost
+        return settings.rules.setting.version if has_version and settings.rules.setting is not None else 0
+
+    @property
+    def may_have_rules(self) -> bool:
+        return not self.knows_rules or self.rules.text is not None
+
+    @property
+    def withholds_tunnels(self) -> bool:
+        return self.awaits_firewall and self.firewalled_interface != self.interface
+
+    @property
+    def problems(self) -> list[Problem]:
+        return enforcement_problems(*self.enforced, must_deny=self.may_have_rules) if self.enforced.error else []
+
+    def expect_reply(self, now: float) -> None:
+        if self.overdue_at is None:
+            self.overdue_at = now + LOAD_SECONDS
+
 
 class Rules(Scheduled):
     def __init__(
@@ -146,7 +173,7 @@ class Rules(Scheduled):
             case m.InterfaceReady():
                 mesh = self._mesh(message.mesh)
                 mesh.awaits_firewall = message.awaits_firewall
-                return self._set_interface(mesh, message.interface, message.former_interface)
+                return self._set_interface(mesh, message.interface, message.former_interface, now)
             case m.InterfaceFirewalled():
                 self._mesh(message.mesh).firewalled_interface = message.interface
             case m.MeshStarted():
@@ -168,13 +195,16 @@ class Rules(Scheduled):
         for mesh in self._meshes.values():
             if mesh.is_outdated and mesh.interface and mesh.knows_rules and schedule.is_due(mesh.paused_until):
                 yield from self._update(mesh, mesh.interface, schedule.now)
+            if schedule.is_due(mesh.overdue_at):
+                mesh.overdue_at = None
+                yield from self._on_overdue(mesh, schedule.now)
             if schedule.is_due(mesh.report_at):
                 mesh.report_at = None
                 mesh.reported = mesh.enforced
                 yield m.RulesEnforced(mesh.id, mesh.enforced.version, mesh.enforced.error)
 
     def problems_by_mesh(self) -> dict[str, list[Problem]]:
-        return {mesh.id: enforcement_problems(*mesh.enforced) for mesh in self._meshes.values()}
+        return {mesh.id: mesh.problems for mesh in self._meshes.values()}
 
     def _mesh(self, mesh_id: str) -> _Mesh:
         if mesh_id not in self._meshes:
@@ -182,32 +212,31 @@ class Rules(Scheduled):
             self._meshes[mesh_id] = _Mesh(mesh_id, access, MeshFacts.without_documents(mesh_id))
         return self._meshes[mesh_id]
 
-    def _set_interface(self, mesh: _Mesh, interface: str, former_interface: str) -> list[Message]:
+    def _set_interface(self, mesh: _Mesh, interface: str, former_interface: str, now: float) -> list[Message]:
         """Record the mesh's interface. If it is new, deny all connections on it until the rules are known."""
         is_new = mesh.interface != interface
         mesh.interface, mesh.former_interface = interface, former_interface
         mesh.is_outdated, mesh.paused_until = True, 0.0
-        if not is_new or (mesh.knows_rules and mesh.rules.text is None):
+        if not is_new or not mesh.may_have_rules:
             return []
         if self._dry_run is None:
+            mesh.expect_reply(now)
             return [m.FilterWanted(mesh.id, interface, filter=None, former_interface=former_interface)]  # Deny all.
         self._dry_run(interface).block_if_missing()
         return []
 
     def _update(self, mesh: _Mesh, interface: str, now: float) -> Iterator[Message]:
         mesh.is_outdated = False
-        signed, settings, access = mesh.rules, mesh.facts.settings, mesh.access
-        version, has_rules = 0, signed.text is not None
+        signed, version, access = mesh.rules, mesh.version, mesh.access
+        has_rules = signed.text is not None
         if has_rules:
             access.update(mesh.id, mesh.facts, signed, self._own)
-            if settings.rules.setting is not None and not settings.are_rules_lost:
-                version = settings.rules.setting.version
         allowed = access.targets if has_rules else None  # A mesh without rules allows everything.
         ended = self._stopwatch()
         mesh.paused_until = ended + PAUSE_AFTER_UPDATE * (ended - now)
         if self._dry_run is not None:
             self._dry_run(interface).enforce(allowed)
-            self._record_loaded(mesh, m.FilterLoaded(mesh.id, number=0, version=version), now)
+            self._set_enforced(mesh, _Enforcement(version), now)
             return
         former = mesh.former_interface
         inputs = interface, former, version, allowed, self._gossip_port, access.networks, access.senders
@@ -219,25 +248,47 @@ class Rules(Scheduled):
             wanted = rules_filter(interface, allowed, self._gossip_port, former, access.networks, access.senders)
         number = next(self._sequence_numbers)
         mesh.last_sent, mesh.loading = inputs, (number, now)
+        mesh.expect_reply(now)
         yield m.FilterWanted(mesh.id, interface, wanted, number=number, version=version, former_interface=former)
 
     def _on_loaded(self, mesh: _Mesh, loaded: m.FilterLoaded, now: float) -> list[Message]:
-        """After a failure, either let waiting tunnels start, or report that they still wait."""
+        if mesh.loading is not None and mesh.loading[0] == loaded.number:
+            if mesh.paused_until:  # Unless new rules have cancelled the pause, it covers the time of loading, too.
+                mesh.paused_until = now + PAUSE_AFTER_UPDATE * (now - mesh.loading[1])
+            mesh.loading = None
+        mesh.overdue_at = None if mesh.loading is None else now + LOAD_SECONDS
+        is_interim = loaded.number == 0
+        # Whether a host needs `nft` at all is decided when its rules are known.
+        if loaded.error and not (is_interim and nft_remedy(loaded.error) == "nft_missing"):
+            return self._on_failed(mesh, _Enforcement(loaded.version, loaded.error, loaded.fallback), now)
+        if not is_interim or mesh.enforced.error:
+            self._set_enforced(mesh, _Enforcement(loaded.version), now)
+        return []
+
+    def _on_overdue(self, mesh: _Mesh, now: float) -> list[Message]:
+        """The error of an earlier attempt stays, because it says more."""
+        before = mesh.enforced
+        if mesh.firewalled_interface != mesh.interface or before.fallback is FallbackPolicy.NO_TUNNELS:
+            fallback = FallbackPolicy.UNKNOWN
+        elif before.error:
+            fallback = before.fallback
+        else:
+            fallback = FallbackPolicy.EARLIER_RULES if before.version else FallbackPolicy.UNKNOWN
+        error = before.error or f"the attempt did not finish within {LOAD_SECONDS:g} s"
+        return self._on_failed(mesh, _Enforcement(mesh.version, error, fallback), now)
+
+    def _on_failed(self, mesh: _Mesh, failure: _Enforcement, now: float) -> list[Message]:
+        """Either let waiting tunnels start, or report that they still wait."""
         out: list[Message] = []
-        if loaded.error and mesh.interface and mesh.knows_rules:
-            if may_start_tunnels(mesh.rules.text is not None, loaded.error, loaded.fallback):
-                out.append(m.InterfaceFirewalled(mesh.id, mesh.interface))
-            elif mesh.awaits_firewall and mesh.firewalled_interface != mesh.interface:
-                loaded = replace(loaded, fallback=FallbackPolicy.NO_TUNNELS)
-        self._record_loaded(mesh, loaded, now)
+        fallback = failure.fallback
+        if mesh.interface and mesh.knows_rules and may_start_tunnels(mesh.may_have_rules, failure.error, fallback):
+            out.append(m.InterfaceFirewalled(mesh.id, mesh.interface))
+        elif mesh.withholds_tunnels:
+            fallback = FallbackPolicy.NO_TUNNELS
+        self._set_enforced(mesh, failure._replace(fallback=fallback), now)
         return out
 
-    def _record_loaded(self, mesh: _Mesh, loaded: m.FilterLoaded, now: float) -> None:
-        number, sent_at = mesh.loading or (None, now)
-        if number == loaded.number:
-            if mesh.paused_until:  # Unless new rules have cancelled the pause, it covers the time of loading, too.
-                mesh.paused_until = now + PAUSE_AFTER_UPDATE * (now - sent_at)
-            mesh.loading = None
-        mesh.enforced = _Enforcement(loaded.version, loaded.error, loaded.fallback)
-        if mesh.enforced != mesh.reported and mesh.report_at is None:
+    def _set_enforced(self, mesh: _Mesh, enforced: _Enforcement, now: float) -> None:
+        mesh.enforced = enforced
+        if enforced != mesh.reported and mesh.report_at is None:
             mesh.report_at = now + self._random.uniform(0, len(mesh.facts.members) / REPORTS_PER_SECOND)

@@ -42,7 +42,7 @@ class FilterWanted(Struct, frozen=True):
     filter: Filter | None
     """None while the rules are unknown. New connections are then blocked, unless an earlier daemon has left a table."""
     number: int = 0
-    """A request id, which `FilterLoaded` echoes."""
+    """A request id, which `FilterLoaded` echoes. 0 while the rules are unknown."""
     version: int = 0
     """The version of the rules; 0 if the mesh has none."""
     former_interface: str = ""

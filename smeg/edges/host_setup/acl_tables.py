@@ -37,9 +37,8 @@ class AclTables:
             error = self._tables.ensure_rules(wanted.interface, wanted.filter, wanted.former_interface)
             if not error:
                 out.append(m.InterfaceFirewalled(wanted.mesh, wanted.interface))
-            if wanted.filter is not None:  # None means that the rules are not known yet.
-                fallback = fallback_filtering(wanted.interface) if error else FallbackPolicy.OPEN
-                out.append(m.FilterLoaded(wanted.mesh, wanted.number, wanted.version, error, fallback))
+            fallback = fallback_filtering(wanted.interface) if error else FallbackPolicy.OPEN
+            out.append(m.FilterLoaded(wanted.mesh, wanted.number, wanted.version, error, fallback))
         self._changed_meshes.clear()
         return out
 

@@ -53,9 +53,10 @@ def may_start_tunnels(has_rules: bool, error: str, fallback: FallbackPolicy) -> 
     return not has_rules or is_filtered or nft_remedy(error) == "nft_missing"
 
 
-def enforcement_problems(version: int, error: str, fallback: FallbackPolicy) -> list[Problem]:
-    """The problem to report if loading this `version` of the rules (0 if there are none) has failed with `error`."""
-    is_rightly_open = version == 0 and fallback in (FallbackPolicy.OPEN, FallbackPolicy.UNKNOWN)
+def enforcement_problems(version: int, error: str, fallback: FallbackPolicy, must_deny: bool = False) -> list[Problem]:
+    """The problem to report if loading this `version` of the rules (0 if there are none) has failed with `error`.
+    `must_deny`: whether the host needs a filter even without a version, because its rules are unknown or lost."""
+    is_rightly_open = version == 0 and not must_deny and fallback in (FallbackPolicy.OPEN, FallbackPolicy.UNKNOWN)
     if not error or is_rightly_open:
         return []
     kind, state = _FALLBACK_PROBLEMS[fallback]

@@ -47,6 +47,19 @@ assert after_a_refusal(tables) is FallbackPolicy.EARLIER_RULES
 assert Tables().ensure_rules("eth0", None) == ""
 assert after_a_refusal(Tables()) is FallbackPolicy.EARLIER_RULES, "also for the next daemon"
 """
+INTERIM = """
+import os
+from smeg import messages as m
+from smeg.edges.host_setup.acl_tables import AclTables
+from smeg.edges.host_setup.tables import Tables
+
+acls = AclTables(Tables())
+acls.update(m.FilterWanted("mesh", "eth0", None))
+os.environ["REFUSED"] = "."
+assert acls.load(check_all=False) == [m.FilterLoaded("mesh", 0, 0, "Error: refused")]
+os.environ["REFUSED"] = "nothing at all"
+assert acls.load(check_all=True) == [m.InterfaceFirewalled("mesh", "eth0"), m.FilterLoaded("mesh", 0, 0)]
+"""
 RELAY = """
 import os
 from smeg.documents.endpoints import Endpoint
@@ -83,6 +96,10 @@ def run_with_refusing_nft(host: Host, script: str) -> None:
 
 def test_a_host_knows_whom_it_lets_in_after_its_rules_were_refused(world: World) -> None:
     run_with_refusing_nft(world.host("ruled"), RULES)
+
+
+def test_a_refusal_of_the_table_that_denies_all_is_reported_and_retried(world: World) -> None:
+    run_with_refusing_nft(world.host("interim"), INTERIM)
 
 
 def test_an_older_nftables_relays_and_the_reason_of_a_refusal_is_kept(world: World) -> None:
