@@ -1,7 +1,8 @@
 """Supervises the daemon: the Node actor starts the other actors, restarts those that fail, and stops them in order.
 
 **Start.** The Store actor reads the state folder. Then the other daemon-wide actors start. When the Gossip and Control
-actors have bound their sockets, the meshes start. If an actor fails before that, the daemon exits.
+actors have bound their sockets, the meshes start. If an actor fails before that, the daemon exits, unless that actor
+is optional.
 
 **Failure.** A daemon-wide actor is restarted alone, with exponential backoff. The actors of a mesh are restarted
 together (`meshes.py`). A command that the failed actor has not answered gets an error.
@@ -44,6 +45,7 @@ from smeg.core import Message
 from smeg.errors import LocalError, Problem
 from smeg.local.startup import Keys
 from smeg.model.storage.stored_mesh import StoredMesh
+from smeg.problems.daemon import ACTOR_DOWN
 from smeg.problems.members import DUPLICATE_IDENTITY, REPLACED_BY_RESTORE
 from smeg.replacing import replace
 from smeg.schedule import Schedule
@@ -209,14 +211,26 @@ class Node(Actor):
         for kind in wanted:
             restart_at = supervisor.restart_time((kind, ""))
             if supervisor.have_ended([(kind, "")]) and (restart_at is None or schedule.is_due(restart_at)):
-                supervisor.start(self._factory.make_daemon_actor(kind))
-                if kind is ActorKind.CONTROL:
-                    self._announce_meshes()
+                self._start_daemon_actor(kind, schedule)
         # A reload has turned these actors off, or the last device is gone.
         unwanted = [(kind, mesh) for kind, mesh in supervisor.slots if not mesh and kind not in wanted]
         for slot in supervisor.running().keys() & unwanted:
             supervisor.retire(slot, schedule.now)
         supervisor.forget(slot for slot in unwanted if supervisor.have_ended([slot]))
+
+    def _start_daemon_actor(self, kind: ActorKind, schedule: Schedule) -> None:
+        """Constructors open sockets and read the host's state. If that fails, the actor has failed, not this one."""
+        try:
+            self._supervisor.start(self._factory.make_daemon_actor(kind))
+        except (OSError, LocalError) as error:
+            if kind in (ActorKind.STORE, ActorKind.CONTROL) and not self._has_control_socket:
+                raise  # `status` could not show it.
+            self.runtime.failed(kind.value, error)
+            self._supervisor.failed((kind, ""), ACTOR_DOWN.problem(f"it cannot start: {error}"), schedule.now)
+            schedule.wake_at(self._supervisor.restart_time((kind, "")))
+        else:
+            if kind is ActorKind.CONTROL:
+                self._announce_meshes()
 
     def _is_needed(self, kind: ActorKind) -> bool:
         """A fallback for systemd-resolved runs only while it is in use, or to remove an earlier daemon's entries."""
@@ -299,12 +313,12 @@ class Node(Actor):
         if (slot := self._supervisor.slot_of(failure.actor_id)) is None:
             return []
         replies = self._supervisor.failed(slot, failure.problem, now)
-        _, mesh = slot
+        kind, mesh = slot
         if self._shutdown is not None:
             return replies
         if mesh:
             return [*self._meshes.actor_failed(slot, failure.problem, now), *replies]
-        if not self._has_bound_sockets():
+        if not self._has_bound_sockets() and kind not in self._factory.environment.optional:
             # The daemon has never worked, so a restart would only hide the problem from the user.
             self._shut_down(failure.problem)
         return replies

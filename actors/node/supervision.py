@@ -99,13 +99,16 @@ class Supervisor:
     def _children_in(self, slots: Iterable[Slot]) -> list[Child]:
         return [self._children[slot] for slot in slots if slot in self._children]
 
+    def _child(self, slot: Slot) -> Child:
+        return self._children.setdefault(slot, Child(Backoff(self._runtime.random(f"backoff {slot}"))))
+
     def start(self, actor: Actor) -> Address:
         """The actor begins to work when it gets its first `ActorRegistry`, with the other actors' addresses."""
         slot = (actor.kind, actor.mesh)
         self._last_id += 1
         actor.address.actor_id = self._last_id
         actor.supervisor = self._node
-        child = self._children.setdefault(slot, Child(Backoff(self._runtime.random(f"backoff {slot}"))))
+        child = self._child(slot)
         child.address = self._runtime.start(actor)
         child.was_released = False
         child.restart_at = None
@@ -161,8 +164,8 @@ class Supervisor:
         return replies
 
     def failed(self, slot: Slot, problem: Problem, now: float) -> list[Message]:
-        """Like `ended`, and sets the `restart_time` by exponential backoff."""
-        child = self._children[slot]
+        """Like `ended`, and sets the `restart_time` by exponential backoff. Also for an actor that was never made."""
+        child = self._child(slot)
         child.was_released = False
         child.last_error = problem.message
         child.failed_at = now
