@@ -11,6 +11,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 
 from smeg.edges.netlink.requests import GET, NETLINK_NETFILTER
+from smeg.edges.system.shortages import suppress_unless_shortage
 from smeg.edges.system.sockets import (
     JUMP_IF_EQUAL,
     LOAD_BYTE,
@@ -55,7 +56,8 @@ _DROP = (RETURN_LENGTH, 0, 0, 0)
 
 
 class _NetlinkWatch:
-    """A set of subscriptions. One that has failed (None) is ignored, so its changes go unnoticed."""
+    """A set of subscriptions. One that this kernel or sandbox refuses (None) is ignored, so only the owner's timer
+    finds its changes. During a shortage of descriptors or memory, the constructors raise `OSError`."""
 
     def __init__(self, *sockets: socket.socket | None) -> None:
         self._sockets = [sock for sock in sockets if sock is not None]
@@ -140,7 +142,7 @@ def nftables_generation() -> int:
 
 
 def _subscribe(protocol: int, groups: int, program: Sequence[Instruction]) -> socket.socket | None:
-    with suppress(OSError):
+    with suppress_unless_shortage():
         sock = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW | socket.SOCK_NONBLOCK, protocol)
         with closed_on_error(sock):
             attach_filter(sock, program)

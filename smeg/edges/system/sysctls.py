@@ -5,16 +5,18 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Literal
 
+from smeg.edges.system.shortages import suppress_unless_shortage
+
 IPV6_CONF = Path("/proc/sys/net/ipv6/conf")
 _DEFAULT_EPHEMERAL_PORT = 32768
 
 
 def read_kernel_file(path: Path | str) -> str:
-    """Empty if the file is missing or unreadable. The names of interfaces in it need not be UTF-8."""
-    try:
+    """Empty if the file is missing or unreadable. The names of interfaces in it need not be UTF-8. Raises `OSError`
+    during a shortage of descriptors or memory."""
+    with suppress_unless_shortage():
         return Path(path).read_text(errors="surrogateescape").strip()
-    except OSError:
-        return ""
+    return ""
 
 
 def ipv6_state(interface: str = "default") -> Literal["on", "off", "absent"]:

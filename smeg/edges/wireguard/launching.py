@@ -16,7 +16,7 @@ from contextlib import ExitStack
 
 from smeg.edges.system import root_helper
 from smeg.edges.system.root_requests import BindWireGuardSocket, OpenTun
-from smeg.edges.wireguard.programs import FIRST_BATCHING_VERSION, TUN, query_version
+from smeg.edges.wireguard.programs import FIRST_BATCHING_VERSION, TUN, read_version
 from smeg.errors import LocalError
 from smeg.problems.interfaces import NO_BACKEND
 
@@ -52,6 +52,9 @@ def launch(program: str, name: str, output: int = subprocess.DEVNULL) -> subproc
             )
     except OSError as error:
         raise NO_BACKEND.error(f"cannot start {program}: {os.strerror(error.errno or errno.ENOENT)}") from error
+    except subprocess.TimeoutExpired as error:
+        message = f"{program} --version did not finish within {error.timeout:g} s"
+        raise NO_BACKEND.error(message, "start", program=program) from error
 
 
 def _descriptors_from_helper(program: str, name: str, cleanup: ExitStack) -> dict[str, int]:
@@ -74,7 +77,8 @@ def _create_tun(program: str, name: str, cleanup: ExitStack) -> int:
         raise NO_BACKEND.error(f"root cannot open {TUN}: {error.strerror}", "closed_tun") from error
     cleanup.callback(os.close, tun)
     # Versions with TUN offloads expect a virtio-net header before each packet, older ones packet information.
-    header_flags = _IFF_NO_PI | _IFF_VNET_HDR if (query_version(program) or (0, 0, 0)) >= FIRST_BATCHING_VERSION else 0
+    # With the wrong header no packet passes, so a failed query of the version must fail the start.
+    header_flags = _IFF_NO_PI | _IFF_VNET_HDR if (read_version(program) or (0, 0, 0)) >= FIRST_BATCHING_VERSION else 0
     fcntl.ioctl(tun, _TUNSETIFF, struct.pack("16sH22x", name.encode(), _IFF_TUN | header_flags))
     return tun
 

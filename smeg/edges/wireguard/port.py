@@ -19,6 +19,7 @@ from ipaddress import IPv4Address, IPv6Address, ip_address
 
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.system.interfaces import MESH_PREFIX, is_internal
+from smeg.edges.system.shortages import suppress_unless_shortage
 from smeg.edges.system.sockets import IP_PKTINFO, JUMP_IF_EQUAL, attach_filter, closed_on_error, underlay_socket
 from smeg.edges.underlay.addresses import source_address
 from smeg.edges.underlay.short_cache import cached_for_a_second
@@ -70,7 +71,7 @@ class WireGuardPort:
         self._offload = RelayOffload(port)
         self._background = BackgroundOffload(self._offload)
         self._sockets: dict[int, socket.socket] = {}
-        with suppress(OSError):  # CAP_NET_RAW or IPv6 may be missing. IPv4 alone makes the port usable.
+        with suppress_unless_shortage():  # CAP_NET_RAW or IPv6 may be missing. IPv4 alone makes the port usable.
             for family in (socket.AF_INET, socket.AF_INET6):
                 self._sockets[family] = self._open(family)
         self.is_usable = socket.AF_INET in self._sockets

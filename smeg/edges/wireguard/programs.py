@@ -14,6 +14,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from smeg.edges.system.daemon_user import User
+from smeg.edges.system.shortages import suppress_unless_shortage
 
 SOCKET_FOLDER = Path("/var/run/wireguard")
 TUN = "/dev/net/tun"
@@ -64,25 +65,30 @@ def installed_programs() -> list[str]:
 
 
 def query_version(program: str, user: User | None = None, descriptors: Sequence[int] = ()) -> Version | None:
-    """Run `program --version` as `user`, passing it `descriptors`. None if it is not wireguard-go. A snapshot build
-    with batching counts as `FIRST_BATCHING_VERSION`."""
+    """Like `read_version`, but None also if the program cannot be run."""
     try:
-        output = subprocess.run(
-            [program, "--version"],
-            stdin=subprocess.DEVNULL,
-            capture_output=True,
-            timeout=_VERSION_TIMEOUT_SECONDS,
-            check=False,
-            cwd="/",
-            env={"PATH": os.environ.get("PATH", os.defpath)},
-            start_new_session=True,
-            pass_fds=descriptors,
-            user=user.uid if user else None,
-            group=user.gid if user else None,
-            extra_groups=[] if user else None,
-        ).stdout
+        return read_version(program, user, descriptors)
     except (OSError, subprocess.TimeoutExpired):
         return None
+
+
+def read_version(program: str, user: User | None = None, descriptors: Sequence[int] = ()) -> Version | None:
+    """Run `program --version` as `user`, passing it `descriptors`. None if it is not wireguard-go. A snapshot build
+    with batching counts as `FIRST_BATCHING_VERSION`. Raises `OSError` and `subprocess.TimeoutExpired`."""
+    output = subprocess.run(
+        [program, "--version"],
+        stdin=subprocess.DEVNULL,
+        capture_output=True,
+        timeout=_VERSION_TIMEOUT_SECONDS,
+        check=False,
+        cwd="/",
+        env={"PATH": os.environ.get("PATH", os.defpath)},
+        start_new_session=True,
+        pass_fds=descriptors,
+        user=user.uid if user else None,
+        group=user.gid if user else None,
+        extra_groups=[] if user else None,
+    ).stdout
     match = _VERSION.match(output)
     if match is None:
         return None
@@ -92,11 +98,8 @@ def query_version(program: str, user: User | None = None, descriptors: Sequence[
 
 def _has_batching(program: str) -> bool:
     """Search the executable in small chunks, because malloc would keep a large freed buffer in a per-thread arena."""
-    try:
-        with open(shutil.which(program) or program, "rb") as file:
-            window = b""
-            while _BATCHING_FUNCTION not in window and (chunk := file.read(_CHUNK_BYTES)):
-                window = window[-len(_BATCHING_FUNCTION) :] + chunk
-    except OSError:
-        return False
+    window = b""
+    with suppress_unless_shortage(), open(shutil.which(program) or program, "rb") as file:
+        while _BATCHING_FUNCTION not in window and (chunk := file.read(_CHUNK_BYTES)):
+            window = window[-len(_BATCHING_FUNCTION) :] + chunk
     return _BATCHING_FUNCTION in window
