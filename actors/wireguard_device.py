@@ -34,6 +34,7 @@ from smeg.model.membership.key_rotation import PreviousKey
 from smeg.model.membership.members import Members
 from smeg.model.tunnels.interface import InterfaceSpec
 from smeg.paths.view import View
+from smeg.problems.interfaces import INTERFACE_GONE
 from smeg.schedule import Schedule
 
 POLL_INTERVAL = 0.1
@@ -103,7 +104,7 @@ class WireGuardDeviceActor(Actor):
 
     def begin(self, now: float) -> Iterable[Message]:
         self._underlay.on_resolved(lambda: self.address.tell(m.HostnameResolved()))
-        return self._controller.open(now) if self._is_cleanup_only else self._bring_up(now)
+        return self._open(now) if self._is_cleanup_only else self._bring_up(now)
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:
         if self._has_begun_removal:
@@ -132,7 +133,15 @@ class WireGuardDeviceActor(Actor):
 
     def _bring_up(self, now: float) -> list[Message]:
         self._hooks.try_start(Hook.PRE_UP, now)
-        return [] if self._hooks.is_running else self._controller.open(now)
+        return [] if self._hooks.is_running else self._open(now)
+
+    def _open(self, now: float) -> list[Message]:
+        out = self._controller.open(now)
+        for message in out:
+            # Ending a hung process takes so long that the retry is due at once. So `status` hardly shows this problem.
+            if isinstance(message, m.InterfaceFailed) and message.problem.code == INTERFACE_GONE.code:
+                self.runtime.log("warning", "the interface is replaced", mesh=self.mesh, problem=str(message.problem))
+        return out
 
     def _on_hook_finished(self, hook: Hook, now: float) -> list[Message]:
         if (problem := self._hooks.failures.get(hook)) is not None:
@@ -143,7 +152,7 @@ class WireGuardDeviceActor(Actor):
             if self._is_stop_postponed and not self._hooks.is_running:
                 self.address.tell(m.Stop())
             return []
-        return self._controller.open(now) if hook is Hook.PRE_UP and not self._interface.is_open else []
+        return self._open(now) if hook is Hook.PRE_UP and not self._interface.is_open else []
 
     def problems(self) -> Iterable[Problem]:
         return [*self._controller.problems(), *self._interface.notes, *self._hooks.failures.values()]
@@ -157,7 +166,7 @@ class WireGuardDeviceActor(Actor):
         if not self._interface.is_open and self._hooks.is_running:
             # `preUp` is still running. Open the interface anyway, to remove one that an earlier daemon has left.
             self._hooks.close()
-            self._controller.open(now)
+            self._open(now)
         awaits_pre_down = self._interface.is_open and self._hooks.try_start(Hook.PRE_DOWN, now)
         if not awaits_pre_down:
             self._take_down(now)
@@ -179,6 +188,7 @@ class WireGuardDeviceActor(Actor):
         self._descriptors.close()
         self._hooks.close()
         self._monitor.port.close()
+        self._controller.detach()
         self._underlay.close()
 
 

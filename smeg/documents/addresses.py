@@ -38,13 +38,22 @@ def overlay_prefix(mesh: str) -> IPv6Network:
 def overlay_address(mesh: str, wireguard: bytes, collision: int = 0) -> IPv6Address:
     """Derive the address of a WireGuard key in a mesh. If two nodes derive the same address, the one with the higher
     key increments `collision`. Interface id 0 is skipped: it is the subnet-router anycast address (RFC 4291, 2.6.1)."""
+    return IPv6Address(overlay_prefix(mesh).network_address.packed[:8] + _interface_id(wireguard, collision))
+
+
+def is_address_of(address: IPv6Address, wireguard: bytes) -> bool:
+    """Whether this address was derived from the WireGuard key, in any mesh."""
+    return any(address.packed[8:] == _interface_id(wireguard, collision) for collision in range(MAX_COLLISION + 1))
+
+
+def _interface_id(wireguard: bytes, collision: int) -> bytes:
     interface_id = bytes(8)
     attempt = 0
     while interface_id == bytes(8):
         seed = wireguard + bytes([collision, attempt])
         interface_id = blake2b(seed, digest_size=8, person=b"smeg-interface").digest()
         attempt += 1
-    return IPv6Address(overlay_prefix(mesh).network_address.packed[:8] + interface_id)
+    return interface_id
 
 
 def host_prefix(address: IPv6Address) -> IPv6Network:

@@ -153,7 +153,7 @@ class InterfaceController:
 
     def problems(self) -> list[Problem]:
         failure = [self._failure] if self._failure is not None else []
-        return [*failure, *self._endpoint_problems, *self._monitor.port.problems]
+        return [*failure, *self._former_interface.problems, *self._endpoint_problems, *self._monitor.port.problems]
 
     def open(self, now: float) -> list[Message]:
         """Create the interface, or adopt the one that the previous daemon has left."""
@@ -198,6 +198,11 @@ class InterfaceController:
         self._former_interface.close()
         self._monitor.port.stop_relaying()
         self._interface.close()
+
+    def detach(self) -> None:
+        """Close the sockets to the interfaces, but leave their tunnels up."""
+        self._former_interface.detach()
+        self._interface.detach()
 
     def _apply_plan(self, now: float) -> list[Message]:
         interface, planner = self._interface, self._planner

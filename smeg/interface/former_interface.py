@@ -7,12 +7,12 @@ removed when the former key expires. `former_keys.py` has the other side: how me
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from contextlib import closing, suppress
+from contextlib import closing
 from ipaddress import IPv6Interface
 from math import inf
 
 from smeg.documents.addresses import overlay_address, overlay_prefix
-from smeg.errors import LocalError
+from smeg.errors import LocalError, Problem
 from smeg.interface.interface import RETRY_AFTER, Interface, OpenBackend
 from smeg.interface.underlay import Underlay
 from smeg.model.membership.key_rotation import PreviousKey
@@ -29,6 +29,8 @@ KEEP_TUNNELS_FOR = 10.0
 BATCH_SIZE = 32
 BATCH_INTERVAL = 0.25
 """Seconds between two batches of handshakes."""
+_NOTHING_TO_REMOVE = ("interface-taken", "port-in-use", "no-backend")
+"""After these errors of `open`, this node has no interface of that name."""
 
 
 class FormerInterface:
@@ -49,7 +51,10 @@ class FormerInterface:
         self.name = previous_key.interface if previous_key is not None else ""
         self._expires_at_unix = previous_key.until if previous_key is not None else 0
         self._interface: Interface | None = None
-        """None without a former key, and after `close`. Then all methods do nothing."""
+        """None without a former key, and after `close`."""
+        self._to_remove: Interface | None = None
+        """The interface that `close` could not remove. `check` tries again."""
+        self.problems: tuple[Problem, ...] = ()
         if previous_key is not None:
             spec = replace(spec, name=previous_key.interface, private_key=previous_key.secret)
             self._interface = Interface(spec, open_backend, (previous_key.port,))
@@ -89,25 +94,38 @@ class FormerInterface:
     def check(self, now: float) -> None:
         """Remove the interface if the former key has expired, and restore it if another process has changed it."""
         interface = self._interface
-        if self._expires_at_unix <= self._wall():
+        if self._expires_at_unix <= self._wall() or self._to_remove is not None:
             self.close()
         elif interface is not None and interface.is_open and not interface.reload():
             self._apply(now)
 
     def close(self) -> None:
         """Remove the interface, even if only the previous daemon has opened it."""
-        interface, self._interface = self._interface, None
-        if interface is None:
+        self._to_remove, self._interface = self._interface or self._to_remove, None
+        if (interface := self._to_remove) is None:
             return
         self._apply_at = inf
-        # If the interface does not exist and cannot be created, there is nothing to remove.
-        with suppress(LocalError):
+        try:
             if not interface.is_open:
                 interface.open()
             # Remove the kernel's relay rules for this port, which predate the rotation. This raises no `LocalError`.
             with closing(self._underlay.open_port(interface.ports[0])) as port:
                 port.flush_flows()
             interface.close()
+        except LocalError as error:
+            if error.problem.code not in _NOTHING_TO_REMOVE:
+                self._note_failure(error.problem, "cannot be removed")
+                return
+        self._to_remove, self.problems = None, ()
+
+    def detach(self) -> None:
+        """Close the sockets to the interface, but leave it on the host."""
+        if (interface := self._interface or self._to_remove) is not None:
+            interface.detach()
+
+    def _note_failure(self, problem: Problem, what: str) -> None:
+        message = f"{self.name}, the interface with this node's former key, {what}: {problem.message}"
+        self.problems = (Problem(problem.code, message, problem.hint),)
 
     def _apply(self, now: float) -> None:
         if self._expires_at_unix <= self._wall():
@@ -124,7 +142,9 @@ class FormerInterface:
             )
             _, added = interface.apply(replace(wanted, peers=self._peers(interface, present, now)))
             self._to_handshake += added
-        except LocalError:  # Retried, but not reported. Only the former address is affected.
+            self.problems = ()
+        except LocalError as error:
+            self._note_failure(error.problem, "cannot be set up")
             self._apply_at = min(self._apply_at, now + RETRY_AFTER)
 
     def _peers(self, interface: Interface, present: InterfaceState, now: float) -> Mapping[bytes, WgPeer]:

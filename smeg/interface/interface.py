@@ -52,6 +52,8 @@ class Interface:
         self.backend: Backend | None = None
         self._host_backend: BackendOnHost | None = None
         """The same backend, if its interface is a real one."""
+        self._unread: InterfaceSpec | None = None
+        """The interface that the last `open` has left on the host, because it could not be read."""
         self._cached: InterfaceModel | None = None
         """None if the interface has to be read."""
         self.addresses: tuple[IPv6Interface, ...] = ()
@@ -93,10 +95,16 @@ class Interface:
         return self._open_at(self.ports[-1])
 
     def _open_at(self, port: int) -> tuple[Backend, InterfaceState]:
-        backend = self._open_backend(replace(self._spec, listen_port=port))
-        state = backend.read()
-        self.backend = backend
+        spec = replace(self._spec, listen_port=port)
+        self.backend = backend = self._open_backend(spec)
         self._host_backend = backend if isinstance(backend, BackendOnHost) else None
+        self._unread = None
+        try:
+            state = backend.read()
+        except LocalError:
+            self.detach()
+            self._unread = spec
+            raise
         self._cached = InterfaceModel(state)
         self.planned = state.peers
         self._is_as_planned = False
@@ -104,10 +112,17 @@ class Interface:
 
     def close(self) -> None:
         """Remove the interface, if there is one. The cache keeps its last state until the next `open`."""
-        backend = self.backend
-        self.backend = self._host_backend = None
+        backend = self.backend if self._unread is None else self._open_backend(self._unread)
+        self.backend = self._host_backend = self._unread = None
         if backend is not None:
             backend.close()
+
+    def detach(self) -> None:
+        """Close the backend's sockets. The interface and its tunnels stay for the next `open`, of any daemon."""
+        backend = self._host_backend
+        self.backend = self._host_backend = None
+        if backend is not None:
+            backend.detach()
 
     def apply(self, wanted: InterfaceState) -> tuple[tuple[Operation, ...], list[bytes]]:
         """Reach this state. Returns the operations (without resets) and the added peers. Raises `LocalError`."""

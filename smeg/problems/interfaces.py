@@ -37,6 +37,7 @@ INTERFACE_TAKEN = ProblemKind(
     Severity.PROBLEM,
     "Another interface has the name of the mesh's interface.",
     "give the other program's interface another name, or remove it: `ip link delete {interface}`",
+    hung="if no other program needs that process, end it with `kill -KILL {pid}`",
 )
 PORT_IN_USE = ProblemKind(
     "port-in-use",

@@ -10,14 +10,18 @@ from tests.helpers.nodes import Node, start_mesh, wait_for
 pytestmark = pytest.mark.slow
 
 
-def test_a_wireguard_go_that_hangs_is_replaced(world):
+@pytest.mark.parametrize("restarts", [False, pytest.param(True, marks=pytest.mark.long)])
+def test_a_wireguard_go_that_hangs_is_replaced(world, restarts):
     need("wireguard-go", "pkill")
-    server, other = (Node(world.host(name), "userspace") for name in ("server", "other"))
+    server, other = (Node(world.host(f"{name}-{len(world.hosts)}"), "userspace") for name in ("server", "other"))
     start_mesh([server, other], "home")
     address = server.address("home")
     wait_for("the server answers", lambda: other.pings(address), 20)
     server.host.run(["sh", "-c", "pkill -STOP --ns $$ --nslist net wireguard"])
     assert not other.pings(address)
+    if restarts:
+        server.kill9()
+        server.start()
     wait_for("the server answers again", lambda: other.pings(address), 90)
     assert "has stopped answering" in server.log()
 

@@ -8,24 +8,31 @@ import socket
 import subprocess
 import sys
 import threading
-from ipaddress import IPv6Interface, IPv6Network
+from contextlib import ExitStack
+from ipaddress import IPv4Network, IPv6Interface, IPv6Network
 from pathlib import Path
 
+from smeg.documents.addresses import overlay_address
 from smeg.documents.endpoints import Endpoint
-from smeg.documents.keys import Secret, from_wireguard_text, x25519_public
+from smeg.documents.keys import Secret, from_wireguard_text, wireguard_text, x25519_public
 from smeg.edges.wireguard.backends import open_backend
+from smeg.edges.wireguard.uapi import UapiSocket
 from smeg.errors import LocalError
+from smeg.interface.interface import Interface
 from smeg.interface.operations import difference
+from smeg.model.addressing.ipv4 import mapped
 from smeg.model.tunnels.interface import (
     AddAddress,
     AddRoute,
     Backend,
+    InterfaceSpec,
     Operation,
     SetInterface,
     SetPeer,
     WgPeer,
 )
 from smeg.replacing import replace
+from tests.edges.crowded import without_descriptors
 from tests.edges.interfaces import (
     DEADLINE,
     HERE,
@@ -217,6 +224,27 @@ def what_a_killed_daemon_left_is_adopted_and_cleaned_up(kind: str) -> None:
     assert_nothing_left()
 
 
+def an_ipv4_subnet_that_was_withdrawn_during_a_restart_is_removed(kind: str) -> None:
+    def allowed() -> list[str]:
+        return run("wg", "show", NAME, "allowed-ips").split()[1:]
+
+    def reconcile(backend: Backend) -> None:
+        state = backend.read()
+        backend.apply(difference(state, replace(state, peers={PEERS[0]: WgPeer(PEERS[0], (PREFIXES[0],))}), {}))
+
+    before = opened(kind)
+    before.apply((SetPeer(WgPeer(PEERS[0], (mapped(IPv4Network("192.168.1.0/24")), PREFIXES[0]))),))
+    before.detach()
+    assert "192.168.1.0/24" in allowed()
+    backend = opened(kind)
+    reconcile(backend)
+    assert allowed() == [str(PREFIXES[0])]
+    run("wg", "set", NAME, "peer", wireguard_text(PEERS[0]), "allowed-ips", f"{PREFIXES[0]},192.168.2.0/24")
+    reconcile(backend)
+    assert "192.168.2.0/24" in allowed(), "what a user or a hook adds later stays"
+    backend.close()
+
+
 def two_devices_shake_hands_and_learn_where_the_other_is(kind: str) -> None:
     near, far = opened(kind), opened(kind, spec(name="smeg-far", key=OTHER_KEY))
     near_key, far_key = x25519_public(KEY), x25519_public(OTHER_KEY)
@@ -301,6 +329,54 @@ def a_process_that_refuses_to_end_is_ended(kind: str) -> None:
     assert_nothing_left()
 
 
+def a_hung_process_of_an_earlier_daemon_is_ended_only_if_the_interface_has_the_own_address(kind: str) -> None:
+    def open_impatiently() -> tuple[str, str]:
+        usual, UapiSocket.__init__.__defaults__ = UapiSocket.__init__.__defaults__, (0.1,)
+        try:
+            return code_of(lambda: opened(kind))
+        finally:
+            UapiSocket.__init__.__defaults__ = usual
+
+    opened(kind).detach()
+    (process,) = processes()
+    os.kill(process, signal.SIGSTOP)
+    until(lambda: set(run("ps", "-L", "-o", "state=", str(process)).split()) == {"T"})
+    run("ip", "address", "add", str(overlay_address("a" * 32, x25519_public(OTHER_KEY))), "dev", NAME)
+    code, message = open_impatiently()
+    assert (code, f"process {process} does not answer" in message, processes()) == ("interface-taken", True, [process])
+    run("ip", "address", "add", str(overlay_address("a" * 32, x25519_public(KEY), collision=1)), "dev", NAME)
+    assert open_impatiently()[0] == "device-gone"
+    assert_nothing_left()
+
+
+def a_failed_first_read_closes_the_sockets_and_keeps_the_tunnels(kind: str) -> None:
+    backends, shortage = [], ExitStack()  # The list keeps the garbage collector from closing any sockets.
+
+    def open_before_a_shortage(given: InterfaceSpec) -> Backend:
+        backends.append(opened(kind, given))
+        if len(backends) in (1, 3):
+            shortage.enter_context(without_descriptors())
+        return backends[-1]
+
+    def fail_to_open() -> None:
+        descriptors = os.listdir("/proc/self/fd")
+        with shortage:
+            assert code_of(interface.open)[0] == "device-failed"
+        assert os.listdir("/proc/self/fd") == descriptors
+
+    earlier = opened(kind)
+    earlier.apply((SetPeer(WgPeer(PEERS[0], (PREFIXES[0],))),))
+    earlier.detach()
+    interface = Interface(spec(), open_before_a_shortage, (0,))
+    fail_to_open()
+    _, state = interface.open()
+    assert list(state.peers) == [PEERS[0]]
+    interface.detach()
+    fail_to_open()
+    interface.close()
+    assert_nothing_left()
+
+
 def a_socket_file_without_a_process_is_replaced(kind: str) -> None:
     SOCKET.parent.mkdir(parents=True, exist_ok=True)
     with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as stale:
@@ -343,6 +419,7 @@ REAL = (
     an_interface_that_somebody_removed_is_gone_and_comes_back,
     closing_spares_another_interface_that_took_the_name,
     what_a_killed_daemon_left_is_adopted_and_cleaned_up,
+    an_ipv4_subnet_that_was_withdrawn_during_a_restart_is_removed,
     two_devices_shake_hands_and_learn_where_the_other_is,
     disabled_ipv6_is_said_plainly,
     lacking_rights_are_said_plainly,
@@ -352,6 +429,8 @@ USERSPACE = (
     a_program_that_is_missing_or_broken_is_said_plainly,
     auto_with_nothing_that_works_says_why,
     a_process_that_refuses_to_end_is_ended,
+    a_hung_process_of_an_earlier_daemon_is_ended_only_if_the_interface_has_the_own_address,
+    a_failed_first_read_closes_the_sockets_and_keeps_the_tunnels,
     a_socket_file_without_a_process_is_replaced,
     a_process_that_dies_takes_the_device_along,
 )

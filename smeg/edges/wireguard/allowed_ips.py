@@ -5,8 +5,8 @@ while. So only added prefixes are sent. Adding a prefix atomically takes it from
 version can remove a single prefix, so it is moved to a temporary peer, which is then removed.
 
 IPv4 prefixes are represented as IPv4-mapped IPv6 networks. *Foreign* ones, which a user has added with `wg set`, are
-left alone until a mesh needs them. WireGuard does not record who added a prefix. So a subnet that the previous daemon
-assigned, and that was withdrawn before this one could assign it, also counts as foreign, and stays on its peer.
+left alone until a mesh needs them. WireGuard does not record who added a prefix. So no prefix that an adopted interface
+already has counts as foreign: the previous daemon may have assigned it, for a subnet that has been withdrawn since.
 """
 
 from __future__ import annotations
@@ -29,7 +29,12 @@ class AllowedIps:
         """The allowed IPs of each peer, by public key. Peers without an entry are unknown."""
         self._owners: dict[IPv6Network, bytes] = {}
         self._assigned_ipv4: set[IPv6Network] = set()
-        """The IPv4 prefixes that this backend has ever assigned, and that are therefore not foreign."""
+        """The IPv4 prefixes that this backend has ever assigned or adopted, and that are therefore not foreign."""
+
+    def adopt(self, device_peers: Mapping[bytes, WgPeer]) -> None:
+        """Take responsibility for all prefixes that the interface had when it was opened."""
+        prefixes = (prefix for peer in device_peers.values() for prefix in peer.allowed_ips)
+        self._assigned_ipv4.update(prefix for prefix in prefixes if prefix.subnet_of(ALL_IPV4))
 
     def invalidate(self) -> None:
         """Invalidate the cache after an error. Until the next `load`, peers are set with all their allowed IPs."""
@@ -54,7 +59,7 @@ class AllowedIps:
         if prefix in self._assigned_ipv4:
             return False
         network = unmapped(prefix)
-        # An earlier daemon may have set a default route for an exit node, or a private /32 for a member.
+        # Default routes belong to exit nodes, and private /32s to members, whoever has added them.
         return isinstance(network, IPv4Network) and not (
             network.prefixlen == 0 or (network.prefixlen == 32 and is_private(network))
         )

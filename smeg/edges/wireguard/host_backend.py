@@ -13,7 +13,7 @@ from smeg.documents.keys import x25519_public
 from smeg.edges.netlink.host_watch import HostWatch
 from smeg.edges.system.daemon_user import CAPABILITIES, own_capabilities
 from smeg.edges.wireguard.allowed_ips import AllowedIps
-from smeg.edges.wireguard.errors import check_mtu, check_name, interface_taken, no_permission
+from smeg.edges.wireguard.errors import check_mtu, check_name, interface_taken, no_permission, translate_errors
 from smeg.edges.wireguard.routes import Routes, prefixes_by_table
 from smeg.edges.wireguard.rtnetlink import Link, RouteSocket
 from smeg.errors import LocalError, Problem
@@ -65,7 +65,9 @@ class HostBackend(ABC):
         self._interface: OpenInterface | None = None
         self._watch: HostWatch | None = None
         self._allowed_ips = AllowedIps()
+        self._was_read = False
         self._cleanup = ExitStack()
+        """Closes the sockets."""
 
     def open(self, spec: InterfaceSpec) -> None:
         """Create or adopt the interface. After a failure, it is removed."""
@@ -76,30 +78,41 @@ class HostBackend(ABC):
         self.close()
         try:
             ip = self._cleanup.enter_context(closing(RouteSocket()))
+            with translate_errors("subscribe to its changes", spec.name):
+                self._watch = self._cleanup.enter_context(closing(HostWatch()))
             link = ip.find_link(spec.name)
             if link is None:
                 link = self._create(spec, ip)
             elif link.kind == self.link_kind:
-                self._adopt(spec)
+                self._adopt(spec, ip, link)
             else:
                 raise interface_taken(spec.name, f"its kind is {link.kind or 'hardware'}, not {self.link_kind}")
             self._interface = interface = OpenInterface(spec, link.index, ip, Routes(ip))
-            self._cleanup.callback(interface.remove)
             self._configure(spec.listen_port, spec.mtu)
             interface.routes.reconcile_tables()
-            self._watch = self._cleanup.enter_context(closing(HostWatch()))
+            self._watch.take_changed()  # These changes are this backend's own.
         except BaseException:
             self.close()
             raise
 
     def close(self) -> None:
+        with ExitStack() as steps:  # They run in reverse order, each even if another has failed.
+            steps.callback(self.detach)
+            if self._interface is not None:
+                steps.callback(self._interface.remove)
+            steps.callback(self._stop_wireguard)
+
+    def detach(self) -> None:
         self._interface = self._watch = None
-        self._allowed_ips.invalidate()
+        self._allowed_ips, self._was_read = AllowedIps(), False
         with self._cleanup:
-            self._close_wireguard()
+            self._detach_wireguard()
 
     def read(self) -> InterfaceState:
         state = self._read_wireguard(self.read_link())
+        if not self._was_read:
+            self._was_read = True
+            self._allowed_ips.adopt(state.peers)
         return replace(state, peers=self._allowed_ips.load(state.peers))
 
     def program_version(self) -> str:
@@ -172,8 +185,8 @@ class HostBackend(ABC):
     def _create(self, spec: InterfaceSpec, ip: RouteSocket) -> Link: ...
 
     @abstractmethod
-    def _adopt(self, spec: InterfaceSpec) -> None:
-        """Adopt the existing interface. Raises `LocalError` with code `interface-taken`."""
+    def _adopt(self, spec: InterfaceSpec, ip: RouteSocket, link: Link) -> None:
+        """Adopt the existing interface. Raises `LocalError`, with code `interface-taken` if it is foreign."""
 
     @abstractmethod
     def _configure(self, listen_port: int, mtu: int) -> None:
@@ -188,7 +201,12 @@ class HostBackend(ABC):
     def _set_peers(self, operations: list[SetPeer | RemovePeer]) -> None: ...
 
     @abstractmethod
-    def _close_wireguard(self) -> None: ...
+    def _stop_wireguard(self) -> None:
+        """End what runs the interface, before the link is removed."""
+
+    @abstractmethod
+    def _detach_wireguard(self) -> None:
+        """Close the sockets to WireGuard, and forget the interface."""
 
 
 def check_key(spec: InterfaceSpec, public_key: bytes) -> None:

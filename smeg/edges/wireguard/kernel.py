@@ -96,7 +96,7 @@ class KernelBackend(HostBackend):
     def _create(self, spec: InterfaceSpec, ip: RouteSocket) -> Link:
         return ip.create_link(spec.name, self.link_kind)
 
-    def _adopt(self, spec: InterfaceSpec) -> None:
+    def _adopt(self, spec: InterfaceSpec, ip: RouteSocket, link: Link) -> None:
         device, _ = self._get_device(spec.name)
         check_key(spec, _public_key(device))
 
@@ -134,7 +134,10 @@ class KernelBackend(HostBackend):
         for peers in _peer_attributes(operations):
             self._set_device("set peers", peers)
 
-    def _close_wireguard(self) -> None:
+    def _stop_wireguard(self) -> None:
+        pass  # WireGuard ends with the link.
+
+    def _detach_wireguard(self) -> None:
         if self._netlink is not None:
             self._netlink.close()
         self._netlink, self._family_id = None, 0

@@ -153,6 +153,11 @@ class UapiSocket:
         """The raw response to a `get`, and the PID of the listening process (SO_PEERCRED)."""
         return self._request(_GET)
 
+    def listener_pid(self) -> int:
+        """The PID of the listening process, which need not answer for this. 0 if it is in another PID namespace."""
+        with self._translate_socket_errors(), self._connect() as connection:
+            return listener_of(connection).pid
+
     def set(self, request: bytes) -> int:
         """Send a `set`. Returns the errno (0 or positive) of the response."""
         response, _ = self._request(request)
@@ -182,18 +187,23 @@ class UapiSocket:
     def _request(self, request: bytes) -> tuple[bytes, int]:
         """Returns the response, and the PID of the listening process."""
         deadline = monotonic() + self._timeout
+        with self._translate_socket_errors(), self._connect() as connection:
+            listener = listener_of(connection)
+            connection.sendall(request)
+            response = bytearray()
+            # An empty line ends the response.
+            while not response.endswith(b"\n\n"):
+                connection.settimeout(max(deadline - monotonic(), 0.001))
+                chunk = connection.recv(1 << 20)
+                if not chunk or len(response) + len(chunk) > MAX_RESPONSE_BYTES:
+                    raise UAPI_GARBLED.error(f"the control socket of {self._name} broke off its answer")
+                response += chunk
+        return bytes(response), listener.pid
+
+    @contextmanager
+    def _translate_socket_errors(self) -> Iterator[None]:
         try:
-            with self._connect() as connection:
-                listener = listener_of(connection)
-                connection.sendall(request)
-                response = bytearray()
-                # An empty line ends the response.
-                while not response.endswith(b"\n\n"):
-                    connection.settimeout(max(deadline - monotonic(), 0.001))
-                    chunk = connection.recv(1 << 20)
-                    if not chunk or len(response) + len(chunk) > MAX_RESPONSE_BYTES:
-                        raise UAPI_GARBLED.error(f"the control socket of {self._name} broke off its answer")
-                    response += chunk
+            yield
         except TimeoutError as error:
             problem = error_for_errno(errno.ETIMEDOUT, "use the control socket", self._name).problem
             raise UapiTimeoutError(problem.code, problem.message) from error
@@ -201,7 +211,6 @@ class UapiSocket:
             raise interface_gone(self._name) from error
         except OSError as error:
             raise error_for_errno(error.errno or 0, "use the control socket", self._name) from error
-        return bytes(response), listener.pid
 
 
 class _UapiSocketWithHelper(UapiSocket):

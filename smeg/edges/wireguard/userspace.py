@@ -1,8 +1,9 @@
 """Implements the backend for userspace WireGuard (wireguard-go or boringtun), controlled over its UAPI socket.
 
 If the daemon is killed, the process and its tunnels keep running. The next daemon adopts it: the WireGuard key proves
-ownership, and the socket reveals the PID. `close` stops the process and removes its socket file. Foreign processes are
-never touched.
+ownership, and the socket reveals the PID. A hung process cannot tell its key, so the interface's address, which is
+derived from the key, proves ownership instead. `open` then fails and ends the process, so that the next one can start
+a new process. `close` stops the process and removes its socket file. Foreign processes are never touched.
 """
 
 from __future__ import annotations
@@ -14,6 +15,7 @@ import subprocess
 import time
 from collections.abc import Callable, Mapping
 
+from smeg.documents.addresses import is_address_of
 from smeg.documents.keys import x25519_public
 from smeg.edges.system.other_process import OtherProcess
 from smeg.edges.wireguard import uapi
@@ -24,9 +26,8 @@ from smeg.edges.wireguard.programs import STOP_SECONDS, TUN, choose_program
 from smeg.edges.wireguard.rtnetlink import Link, RouteSocket
 from smeg.edges.wireguard.uapi import DeviceReader, UapiDevice, UapiSocket, UapiTimeoutError, uapi_socket
 from smeg.edges.wireguard.version_check import running_version, version_text
-from smeg.errors import LocalError
 from smeg.model.tunnels.interface import DIRECT_MARK, InterfaceSpec, InterfaceState, PeerStats, RemovePeer, SetPeer
-from smeg.problems.interfaces import INTERFACE_GONE, NO_BACKEND, WIREGUARD_IS_ROOT
+from smeg.problems.interfaces import INTERFACE_GONE, INTERFACE_TAKEN, NO_BACKEND, WIREGUARD_IS_ROOT
 from smeg.replacing import replace
 
 START_SECONDS = 10.0
@@ -70,23 +71,25 @@ class UserspaceBackend(HostBackend):
         self._wait_until(lambda: socket.is_listening() and ip.find_link(spec.name) is not None, spec.name)
         return ip.link(spec.name)
 
-    def _adopt(self, spec: InterfaceSpec) -> None:
+    def _adopt(self, spec: InterfaceSpec, ip: RouteSocket, link: Link) -> None:
         socket = uapi_socket(spec.name)
-        try:
-            response, pid = socket.identify()
-            public_key = uapi.parse_get(response, time.time()).public_key
-        except LocalError as error:
-            raise interface_taken(spec.name, f"no WireGuard process answers for it: {error.problem.message}") from error
-        check_key(spec, public_key)
-        if socket.needs_helper():
+        if not socket.is_listening():
+            raise interface_taken(spec.name, f"no WireGuard process listens on {socket.path}")
+        pid, is_root = socket.listener_pid(), socket.needs_helper()
+        process = None if is_root else OtherProcess.find(pid)
+        device = self._read_unless_hung(socket)
+        if device is not None:
+            check_key(spec, device.public_key)
+        elif not any(is_address_of(each.ip, x25519_public(spec.private_key)) for each in ip.addresses(link.index)):
+            message = f"{spec.name} lacks this node's address, and its WireGuard process {pid} does not answer"
+            raise INTERFACE_TAKEN.error(message, "hung", pid=str(pid))
+        # Recheck the PID: if the process exited before `find`, the PID may have been reused.
+        if socket.listener_pid() != pid:
+            raise interface_gone(spec.name)
+        self._socket, self._adopted = socket, process
+        if is_root:
             message = f"the {self._program} of {spec.name} runs as root, because an earlier daemon has started it"
             self.notes = (WIREGUARD_IS_ROOT.problem(message),)
-        else:
-            self._adopted = OtherProcess.find(pid)
-        # Recheck the PID: if the process exited before `find`, the PID may have been reused.
-        if socket.identify()[1] != pid:
-            raise interface_gone(spec.name)
-        self._socket = socket
 
     def _read_wireguard(self, state: InterfaceState) -> InterfaceState:
         device = self._read_device()
@@ -97,33 +100,39 @@ class UserspaceBackend(HostBackend):
         for start in range(0, len(operations), PEERS_PER_REQUEST):
             self._set("set peers", uapi.render_peers(operations[start : start + PEERS_PER_REQUEST]))
 
-    def _close_wireguard(self) -> None:
-        try:
-            if self._socket is not None:
-                self._stop_process()
-                # This also stops a root process, or one in another PID namespace.
-                self._socket.remove()
-        finally:
-            self._socket = self._child = self._adopted = None
-            self.notes = ()
-            self._reader = DeviceReader()
-            self._consecutive_timeouts = 0
+    def _stop_wireguard(self) -> None:
+        if self._socket is not None:
+            self._stop_process()
+            # This also stops a root process, or one in another PID namespace.
+            self._socket.remove()
+
+    def _detach_wireguard(self) -> None:
+        self._socket = self._child = self._adopted = None
+        self.notes = ()
+        self._reader = DeviceReader()
+        self._consecutive_timeouts = 0
 
     def _uapi(self) -> UapiSocket:
         return uapi_socket(self._require_open().spec.name)
 
     def _read_device(self) -> UapiDevice:
         """Reports a hung process as `device-gone`, so that the owner closes this backend and opens a new one."""
+        if (device := self._read_unless_hung(self._uapi())) is not None:
+            return device
+        message = f"{self._program} for {self._require_open().spec.name} has stopped answering"
+        raise INTERFACE_GONE.error(message, "hung")
+
+    def _read_unless_hung(self, socket: UapiSocket) -> UapiDevice | None:
+        """Once the process counts as hung, it is not asked again."""
         while self._consecutive_timeouts < ATTEMPTS_UNTIL_HUNG:
             try:
-                response = self._uapi().get()
+                response = socket.get()
             except UapiTimeoutError:
                 self._consecutive_timeouts += 1
             else:
                 self._consecutive_timeouts = 0
                 return self._reader.read(response, time.time())
-        message = f"{self._program} for {self._require_open().spec.name} has stopped answering"
-        raise INTERFACE_GONE.error(message, "hung")
+        return None
 
     def _set(self, action: str, request: bytes) -> None:
         if error_number := self._uapi().set(request):

@@ -191,6 +191,9 @@ class BackendOnHost(Protocol):
     def read_link(self) -> InterfaceState:
         """A cheap `read` without the part that WireGuard reports. Raises `device-gone`."""
 
+    def detach(self) -> None:
+        """Close the backend's sockets, but leave the interface and its tunnels to the next `open`."""
+
 
 class Backend(Protocol):
     """One implementation of WireGuard interfaces. Every method raises `LocalError` with code, message and hint.
