@@ -13,6 +13,7 @@ from collections.abc import Iterator, Mapping
 import pytest
 
 from scenarios.real.hosts import World
+from smeg import __version__
 from smeg.gossip_versions import VERSION
 from tests.helpers import nodes as today
 from tests.released import network, office, programs
@@ -114,11 +115,11 @@ def test_an_upgrade_keeps_interfaces_addresses_and_settings(nodes: Nodes, reques
 
 def test_commands_keep_their_exit_statuses_and_fields(upgraded: Nodes, number: int) -> None:
     # A client that has declared its only peer dead during the upgrade answers no ping until it hears that peer again.
-    def one_according_to_two() -> tuple[int, str]:
+    def one_according_to_two() -> tuple[str, str]:
         row = upgraded["two"].members("home")["one"]
-        return row["protocol"], row["state"]
+        return row["version"], row["state"]
 
-    today.wait_for_value("two hears the new daemon", one_according_to_two, (VERSION, "alive"), 60)
+    today.wait_for_value("two hears the new daemon", one_according_to_two, (__version__, "alive"), 60)
     answers = network.answers([upgraded["one"]], office.TOUR)
     assert lacking_in_answers(answers, RELEASES[number]["office"]["answers"]) == []
 
