@@ -33,6 +33,7 @@ from smeg.edges.disk.configured_token import NoRejoinMarkers
 from smeg.edges.disk.lock import LOCK_FILE, wait_until_unlocked
 from smeg.edges.disk.store import Store
 from smeg.edges.host_setup.facts import check_no_other_vpn
+from smeg.edges.host_setup.stale_interfaces import remove_interfaces_of
 from smeg.edges.system import root_helper
 from smeg.edges.system.delayed_cleanup import remove_later
 from smeg.edges.system.own_process import own_privileges, raise_open_file_limit
@@ -65,11 +66,12 @@ def production_environment(
     runtime: Runtime,
     read_config: Callable[[], Config] | None = None,
     separation: Separation = NOT_SEPARATED,
+    read_overrides: Callable[[], Config] | None = None,
 ) -> ActorEnvironment:
     """Build the environment with real I/O, as opposed to the simulator's. Raises `LocalError`."""
 
     def for_config(changed: Config) -> ActorEnvironment:
-        rebuilt = production_environment(changed, runtime, read_config, separation)
+        rebuilt = production_environment(changed, runtime, read_config, separation, read_overrides)
         configure_logs(changed.log_level, changed.log_format)
         return rebuilt
 
@@ -85,6 +87,7 @@ def production_environment(
         optional=optional_actors(config, runtime),
         notify_ready=lambda interfaces: notify(READY),
         read_config=read_config,
+        read_overrides=read_overrides,
         for_config=for_config,
         no_rejoin_markers=NoRejoinMarkers(config.state_dir),
     )
@@ -96,6 +99,7 @@ def production_environment(
         routed=used_ipv4,
         notify_ready=notify_ready,
         remove_later=lambda: remove_later(config.state_dir / LOCK_FILE),
+        remove_interfaces=remove_interfaces_of,
         check_exit_use=check_no_other_vpn,
     )
 
@@ -181,13 +185,18 @@ def _install_signal_handlers(events: _MainQueue) -> None:
 
 
 def serve(
-    config: Config, read: Callable[[], Config], clean_up_only: bool, separation: Separation = NOT_SEPARATED
+    config: Config,
+    read: Callable[[], Config],
+    clean_up_only: bool,
+    separation: Separation = NOT_SEPARATED,
+    read_overrides: Callable[[], Config] | None = None,
 ) -> Problem | None:
     """Run until the Node actor finishes. Returns the fatal problem, if any. `read` reloads the configuration."""
     runtime = ThreadedRuntime()
     events = _MainQueue()
     output = OutputFiles()
-    node = Node(runtime, production_environment(config, runtime, read, separation), events.put, clean_up_only)
+    environment = production_environment(config, runtime, read, separation, read_overrides)
+    node = Node(runtime, environment, events.put, clean_up_only)
     _install_signal_handlers(events)
     if not clean_up_only:
         log("info", "starting", {"version": __version__, "name": config.name})
@@ -205,7 +214,11 @@ def serve(
 
 
 def run(
-    config: Config, read: Callable[[], Config], clean_up: bool, separation: Separation = NOT_SEPARATED
+    config: Config,
+    read: Callable[[], Config],
+    clean_up: bool,
+    separation: Separation = NOT_SEPARATED,
+    read_overrides: Callable[[], Config] | None = None,
 ) -> Problem | None:
     """Wait until an earlier daemon has exited, then `serve`. With `clean_up`, only remove its leftover interfaces."""
     configure_logs(config.log_level, config.log_format)
@@ -215,12 +228,12 @@ def run(
         log("warning", "the daemon keeps running as root", {"reason": separation.obstacle})
     for warning in misspelt_variable_warnings(os.environ):
         log("warning", warning, {})
-    if clean_up and not any(config.state_dir.glob("meshes/*/mesh.json")):
+    if clean_up and not any(config.state_dir.glob("meshes/*/*.json")):
         # There is no mesh. If the state folder was removed, `serve` would create a new one.
         return None
     try:
         if not clean_up:
             wait_until_unlocked(config.state_dir, STATE_LOCK_TIMEOUT_SECONDS, SHUTDOWN_TIMEOUT_SECONDS)
-        return serve(config, read, clean_up_only=clean_up, separation=separation)
+        return serve(config, read, clean_up_only=clean_up, separation=separation, read_overrides=read_overrides)
     except LocalError as error:
         return error.problem

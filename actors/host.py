@@ -24,11 +24,13 @@ from actors.runtimes.base import Actor
 from actors.runtimes.runtime import Runtime
 from smeg import messages as m
 from smeg.core import Message
+from smeg.edges.disk.saved_kill_switch import is_kill_switch_saved
 from smeg.edges.firewalls.direct_access import DirectAccessCheck
 from smeg.edges.host_setup.acl_tables import AclTables
 from smeg.edges.host_setup.counter_check import CounterCheck
-from smeg.edges.host_setup.reconciler import HostReconciler, is_kill_switch_saved
+from smeg.edges.host_setup.reconciler import HostReconciler
 from smeg.edges.host_setup.route_check import RouteChanges, RouteCheck
+from smeg.edges.host_setup.tables import has_kill_switch
 from smeg.edges.netlink.host_watch import HostWatch
 from smeg.edges.system.interfaces import mesh_interfaces
 from smeg.errors import Problem
@@ -55,7 +57,7 @@ class HostActor(Actor):
 
     def __init__(self, runtime: Runtime, settings: HostSettings, state_dir: Path) -> None:
         super().__init__(runtime)
-        self._reconciled_kill_switch = is_kill_switch_saved(state_dir)
+        self._reconciled_kill_switch = is_kill_switch_saved(state_dir) or has_kill_switch()
         self._meshes = HostMeshes(settings, self._reconciled_kill_switch)
         self._host_watch = HostWatch()
         self._route_changes = RouteChanges()
@@ -131,7 +133,8 @@ class HostActor(Actor):
 
     def problems(self) -> Iterable[Problem]:
         checks = (self._route_check, self._counters, self._direct_access)
-        return [*self._problems_by_code.values(), *(problem for check in checks for problem in check.problems)]
+        found = [*self._problems_by_code.values(), *(problem for check in checks for problem in check.problems)]
+        return [*found, *filter(None, [self._reconciler.damage])]
 
     def release(self) -> None:
         """Undo the host's setup, unless a mesh interface still exists and so still receives packets."""

@@ -92,12 +92,14 @@ def _run_daemon(path: Path | None, state_dir: Path | None, clean_up: bool) -> No
         # A new name in the file wins over one that `smeg-cli rename` has saved.
         file.delete_superseded_name()
         from actors.daemon import run
+        from actors.node.damaged_files import NODE_KEYS_REGAINED
 
     sys.setswitchinterval(SWITCH_INTERVAL)
     _use_one_malloc_arena()
-    problem = run(config, file.reload, clean_up, separation)
-    if problem is not None and problem.code in (REPLACED_BY_RESTORE.code, DUPLICATE_IDENTITY.code):
-        # Another machine has the same keys as this one. The next start makes new keys here.
+    problem = run(config, file.reload, clean_up, separation, file.read_overrides)
+    needs_other_keys = (REPLACED_BY_RESTORE.code, DUPLICATE_IDENTITY.code, NODE_KEYS_REGAINED.code)
+    if problem is not None and problem.code in needs_other_keys:
+        # The next start makes new keys if another machine has the same, or reads those that were damaged.
         os.execve(sys.executable, [sys.executable, *sys.orig_argv[1:]], environ | root_helper.variables_for_exec())
     if problem is not None:
         _exit_with_error(problem)

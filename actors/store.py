@@ -6,6 +6,9 @@
   mesh. A failed write is retried. The mesh's manifest, the list by which lost documents are detected, is written after
   them, so that it lists nothing that was never saved.
 
+Damaged files are read again at intervals, and the Node actor gets `DamageChanged`. Before it ends, the actor rewrites
+the keys and mesh descriptions that were damaged while it ran, so that the next daemon can start the meshes.
+
 If a mesh cannot be saved, loaded or deleted, the Node actor gets `DiskFailed`. The actor also reports unbacked keys:
 admin keys, and root keys (the trust anchors of meshes), that exist only on this node.
 """
@@ -29,13 +32,14 @@ from smeg.core import Message
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.signing import document_hash
 from smeg.errors import LocalError, Problem
+from smeg.model.storage.damage import StateDamage
 from smeg.model.storage.manifest import Manifest
 from smeg.model.storage.stored_mesh import EndedMesh, StoredMesh
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 
 RETRY_INTERVAL = 5.0
-"""Seconds from a failed write until the next attempt."""
+"""Seconds from a failed read or write until the next attempt."""
 _NO_MESH = ""
 
 
@@ -45,6 +49,15 @@ class Disk(Protocol):
     def load(self) -> m.Loaded: ...
 
     def load_mesh(self, mesh: str) -> StoredMesh: ...
+
+    @property
+    def damage(self) -> StateDamage: ...
+
+    def check_damage(self) -> list[str]:
+        """Read the damaged files again. Returns the running meshes that have regained a key."""
+
+    def repair(self) -> None:
+        """Rewrite damaged keys and mesh descriptions from memory."""
 
     def save_mesh(self, mesh: StoredMesh) -> None: ...
 
@@ -104,6 +117,8 @@ class StoreActor(Actor):
         self._disk: Disk | None = None
         self._pending_by_mesh: dict[str, _PendingWrite] = {}
         self._write_at: float | None = None
+        self._reported_damage = StateDamage()
+        self._check_at: float | None = None
 
     @property
     def disk(self) -> Disk:
@@ -112,13 +127,15 @@ class StoreActor(Actor):
 
     def begin(self, now: float) -> Iterable[Message]:
         self._disk = self._open_disk()
-        return [self._disk.load(), *self._keys_without_backup()]
+        loaded = self._disk.load()
+        self._reported_damage = loaded.damage
+        return [loaded, *self._keys_without_backup()]
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:
         match message:
             case m.SaveMesh(mesh, request_id, forget_root):
                 replies = self._save(mesh.id, request_id, lambda: self._save_mesh(mesh, forget_root))
-                return [*replies, *self._keys_without_backup()]
+                return [*self._damage_if_changed(), *replies, *self._keys_without_backup()]
             case m.SaveOwn(mesh_id, documents, request_id):
                 return self._save(mesh_id, request_id, lambda: self.disk.replace_documents(mesh_id, (), documents))
             case m.DocumentsLearned():
@@ -146,12 +163,36 @@ class StoreActor(Actor):
 
     def act(self, schedule: Schedule) -> Iterable[Message]:
         failures = self._write_pending(schedule.now) if schedule.is_due(self._write_at) else []
-        return [*failures, *(m.DiskFailed(_NO_MESH, damage) for damage in self.disk.take_problems())]
+        checked = self._check_damage(schedule)
+        losses = (m.DiskFailed(_NO_MESH, damage) for damage in self.disk.take_problems())
+        return [*failures, *checked, *losses, *self._damage_if_changed()]
 
     def close(self) -> None:
         if self._disk is not None:
             self._write_pending(self.runtime.now())
-            self._disk.close()
+            try:
+                self._disk.repair()
+            except LocalError as error:
+                self.runtime.log("error", "a damaged file was not rewritten", problem=str(error.problem))
+            finally:
+                self._disk.close()
+
+    def _check_damage(self, schedule: Schedule) -> list[Message]:
+        out: list[Message] = []
+        if schedule.is_due(self._check_at):
+            self._check_at = None
+            try:
+                out += [m.MeshRekeyed(mesh) for mesh in self.disk.check_damage()]
+            except LocalError as error:
+                out.append(m.DiskFailed(_NO_MESH, error.problem))
+        if self._check_at is None and self.disk.damage.problems:
+            self._check_at = schedule.now + RETRY_INTERVAL
+            schedule.wake_at(self._check_at)
+        return out
+
+    def _damage_if_changed(self) -> list[Message]:
+        before, self._reported_damage = self._reported_damage, self.disk.damage
+        return [m.DamageChanged(self._reported_damage)] if self._reported_damage != before else []
 
     def _save(self, mesh: str, request_id: int, write: Callable[[], None]) -> Iterable[Message]:
         try:

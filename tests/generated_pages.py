@@ -18,6 +18,7 @@ from smeg.cli.main import COMMANDS
 from smeg.cli.main import main as cli
 from smeg.cli.sections import first_sentence, subcommands
 from smeg.config import configuration, writing
+from smeg.edges.disk import state_files
 from smeg.problems.catalogue import BY_SUBJECT
 
 FOLDER = Path(__file__).parents[1] / "docs/reference"
@@ -60,9 +61,22 @@ def _keys() -> str:
     return f"{writing.markdown_table()}\n{textwrap.fill(f'These keys need a restart: {names}.', 120)}\n"
 
 
+def _state_files() -> str:
+    def table(files: Iterable[state_files.StateFile]) -> str:
+        rows = ((f"`{f.name}`", f.format, f.policy or "", "yes" if f.in_backup else "", f.contents) for f in files)
+        return _table(("File", "Format", "Policy", "In backups", "What it contains"), rows)
+
+    of_node, of_mesh = table(state_files.NODE_FILES), table(state_files.MESH_FILES)
+    return f"{of_node}\nEach mesh has a folder `meshes/MESH-ID/`:\n\n{of_mesh}"
+
+
 def _section(title: str, columns: tuple[str, ...], rows: Iterable[Iterable[str]]) -> str:
+    return f"## {title}\n\n{_table(columns, rows)}"
+
+
+def _table(columns: tuple[str, ...], rows: Iterable[Iterable[str]]) -> str:
     head, *body = (f"| {' | '.join(row)} |\n" for row in (columns, *rows))
-    return f"## {title}\n\n{head}{'|---' * len(columns)}|\n{''.join(body)}"
+    return f"{head}{'|---' * len(columns)}|\n{''.join(body)}"
 
 
 PARTS: dict[str, Callable[[], str]] = {
@@ -70,6 +84,7 @@ PARTS: dict[str, Callable[[], str]] = {
     "problems.md": _problems,
     "configuration.md": _keys,
     "metrics.md": families.markdown_table,
+    "../internals/formats.md": _state_files,
 }
 
 

@@ -179,7 +179,10 @@ class DnsActor(Actor):
     def problems(self) -> Iterable[Problem]:
         registration = self._resolved.problems if self._resolved is not None else ()
         avoided = [_RESOLVED_FALLBACK_NOTE] if self._avoids_resolved else []
-        return (*self._bind_problems.values(), *registration, *avoided, *self._forwarded.problems())
+        # Only then does this actor assign short names, and read a damaged file again.
+        has_short_names = self._resolved is not None and self._resolved.is_registered
+        damage = self._short_names.manager.problems() if has_short_names else []
+        return (*self._bind_problems.values(), *registration, *avoided, *damage, *self._forwarded.problems())
 
     def close(self) -> None:
         self._short_names.manager.close()

@@ -88,7 +88,7 @@ class HostsActor(Actor):
         return [*out, m.DnsRecordsApplied(self.kind.value, self._written_records, self._undecided, results)]
 
     def problems(self) -> Iterable[Problem]:
-        return [self._first_failure] if self._first_failure is not None else []
+        return [*filter(None, [self._first_failure]), *self._short_names.problems()]
 
     def release(self) -> None:
         self.emit([m.ShortNamesDecided(self.kind.value, (), None, {})])

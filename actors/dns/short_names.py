@@ -11,7 +11,7 @@ from pathlib import Path
 
 from actors.runtimes.base import Actor
 from smeg import messages as m
-from smeg.edges.disk.short_names_file import read_bindings, write_bindings
+from smeg.edges.disk.short_names_file import load_bindings, write_bindings
 from smeg.edges.dns.short_names import LabelLookups
 from smeg.errors import LocalError, Problem
 from smeg.names.short_names import Assignment, MemberName, ShortNameOwners
@@ -36,11 +36,8 @@ class ShortNameManager:
         self._path = path
         self._serves_dns = serves_dns
         self._lookups = LabelLookups(lambda: actor.address.tell(m.HostnameResolved()), is_metered=is_metered)
-        self._saved_bindings: dict[str, str] = {}
-        try:
-            self._saved_bindings = read_bindings(path)
-        except LocalError as error:
-            actor.runtime.log("warning", "the saved short names are lost", problem=str(error.problem))
+        self._overrules_resolver = overrules_resolver
+        self._saved_bindings, self._damage = load_bindings(path)
         self._owners = ShortNameOwners(self._saved_bindings, overrules_resolver)
         self._save_problem: Problem | None = None
         self._assignment = Assignment({}, ())
@@ -50,6 +47,8 @@ class ShortNameManager:
 
     def decide(self, now: float) -> Assignment:
         """The assignment for the zone's current members. It is cached, and its bindings are saved when they change."""
+        if self._damage is not None:
+            self._load_again()
         # The owners are settled when no unused name is waiting to be forgotten.
         is_current = self._owners.is_settled and self._save_problem is None and self._lookups.is_current(now)
         if self._assigned_stamp != self._zone.state_stamp or not is_current:
@@ -68,8 +67,18 @@ class ShortNameManager:
         of_others = tuple(clash for clash in clashes if not any(mesh.is_own_name(clash.label) for mesh in meshes))
         return [m.ShortNamesDecided(self._source, of_others, self._save_problem, served)]
 
+    def problems(self) -> list[Problem]:
+        return [self._damage.problem] if self._damage is not None else []
+
     def close(self) -> None:
         self._lookups.close()
+
+    def _load_again(self) -> None:
+        """If the file has become readable, its bindings win over those that were made meanwhile."""
+        self._saved_bindings, self._damage = load_bindings(self._path)
+        if self._damage is None:
+            self._owners = ShortNameOwners(self._owners.remembered | self._saved_bindings, self._overrules_resolver)
+            self._assigned_stamp = None
 
     def _recompute(self, now: float) -> Assignment:
         zone = self._zone
@@ -90,7 +99,8 @@ class ShortNameManager:
     def _save(self) -> None:
         bindings = self._owners.remembered
         try:
-            if bindings != self._saved_bindings:
+            # A damaged file stays, so that every start reports it until the user has dealt with it.
+            if bindings != self._saved_bindings and self._damage is None:
                 write_bindings(self._path, bindings)
                 self._saved_bindings = dict(bindings)
             self._save_problem = None

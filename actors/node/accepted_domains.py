@@ -10,6 +10,8 @@ from smeg.config.configuration import Config
 from smeg.config.reloading import compare
 from smeg.core import Message
 from smeg.edges.as_root.protected_files import read_accepted_domains, save_accepted_domains
+from smeg.edges.disk.accepted_names import empty_if_damaged
+from smeg.edges.disk.state_files import ACCEPTED_NAMES
 from smeg.errors import LocalError
 
 
@@ -18,9 +20,12 @@ def accept_domain(reloading: ReloadHandler, request_id: int, domain: str, mesh: 
     if reloading.factory.environment.is_simulated:
         raise LocalError("no-configuration", "a simulated host accepts no domains")
     config, names = reloading.factory.config, reloading.meshes.names()
-    wanted, is_unsaved = after_accepting(config, names, domain, mesh, partial(read_accepted_domains, config.state_dir))
+    read_saved = partial(empty_if_damaged, partial(read_accepted_domains, config.state_dir))
+    wanted, is_unsaved = after_accepting(config, names, domain, mesh, read_saved)
     if is_unsaved:
         save_accepted_domains(wanted, f"accept {names[mesh]} {domain}")
+    if wanted is not config:  # The file is sound now, unless the configuration accepts the domain.
+        wanted = wanted.without_damage(ACCEPTED_NAMES.name)
     return _apply(reloading, request_id, domain, wanted, now)
 
 

@@ -24,6 +24,7 @@ from math import inf
 from actors.node.accepted_domains import domain_state
 from actors.node.commands import CommandContext, dispatch
 from actors.node.configured_join import ConfiguredJoin
+from actors.node.damaged_files import NODE_KEYS_REGAINED, DamagedFiles
 from actors.node.device_support import DeviceSupport
 from actors.node.duplicate_identity import DuplicateIdentityHandler
 from actors.node.environment import ActorEnvironment, ResolvedFallbackActor
@@ -74,6 +75,7 @@ class Node(Actor):
         self._meshes = Meshes(runtime, self._factory, self._supervisor, self._problems)
         self._reloading = ReloadHandler(runtime, self._factory, self._supervisor, self._problems, self._meshes)
         self._configured_join = ConfiguredJoin(runtime, self._factory, self._meshes)
+        self._damaged_files = DamagedFiles(self._reloading, self._supervisor)
         self._devices = DeviceSupport(self._factory, self._supervisor)
         self._duplicates: DuplicateIdentityHandler | None = None
         """Detects another daemon with this node's keys. None until the Store has read the keys."""
@@ -118,6 +120,7 @@ class Node(Actor):
             self._start_daemon_actors(schedule)
             out += self._reloading.confirm_overrides()
             if self._has_started_meshes:
+                out += self._damaged_files.act(schedule)
                 out += end_exit_pause(self._reloading, schedule)  # The end of `exit off --for`.
                 expire_exit_off(self._reloading)  # `exit off` also ends when `exitUse` changes.
                 self._configured_join.act(schedule)
@@ -128,7 +131,8 @@ class Node(Actor):
         return [*self._publish_state(now), *out]
 
     def problems(self) -> Iterable[Problem]:
-        found = [*self._problems.all(), *self._supervisor.problems(), *self._configured_join.problems()]
+        found = [*self._damaged_files.problems(), *self._problems.all(), *self._supervisor.problems()]
+        found += self._configured_join.problems()
         found += self._duplicates.problems() if self._duplicates is not None else []
         return found + self._devices.problems() + exit_off_notes(self._factory.config)
 
@@ -177,6 +181,10 @@ class Node(Actor):
                 return self._meshes.rekeyed(mesh, now)
             case m.MeshLoaded(stored):
                 self._meshes.loaded(stored)
+            case m.DamageChanged(damage):
+                self._damaged_files.update(damage)
+                if damage.has_regained_node_keys:
+                    self._shut_down(NODE_KEYS_REGAINED, m.Leftovers.EVERYTHING)
             case m.StateSetAside(folder):
                 # `actors/program.py` starts the daemon again, with new keys.
                 self.runtime.log("warning", "the copied state is set aside, to join as a new member", folder=folder)
@@ -248,6 +256,7 @@ class Node(Actor):
     def _on_loaded(self, loaded: m.Loaded, now: float) -> list[Message]:
         if self._factory.keys is not None:
             # The Store was restarted. Requests to its predecessor may be lost, so they are repeated.
+            self._store_restarted(loaded)
             requests = [request for entry in self._meshes.values() for request in entry.store_requests()]
             return [*requests, *(m.DocumentsLost(mesh) for mesh in self._meshes)]
         keys = self._factory.keys = Keys(loaded.identity, loaded.curve)
@@ -255,6 +264,9 @@ class Node(Actor):
             self.runtime, keys, self._supervisor, self._meshes, self._configured_join
         )
         self._meshes.update({stored.id: MeshEntry(stored, MeshProgress.SAVED) for stored in loaded.meshes})
+        self._damaged_files.update(loaded.damage)
+        # A loaded mesh may have lost the key of its second interface, from before a key rotation.
+        self._damaged_files.remove_interfaces({*self._meshes, *loaded.damage.stopped})
         for problem in loaded.problems:
             # `documents-lost` lasts while documents are missing, so the damage itself is shown only for a day.
             self._problems.add(problem, now + DAY if problem.code == "database-damaged" else inf)
@@ -264,9 +276,21 @@ class Node(Actor):
             self._configured_join.on_mesh_ended(ended.mesh, ended.problem)
             self._meshes.show_ended(ended, now)
         if self._clean_up_only:
+            self._damaged_files.remove_interfaces(loaded.damage.unloaded)
             self._clean_up_host(loaded.meshes)
             self._shut_down(problem=None)
         return []
+
+    def _store_restarted(self, loaded: m.Loaded) -> None:
+        """The new Store may have read files that its predecessor could not."""
+        before = self._meshes.damage
+        if before.node_key_problem is not None and loaded.damage.node_key_problem is None:
+            self._shut_down(NODE_KEYS_REGAINED, m.Leftovers.EVERYTHING)
+            return
+        for stored in loaded.meshes:
+            if stored.id not in self._meshes:
+                self._meshes.loaded(stored)
+        self._damaged_files.update(loaded.damage)
 
     def _clean_up_host(self, meshes: Iterable[StoredMesh]) -> None:
         """Start a Host actor, which removes its tables and routes at the shutdown, after the interfaces are gone."""
@@ -274,7 +298,7 @@ class Node(Actor):
             # After a key rotation, a mesh has a second interface with its `former` key.
             names = (each.interface for mesh in meshes for each in (mesh, mesh.former) if each is not None)
             address = self._supervisor.start(self._factory.make_daemon_actor(ActorKind.HOST))
-            address.tell(m.StaleInterfacesFound(frozenset(names)))
+            address.tell(m.StaleInterfacesFound(self._damaged_files.take_removed_interfaces().union(names)))
 
     def _has_bound_sockets(self) -> bool:
         return self._factory.gossip is not None and self._has_control_socket
@@ -338,11 +362,13 @@ class Node(Actor):
             # These hooks have to run before the daemon ends, and they only run when the interfaces are removed.
             leftovers = m.Leftovers.NOTHING
         if self._shutdown is None:
+            if leftovers is m.Leftovers.NOTHING:
+                self._damaged_files.remove_interfaces(self._meshes.damage.unloaded)
             self._shutdown = StagedStop(self._supervisor, self._meshes, leftovers, problem)
 
     def end(self) -> None:
         assert self._shutdown is not None, "only `act` stops this actor"
-        if self._shutdown.leftovers is m.Leftovers.TUNNELS and self._meshes:
+        if self._shutdown.leftovers is m.Leftovers.TUNNELS and (self._meshes or self._meshes.damage.unloaded):
             self._factory.environment.remove_later()  # Removes the interfaces, unless a successor adopts them.
         super().end()
         self._finished(self._shutdown.problem)

@@ -11,7 +11,7 @@ from actors.node.overrides import with_overrides
 from smeg.config.configuration import Config
 from smeg.config.variables import misspelt_variable_warnings
 from smeg.edges.as_root.obstacles import refuse_exposed_files
-from smeg.edges.disk.restored_name import read_restored_name
+from smeg.edges.disk.restored_name import load_restored_name
 from smeg.edges.disk.volumes import state_folder
 from smeg.edges.system.config_source import ConfigSource, ConfigText, config_source
 from smeg.edges.system.daemon_user import belongs_to_daemon
@@ -30,9 +30,10 @@ def _parse(source: ConfigSource, found: ConfigText) -> Config:
     """Parse the text, locate the state folder, and use the node name that a restored backup has left there."""
     config = source.parse(found)
     folder = state_folder(config.state_dir)
-    if name := read_restored_name(folder):
+    name, damage = load_restored_name(folder)
+    if name is not None:
         config = source.parse(found, name)
-    return replace(config, state_dir=folder)
+    return replace(config, state_dir=folder).with_damage(damage)
 
 
 class ConfigFile:
@@ -48,7 +49,13 @@ class ConfigFile:
 
     def read(self) -> Config:
         """The file's settings, or the defaults if there is none, with the runtime overrides. Raises `LocalError`."""
-        self._text = self.source.read()
+        text = self.source.read()
+        config = with_overrides(_parse(self.source, text))
+        self._text = text
+        return config
+
+    def read_overrides(self) -> Config:
+        """Like `read`, but with the file as it was when it was last read successfully."""
         return with_overrides(_parse(self.source, self._text))
 
     def delete_superseded_name(self) -> None:

@@ -90,6 +90,10 @@ class ActorEnvironment(Struct, frozen=True):
     """The meshes that a configured token must not join again. None in the simulator."""
     check_exit_use: Callable[[], None] = lambda: None
     """Raises `LocalError` if this host cannot use an exit node, because another VPN carries its traffic."""
+    read_overrides: Callable[[], Config] | None = None
+    """Reads the runtime overrides again, but not the configuration file. Raises `LocalError`."""
+    remove_interfaces: Callable[[Collection[str], Collection[str]], frozenset[str]] = lambda meshes, keep: frozenset()
+    """Removes the interfaces of these meshes, except those to keep, and returns their names. Raises `LocalError`."""
 
     @property
     def is_simulated(self) -> bool:

@@ -5,6 +5,7 @@ from smeg.argument_limits import LONGEST_PAUSE
 from smeg.config.configuration import Config
 from smeg.core import Message
 from smeg.edges.disk.exit_override import write_exit_override
+from smeg.edges.disk.state_files import EXIT
 from smeg.errors import LocalError
 from smeg.replacing import replace
 from smeg.schedule import Schedule
@@ -40,6 +41,8 @@ def expire_exit_off(reloading: ReloadHandler) -> None:
 
 def _try_to_save(reloading: ReloadHandler, config: Config) -> None:
     """Only log a failure, because the next daemon would derive the same change by itself."""
+    if config.is_damaged(EXIT.name):
+        return  # Only the user may end that report.
     try:
         write_exit_override(config.state_dir, config.exit)
     except LocalError as error:

@@ -10,6 +10,7 @@ from __future__ import annotations
 from smeg.commands.exits import AdvertiseExitRequest, PauseExitRequest, UseExitRequest
 from smeg.config.command_keys import ANY_EXIT, NO_EXIT
 from smeg.config.configuration import Config
+from smeg.edges.disk.state_files import EXIT
 from smeg.errors import Problem, set_in_configuration_error
 from smeg.model.routes.exit_choice import ExitOverride
 from smeg.model.routes.route_policy import matches_exit
@@ -41,7 +42,7 @@ def _equivalent_command(config: Config) -> str:
 
 
 def exit_off_notes(config: Config) -> list[Problem]:
-    if not config.is_exit_turned_off:
+    if not config.is_exit_turned_off or config.is_damaged(EXIT.name):
         return []
     message = f"internet traffic leaves directly: `smeg-cli exit off` has overridden `exitUse: {config.exit_use}`"
     return [EXIT_TURNED_OFF.problem(message, command=_equivalent_command(config))]

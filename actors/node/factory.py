@@ -27,8 +27,6 @@ from smeg.local.core import Mesh
 from smeg.local.startup import Keys, Origin
 from smeg.membership.core import Membership
 from smeg.membership.recovery import Recovery
-from smeg.model.host_setup.forwarding import Mode
-from smeg.model.host_setup.host_plan import HostSettings
 from smeg.model.membership.record_settings import MeshSettings, RoleSetting, lan_addresses
 from smeg.model.storage.stored_mesh import StoredMesh
 from smeg.model.tunnels.interface import InterfaceSpec
@@ -181,14 +179,3 @@ class ActorFactory:
             forwards_for_others=config.routes.forwards_for_others,
             lan=tuple(Endpoint(host, self._gossip.port) for host in lan),
         )
-
-
-def host_settings(config: Config) -> HostSettings:
-    return HostSettings(
-        routes=config.routes,
-        exit=config.exit_in_force,
-        shared=config.shared_in_force,
-        forwarding=Mode(config.forwarding),
-        opens_firewalls=config.packet_filter == "manage",
-        answers_containers=config.container_dns,
-    )

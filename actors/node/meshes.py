@@ -30,6 +30,7 @@ from smeg.interface.interface_names import interface_name
 from smeg.local import mesh_creation
 from smeg.local.startup import Keys
 from smeg.model.addressing.ipv4 import derived_network
+from smeg.model.storage.damage import StateDamage
 from smeg.model.storage.stored_mesh import EndedMesh, StoredMesh
 from smeg.problems.members import ADMIN_KEYS_LEFT_BEHIND
 from smeg.replacing import replace
@@ -54,6 +55,7 @@ class Meshes(dict[str, MeshEntry]):
         self._supervisor = supervisor
         self._problems = problems
         self.pause_reason: Problem | None = None
+        self.damage = StateDamage()
 
     def names(self) -> dict[str, str]:
         return {mesh: entry.stored.name for mesh, entry in self.items()}
@@ -88,6 +90,9 @@ class Meshes(dict[str, MeshEntry]):
         if token.mesh in self:
             message = f"this node is already starting or joining {token.name}"
             raise LocalError("mesh-not-ready", message, "wait a moment, then see `smeg-cli list-meshes`")
+        if token.mesh in self.damage.retrying | self.damage.readable:
+            message = f"this node is in {token.name} already, and is reading its files again"
+            raise LocalError("mesh-not-ready", message, "wait a moment, then see `smeg-cli status`")
         wireguard = new_secret(self._runtime.entropy)
         stored = StoredMesh(token.mesh, token.name, token.admin.root, _NO_INTERFACE, _NO_PORT, wireguard, admission=())
         return self._add(MeshEntry(stored, MeshProgress.JOINING, token, request_ids=[*request_ids]))
@@ -98,6 +103,8 @@ class Meshes(dict[str, MeshEntry]):
 
     def _check_may_add(self) -> None:
         self._check_not_paused()
+        if (problem := self.damage.node_key_problem) is not None:
+            raise LocalError(problem.code, problem.message, problem.hint)
         if len(self) >= MAX_MESHES:
             message = f"a node can be in at most {MAX_MESHES} meshes"
             raise LocalError("too-many-meshes", message, "leave another mesh first")
@@ -184,15 +191,20 @@ class Meshes(dict[str, MeshEntry]):
             entry.retry_at = now + LOAD_RETRY_SECONDS
 
     def loaded(self, stored: StoredMesh) -> None:
+        if stored.id in self.damage.unloaded and stored.id not in self:  # It was damaged when the daemon started.
+            phase = MeshPhase.LOADING if self.pause_reason is None else MeshPhase.PAUSED_LOADING
+            self[stored.id] = MeshEntry(stored, MeshProgress.SAVED, phase=phase)
         entry = self.get(stored.id)
         if entry is None or not self._supervisor.have_ended(entry.slots):
             return
         if not entry.advance(MeshEvent.LOADED):
             return
         taken = {other.stored.interface for other in self.values() if other is not entry}
-        if stored.former is not None and stored.interface in taken:
-            # A key rotation has named the new interface without knowing the other meshes.
-            name = interface_name(stored.name, stored.id, {*taken, stored.former.interface})
+        if stored.interface in taken:
+            # A key rotation has named the interface without knowing the other meshes, or one of them was added while
+            # this mesh was damaged.
+            taken |= {stored.former.interface} if stored.former is not None else set()
+            name = interface_name(stored.name, stored.id, taken)
             stored = replace(stored, interface=name)
         entry.stored = stored
         if entry.progress is not MeshProgress.STARTED:

@@ -11,14 +11,14 @@ from smeg.answers.shared.lookup import node_label
 from smeg.commands.node import Renamed, RenameRequest
 from smeg.config.configuration import Config, defaults
 from smeg.dns_labels import is_label
-from smeg.edges.disk.files import PRIVATE_FILE, write_file
+from smeg.edges.disk.loader import load, save, single_line
+from smeg.edges.disk.state_files import RENAMED
 from smeg.replacing import replace
-
-_OVERRIDE_FILE = "renamed"
-"""Holds the new name, a space, and the name that was configured at the time of `rename`."""
 
 
 class _Override(NamedTuple):
+    """The file `renamed`: the new name, a space, and the name that was configured at the time of `rename`."""
+
     name: str
     configured_name: str
 
@@ -32,20 +32,22 @@ def rename(in_force: Config, arguments: RenameRequest, wall: int) -> tuple[Confi
 
 
 def save_name(in_force: Config, name: str) -> None:
-    write_file(in_force.state_dir / _OVERRIDE_FILE, f"{name} {_configured_name(in_force)}\n".encode(), PRIVATE_FILE)
+    save(in_force.state_dir, RENAMED, _parse, f"{name} {_configured_name(in_force)}\n".encode())
 
 
-def effective_name(config: Config) -> str:
-    """The name in force, for a `config` as read from its file: the override if it still applies, or else its name."""
-    saved = _read_override(config.state_dir)
-    return saved.name if saved is not None and _still_applies(saved, configured_name=config.name) else config.name
+def with_saved_name(config: Config) -> Config:
+    """Apply the override to a `config` as read from its file, if it still applies."""
+    saved, damage = load(config.state_dir, RENAMED, _parse)
+    if saved is not None and _still_applies(saved, configured_name=config.name):
+        return replace(config, name=saved.name)
+    return config.with_damage(damage)
 
 
 def delete_superseded_name(config: Config) -> None:
     """Delete an override that `config`, as read from its file, has superseded, so that it cannot come back."""
     if (saved := _read_override(config.state_dir)) is not None and not _still_applies(saved, config.name):
         with suppress(OSError):
-            (config.state_dir / _OVERRIDE_FILE).unlink()
+            (config.state_dir / RENAMED.name).unlink()
 
 
 def _still_applies(saved: _Override, configured_name: str) -> bool:
@@ -62,7 +64,12 @@ def _configured_name(in_force: Config) -> str:
 
 def _read_override(folder: Path) -> _Override | None:
     """None if the file is missing or damaged."""
-    with suppress(OSError, ValueError):
-        name, configured_name = (folder / _OVERRIDE_FILE).read_text().split()
-        return _Override(name, configured_name) if is_label(name) else None
-    return None
+    saved, _ = load(folder, RENAMED, _parse)
+    return saved
+
+
+def _parse(data: bytes) -> _Override:
+    match single_line(data).split():
+        case [name, configured_name] if is_label(name):
+            return _Override(name, configured_name)
+    raise ValueError("it does not contain two names")

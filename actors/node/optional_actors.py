@@ -13,7 +13,6 @@ from ipaddress import ip_address
 
 from actors.host import HostActor
 from actors.node.environment import ActorForDevices, OptionalActor, ResolvedFallbackActor
-from actors.node.factory import host_settings
 from actors.prober import ProberActor
 from actors.rules import RulesActor
 from actors.runtimes.address import ActorKind
@@ -24,6 +23,7 @@ from smeg.documents.keys import node_key
 from smeg.edges.disk import short_names_file
 from smeg.edges.system.late_imports import late_imports
 from smeg.host.dry_run import DryRunRulesTable
+from smeg.host.plan import host_settings
 from smeg.local.startup import Keys
 from smeg.model.addressing.ipv4 import mapped
 

@@ -17,8 +17,11 @@ from smeg.commands.shares import IPV4, SHARE, UNSHARE
 from smeg.commands.values import Changed
 from smeg.config.configuration import Config
 from smeg.edges.as_root.protected_files import with_accepted_domains
-from smeg.edges.disk.exit_override import read_exit_override, write_exit_override
-from smeg.edges.disk.shares_file import read_shares_file, write_shares_file
+from smeg.edges.disk.exit_override import write_exit_override
+from smeg.edges.disk.restored_name import remove_restored_name
+from smeg.edges.disk.shares_file import load_shares, write_shares_file
+from smeg.edges.disk.state_files import EXIT, RENAMED, RESTORED_NAME, SHARES
+from smeg.edges.host_setup.exit_setting import with_exit_override
 from smeg.replacing import replace
 
 Handler = Callable[[Config, A, int], tuple[Config, R]]
@@ -42,18 +45,34 @@ OVERRIDE_HANDLERS: dict[Command[Any, Any], Handler[Any, Any]] = {
     IPV4: _replying_changed(shares.request_ipv4),
     RENAME: node_name.rename,
 }
+_FILES_BY_COMMAND: dict[Command[Any, Any], tuple[str, ...]] = {
+    **dict.fromkeys((EXIT_USE, EXIT_PAUSE, EXIT_OFFER), (EXIT.name,)),
+    **dict.fromkeys((SHARE, UNSHARE, IPV4), (SHARES.name,)),
+    RENAME: (RENAMED.name, RESTORED_NAME.name),
+}
 
 
 def with_overrides(config: Config) -> Config:
-    config = with_accepted_domains(replace(config, name=node_name.effective_name(config)))
-    return replace(config, exit=read_exit_override(config.state_dir), shared=read_shares_file(config.state_dir))
+    """Damaged files are listed in the result's `damaged`."""
+    shared, damage = load_shares(config.state_dir)
+    config = with_exit_override(with_accepted_domains(node_name.with_saved_name(config)))
+    return replace(config, shared=shared).with_damage(damage)
+
+
+def run_override(command: Command[A, R], config: Config, arguments: A, wall: int) -> tuple[Config, R]:
+    """Like the command's `Handler`. The command sets its value anew, so any damage of its file ends."""
+    overridden, result = OVERRIDE_HANDLERS[command](config, arguments, wall)
+    return overridden.without_damage(*_FILES_BY_COMMAND[command]), result
 
 
 def save_overrides(before: Config, after: Config) -> None:
-    """Save the overrides that differ between the two configurations. Raises `LocalError`."""
-    if after.name != before.name:
+    """Save the overrides that differ between the two configurations, or whose damage has ended. Raises `LocalError`."""
+    replaced = {damage.file for damage in before.damaged if not after.is_damaged(damage.file)}
+    if after.name != before.name or RENAMED.name in replaced:
         node_name.save_name(before, after.name)
-    if after.exit != before.exit:
+    if RESTORED_NAME.name in replaced:
+        remove_restored_name(after.state_dir)
+    if after.exit != before.exit or EXIT.name in replaced:
         write_exit_override(after.state_dir, after.exit)
-    if after.shared != before.shared:
+    if after.shared != before.shared or SHARES.name in replaced:
         write_shares_file(after.state_dir, after.shared)

@@ -10,10 +10,10 @@
 from __future__ import annotations
 
 from actors.node.environment import ActorEnvironment
-from actors.node.factory import ActorFactory, host_settings
+from actors.node.factory import ActorFactory
 from actors.node.meshes import Meshes
 from actors.node.node_problems import NodeProblems
-from actors.node.overrides import OVERRIDE_HANDLERS, save_overrides
+from actors.node.overrides import run_override, save_overrides
 from actors.node.supervision import Supervisor
 from actors.runtimes.address import ActorKind
 from actors.runtimes.runtime import Runtime
@@ -25,6 +25,7 @@ from smeg.config.configuration import Config
 from smeg.config.reloading import Change, compare
 from smeg.core import Message
 from smeg.errors import LocalError, Problem
+from smeg.host.plan import host_settings
 from smeg.model.per_mesh_config import unmatched_keys
 from smeg.problems.daemon import RELOAD_FAILED
 from smeg.replacing import replace
@@ -68,7 +69,7 @@ class ReloadHandler:
             raise LocalError("no-exits", "this daemon offers nothing to members")
         config = self.factory.config
         command = find(request.command, request.arguments)
-        overridden, result = OVERRIDE_HANDLERS[command](config, request.arguments, self.runtime.wall())
+        overridden, result = run_override(command, config, request.arguments, self.runtime.wall())
         if command is EXIT_USE and request.arguments["use"]:
             self.factory.environment.check_exit_use()
         change = compare(config, overridden)

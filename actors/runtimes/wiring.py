@@ -44,6 +44,7 @@ LISTENERS: Mapping[type[Message], tuple[ActorKind, ...]] = {
     m.DialledBack: (ActorKind.MESH,),
     m.DigestChanged: (ActorKind.HEARTBEAT, ActorKind.CONTROL),
     m.DigestDiffers: (ActorKind.MEMBERSHIP,),
+    m.DamageChanged: (ActorKind.NODE,),
     m.DiskFailed: (ActorKind.NODE,),
     m.DnsDeniedNetworks: (ActorKind.EXIT_DNS,),
     m.DnsRecordsApplied: (ActorKind.CONTROL,),

@@ -19,6 +19,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import Entropy, Secret
 from smeg.documents.signing import document_hash
 from smeg.errors import LocalError, Problem
+from smeg.model.storage.damage import StateDamage
 from smeg.model.storage.manifest import Manifest
 from smeg.model.storage.stored_mesh import EndedMesh, StoredMesh
 from smeg.paths.agreements.ml_kem import CIPHERTEXT_BYTES, PUBLIC_BYTES, SHARED_BYTES
@@ -65,6 +66,7 @@ class MemoryDisk:
         self._manifests: dict[str, Manifest] = {}
         self._ended: tuple[EndedMesh, ...] = ()
         self.is_full = False
+        self.damage = StateDamage()
 
     def load(self) -> m.Loaded:
         meshes = tuple(self.load_mesh(mesh) for mesh in sorted(self._meshes))
@@ -75,6 +77,12 @@ class MemoryDisk:
             raise LocalError("mesh-unknown", f"no mesh {mesh} on this disk")
         documents, manifest = tuple(self._documents[mesh].values()), self._manifests.get(mesh, Manifest())
         return replace(self._meshes[mesh], documents=documents, manifest=manifest)
+
+    def check_damage(self) -> list[str]:
+        return []
+
+    def repair(self) -> None:
+        pass
 
     def save_mesh(self, mesh: StoredMesh) -> None:
         self._check_not_full()

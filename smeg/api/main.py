@@ -16,6 +16,7 @@ from smeg.commands.web import API_PORT
 from smeg.config.values import private_address
 from smeg.default_paths import default_folders
 from smeg.documents.keys import Secret
+from smeg.edges.disk.state_files import API_TOKEN
 from smeg.edges.disk.volumes import state_folder
 from smeg.edges.serving.control_client import default_socket
 from smeg.edges.system.argument_types import BoundedInt, seconds
@@ -88,7 +89,7 @@ def main(
 
 def _default_token_file() -> Path:
     state_dir, _runtime_dir = default_folders(os.geteuid() == 0, os.environ)
-    return state_folder(state_dir) / "api.token"
+    return state_folder(state_dir) / API_TOKEN.name
 
 
 def _report(label: str, text: str) -> None:

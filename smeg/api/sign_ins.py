@@ -22,6 +22,7 @@ from msgspec import Struct
 
 from smeg.documents.keys import Secret
 from smeg.edges.disk.files import write_file
+from smeg.edges.disk.loader import keep_copy
 from smeg.edges.system.user_files import PRIVATE
 from smeg.errors import LocalError
 from smeg.replacing import replace
@@ -73,6 +74,7 @@ class SignIns:
         self._state = _SavedState(self._digest(""))  # The HMAC of a fixed text identifies the API token.
         self._on_disk: _SavedState | None = self._state
         """None if the content of the file is not known."""
+        self._is_damaged = False
 
     def load(self) -> None:
         """Read the file. Raises `LocalError` (`sign-ins-unreadable`), in which case no browser is signed in."""
@@ -82,7 +84,7 @@ class SignIns:
         except FileNotFoundError:
             return
         except (OSError, ValueError, msgspec.DecodeError) as error:
-            self._on_disk = None
+            self._on_disk, self._is_damaged = None, not isinstance(error, OSError)
             message = f"cannot load {self._file}, so no browser is signed in: {error}"
             raise LocalError("sign-ins-unreadable", message, "run `smeg-cli web` for a new link") from None
         self._on_disk = saved
@@ -155,6 +157,9 @@ class SignIns:
 
     def _commit(self, state: _SavedState) -> None:
         """Replace the file atomically, and adopt `state` only if that succeeds."""
+        if self._is_damaged and os.path.lexists(self._file):
+            keep_copy(self._file)
+        self._is_damaged = False
         if state != self._on_disk:
             write_file(self._file, msgspec.json.encode(state), PRIVATE)
         self._state = self._on_disk = state

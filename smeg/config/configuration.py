@@ -23,6 +23,7 @@ from smeg.model.routes.exit_choice import ANY_EXIT_USE, ExitOverride
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.local_shares import LocalShares
 from smeg.model.routes.route_policy import MeshPolicy, PrefixFilter, RoutePolicy
+from smeg.model.storage.damage import Damage
 from smeg.replacing import replace
 
 __all__ = ["KEYS", "Config", "HostPort", "control_socket", "defaults", "parse"]
@@ -43,6 +44,17 @@ class Config(FileConfig):
     """The text in `SMEG_TOKEN`. It takes precedence over `token_file`."""
     accepted: Mapping[str, str] = field(default_factory=dict, kw_only=True)
     """The external DNS domains of `smeg-cli name accept`, each with the id of the mesh that may serve it."""
+    damaged: tuple[Damage, ...] = field(default=(), kw_only=True, compare=False)
+    """The files of runtime overrides that could not be used."""
+
+    def with_damage(self, damage: Damage | None) -> Config:
+        return self if damage is None else replace(self, damaged=(*self.damaged, damage))
+
+    def is_damaged(self, file: str) -> bool:
+        return any(each.file == file for each in self.damaged)
+
+    def without_damage(self, *files: str) -> Config:
+        return replace(self, damaged=tuple(each for each in self.damaged if each.file not in files))
 
     @property
     def control_socket(self) -> Path:

@@ -23,7 +23,8 @@ class Change(Struct, frozen=True):
 
 def compare(running: Config, wanted: Config) -> Change:
     need_restart = {key.field for key in KEYS if key.restart}
-    differing = {each.name for each in fields(Config) if getattr(running, each.name) != getattr(wanted, each.name)}
+    compared = (each.name for each in fields(Config) if each.compare)
+    differing = {name for name in compared if getattr(running, name) != getattr(wanted, name)}
     effective = replace(wanted, **{field: getattr(running, field) for field in need_restart})
     return Change(effective, _key_names(differing - need_restart), _key_names(differing & need_restart))
 

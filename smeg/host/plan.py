@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from ipaddress import IPv4Network, IPv6Network
 
+from smeg.config.configuration import Config
 from smeg.errors import Problem
 from smeg.host.forwarding import ForwardingPlan
 from smeg.host.layout import Layout
@@ -15,6 +16,7 @@ from smeg.host.packet_path import packet_path
 from smeg.host.routing_rules import routing_rules
 from smeg.model.addressing.ipv4 import last_quarter
 from smeg.model.host_setup.firewall_openings import FOR_CONTAINERS
+from smeg.model.host_setup.forwarding import Mode
 from smeg.model.host_setup.host_plan import Filter, HostFacts, HostPlan, HostRoute, HostSettings, MeshOnHost
 from smeg.model.host_setup.kernel_routing import (
     LOCAL_TABLE,
@@ -31,6 +33,18 @@ from smeg.routing.problems import ipv4_clash
 
 _EVERYTHING: dict[int, Network] = {4: IPv4Network("0.0.0.0/0"), 6: IPv6Network("::/0")}
 _UNREACHABLE_METRIC = 4_200_000_000
+
+
+def host_settings(config: Config) -> HostSettings:
+    return HostSettings(
+        routes=config.routes,
+        exit=config.exit_in_force,
+        shared=config.shared_in_force,
+        forwarding=Mode(config.forwarding),
+        opens_firewalls=config.packet_filter == "manage",
+        answers_containers=config.container_dns,
+        exit_override=config.exit,
+    )
 
 
 def plan_host(
@@ -63,6 +77,7 @@ def plan_host(
         # The accept rules that foreign firewalls need.
         openings=(*forwarding.openings(), *([FOR_CONTAINERS] if serves_container_dns and is_filtered else [])),
         clashes=clashes,
+        exit_override=settings.exit_override,
     )
 
 

@@ -9,7 +9,7 @@ access. A loss ends when the user accepts it, or when both of these hold:
    covers what the manifest does not list, such as the uses of tokens.
 
 Until then the node admits nobody, and has no tunnel to a node whose eviction is missing. If the access rules (ACL) are
-missing, it denies all connections.
+missing, it denies all connections. If only the manifest was lost, the rules in the database stay in force.
 """
 
 from __future__ import annotations
@@ -72,7 +72,8 @@ class Recovery:
     def admits_tokens_since(self) -> int:
         """The earliest creation time of an acceptable token. Raises `RemoteError` during a loss."""
         if self.loss is not None:
-            message = "the node that was asked has lost documents, so it cannot tell whether this token is valid"
+            has_lost = "may have lost" if self.loss.is_only_of_manifest else "has lost"
+            message = f"the node that was asked {has_lost} documents, so it cannot tell whether this token is valid"
             raise RemoteError("no-authority", message, "see `smeg-cli status` on that machine")
         return self._manifest.tokens_since
 
@@ -124,7 +125,7 @@ class Recovery:
         # A revoked tag applies again if only the document that granted it is left.
         has_stale_tags = Topic.TAGS in lost and Topic.TAGS in map(_topic, documents.values())
         denies_all = self._manifest.has_rules and (Topic.RULES in lost or has_stale_tags)
-        return Loss(tuple(each for each in Topic if each in lost), denies_all)
+        return Loss(tuple(each for each in Topic if each in lost), denies_all, self._manifest.was_lost and not lost)
 
     def _is_missing(self, entry: ManifestEntry) -> bool:
         replica, key = self._store.replica, NodeKey(entry.key)
@@ -143,7 +144,7 @@ class Recovery:
     def clear_damage_if_matched(self, kind: PayloadKind, items: list[bytes]) -> None:
         """Clear the damage flag if this anti-entropy message shows that an intact member has the same replica."""
         if self._manifest.was_damaged and self._store.repair.is_matched_by(kind, items):
-            self._set_manifest(replace(self._manifest, was_damaged=False))
+            self._set_manifest(replace(self._manifest, was_damaged=False, was_lost=False))
 
     def accept_loss(self, request_id: int, wall: int) -> Message:
         """Continue without the missing documents. The Store actor replies once the manifest is on disk."""
@@ -156,7 +157,7 @@ class Recovery:
                 return m.Reply(request_id, problem=error.problem)
             self._missing = ()
             since = max(wall, self._manifest.tokens_since)
-            self._set_manifest(replace(self._manifest, was_damaged=False, tokens_since=since))
+            self._set_manifest(replace(self._manifest, was_damaged=False, was_lost=False, tokens_since=since))
         result = AcceptedLoss(
             lost=loss.in_words() if loss is not None else "",
             tokens_since=self._manifest.tokens_since or None,

@@ -59,7 +59,7 @@ class MeshStopped(Struct, frozen=True):
 
 
 class MeshRekeyed(Struct, frozen=True):
-    """This node's new WireGuard key is on disk, and the actors of the mesh must restart with it."""
+    """A new WireGuard key, or a key that was unreadable, is on disk. The actors of the mesh must restart with it."""
 
     mesh: str
 

@@ -7,6 +7,7 @@ from msgspec import Struct
 from smeg.documents.keys import Secret
 from smeg.errors import Problem
 from smeg.messages.control import Reply
+from smeg.model.storage.damage import StateDamage
 from smeg.model.storage.manifest import Manifest
 from smeg.model.storage.stored_mesh import EndedMesh, StoredMesh
 
@@ -19,9 +20,14 @@ class Loaded(Struct, frozen=True):
     """The node's secret CURVE key, with which ZeroMQ authenticates its gossip connections."""
     meshes: tuple[StoredMesh, ...]
     problems: tuple[Problem, ...] = ()
-    """The files that were damaged, and what was done about them."""
+    """The damage that the Store has dealt with, such as a database that it has replaced."""
     ended: tuple[EndedMesh, ...] = ()
     """The meshes whose membership has ended since this node last created or joined one."""
+    damage: StateDamage = StateDamage()
+
+
+class DamageChanged(Struct, frozen=True):
+    damage: StateDamage
 
 
 class SaveMesh(Struct, frozen=True):

@@ -17,8 +17,24 @@ STORE_FAILED = ProblemKind(
     remote="use a local file system",
     no_folder="choose another folder, or move that file away",
     remove="remove it by hand",
-    rewritten="smeg-node writes it again",
     closed="run `smeg-cli service restart`",
+)
+STATE_FILE_DAMAGED = ProblemKind(
+    "state-file-damaged",
+    Severity.PROBLEM,
+    "A file of the state folder is damaged or missing.",
+    "delete it",
+    database="smeg-node replaces the database, and gets its contents from other members",
+    name="set the name again with `smeg-cli rename NAME`",
+    exit="run `smeg-cli exit use` or `smeg-cli exit off`, and on an exit node `smeg-cli exit offer`; until then the "
+    "kill switch stays as it was",
+    shares="repeat your `smeg-cli share` and `smeg-cli ipv4` commands, or delete the file; until then none applies",
+    domains="correct or delete the file, or run `smeg-cli name accept` again for each domain",
+    short_names="delete the file; short names are then assigned anew, so check what each one resolves to",
+    sysctls="reboot; until then, IP forwarding that smeg-node has turned on may stay on without its filter",
+    unreadable_manifest="the mesh starts without it, but admits no new members",
+    manifest="start another member, which confirms the database. If there is none, check `smeg-cli rules show` and "
+    "`smeg-cli members`, and run `sudo smeg-cli accept-loss {mesh}`",
 )
 DATABASE_DAMAGED = ProblemKind(
     "database-damaged",
@@ -39,11 +55,12 @@ DOCUMENTS_LOST = ProblemKind(
 MESH_DAMAGED = ProblemKind(
     "mesh-damaged",
     Severity.PROBLEM,
-    "The folder of a mesh could not be loaded.",
+    "A file of a mesh is damaged or missing, so the mesh is stopped and its interface is removed.",
     "restore mesh.json and the name, or join again; its keys are still there",
-    restart="restart smeg-node, which then sets the damaged folder aside",
+    file="the mesh is stopped until you put the file back, restore a backup with `smeg-cli restore --replace FILE`, or "
+    "join again. To give the mesh up, move {folder} elsewhere",
 )
-"""The hint follows a message that the folder was renamed, so "the name" is the folder's former name."""
+"""The default hint follows a message that the folder was renamed, so "the name" is the folder's former name."""
 MESH_FORMAT_TOO_NEW = ProblemKind(
     "mesh-newer",
     Severity.PROBLEM,
@@ -51,7 +68,21 @@ MESH_FORMAT_TOO_NEW = ProblemKind(
     "install the newer version again, or use another state folder",
 )
 KEY_FILE_DAMAGED = ProblemKind(
-    "key-file-damaged", Severity.PROBLEM, "A key of a mesh cannot be read.", "restore it from a backup"
+    "key-file-damaged",
+    Severity.PROBLEM,
+    "A key file is damaged or missing. Without the node's own keys, all meshes are stopped.",
+    "restore it from a backup",
+    node="smeg-node runs with a temporary key and without meshes until you put the file back, or restore a backup with "
+    "`smeg-cli restore --replace FILE`. To start as a new node, move {folder}/meshes elsewhere",
+    admin="put the file back, or restore a backup with `smeg-cli restore --replace FILE`; or delete it, and do without",
+    root="bring it back with `smeg-cli root use FILE`; or delete it, and do without",
+    rotation="put the file back, or run `smeg-cli rotate-key`",
+)
+ADMIN_KEY_MISSING = ProblemKind(
+    "admin-key-missing",
+    Severity.NOTE,
+    "The key with which this node has created a mesh is no longer in its state folder.",
+    "put the file back, or restore a backup; or let another admin run `smeg-cli admin add` for this node",
 )
 RELOAD_FAILED = ProblemKind(
     "reload-failed",

@@ -15,7 +15,7 @@ from smeg.commands.names import ACCEPT_DOMAIN, DECLINE_DOMAIN, NEEDS_ROOT, Chang
 from smeg.config.accepted_domains import with_domain, without_domain
 from smeg.default_paths import default_config_file
 from smeg.domains import external_domain
-from smeg.edges.disk.accepted_names import FILE, read_accepted, write_accepted
+from smeg.edges.disk.accepted_names import FILE, empty_if_damaged, read_accepted, write_accepted
 from smeg.edges.disk.files import store_errors
 from smeg.edges.system.user_files import PUBLIC
 from smeg.errors import LocalError, suppress_codes
@@ -43,7 +43,7 @@ def _change(ask: Ask, call: Call[ChangedDomain], config_file: Path | None, edit:
     folder = (config_file or default_config_file(True, {})).parent
     with store_errors(f"create the folder {folder}"):
         folder.mkdir(0o755, exist_ok=True)
-    before = read_accepted(folder)
+    before = empty_if_damaged(lambda: read_accepted(folder))
     write_accepted(folder, edit(before), PUBLIC)
     with suppress_codes(NEEDS_ROOT):
         return ask(call)

@@ -7,11 +7,11 @@ from typing import Any
 import pytest
 
 from actors.node.exit_overrides import exit_off_notes
-from actors.node.factory import host_settings
 from actors.node.overrides import OVERRIDE_HANDLERS
 from smeg.commands.catalogue import find
 from smeg.config.configuration import Config, parse
 from smeg.errors import LocalError
+from smeg.host.plan import host_settings
 from smeg.replacing import replace
 
 PARIS = "p" * 52
@@ -43,7 +43,8 @@ def reloaded(config: Config, text: str) -> Config:
 )
 def test_a_key_does_what_its_command_does(text: str, command: str, arguments: dict[str, Any]) -> None:
     config = parse(text, "node.yaml")
-    assert host_settings(config) == host_settings(after(parse("", "node.yaml"), command, **arguments))
+    by_command = host_settings(after(parse("", "node.yaml"), command, **arguments))
+    assert host_settings(config) == replace(by_command, exit_override=config.exit)
     assert after(config, command, **arguments) == config, "saying the same is no mistake, and saves nothing"
 
 

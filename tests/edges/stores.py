@@ -67,7 +67,7 @@ def refused(folder: Path) -> LocalError:
 
 
 def codes(loaded: Loaded) -> list[str]:
-    return [problem.code for problem in loaded.problems]
+    return [problem.code for problem in (*loaded.problems, *loaded.damage.problems)]
 
 
 def everything(folder: Path) -> dict[str, bytes]:

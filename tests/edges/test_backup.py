@@ -15,8 +15,7 @@ from smeg.documents.keys import Secret
 from smeg.edges.disk.backup import COMMITTED_FOLDER, STAGING_FOLDER, restore_archive
 from smeg.edges.disk.backup_encryption import seal, unseal
 from smeg.edges.disk.copied_state import set_aside
-from smeg.edges.disk.ended_meshes import read_ended_meshes
-from smeg.edges.disk.shares_file import read_shares_file, write_shares_file
+from smeg.edges.disk.shares_file import load_shares, write_shares_file
 from smeg.edges.disk.store import Store
 from smeg.errors import LocalError, Problem
 from smeg.local.mesh_creation import create_mesh
@@ -60,7 +59,7 @@ def test_a_backup_restores_the_state_and_counts_as_a_copy_of_the_keys(tmp_path: 
     old, new = load(tmp_path / "old"), load(tmp_path / "new")
     assert new.meshes[0].stale
     assert new.meshes[0].restored > 0
-    assert read_shares_file(tmp_path / "new") == SHARED
+    assert load_shares(tmp_path / "new") == (SHARED, None)
     assert replace(new, meshes=(replace(new.meshes[0], restored=0, stale=False),)) == old
     assert not list((tmp_path / "new").glob(".*"))
     store = Store(tmp_path / "new", os.urandom)
@@ -82,7 +81,7 @@ def test_a_backup_is_restored_beside_the_keys_of_meshes_that_were_left(tmp_path:
     assert restore_archive(new, archive) == ("home",)
     after = load(new)
     assert (after.identity, after.meshes[0].id) == (before.identity, before.meshes[0].id)
-    assert (after.problems, read_ended_meshes(new)) == ((), ())
+    assert (after.problems, after.ended) == ((), ())
     assert len(list(new.glob("meshes/*.left-*/root.key"))) == 2
 
 

@@ -210,7 +210,7 @@ def test_the_manifest_records_damage_for_later_starts(tmp_path: Path, how: str) 
     assert load(state).meshes[0].manifest == manifest
     if how == "manifest":
         (state / "meshes" / ID / "manifest.json").write_bytes(bytes(100))
-        manifest = Manifest()
+        manifest = Manifest(entries=(), was_lost=True)
     elif "row" in how:
         with closing(sqlite3.connect(state / "state.db")) as database, database:
             database.execute(

@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 import os
-import re
 import shutil
-from itertools import filterfalse
 from pathlib import Path
 
 import pytest
 
+from smeg.edges.disk.state_files import MESH_FILES, NODE_FILES
 from smeg.edges.disk.volumes import state_folder
 from smeg.errors import LocalError
 from tests.edges.stores import ID, OTHER, keep, load, mesh, opened, refused
@@ -35,19 +34,12 @@ def test_root_names_a_link_and_works_when_the_link_is_gone(state: Path, name: st
     assert len(load(state).meshes) == 1
 
 
-def _files_in_manual() -> list[str]:
-    page = (Path(__file__).parents[2] / "docs/internals/formats.md").read_text()
-    of_node, of_mesh = (
-        re.findall(r"`(.+?)`", " ".join(re.findall(r"^\| (`.+?) \|", table, re.MULTILINE)))
-        for table in page.split("| File | What it contains |")[1:3]
-    )
-    return [*of_node, *(f"meshes/{ID}/{name}" for name in of_mesh[: of_mesh.index("backed-up")])]
-
-
 @as_root
 def test_root_refuses_a_link_without_a_target_at_each_file_that_it_would_open(state: Path) -> None:
-    never_followed = re.compile(r".*\.key|lock|api\.token.*|state\.db\.version-1|copy-1/")
-    for name in filterfalse(never_followed.fullmatch, _files_in_manual()):
+    rows = [(file.name, file) for file in NODE_FILES] + [(f"meshes/{ID}/{file.name}", file) for file in MESH_FILES]
+    opened_through_links = [name.replace("*", ID) for name, file in rows if file.is_opened_through_links]
+    assert {"state.db-wal", "exit.nft", f"meshes/{ID}/manifest.json"} < set(opened_through_links)
+    for name in opened_through_links:
         copy = shutil.copytree(state, state.with_name(name.replace("/", "-")))
         (link := copy / name).unlink(missing_ok=True)
         link.symlink_to(state.with_name("made-by-root"))

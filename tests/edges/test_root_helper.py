@@ -112,7 +112,7 @@ def test_an_outside_name_needs_the_key_or_the_file_beside_the_configuration(fold
     assert file.write([], {}, long_names=names)
     assert (folder / "hosts").read_text() == OTHERS + "".join(f"fd00::1 {name} # smeg-node\n" for name, _ in names)
     beside.write_text("shop.example\n")
-    with pytest.raises(LocalError, match="accepted-names:1: expected a domain and the id"):
+    with pytest.raises(LocalError, match="accepted-names is damaged: line 1 is not a domain and the id"):
         file.write([], {}, long_names=names)
     assert file.write([], {})
     assert (folder / "hosts").read_text() == OTHERS

@@ -1,4 +1,4 @@
-"""The store: acknowledged data is on disk, damaged data is set aside and reported, and keys survive everything."""
+"""The store: acknowledged data is on disk, damaged data is kept and reported, and keys survive everything."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from smeg.edges.disk.store import Store
 from smeg.errors import LocalError, Problem
 from smeg.model.storage.stored_mesh import EndedMesh, StoredMesh
 from smeg.replacing import replace
-from tests.edges.stores import ID, OTHER, digest, everything, keep, load, mesh, opened, refused, seed
+from tests.edges.stores import ID, OTHER, codes, digest, everything, keep, load, mesh, opened, refused, seed
 
 
 def test_first_use_makes_keys_that_every_restart_finds_again(tmp_path: Path) -> None:
@@ -57,8 +57,11 @@ def test_one_mesh_can_be_read_again(tmp_path: Path) -> None:
         store.save_mesh(mesh(OTHER, documents=(b"2",)))
         assert store.load_mesh(OTHER) == mesh(OTHER, documents=(b"2",))
         (tmp_path / "state" / "meshes" / OTHER / "mesh.json").write_text("{}")
+        assert store.load_mesh(OTHER) == mesh(OTHER, documents=(b"2",)), "the store still knows the file"
+        (tmp_path / "state" / "meshes" / OTHER / "mesh.json").unlink()
         with pytest.raises(LocalError) as caught:
             store.load_mesh(OTHER)
+        assert store.damage.stopped == {OTHER}
     assert caught.value.problem.code == "mesh-damaged"
 
 
@@ -254,10 +257,13 @@ def test_any_exposed_key_file_keeps_the_store_from_loading_and_nothing_is_moved(
 @pytest.mark.parametrize("name", ["identity.key", "curve.key"])
 def test_own_keys_are_never_made_anew_while_a_mesh_relies_on_them(tmp_path: Path, name: str) -> None:
     keep(tmp_path / "state", mesh())
-    (tmp_path / "state" / name).write_bytes(b"garbage\n")
-    assert refused(tmp_path / "state").problem.code == "key-file-damaged"
-    (tmp_path / "state" / name).unlink()
-    assert refused(tmp_path / "state").problem.code == "key-file-missing"
+    path = tmp_path / "state" / name
+    for damage in (lambda: path.write_bytes(b"garbage\n"), path.unlink):
+        damage()
+        before = everything(tmp_path)
+        loaded = load(tmp_path / "state")
+        assert (loaded.meshes, loaded.damage.stopped, codes(loaded)) == ((), {ID}, ["key-file-damaged"])
+        assert everything(tmp_path) == before
 
 
 def test_no_text_about_the_store_shows_a_byte_of_a_secret(tmp_path: Path) -> None:
@@ -280,10 +286,7 @@ def test_no_text_about_the_store_shows_a_byte_of_a_secret(tmp_path: Path) -> Non
         path.chmod(0o600)
     for path in sorted(paths, key=lambda path: path.name != "admin.key"):
         path.write_bytes(path.read_bytes()[:-4])
-        try:
-            texts += map(repr, load(state).problems)
-        except LocalError as error:
-            texts += traceback.format_exception(error)
+        texts.append(repr(load(state).damage))
     shown = "".join(texts)
     assert "key-file-damaged" in shown
     for secret in secrets:

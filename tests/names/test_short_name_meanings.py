@@ -10,9 +10,9 @@ from types import SimpleNamespace
 import pytest
 
 from smeg.answers.names.short_names import fqdn_only_names, short_name_notes
-from smeg.edges.disk.short_names_file import read_bindings, write_bindings
+from smeg.edges.disk.short_names_file import load_bindings, write_bindings
 from smeg.edges.dns.short_names import LabelLookups
-from smeg.errors import LocalError, Problem
+from smeg.errors import Problem
 from smeg.messages import ShortNameClash, ShortNameOwner, ShortNamesDecided
 from smeg.names.short_names import FORGET_AFTER, Lookup, MemberName, ShortNameOwners
 from tests.helpers.nodes import wait_for
@@ -45,7 +45,7 @@ def outcome(meanings: ShortNameOwners, lookup: Lookup | None, *names: MemberName
 )
 def test_the_first_clear_answer_counts_also_after_restarts(lookups, in_hosts_file, expected, tmp_path: Path) -> None:
     for lookup in lookups:
-        meanings = ShortNameOwners(read_bindings(tmp_path / "file"), in_hosts_file)
+        meanings = ShortNameOwners(load_bindings(tmp_path / "file")[0], in_hosts_file)
         outcome(meanings, None)  # The mesh has not loaded its members yet.
         found = outcome(meanings, lookup, WEB)
         write_bindings(tmp_path / "file", meanings.remembered)
@@ -68,8 +68,9 @@ def test_a_name_that_its_member_has_given_up_is_decided_again() -> None:
 @pytest.mark.parametrize("text", ["", "[]", '{"names": {"web": 1}}'])
 def test_a_damaged_file_is_reported(text: str, tmp_path: Path) -> None:
     (tmp_path / "file").write_text(text)
-    with pytest.raises(LocalError, match="is damaged"):
-        read_bindings(tmp_path / "file")
+    bindings, damage = load_bindings(tmp_path / "file")
+    assert bindings == {}
+    assert "is damaged" in damage.problem.message
 
 
 def test_a_resolver_that_answers_every_name_alike_takes_no_name_for_good(monkeypatch, tmp_path: Path) -> None:

@@ -10,9 +10,10 @@ from pathlib import Path
 
 from smeg.cli.program import report
 from smeg.config.configuration import Config
-from smeg.edges.disk.exit_override import read_exit_override, write_exit_override
+from smeg.edges.disk.exit_override import write_exit_override
 from smeg.edges.disk.files import remove_file
 from smeg.edges.disk.symlinks import refuse_links
+from smeg.edges.host_setup.exit_setting import with_exit_override
 from smeg.edges.host_setup.kill_switch import LIFTED_FILE, is_kill_switch_on, remove_kill_switch
 from smeg.edges.system.daemon_user import as_owner
 from smeg.edges.system.down_marker import is_down
@@ -43,7 +44,7 @@ def stop_using_exit(config_file: Path | None) -> bool:
 def _turn_off(config: Config) -> bool:
     state_folder = config.state_dir
     refuse_links(state_folder)
-    before = read_exit_override(state_folder)
+    before = with_exit_override(config).exit
     # `turned_off` is the value of the configuration key `exitUse` to override. It may change, so use a wildcard.
     after = ExitOverride(use=False, offer=before.offer, turned_off=ANY_EXIT_USE)
     write_exit_override(state_folder, after)

@@ -20,10 +20,10 @@ from smeg.cli.settings import CliSettings
 from smeg.commands.members import MEMBERS, MemberList
 from smeg.commands.meshes import LIST_MESHES, MeshRow
 from smeg.config.configuration import Config
-from smeg.edges.disk.exit_override import read_exit_override
 from smeg.edges.disk.files import ensure_private_folder, store_errors, sync_folder, write_file
-from smeg.edges.host_setup.kill_switch import is_kill_switch_on, lift_kill_switch, restore_kill_switch, restore_routing
-from smeg.edges.host_setup.reconciler import is_kill_switch_saved
+from smeg.edges.disk.saved_kill_switch import is_kill_switch_saved
+from smeg.edges.host_setup.exit_setting import with_exit_override
+from smeg.edges.host_setup.kill_switch import is_kill_switch_on, lift_kill_switch, rearm_kill_switch, restore_routing
 from smeg.edges.system.commands import run
 from smeg.edges.system.daemon_user import as_owner
 from smeg.edges.system.down_marker import DOWN, MARKERS, SOCKET, is_daemon_of_machine, is_down
@@ -33,7 +33,6 @@ from smeg.edges.system.processes import arguments_of, path_option, ssh_login
 from smeg.edges.system.service import NAME, executable_path
 from smeg.edges.system.writable import can_write
 from smeg.errors import LocalError, suppress_codes
-from smeg.replacing import replace
 from smeg.steps.configuring import load_config
 from smeg.steps.dependents import dependency_warnings
 
@@ -114,7 +113,7 @@ def _rearm_kill_switch(config: Config) -> bool:
     """Restore a kill switch that `down` has lifted. Returns whether there was one. Raises `LocalError` if its nftables
     table cannot be loaded."""
     folder = config.state_dir
-    changed = as_owner(folder, lambda: restore_kill_switch(folder), result=bool)
+    changed = as_owner(folder, lambda: rearm_kill_switch(config), result=bool)
     try:
         as_owner(folder, lambda: restore_routing(config), result=object)
     except LocalError as error:
@@ -159,7 +158,7 @@ def _is_kill_switch_enabled(config: Config) -> bool:
     def read() -> bool:
         if not is_kill_switch_saved(folder):
             return False
-        allows_direct_fallback = replace(config, exit=read_exit_override(folder)).exit_in_force.or_direct
+        allows_direct_fallback = with_exit_override(config).exit_in_force.or_direct
         return not allows_direct_fallback
 
     return as_owner(folder, read, result=bool)

@@ -27,6 +27,7 @@ from smeg.config.variables import TOKEN_VARIABLE
 from smeg.documents.tokens import read_token
 from smeg.errors import LocalError, SmegError
 from smeg.local.codes.short_codes import Code
+from smeg.problems.daemon import MESH_DAMAGED, MESH_FORMAT_TOO_NEW, STORE_FAILED
 from smeg.problems.members import AUTO_JOIN_DISABLED, NOT_JOINED
 from smeg.replacing import replace
 from smeg.steps.inviting import may_belong_to_code
@@ -185,6 +186,7 @@ def find_or_create_mesh(settings: CliSettings, name: str | None, deadline: float
         # A daemon that systemd has started does not see the environment of this command.
         if token := os.environ.get(TOKEN_VARIABLE, "").strip():
             return join(settings, token, deadline)
+        _check_no_damaged_mesh(settings)
     created = create_mesh(partial(settings.ask, timeout=JOIN_MESH.timeout_seconds), name or DEFAULT_MESH)
     return {"did": "made", **created, "left": []}
 
@@ -199,6 +201,13 @@ def check_not_evicted(settings: CliSettings) -> None:
     if reason := eviction_message(settings):
         hint = "ask an admin for a code, or create a mesh of your own with `smeg-cli up --mesh NAME`"
         raise LocalError("evicted", reason, hint)
+
+
+def _check_no_damaged_mesh(settings: CliSettings) -> None:
+    """A mesh whose files cannot be read is not listed, but its user expects no new one."""
+    for problem in settings.ask(STATUS({})).get("problems", []):
+        if problem["code"] in (MESH_DAMAGED.code, MESH_FORMAT_TOO_NEW.code, STORE_FAILED.code):
+            raise LocalError(problem["code"], problem["message"], problem["hint"])
 
 
 def _active_meshes(settings: CliSettings, name: str | None) -> list[MeshRow]:

@@ -5,17 +5,17 @@ A daemon that has dropped root reads these files through its root helper, and ca
 
 from __future__ import annotations
 
-from contextlib import suppress
 from pathlib import Path
 
 from smeg.commands.names import NEEDS_ROOT
 from smeg.config.configuration import Config
-from smeg.edges.disk.accepted_names import read_accepted, write_accepted
+from smeg.edges.disk.accepted_names import FILE, read_accepted, write_accepted
 from smeg.edges.disk.configured_token import read_token_file
 from smeg.edges.disk.files import PRIVATE_FILE
 from smeg.edges.system.root_helper import ask, here_or_in_helper
 from smeg.edges.system.root_requests import ReadAcceptedNames, ReadToken
 from smeg.errors import LocalError
+from smeg.model.storage.damage import Damage, Fault
 from smeg.replacing import replace
 
 
@@ -33,11 +33,12 @@ read_accepted_domains = here_or_in_helper(read_accepted, _ask_for_domains)
 
 
 def with_accepted_domains(config: Config) -> Config:
-    """Add the accepted domains to `config`. A damaged file counts as empty, so that it cannot stop the daemon. `status`
-    then suggests `name accept`, which shows the error."""
-    with suppress(LocalError):
+    """Add the accepted domains to `config`. A damaged file counts as empty, so that it cannot stop the daemon."""
+    config = config.without_damage(FILE)
+    try:
         return replace(config, accepted=read_accepted_domains(config.state_dir))
-    return config
+    except LocalError as error:
+        return config.with_damage(Damage(FILE, Fault.INVALID, error.problem))
 
 
 def _refuse_to_save(config: Config, command: str) -> None:

@@ -1,5 +1,5 @@
-"""Persists the daemon's state in its state folder. `docs/internals/formats.md` lists the files, and
-`docs/guides/admins.md` says what happens when one is lost.
+"""Persists the daemon's state in its state folder. `state_files.py` lists the files and what happens when one is
+damaged, and `loader.py` reads and writes them.
 
 A node joins a mesh, and the power fails meanwhile:
 

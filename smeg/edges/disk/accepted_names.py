@@ -6,43 +6,54 @@ trusts nothing that the daemon can write, so the file is then next to the config
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from pathlib import Path
 
 from smeg.documents.addresses import MESH_ID
 from smeg.domains import external_domain
-from smeg.edges.disk.files import write_file
-from smeg.errors import LocalError
+from smeg.edges.disk.loader import load, save
+from smeg.edges.disk.state_files import ACCEPTED_NAMES
+from smeg.errors import suppress_codes
+from smeg.problems.daemon import STATE_FILE_DAMAGED, STORE_FAILED
 from smeg.text_decoding import decode
 
-FILE = "accepted-names"
+FILE = ACCEPTED_NAMES.name
 _HEADER = "# Written by `smeg-cli name accept`: a domain, and the id of the mesh that may give names in it.\n"
 
 
 def read_accepted(folder: Path) -> dict[str, str]:
-    """The id of the mesh for each domain. Raises `LocalError`."""
-    path = folder / FILE
-    try:
-        lines = decode(path.read_bytes()).splitlines() if path.exists() else []
-    except OSError as error:
-        hint = "check the owner and the mode of this file"
-        raise LocalError("config-unreadable", f"cannot read {path}: {error.strerror}", hint) from error
-    found = {}
-    for number, line in enumerate(lines, 1):
-        try:
-            if words := line.partition("#")[0].split():
-                domain, mesh = words
-                found[external_domain(domain)] = _validated_mesh_id(mesh)
-        except ValueError:
-            message = f"{path}:{number}: expected a domain and the id of a mesh"
-            raise LocalError("bad-configuration", message, "correct or remove this line") from None
-    return found
+    """The id of the mesh for each domain. Raises `LocalError`, which the root helper can send to the daemon."""
+    accepted, damage = load(folder, ACCEPTED_NAMES, _parse)
+    if damage is not None:
+        raise damage.error()
+    return accepted or {}
+
+
+def empty_if_damaged(read: Callable[[], dict[str, str]]) -> dict[str, str]:
+    """`read` calls `read_accepted`, possibly in the root helper. The daemon reports the damage."""
+    with suppress_codes(STATE_FILE_DAMAGED.code, STORE_FAILED.code):
+        return read()
+    return {}
 
 
 def write_accepted(folder: Path, accepted: Mapping[str, str], mode: int) -> None:
     """Raises `LocalError`, and `ValueError` for an invalid mesh id, because root gets these ids from the daemon."""
     lines = (f"{domain} {_validated_mesh_id(mesh)}\n" for domain, mesh in sorted(accepted.items()))
-    write_file(folder / FILE, (_HEADER + "".join(lines)).encode(), mode)
+    save(folder, ACCEPTED_NAMES, _parse, (_HEADER + "".join(lines)).encode(), mode)
+
+
+def _parse(data: bytes) -> dict[str, str]:
+    text, found = decode(data), {}
+    if _HEADER[:-1].startswith(text):
+        raise ValueError("it is empty or truncated")
+    for number, line in enumerate(text.splitlines(), 1):
+        try:
+            if words := line.partition("#")[0].split():
+                domain, mesh = words
+                found[external_domain(domain)] = _validated_mesh_id(mesh)
+        except ValueError:
+            raise ValueError(f"line {number} is not a domain and the id of a mesh") from None
+    return found
 
 
 def _validated_mesh_id(text: str) -> str:

@@ -24,6 +24,7 @@ from typing import NamedTuple
 
 from smeg.documents.keys import node_key
 from smeg.documents.verifier import Verifier
+from smeg.edges.disk import state_files
 from smeg.edges.disk.document_table import DATABASE, DocumentTable
 from smeg.edges.disk.ended_meshes import clear_ended_meshes
 from smeg.edges.disk.files import (
@@ -39,18 +40,14 @@ from smeg.edges.disk.keyfiles import read_secret
 from smeg.edges.disk.mesh_description import encode
 from smeg.edges.disk.mesh_folder import BACKED_UP, MeshFolder, is_folder_of_left_mesh
 from smeg.edges.disk.restored_name import write_restored_name
+from smeg.edges.disk.state_files import DESCRIPTION, IDENTITY_KEY, MESHES
 from smeg.errors import LocalError, RemoteError
 from smeg.local.persisted_state import documents_mentioning, load_persisted_state
 from smeg.replacing import replace
 
-MESHES = "meshes"
 STAGING_FOLDER = ".restoring"
 COMMITTED_FOLDER = ".restored"
-_ARCHIVED_FILES = re.compile(
-    r"identity\.key|curve\.key|api\.token|exit\.json|shares\.json"
-    r"|meshes/[a-z0-9.-]{1,80}/(mesh\.json|manifest\.json|[a-z]+\.key(\.next)?)"
-)
-"""The files of a state folder that go into the archive, besides the database."""
+_MESH_FOLDER = re.compile(r"[a-z0-9][a-z0-9.-]{0,79}")
 
 
 class _RestoredMesh(NamedTuple):
@@ -76,7 +73,7 @@ def write_archive(folder: Path, documents: DocumentTable) -> Path:
             with open(descriptor, "wb") as file, tarfile.open(fileobj=file, mode="w") as tar:
                 for path in sorted(folder.rglob("*")):
                     name = str(path.relative_to(folder))
-                    if _ARCHIVED_FILES.fullmatch(name) and path.is_file() and not path.is_symlink():
+                    if name != DATABASE and _is_archived(name) and path.is_file() and not path.is_symlink():
                         tar.add(path, name)
                 tar.add(database, DATABASE)
         except BaseException:
@@ -141,6 +138,11 @@ def finish_restore(folder: Path) -> None:
         _remove_folder(committed)
 
 
+def _is_archived(path: str) -> bool:
+    file, mesh_folders = state_files.find(path), path.split("/")[1:-1]
+    return file is not None and file.in_backup and all(map(_MESH_FOLDER.fullmatch, mesh_folders))
+
+
 def _unused_path(path: Path) -> Path:
     """An unused variant of `path`. The state folder and the backup may both have a folder of a mesh that was left."""
     while path.is_dir() and any(path.iterdir()):
@@ -155,7 +157,7 @@ def _unpack(archive: bytes, folder: Path) -> None:
         with tarfile.open(fileobj=io.BytesIO(archive)) as tar:
             for member in tar:
                 content = tar.extractfile(member)
-                if content is None or not (member.name == DATABASE or _ARCHIVED_FILES.fullmatch(member.name)):
+                if content is None or not _is_archived(member.name):
                     raise LocalError("backup-damaged", "the backup contains unexpected files", "use another one")
                 path = folder / member.name
                 if path.parent != folder:
@@ -167,21 +169,22 @@ def _unpack(archive: bytes, folder: Path) -> None:
 
 def _mark_restored(folder: Path) -> list[_RestoredMesh]:
     """Mark each readable mesh as stale and as backed up."""
-    node = node_key(read_secret(folder / "identity.key"))
+    node = node_key(read_secret(folder / IDENTITY_KEY.name))
     with closing(DocumentTable(folder / DATABASE)) as table:
         documents_by_mesh = table.read()
     meshes = []
     for path in sorted((folder / MESHES).iterdir()):
+        stored, _ = MeshFolder(path).load()
+        if stored is None:
+            continue  # This mesh was left, or it was damaged already. The daemon reports that.
         try:
-            stored = MeshFolder(path).read(problems=[])
             documents = documents_mentioning(node, documents_by_mesh.get(stored.id, ()))
             record = load_persisted_state(replace(stored, documents=documents), node, Verifier()).record
         except (ValueError, RemoteError):
-            # This mesh was left, or it was damaged already. The daemon reports that.
             continue
         # Of two machines with one identity, the later restore wins. So the time grows even if the clock is behind.
         restored = replace(stored, restored=max(int(time.time()), stored.restored + 1), stale=True)
-        write_file(path / "mesh.json", encode(restored), PRIVATE_FILE)
+        write_file(path / DESCRIPTION.name, encode(restored), PRIVATE_FILE)
         MeshFolder(path).write_marker(BACKED_UP)
         meshes.append(_RestoredMesh(stored.name, node_name=record.name if record is not None else ""))
     return meshes

@@ -5,10 +5,9 @@ from __future__ import annotations
 from itertools import count
 from pathlib import Path
 
-from smeg.edges.disk.backup import MESHES
-from smeg.edges.disk.document_table import DATABASE
 from smeg.edges.disk.files import ensure_private_folder, store_errors
 from smeg.edges.disk.last_host import forget_host
+from smeg.edges.disk.state_files import CURVE_KEY, DATABASE, IDENTITY_KEY, MESHES, OLD_STATE
 from smeg.edges.disk.symlinks import refuse_link
 
 
@@ -16,13 +15,14 @@ def set_aside(folder: Path) -> Path:
     """Move the state to a new folder `copy-N` in the state folder, and return its path. Raises `LocalError`.
 
     The meshes move first, so that after a crash the next daemon finds only unused keys, which it replaces."""
-    candidates = (folder / f"copy-{number}" for number in count(1))
+    candidates = (folder / OLD_STATE.name.replace("*", str(number)) for number in count(1))
     target = next(path for path in candidates if not (path / MESHES).exists())
     with store_errors(f"move the state to {target}"):
         refuse_link(target)
         ensure_private_folder(target)
         forget_host(folder)
-        for path in (folder / MESHES, folder / "identity.key", folder / "curve.key", *folder.glob(f"{DATABASE}*")):
+        keys = (folder / IDENTITY_KEY.name, folder / CURVE_KEY.name)
+        for path in (folder / MESHES, *keys, *folder.glob(f"{DATABASE.name}*")):
             if path.exists():
                 path.rename(target / path.name)
     return target

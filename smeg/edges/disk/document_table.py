@@ -8,7 +8,6 @@ method returns.
 from __future__ import annotations
 
 import os
-import re
 import sqlite3
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
@@ -16,16 +15,17 @@ from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 
 from smeg.documents.signing import document_hash
+from smeg.edges.disk import state_files
 from smeg.edges.disk.files import PRIVATE_FILE, append_suffix, store_errors, sync_folder
+from smeg.edges.disk.loader import path_for_copy, unreadable
 from smeg.edges.disk.schema import MIGRATIONS, copy, newer_database_error, upgrade
 from smeg.errors import LocalError, Problem
+from smeg.model.storage.damage import Damage
 from smeg.problems.daemon import DATABASE_DAMAGED, STORE_FAILED
 from smeg.problems.kind import DEFAULT_REMEDY
 
-DATABASE = "state.db"
-MAX_DAMAGED_COPIES = 5
+DATABASE = state_files.DATABASE.name
 
-_DAMAGED_DATABASE = re.compile(r"state\.db\.damaged-(\d+)")
 _CORRUPT_CODES = (sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB, sqlite3.SQLITE_FORMAT, sqlite3.SQLITE_MISMATCH)
 _READ_ERROR_CODES = (sqlite3.SQLITE_IOERR_READ, sqlite3.SQLITE_IOERR_SHORT_READ, sqlite3.SQLITE_IOERR_CORRUPTFS)
 _PRIMARY_CODE_MASK = 0xFF
@@ -62,6 +62,28 @@ class DocumentTable:
         with self._converted_errors():
             self._connect()
         return False
+
+    def read_errors(self) -> Iterator[Damage]:
+        """Before `open`: the files that cannot be read. SQLite itself would not say which, or why."""
+        if self._connection is not None:
+            return  # Closing the file would drop the locks of the connection.
+        for file, suffix in ((state_files.DATABASE, ""), (state_files.DATABASE_LOG, "-wal")):
+            path = append_suffix(self._path, suffix)
+            try:
+                with suppress(FileNotFoundError), open(path, "rb") as opened:
+                    opened.read(1)
+            except OSError as error:
+                yield unreadable(path, file, error)
+
+    def quarantine(self, reason: str) -> LocalError:
+        """Move the database aside, and record and return `database-damaged`."""
+        self.close()
+        with store_errors(f"move the damaged {self._path} aside"):
+            new_path = self._move_aside()
+        message = f"the database {self._path} is damaged ({reason}); it was renamed to {new_path.name}"
+        failure = DATABASE_DAMAGED.error(message)
+        self._problems.append(failure.problem)
+        return failure
 
     def read(self, mesh: str | None = None) -> dict[str, tuple[bytes, ...]]:
         """The documents of one mesh or of all, by mesh, in the order in which they were saved. Documents that no longer
@@ -174,6 +196,8 @@ class DocumentTable:
         if connection.execute("PRAGMA journal_mode = WAL").fetchone()[0] != "wal":
             raise STORE_FAILED.error(f"cannot create a write-ahead log next to {self._path}", "remote")
         connection.execute("PRAGMA synchronous = FULL")
+        # SQLite silently skips a damaged log. So each commit is copied into the database before it returns.
+        connection.execute("PRAGMA wal_autocheckpoint = 1")
         connection.execute(f"PRAGMA cache_size = -{_CACHE_KIB}")
         with suppress(sqlite3.OperationalError):
             # After an fsync error, some pages of the log may be in memory only. A checkpoint writes them anew.
@@ -227,21 +251,10 @@ class DocumentTable:
         if code is not None and not _means_damage(code):
             remedy = "full" if code & _PRIMARY_CODE_MASK == sqlite3.SQLITE_FULL else DEFAULT_REMEDY
             raise STORE_FAILED.error(f"cannot use the database {self._path}: {error}", remedy) from error
-        self.close()
-        with store_errors(f"move the damaged {self._path} aside"):
-            new_path = self._move_aside()
-        message = f"the database {self._path} is damaged ({error}); it was renamed to {new_path.name}"
-        failure = DATABASE_DAMAGED.error(message)
-        self._problems.append(failure.problem)
-        return failure
+        return self.quarantine(str(error))
 
     def _move_aside(self) -> Path:
-        matches = (_DAMAGED_DATABASE.fullmatch(name) for name in os.listdir(self._path.parent))
-        numbers = sorted(int(match[1]) for match in matches if match)
-        for number in numbers[: max(0, len(numbers) - MAX_DAMAGED_COPIES + 1)]:
-            for suffix in ("", "-wal"):
-                append_suffix(self._path, f".damaged-{number}{suffix}").unlink(missing_ok=True)
-        new_path = append_suffix(self._path, f".damaged-{numbers[-1] + 1 if numbers else 1}")
+        new_path = path_for_copy(self._path, companion="-wal")
         # Move the database first. If only its log stays behind, that is removed when the new database is made.
         os.replace(self._path, new_path)
         with suppress(FileNotFoundError):

@@ -1,7 +1,6 @@
 """Reads and writes `ended.json`: the meshes that this node has lost involuntarily, as by eviction, and the reasons.
 
-A mesh is recorded before its folder is removed. The file is deleted when this node joins or creates a mesh. It only
-informs the user, so it is ignored if it cannot be read.
+A mesh is recorded before its folder is removed. The file is deleted when this node joins or creates a mesh.
 """
 
 from __future__ import annotations
@@ -11,33 +10,41 @@ from pathlib import Path
 
 import orjson
 
-from smeg.edges.disk.files import PRIVATE_FILE, write_file
+from smeg.edges.disk.loader import load, remove, save
+from smeg.edges.disk.state_files import ENDED
 from smeg.errors import Problem
+from smeg.model.storage.damage import Damage
 from smeg.model.storage.stored_mesh import EndedMesh
 
-FILE = "ended.json"
+FILE = ENDED.name
 MAX_ENDED_MESHES = 20
 
 
-def read_ended_meshes(folder: Path) -> tuple[EndedMesh, ...]:
+def load_ended_meshes(folder: Path) -> tuple[tuple[EndedMesh, ...], Damage | None]:
     """The recorded meshes, oldest first."""
-    meshes = []
-    try:
-        for row in orjson.loads((folder / FILE).read_bytes())["ended"]:
-            problem = Problem(str(row["code"]), str(row["message"]), str(row["hint"]))
-            meshes.append(EndedMesh(str(row["mesh"]), problem, int(row["at"])))
-    except (OSError, ValueError, LookupError, TypeError):
-        return ()
-    return tuple(sorted(meshes, key=lambda ended: ended.at)[-MAX_ENDED_MESHES:])
+    meshes, damage = load(folder, ENDED, _parse)
+    return meshes or (), damage
 
 
 def add_ended_mesh(folder: Path, ended: EndedMesh) -> None:
     """Record a mesh. Raises `LocalError` (`store-failed`)."""
-    others = [other for other in read_ended_meshes(folder) if other.mesh != ended.mesh]
+    recorded, _ = load_ended_meshes(folder)
+    others = [other for other in recorded if other.mesh != ended.mesh]
     rows = [{"mesh": each.mesh, "at": each.at, **asdict(each.problem)} for each in (*others, ended)]
-    write_file(folder / FILE, orjson.dumps({"ended": rows[-MAX_ENDED_MESHES:]}), PRIVATE_FILE)
+    save(folder, ENDED, _parse, orjson.dumps({"ended": rows[-MAX_ENDED_MESHES:]}))
 
 
 def clear_ended_meshes(folder: Path) -> None:
-    """Delete the file. Raises `OSError`."""
-    (folder / FILE).unlink(missing_ok=True)
+    """Delete the file. Raises `LocalError` (`store-failed`)."""
+    remove(folder, ENDED, _parse)
+
+
+def _parse(data: bytes) -> tuple[EndedMesh, ...]:
+    meshes = []
+    try:
+        for row in orjson.loads(data)["ended"]:
+            problem = Problem(str(row["code"]), str(row["message"]), str(row["hint"]))
+            meshes.append(EndedMesh(str(row["mesh"]), problem, int(row["at"])))
+    except (LookupError, TypeError):
+        raise ValueError("it lacks a field, or one has the wrong type") from None
+    return tuple(sorted(meshes, key=lambda ended: ended.at)[-MAX_ENDED_MESHES:])

@@ -1,4 +1,7 @@
-"""Reads and writes `exit.json`: the runtime override (`smeg-cli exit`) of whether this host uses or is an exit node."""
+"""Reads and writes `exit.json`: the runtime override (`smeg-cli exit`) of whether this host uses or is an exit node.
+
+`smeg/edges/host_setup/exit_setting.py` decides what applies if the file is lost.
+"""
 
 from __future__ import annotations
 
@@ -7,31 +10,31 @@ from pathlib import Path
 
 import orjson
 
-from smeg.edges.disk.files import PRIVATE_FILE, ensure_private_folder, write_file
+from smeg.edges.disk.files import ensure_private_folder
+from smeg.edges.disk.loader import load, save
+from smeg.edges.disk.state_files import EXIT
 from smeg.model.routes.exit_choice import ExitOverride
+from smeg.model.storage.damage import Damage
 
-_FILE = "exit.json"
 
-
-def read_exit_override(folder: Path) -> ExitOverride:
-    """A damaged or unreadable file counts as using an exit node, so that the kill switch fails closed."""
-    try:
-        return _parse(orjson.loads((folder / _FILE).read_bytes()))
-    except (FileNotFoundError, NotADirectoryError):
-        return ExitOverride()
-    except (OSError, ValueError):
-        return ExitOverride(use=True)
+def load_exit_override(folder: Path, is_expected: bool = False) -> tuple[ExitOverride | None, Damage | None]:
+    return load(folder, EXIT, parse_exit_override, is_expected)
 
 
 def write_exit_override(folder: Path, override: ExitOverride) -> None:
     """Raises `LocalError` (`store-failed`, `folder-exposed`)."""
     ensure_private_folder(folder)
-    write_file(folder / _FILE, orjson.dumps(asdict(override)) + b"\n", PRIVATE_FILE)
+    save(folder, EXIT, parse_exit_override, encode_exit_override(override))
 
 
-def _parse(fields: object) -> ExitOverride:
+def encode_exit_override(override: ExitOverride) -> bytes:
+    """One line of JSON."""
+    return orjson.dumps(asdict(override)) + b"\n"
+
+
+def parse_exit_override(data: bytes) -> ExitOverride:
     """Unknown fields are ignored: a later version may have written them. Raises `ValueError`."""
-    match fields:
+    match orjson.loads(data):
         case {
             "use": bool() | None as use,  # None leaves the choice to the configuration.
             "node": str(node),
@@ -49,4 +52,4 @@ def _parse(fields: object) -> ExitOverride:
                 paused_until=until if isinstance(until, int) else 0,
                 turned_off=str(optional.get("turned_off", "")),  # The `exitUse` value that `exit off` has suspended.
             )
-    raise ValueError("exit.json lacks a field, or one has the wrong type")
+    raise ValueError("it lacks a field, or one has the wrong type")

@@ -12,7 +12,7 @@ import re
 import shlex
 import stat
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
 from smeg.edges.disk.volumes import undo_fs_group
@@ -24,6 +24,8 @@ PRIVATE_FILE = 0o600
 PRIVATE_FOLDER = 0o700
 _TEMPORARY_NAME = re.compile(r"\.(.+)\.[0-9a-f]{12}\.tmp")
 _CREATE_FLAGS = os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_NOFOLLOW | os.O_CLOEXEC
+_READ_FLAGS = os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC
+_MAX_KEY_FILE_BYTES = 1024
 
 
 def store_failed(action: str, error: OSError) -> LocalError:
@@ -74,6 +76,36 @@ def ensure_private_folder(path: Path) -> None:
         mode = stat.S_IMODE(status.st_mode)
         hint = f"chmod 700 {shlex.quote(str(path))}"
         raise LocalError("folder-exposed", f"the folder {path} is accessible to other users (mode {mode:04o})", hint)
+
+
+def read_private(path: Path) -> bytes:
+    """The beginning of a key file. Raises `OSError`, and `LocalError` (`key-file-exposed`) if the group or others have
+    any access to the file, if it belongs to another user than root or this one, or if it is not a regular file."""
+    quoted = shlex.quote(str(path))
+    with ExitStack() as cleanup:
+        try:
+            descriptor = os.open(path, _READ_FLAGS)
+        except OSError as error:
+            if error.errno in (errno.ELOOP, errno.ENXIO):  # A symlink, or a socket.
+                raise _not_regular_error(path) from None
+            raise
+        cleanup.callback(os.close, descriptor)
+        status = os.fstat(descriptor)
+        if not stat.S_ISREG(status.st_mode):
+            raise _not_regular_error(path)
+        if status.st_uid not in (0, os.geteuid()):
+            hint = f"run `chown {os.geteuid()} {quoted} && chmod 600 {quoted}`"
+            raise LocalError("key-file-exposed", f"the key file {path} belongs to user {status.st_uid}", hint)
+        if status.st_mode & (stat.S_IRWXG | stat.S_IRWXO):
+            mode = stat.S_IMODE(status.st_mode)
+            message = f"the key file {path} is accessible to other users (mode {mode:04o})"
+            raise LocalError("key-file-exposed", message, f"chmod 600 {quoted}")
+        return os.read(descriptor, _MAX_KEY_FILE_BYTES)
+
+
+def _not_regular_error(path: Path) -> LocalError:
+    hint = f"replace it with a file that contains the key, then run `chmod 600 {shlex.quote(str(path))}`"
+    return LocalError("key-file-exposed", f"the key file {path} is not a regular file", hint)
 
 
 def sync_folder(path: Path) -> None:

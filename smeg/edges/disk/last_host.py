@@ -11,30 +11,28 @@ import socket
 from contextlib import suppress
 from pathlib import Path
 
-from smeg.edges.disk.files import PRIVATE_FILE, write_file
+from smeg.edges.disk.loader import load, save
+from smeg.edges.disk.state_files import LAST_HOST
 
-_FILE = "last-host"
 _SO_NETNS_COOKIE = 71
 """Since Linux 5.14. Unlike the inode of a namespace, its cookie is never used again."""
 
 
 def is_last_host(folder: Path) -> bool:
     """Whether the folder was last used at this path, in this boot and in this network namespace."""
-    try:
-        return (folder / _FILE).read_bytes() == _host_fingerprint(folder)
-    except OSError:
-        return False
+    recorded, _ = load(folder, LAST_HOST, bytes)
+    return recorded == _host_fingerprint(folder)
 
 
 def record_host(folder: Path) -> None:
     """Raises `LocalError` (`store-failed`)."""
     if not is_last_host(folder):
-        write_file(folder / _FILE, _host_fingerprint(folder), PRIVATE_FILE)
+        save(folder, LAST_HOST, bytes, _host_fingerprint(folder))
 
 
 def forget_host(folder: Path) -> None:
     """Raises `OSError`."""
-    (folder / _FILE).unlink(missing_ok=True)
+    (folder / LAST_HOST.name).unlink(missing_ok=True)
 
 
 def _host_fingerprint(folder: Path) -> bytes:

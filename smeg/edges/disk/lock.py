@@ -14,10 +14,11 @@ from contextlib import ExitStack, closing, contextmanager, suppress
 from pathlib import Path
 
 from smeg.edges.disk.files import PRIVATE_FILE, ensure_private_folder, store_errors
+from smeg.edges.disk.state_files import LOCK
 from smeg.edges.disk.symlinks import refuse_links
 from smeg.errors import LocalError
 
-LOCK_FILE = "lock"
+LOCK_FILE = LOCK.name
 _OPEN_FLAGS = os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW | os.O_CLOEXEC
 _ATTEMPTS = 100
 """How often to retry when the file vanishes between `open` and `flock`, because its holder has just released it."""

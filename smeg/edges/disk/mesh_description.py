@@ -4,7 +4,7 @@ The file has only public keys, which identify a wrong key file. Parsing is stric
 During a WireGuard key rotation, the *planned* key is the next one, and the *former* key the previous one.
 
 The released JSON layout differs from `Description` in its nesting and packed lists, so it is converted by hand.
-A new field of `StoredMesh` goes into `encode`, `Description` and `parse`, and into `MeshFolder.read`.
+A new field of `StoredMesh` goes into `encode`, `Description` and `parse`, and into `MeshFolder.load`.
 """
 
 from __future__ import annotations
@@ -102,9 +102,11 @@ def secret_keys(mesh: StoredMesh) -> dict[str, Secret]:
     return {stem: secret for stem, secret in by_stem.items() if secret is not None}
 
 
-def encode(mesh: StoredMesh) -> bytes:
-    """The `mesh.json` of a mesh. Raises `LocalError` (`mesh-invalid`) if it could not be read again."""
-    keys = {stem: base64(PUBLIC_KEY_OF[stem](secret)) for stem, secret in secret_keys(mesh).items()}
+def encode(mesh: StoredMesh, admin_key: bytes | None = None) -> bytes:
+    """The `mesh.json` of a mesh. `admin_key` is the public key to name if the secret one is not at hand. Raises
+    `LocalError` (`mesh-invalid`) if the result could not be read again."""
+    keys = {"admin": base64(admin_key)} if admin_key is not None else {}
+    keys |= {stem: base64(PUBLIC_KEY_OF[stem](secret)) for stem, secret in secret_keys(mesh).items()}
     body = {
         "format": FORMAT,
         "id": mesh.id,

@@ -3,45 +3,47 @@
 A replacement key is staged in a `.next` file until `mesh.json` names it, so a crash leaves either the old mesh or the
 new one. A root or admin key may be the only authority over a mesh, so its folder is renamed instead of deleted.
 *Planned* and *former* are the next and the previous WireGuard key during a key rotation.
+
+The manifest is written after `mesh.json` and removed before it. So it witnesses that a missing `mesh.json` was lost,
+and `mesh.json` in turn witnesses the keys that it names.
 """
 
 from __future__ import annotations
 
 import os
 from collections.abc import Iterable, Mapping
+from functools import partial
 from pathlib import Path
 from shutil import rmtree
 
 import msgspec
 
 from smeg.documents.endpoints import Endpoint, parse_endpoint
-from smeg.documents.keys import Secret, x25519_public
+from smeg.documents.keys import Secret
+from smeg.edges.disk import loader
+from smeg.edges.disk import state_files as files
 from smeg.edges.disk.files import PRIVATE_FILE, append_suffix, ensure_private_folder, sync_folder, write_file
-from smeg.edges.disk.keyfiles import read_secret, write_secret
-from smeg.edges.disk.mesh_description import (
-    MAX_DESCRIPTION_BYTES,
-    PUBLIC_KEY_OF,
-    ROTATION_KEYS,
-    Description,
-    parse,
-    secret_keys,
-)
+from smeg.edges.disk.keyfiles import encode_key, parse_key, write_secret
+from smeg.edges.disk.mesh_description import PUBLIC_KEY_OF, ROTATION_KEYS, Description, encode, parse, secret_keys
 from smeg.errors import LocalError, Problem, RemoteError
 from smeg.model.membership.key_rotation import PlannedKey, PreviousKey
+from smeg.model.storage.damage import Damage, Fault
 from smeg.model.storage.manifest import Manifest
 from smeg.model.storage.stored_mesh import StoredMesh
-from smeg.problems.daemon import MESH_DAMAGED
+from smeg.problems.daemon import ADMIN_KEY_MISSING, MESH_DAMAGED
+from smeg.replacing import replace
 
-BACKED_UP = "backed-up"
-"""An empty marker file: a backup has the keys, too."""
-EXPORTED = "root-exported"
-"""An empty marker file: the user has exported the root key."""
-ENDPOINTS = "endpoints"
-"""A cache of the WireGuard endpoints that worked after others had failed, newest first. Ignored if unreadable."""
-MANIFEST = "manifest.json"
-"""Lists the admin-signed documents that the database should contain, so that their loss is detected."""
-_MAX_ENDPOINTS_BYTES = 64 * 1024
-_UNUSABLE_KEY_CODES = ("key-file-missing", "key-file-damaged")
+BACKED_UP = files.BACKED_UP.name
+EXPORTED = files.ROOT_EXPORTED.name
+ENDPOINTS = files.ENDPOINTS.name
+MANIFEST = files.MANIFEST.name
+_KEY_FILES = {
+    "wireguard": files.WIREGUARD_KEY,
+    "admin": files.ADMIN_KEY,
+    "root": files.ROOT_KEY,
+    "planned": files.PLANNED_KEY,
+    "former": files.FORMER_KEY,
+}
 
 
 class MeshFolder:
@@ -49,81 +51,86 @@ class MeshFolder:
 
     def __init__(self, path: Path) -> None:
         self.path = path
-        self._description = path / "mesh.json"
+        self._description = path / files.DESCRIPTION.name
+        self._parse_description = partial(parse, mesh=path.name)
 
     def is_mesh(self) -> bool:
         """Whether the mesh exists: it was committed, and has not been removed since."""
-        return self._description.is_file()
+        return self._description.exists() or (self.path / MANIFEST).exists()
 
-    def read(self, problems: list[Problem]) -> StoredMesh:
-        """Complete an interrupted save, and read the mesh without its documents. A damaged root or admin key is only
-        added to `problems`.
-
-        Raises `ValueError` if the mesh is unfinished or damaged, and `LocalError` (`mesh-newer`).
-        """
-        description = self._read_description()
-        try:
-            self._commit_staged_keys(description.keys)
-            wireguard = read_secret(self.path / "wireguard.key")
-        except LocalError as error:
-            if error.problem.code not in _UNUSABLE_KEY_CODES:
-                raise
-            raise ValueError(error.problem.message) from error
-        if x25519_public(wireguard) != description.keys["wireguard"]:
-            raise ValueError("wireguard.key is not the key that mesh.json names")
-        planned = self._read_rotation_key("planned", description.keys)
-        former = self._read_rotation_key("former", description.keys)
-        return StoredMesh(
+    def load(self) -> tuple[StoredMesh | None, list[Damage]]:
+        """Complete an interrupted save, and read the mesh without its documents. It is None if `mesh.json` or
+        `wireguard.key` is damaged."""
+        description, damage = self._load_description(is_expected=True)
+        if description is None:
+            return None, [damage] if damage is not None else []
+        self._commit_staged_keys(description.keys)
+        keys = {stem: self._load_key(stem, description.keys) for stem in _KEY_FILES}
+        secrets = {stem: secret for stem, (secret, _) in keys.items() if secret is not None}
+        manifest, damage = loader.load(self.path, files.MANIFEST, _parse_manifest)
+        if damage is not None:
+            manifest = Manifest(was_damaged=True, was_lost=True)
+        found = list(filter(None, (*(each for _, each in keys.values()), damage)))
+        if "wireguard" not in secrets:
+            return None, found
+        worked, _ = loader.load(self.path, files.ENDPOINTS, _parse_endpoints)
+        stored = StoredMesh(
             id=self.path.name,
             name=description.name,
             root=description.root,
             interface=description.interface,
             listen_port=description.listen_port,
-            wireguard=wireguard,
+            wireguard=secrets["wireguard"],
             admission=description.admission,  # The certificates that prove this node's membership.
             contacts=description.contacts,  # The last known endpoints of some members.
-            root_seed=_read_key(self.path / "root.key", problems),
-            admin_seed=_read_key(self.path / "admin.key", problems),
+            root_seed=secrets.get("root"),
+            admin_seed=secrets.get("admin"),
             statics=description.statics,  # The devices that this peer has added.
             profile=description.profile,
-            planned=PlannedKey(planned, description.planned_overlap) if planned is not None else None,
-            former=PreviousKey(former, *description.former) if former is not None else None,
-            worked=self._read_endpoints(),  # The endpoints at which WireGuard has responded.
+            planned=PlannedKey(secrets["planned"], description.planned_overlap) if "planned" in secrets else None,
+            former=PreviousKey(secrets["former"], *description.former) if "former" in secrets else None,
+            worked=worked or (),  # The endpoints at which WireGuard has responded.
             restored=description.restored,
             stale=description.stale,  # From a backup, so others may have newer documents of this node.
             dead_since=description.dead_since,
             expired_devices=description.expired_devices,
             known_at=description.known_at,  # This node's endpoints when it last heard a member.
             witnessed_deaths=description.witnessed_deaths,  # The members that this node itself saw fail.
-            manifest=self._read_manifest(),
+            manifest=manifest or Manifest(),
         )
+        return stored, found
 
-    def _read_rotation_key(self, stem: str, public_keys: Mapping[str, bytes]) -> Secret | None:
-        """A planned or former key. The mesh works without it, so a damaged one is treated as missing."""
-        secret = _read_key(self.path / f"{stem}.key") if stem in public_keys else None
-        return secret if secret is not None and x25519_public(secret) == public_keys[stem] else None
+    def repair(self, known: StoredMesh) -> None:
+        """Rewrite `mesh.json` and the keys from memory, if they are damaged. Missing files may have been deleted on
+        purpose, so they stay missing."""
+        if _is_repairable(self._load_description()[1]):
+            loader.save(self.path, files.DESCRIPTION, self._parse_description, encode(known))
+        description, _ = self._load_description()
+        public_keys = description.keys if description is not None else {}
+        for stem, secret in secret_keys(known).items():
+            # After a save that has failed halfway, the disk may have newer keys than `known`.
+            is_current = public_keys.get(stem) == PUBLIC_KEY_OF[stem](secret)
+            if is_current and _is_repairable(self._load_key(stem, public_keys)[1]):
+                loader.save(self.path, _KEY_FILES[stem], _key_parser(stem, public_keys), encode_key(secret))
 
-    def _read_endpoints(self) -> tuple[Endpoint, ...]:
-        try:
-            with open(self.path / ENDPOINTS, "rb") as file:
-                return tuple(map(parse_endpoint, file.read(_MAX_ENDPOINTS_BYTES).decode("ascii").splitlines()))
-        except (OSError, UnicodeDecodeError, RemoteError):
-            return ()
+    def _load_description(self, is_expected: bool = False) -> tuple[Description | None, Damage | None]:
+        return loader.load(self.path, files.DESCRIPTION, self._parse_description, is_expected)
+
+    def _load_key(self, stem: str, public_keys: Mapping[str, bytes]) -> tuple[Secret | None, Damage | None]:
+        """`public_keys` are those that `mesh.json` names. The owner of a root key is meant to move it away."""
+        is_expected = stem in public_keys and stem != "root"
+        secret, damage = loader.load(self.path, _KEY_FILES[stem], _key_parser(stem, public_keys), is_expected)
+        if stem == "admin" and damage is not None and damage.fault is Fault.MISSING:
+            # Only a note, so that deleting a damaged key that has no backup makes the node healthy again.
+            damage = replace(damage, problem=ADMIN_KEY_MISSING.problem(damage.problem.message))
+        return secret, damage
 
     def write_endpoints(self, endpoints: Iterable[Endpoint]) -> None:
-        write_file(self.path / ENDPOINTS, "".join(f"{endpoint}\n" for endpoint in endpoints).encode(), PRIVATE_FILE)
-
-    def _read_manifest(self) -> Manifest:
-        try:
-            return msgspec.json.decode((self.path / MANIFEST).read_bytes(), type=Manifest)
-        except FileNotFoundError:
-            return Manifest()
-        except (msgspec.DecodeError, UnicodeDecodeError):
-            # The unreadable manifest may have recorded that documents were lost.
-            return Manifest(was_damaged=True)
+        text = "".join(f"{endpoint}\n" for endpoint in endpoints)
+        loader.save(self.path, files.ENDPOINTS, _parse_endpoints, text.encode())
 
     def write_manifest(self, manifest: Manifest) -> None:
-        write_file(self.path / MANIFEST, msgspec.json.encode(manifest), PRIVATE_FILE)
+        loader.save(self.path, files.MANIFEST, _parse_manifest, msgspec.json.encode(manifest))
 
     def write_marker(self, name: str) -> None:
         write_file(self.path / name, b"", PRIVATE_FILE)
@@ -138,31 +145,41 @@ class MeshFolder:
         return self.has_keys_without_copy() and (self.path / "root.key").exists()
 
     def recover(self) -> bool:
-        """Complete an interrupted save, or move a damaged folder aside. Returns whether the mesh exists."""
+        """Complete an interrupted save, or clear away an unfinished join. Returns whether the mesh exists."""
         if not os.path.lexists(self.path):
             return False
-        try:
-            self._commit_staged_keys(self._read_description().keys)
-        except ValueError as error:
-            self.set_aside_or_remove(str(error))
+        if not self.is_mesh():
+            self.set_aside_or_remove("it has no mesh.json")
             return False
+        description, damage = self._load_description()
+        if damage is not None and damage.fault is Fault.REFUSED:
+            raise damage.error()
+        if description is not None:
+            self._commit_staged_keys(description.keys)
         return True
+
+    def describe(self, mesh: StoredMesh) -> bytes:
+        """The new `mesh.json`. It keeps naming an admin key that could not be read, so that its loss stays known."""
+        former, _ = self._load_description() if mesh.admin_seed is None else (None, None)
+        return encode(mesh, admin_key=former.keys.get("admin") if former is not None else None)
 
     def stage(self, mesh: StoredMesh) -> None:
         """Write the key files. A replacement key stays in a `.next` file until `commit`."""
         ensure_private_folder(self.path)
         for stem, key in secret_keys(mesh).items():
-            path = self.path / f"{stem}.key"
-            present = _read_key(path)
-            if present != key:
-                if stem in ("root", "admin"):
-                    (self.path / BACKED_UP).unlink(missing_ok=True)
-                write_secret(path if present is None else append_suffix(path, ".next"), key)
+            file = _KEY_FILES[stem]
+            present, _ = loader.load(self.path, file, parse_key)
+            if present != key and stem in ("root", "admin"):
+                (self.path / BACKED_UP).unlink(missing_ok=True)
+            if present is None:
+                loader.save(self.path, file, parse_key, encode_key(key))
+            elif present != key:
+                write_secret(self.path / _staged(file).name, key)
 
     def commit(self, description: bytes) -> None:
         """Replace `mesh.json`. From then on the mesh exists, and the staged keys are its keys."""
-        write_file(self._description, description, PRIVATE_FILE)
-        self._commit_staged_keys(parse(description, self.path.name).keys)
+        loader.save(self.path, files.DESCRIPTION, self._parse_description, description)
+        self._commit_staged_keys(self._parse_description(description).keys)
 
     def forget_root(self) -> None:
         """Delete the root key. Raises `LocalError` (`root-not-exported`) if it was not exported."""
@@ -173,9 +190,9 @@ class MeshFolder:
         sync_folder(self.path)
 
     def set_aside_or_remove(self, reason: str) -> Problem | None:
-        """Rename a damaged folder and return the problem, or delete the remains of an unfinished join or removal."""
-        is_complete = {"mesh.json", "wireguard.key"} <= set(os.listdir(self.path))
-        if not is_complete and not self._signing_key_files():
+        """Delete the remains of an unfinished join or removal. If they include a root or admin key, rename the folder
+        instead, and return the problem."""
+        if not self._signing_key_files():
             self.remove()
             return None
         new_path = self._rename("damaged")
@@ -187,8 +204,8 @@ class MeshFolder:
         loses only its WireGuard keys. Returns the new path in that case."""
         if not self.path.is_dir():
             return None
-        # Without `mesh.json` the mesh was never created, and no other node has ever heard of it.
-        if not self._signing_key_files() or not self._description.exists():
+        # No other node has ever heard of a mesh that was not committed.
+        if not self._signing_key_files() or not self.is_mesh():
             self.remove()
             return None
         kept = self._rename("left")
@@ -198,8 +215,10 @@ class MeshFolder:
         return kept
 
     def remove(self) -> None:
-        """Delete the folder. `mesh.json` and the root and admin keys go first, because the next start deletes the
-        remains of a crash only if they have none of these."""
+        """Delete the folder. The manifest, `mesh.json` and the root and admin keys go first, because the next start
+        deletes the remains of a crash only if they have none of these."""
+        (self.path / MANIFEST).unlink(missing_ok=True)
+        sync_folder(self.path)
         self._description.unlink(missing_ok=True)
         sync_folder(self.path)
         for name in _key_file_names("root", "admin"):
@@ -207,29 +226,20 @@ class MeshFolder:
         rmtree(self.path)
         sync_folder(self.path.parent)
 
-    def _read_description(self) -> Description:
-        """Raises `ValueError` if `mesh.json` is missing or damaged."""
-        try:
-            with open(self._description, "rb") as file:
-                data = file.read(MAX_DESCRIPTION_BYTES + 1)
-        except (FileNotFoundError, IsADirectoryError, NotADirectoryError) as error:
-            raise ValueError("it has no mesh.json") from error
-        return parse(data, self.path.name)
-
     def _commit_staged_keys(self, public_keys: Mapping[str, bytes]) -> None:
         """Rename the `.next` files whose keys `mesh.json` names, and remove the others. Planned and former keys
-        that it no longer names are removed, too."""
-        for stem, public_key in PUBLIC_KEY_OF.items():
-            path = self.path / f"{stem}.key"
-            staged = append_suffix(path, ".next")
-            if os.path.lexists(staged):
-                if public_key(read_secret(staged)) == public_keys.get(stem):
+        that it no longer names are removed, too. An unreadable `.next` file stays for the next attempt."""
+        for stem, file in _KEY_FILES.items():
+            path, staged = self.path / file.name, self.path / _staged(file).name
+            secret, _ = loader.load(self.path, _staged(file), parse_key)
+            if secret is not None:
+                if PUBLIC_KEY_OF[stem](secret) == public_keys.get(stem):
                     os.replace(staged, path)
                 else:
                     staged.unlink()
                 sync_folder(self.path)
             if stem in ROTATION_KEYS and stem not in public_keys and os.path.lexists(path):
-                path.unlink()
+                loader.remove(self.path, file, parse_key)
                 sync_folder(self.path)
 
     def _signing_key_files(self) -> set[str]:
@@ -254,13 +264,36 @@ def _key_file_names(*stems: str) -> list[str]:
     return [f"{stem}{suffix}" for stem in stems for suffix in (".key", ".key.next")]
 
 
-def _read_key(path: Path, problems: list[Problem] | None = None) -> Secret | None:
-    """None if the key file is missing or damaged. Damage is added to `problems`."""
+def _staged(key: files.StateFile) -> files.StateFile:
+    return replace(files.STAGED_KEY, name=f"{key.name}.next")
+
+
+def _is_repairable(damage: Damage | None) -> bool:
+    return damage is not None and damage.fault in (Fault.INVALID, Fault.UNREADABLE)
+
+
+def _key_parser(stem: str, public_keys: Mapping[str, bytes]) -> loader.Parser[Secret]:
+    def parse_named_key(line: bytes) -> Secret:
+        secret = parse_key(line)
+        if stem in public_keys and PUBLIC_KEY_OF[stem](secret) != public_keys[stem]:
+            raise ValueError("it is not the key that mesh.json names")
+        return secret
+
+    return parse_named_key
+
+
+def _parse_manifest(data: bytes) -> Manifest:
     try:
-        return read_secret(path)
-    except LocalError as error:
-        if error.problem.code not in _UNUSABLE_KEY_CODES:
-            raise
-        if problems is not None and error.problem.code == "key-file-damaged":
-            problems.append(error.problem)
-    return None
+        # All fields have defaults, so any JSON object would pass for a manifest.
+        if "entries" not in msgspec.json.decode(data, type=dict[str, msgspec.Raw]):
+            raise ValueError("it has no entries")
+        return msgspec.json.decode(data, type=Manifest)
+    except msgspec.DecodeError as error:
+        raise ValueError(str(error)) from error
+
+
+def _parse_endpoints(data: bytes) -> tuple[Endpoint, ...]:
+    try:
+        return tuple(map(parse_endpoint, data.decode("ascii").splitlines()))
+    except RemoteError as error:
+        raise ValueError(error.problem.message) from error

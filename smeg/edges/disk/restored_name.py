@@ -7,24 +7,33 @@ from __future__ import annotations
 
 import os
 import socket
-from contextlib import suppress
 from pathlib import Path
 
 from smeg.config.configuration import defaults
-from smeg.edges.disk.files import PRIVATE_FILE, write_file
+from smeg.dns_labels import is_label
+from smeg.edges.disk.loader import load, remove, save, single_line
+from smeg.edges.disk.state_files import RESTORED_NAME
+from smeg.model.storage.damage import Damage
 
-FILE = "name"
-_MAX_BYTES = 64
+FILE = RESTORED_NAME.name
 
 
 def write_restored_name(folder: Path, name: str) -> None:
     """Raises `LocalError` (`store-failed`)."""
     if name and name != defaults(socket.gethostname(), root=True, environ=os.environ).name:
-        write_file(folder / FILE, f"{name}\n".encode(), PRIVATE_FILE)
+        save(folder, RESTORED_NAME, _parse, f"{name}\n".encode())
 
 
-def read_restored_name(folder: Path) -> str:
-    """Empty if the file is missing or unreadable."""
-    with suppress(OSError, UnicodeDecodeError), open(folder / FILE, "rb") as file:
-        return file.read(_MAX_BYTES).decode().strip()
-    return ""
+def load_restored_name(folder: Path) -> tuple[str | None, Damage | None]:
+    return load(folder, RESTORED_NAME, _parse)
+
+
+def remove_restored_name(folder: Path) -> None:
+    """Raises `LocalError` (`store-failed`)."""
+    remove(folder, RESTORED_NAME, _parse)
+
+
+def _parse(data: bytes) -> str:
+    if not is_label(name := single_line(data).strip()):
+        raise ValueError("it contains no valid name")
+    return name

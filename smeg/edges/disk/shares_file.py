@@ -6,23 +6,24 @@ from pathlib import Path
 
 import orjson
 
-from smeg.edges.disk.files import PRIVATE_FILE, ensure_private_folder, write_file
+from smeg.edges.disk.files import ensure_private_folder
+from smeg.edges.disk.loader import load, save
+from smeg.edges.disk.state_files import SHARES
 from smeg.model.routes.local_shares import LocalShares, read_local_shares
+from smeg.model.storage.damage import Damage
 
-_FILE = "shares.json"
 
-
-def read_shares_file(folder: Path) -> LocalShares:
-    """A missing, unreadable or damaged file counts as no shared subnets, until the next `share` replaces it.
-
-    This fails closed. Raising would keep the daemon from starting, and so cut off the access needed for a repair."""
-    try:
-        return read_local_shares(orjson.loads((folder / _FILE).read_bytes()))
-    except (OSError, ValueError):
-        return LocalShares()
+def load_shares(folder: Path) -> tuple[LocalShares, Damage | None]:
+    """Without a usable file, no subnet is shared."""
+    shared, damage = load(folder, SHARES, _parse)
+    return shared or LocalShares(), damage
 
 
 def write_shares_file(folder: Path, shared: LocalShares) -> None:
     """Raises `LocalError` (`store-failed`, `folder-exposed`)."""
     ensure_private_folder(folder)
-    write_file(folder / _FILE, orjson.dumps(shared.fields()) + b"\n", PRIVATE_FILE)
+    save(folder, SHARES, _parse, orjson.dumps(shared.fields()) + b"\n")
+
+
+def _parse(data: bytes) -> LocalShares:
+    return read_local_shares(orjson.loads(data))

@@ -10,29 +10,35 @@ from pathlib import Path
 
 import orjson
 
-from smeg.edges.disk.files import PRIVATE_FILE, store_errors, write_file
-from smeg.problems.daemon import STORE_FAILED
+from smeg.edges.disk.loader import load, save
+from smeg.edges.disk.state_files import DNS_SHORT_NAMES, SHORT_NAMES, StateFile
+from smeg.model.storage.damage import Damage
+from smeg.replacing import replace
 
-FILE = "short-names.json"
-DNS_SERVER_FILE = "short-names-dns.json"
+FILE = SHORT_NAMES.name
+DNS_SERVER_FILE = DNS_SHORT_NAMES.name
 """Used by the daemon's DNS server if the hosts file already uses `FILE`."""
 
 
-def read_bindings(path: Path) -> dict[str, str]:
-    """Empty if there is no file. Unknown fields are ignored. Raises `LocalError` (`store-failed`)."""
-    with store_errors(f"read {path}"):
-        try:
-            fields = orjson.loads(path.read_bytes())
-        except FileNotFoundError:
-            return {}
-        except ValueError:
-            fields = None
-    match fields:
-        case {"names": dict(names)} if all(isinstance(target, str) for target in names.values()):
-            return names
-    raise STORE_FAILED.error(f"{path} is damaged", "rewritten")
+def load_bindings(path: Path) -> tuple[dict[str, str], Damage | None]:
+    """Empty without a usable file."""
+    bindings, damage = load(path.parent, _row(path), _parse)
+    return bindings or {}, damage
 
 
 def write_bindings(path: Path, bindings: Mapping[str, str]) -> None:
     """Raises `LocalError` (`store-failed`)."""
-    write_file(path, orjson.dumps({"names": bindings}, option=orjson.OPT_SORT_KEYS) + b"\n", PRIVATE_FILE)
+    save(path.parent, _row(path), _parse, orjson.dumps({"names": bindings}, option=orjson.OPT_SORT_KEYS) + b"\n")
+
+
+def _row(path: Path) -> StateFile:
+    """The two files differ only in their names."""
+    return replace(SHORT_NAMES, name=path.name)
+
+
+def _parse(data: bytes) -> dict[str, str]:
+    """Unknown fields are ignored."""
+    match orjson.loads(data):
+        case {"names": dict(names)} if all(isinstance(target, str) for target in names.values()):
+            return names
+    raise ValueError("it has no list of names")

@@ -1,52 +1,57 @@
 """Loads and saves the state folder: this node's keys, its meshes, and every signed document that it knows.
 
 Keys and mesh descriptions are files, each replaced atomically. Documents are opaque bytes in SQLite, so a lost database
-costs neither a key nor a membership. A mesh exists if its `mesh.json` exists: this file is written last and removed
-first. Damaged files are renamed and reported. Each mesh's manifest lists what the database should contain, and records
-whether it was damaged.
+costs neither a key nor a membership. Each mesh's manifest lists what the database should contain, and records whether
+it was damaged. `state_files.py` lists all files.
+
+A damaged file stays in place and is listed in `damage`, until `check_damage` finds it sound or gone. A mesh that needs
+the file is not loaded meanwhile. Keys and descriptions that were read once are rewritten from memory if they get
+damaged later.
 
 This module never parses a document, never deletes a key that might be the only authority over a mesh, and every write
 is durable when its method returns.
-
-    lock  identity.key  curve.key  state.db  ended.json  last-host (where the folder was last used, to detect clones)
-    meshes/<mesh id>/{mesh.json, manifest.json, wireguard.key, admin.key, root.key}
-
-An upgrade that changes the database leaves the old one as `state.db.version-N` (`schema.py`).
 """
 
 from __future__ import annotations
 
 import os
 import re
-from collections.abc import Callable, Iterable
+import time
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 
 from smeg.documents.endpoints import Endpoint
-from smeg.documents.keys import Entropy, Secret, new_secret
+from smeg.documents.keys import Entropy
 from smeg.documents.signing import MAX_REMOVE
-from smeg.edges.disk.backup import MESHES, finish_restore, write_archive
+from smeg.edges.disk.backup import finish_restore, write_archive
 from smeg.edges.disk.copied_state import set_aside
+from smeg.edges.disk.damage_log import DamageLog
 from smeg.edges.disk.document_table import DATABASE, DocumentTable
-from smeg.edges.disk.ended_meshes import add_ended_mesh, clear_ended_meshes, read_ended_meshes
+from smeg.edges.disk.ended_meshes import add_ended_mesh, clear_ended_meshes, load_ended_meshes
 from smeg.edges.disk.files import clear_temporaries, ensure_private_folder, store_errors
-from smeg.edges.disk.keyfiles import read_secret, write_secret
 from smeg.edges.disk.last_host import is_last_host, record_host
+from smeg.edges.disk.loader import unreadable
 from smeg.edges.disk.lock import StateLock
-from smeg.edges.disk.mesh_description import encode
-from smeg.edges.disk.mesh_folder import BACKED_UP, EXPORTED, MeshFolder, is_folder_of_left_mesh
+from smeg.edges.disk.mesh_description import secret_keys
+from smeg.edges.disk.mesh_folder import BACKED_UP, EXPORTED, MANIFEST, MeshFolder, is_folder_of_left_mesh
+from smeg.edges.disk.node_keys import NodeKeys
+from smeg.edges.disk.state_files import DESCRIPTION, MESHES, WIREGUARD_KEY
 from smeg.edges.disk.symlinks import refuse_links
 from smeg.errors import LocalError, Problem
 from smeg.messages import Loaded
+from smeg.model.storage.damage import Damage, Fault, StateDamage
 from smeg.model.storage.manifest import Manifest
 from smeg.model.storage.stored_mesh import EndedMesh, StoredMesh
-from smeg.problems.daemon import DATABASE_DAMAGED, MESH_DAMAGED, STORE_FAILED
+from smeg.problems.daemon import DATABASE_DAMAGED, STORE_FAILED
 from smeg.problems.members import REPLACED_BY_RESTORE
 from smeg.replacing import replace
 
 _MESH_ID = re.compile(r"[a-z2-7]{1,63}")
-_NODE_KEYS = ("identity.key", "curve.key")  # For signatures, and for ZeroMQ's CURVE transport.
 _DAMAGED_FOLDER = re.compile(r"([a-z2-7]{1,63})\.damaged-\d+")
+_NODE_KEYS, _DATABASE, _ENDED = "node keys", "the database", "ended meshes"
+"""The subjects of the `DamageLog`, besides the ids of meshes."""
 
 
 class Store:
@@ -55,80 +60,135 @@ class Store:
     Every method may raise `LocalError` `store-failed` (disk full, I/O error, no access). Then the data is not saved,
     and the call may be repeated. Construction also raises `already-running` and `folder-exposed`."""
 
-    def __init__(self, folder: Path, entropy: Entropy) -> None:
+    def __init__(self, folder: Path, entropy: Entropy, clock: Callable[[], float] = time.monotonic) -> None:
         ensure_private_folder(folder)
         refuse_links(folder)
         self._folder = folder
         self._meshes = folder / MESHES
-        self._entropy = entropy
         self._lock = StateLock(folder)
         try:
             finish_restore(folder)
         except BaseException:
             self._lock.close()
             raise
+        self._keys = NodeKeys(folder, entropy)
+        self._has_temporary_keys = False
         self._documents = DocumentTable(folder / DATABASE)
+        self._problems: list[Problem] = []
+        self._log = DamageLog(clock)
+        self._known: dict[str, StoredMesh] = {}
+        """The meshes as they were last loaded or saved, without their documents."""
+        self._unloaded: set[str] = set()
+        self._readable: set[str] = set()
+        """The unloaded meshes that `check_damage` could read."""
         self._closed = False
 
     def load(self) -> Loaded:
-        """Load everything. Damage is reported in `problems`. If this node has no keys yet, they are generated. Keys
-        that no mesh needs are regenerated at each boot, so that machines from one image are different nodes.
+        """Load everything that is not damaged. If this node has no keys yet, they are generated. Keys that no mesh
+        needs are regenerated at each boot, so that machines from one image are different nodes.
 
-        Problem codes: `database-damaged`, `mesh-damaged`, `mesh-newer`, `key-file-damaged`, `store-failed`.
-
-        Raises `LocalError`: `database-newer`, `store-failed`, and `key-file-exposed` for any key. For this node's own
-        keys, it also raises `key-file-damaged`, and `key-file-missing` if there are meshes.
-        """
+        Raises `LocalError`: `database-newer`, `store-failed`, and `key-file-exposed` for any key."""
         self._check_open()
-        problems: list[Problem] = []
         with store_errors(f"read the state in {self._folder}"):
             clear_temporaries(self._folder)
             ensure_private_folder(self._meshes)
-            was_replaced = self._was_replaced_by_restore()
-            if was_replaced:
+            ended = self._load_ended()
+            self._unloaded = set(self._existing_meshes())
+            if not self._unloaded and any(each.problem.code == REPLACED_BY_RESTORE.code for each in ended):
                 # A machine restored from this node's backup has the keys now, and no remaining mesh needs them.
-                for name in _NODE_KEYS:
-                    (self._folder / name).unlink(missing_ok=True)
-            has_meshes = not was_replaced and any(self._meshes.glob("*/mesh.json"))
-            identity_key, transport_key = self._load_node_keys(must_exist=has_meshes)
-            is_new_database = self._documents.open()
-            if is_new_database and has_meshes:
-                message = f"the database {self._folder / DATABASE} was missing or empty, so a new one was created"
-                problems.append(DATABASE_DAMAGED.problem(message))
-            meshes, not_loaded = self._load_meshes(problems)
+                self._keys.delete()
+            self._load_node_keys()
+            self._has_temporary_keys = bool(self._log.of(_NODE_KEYS))
+            can_load = not self._has_temporary_keys and self._open_database()
+            meshes = list(filter(None, map(self._read_mesh, sorted(self._unloaded)))) if can_load else []
+            set_aside_ids = {match[1] for match in map(_DAMAGED_FOLDER.fullmatch, os.listdir(self._meshes)) if match}
+        for problem in self._log.problems():
+            if problem.code == "key-file-exposed":
+                raise LocalError(problem.code, problem.message, problem.hint)
         with suppress(LocalError):
             # On a full disk, a node without meshes gets new keys at each start. That does no harm.
             record_host(self._folder)
-        documents = self._documents.read()
-        loaded = tuple(self._attach_documents_and_record_loss(mesh, documents.get(mesh.id, ())) for mesh in meshes)
-        with suppress(LocalError):
-            # Delete the documents of unfinished joins and removed meshes. After a failure, the next start retries.
-            self._documents.keep_only(not_loaded.union(mesh.id for mesh in meshes))
-        problems.extend(self.take_problems())
-        return Loaded(identity_key, transport_key, loaded, tuple(problems), read_ended_meshes(self._folder))
+        if can_load:
+            documents = self._documents.read()
+            with suppress(LocalError):
+                # Delete the documents of unfinished joins and removed meshes. After a failure, the next start retries.
+                self._documents.keep_only(self._unloaded | set_aside_ids)
+            meshes = [self._attach_documents_and_record_loss(mesh, documents.get(mesh.id, ())) for mesh in meshes]
+        identity_key, transport_key = self._keys.secrets()
+        return Loaded(identity_key, transport_key, tuple(meshes), self.take_problems(), ended, self.damage)
 
     def load_mesh(self, mesh: str) -> StoredMesh:
         """Load one mesh again. If the database is damaged, the mesh has no documents.
 
-        Raises `LocalError`: `mesh-unknown`, `mesh-damaged`, `mesh-newer`, `key-file-exposed`.
-        """
-        folder = self._require_mesh(mesh)
-        with store_errors(f"read {folder.path}"):
-            try:
-                stored = folder.read(problems=[])
-            except ValueError as error:
-                raise MESH_DAMAGED.error(f"{folder.path} is damaged: {error}", "restart") from error
+        Raises `LocalError`: `mesh-unknown`, or the problem of a damaged file."""
+        self._check_open()
+        if mesh not in self._known:
+            self._require_mesh(mesh)
+        with suppress(LocalError):  # If the file stays damaged, that is reported below.
+            self._repair_mesh(mesh)
+        if (stored := self._read_mesh(mesh)) is None:
+            self._unloaded.add(mesh)
+            self._readable.discard(mesh)
+            raise self._log.of(mesh)[0].error()
         return self._attach_documents_and_record_loss(stored, self._documents.read(mesh).get(mesh, ()))
+
+    @property
+    def damage(self) -> StateDamage:
+        log, waiting = self._log, self._unloaded - self._readable
+        stopped = {mesh for mesh in waiting if log.lost(_NODE_KEYS) or log.lost(_DATABASE) or self._is_lost(mesh)}
+        key_problem = next((each.problem for each in log.of(_NODE_KEYS)), None)
+        return StateDamage(
+            problems=log.problems(),
+            retrying=frozenset(waiting - stopped),
+            stopped=frozenset(stopped),
+            readable=frozenset(self._readable),
+            node_key_problem=key_problem,
+            has_regained_node_keys=self._has_temporary_keys and key_problem is None,
+        )
+
+    def check_damage(self) -> list[str]:
+        """Read the damaged files again. Returns the loaded meshes that have regained a key, and so need a reload."""
+        self._check_open()
+        self._load_ended()
+        with store_errors(f"read the state in {self._folder}"):
+            for mesh in self._unloaded - self._known.keys():
+                if not os.path.lexists(self._meshes / mesh):  # The user has given it up.
+                    self._drop(mesh)
+            if self._has_temporary_keys:
+                ensure_private_folder(self._meshes)
+                self._load_node_keys()
+                return []
+        if not self._open_database():
+            return []
+        self._readable = {mesh for mesh in self._unloaded if self._read_mesh(mesh) is not None}
+        damaged = [mesh for mesh in self._known.keys() - self._unloaded if self._log.of(mesh)]
+        return sorted(filter(self._has_regained_key, damaged))
+
+    def repair(self) -> None:
+        """Rewrite the damaged keys and mesh descriptions from memory. One failure does not stop the other repairs."""
+        failures = []
+        repairs: list[Callable[[], None]] = [partial(self._repair_mesh, mesh) for mesh in self._known]
+        for work in (self._keys.repair, *repairs):
+            try:
+                work()
+            except LocalError as error:
+                failures.append(error)
+        if failures:
+            raise failures[0]
 
     def _attach_documents_and_record_loss(self, mesh: StoredMesh, documents: tuple[bytes, ...]) -> StoredMesh:
         """A loss is saved in the manifest at once, because the next start finds a sound database. Each mesh is saved
         with at least one document, this node's own, so a mesh without documents has lost them."""
+        self._mark_loaded(mesh)
         manifest = mesh.manifest
         if self._documents.has_found_damage or not documents:
-            manifest = replace(manifest, was_damaged=True)
+            manifest = replace(manifest, was_damaged=True, was_lost=False)
             # The Membership actor saves the manifest again, and reports and retries a failure of that write.
             with suppress(LocalError):
                 self.save_manifest(mesh.id, manifest)
+        elif manifest.was_lost:
+            # Nothing shows that the database lacks anything, so its access rules are enforced.
+            manifest = replace(manifest, entries=manifest.entries or ())
         return replace(mesh, documents=documents, manifest=manifest)
 
     def save_manifest(self, mesh: str, manifest: Manifest) -> None:
@@ -136,8 +196,9 @@ class Store:
         self._require_mesh(mesh).write_manifest(manifest)
 
     def take_problems(self) -> tuple[Problem, ...]:
-        """The problems for database damage that was found since the last call or `load`."""
-        return self._documents.take_problems()
+        """The damage that was dealt with since the last call or `load`, such as a database that was replaced."""
+        problems, self._problems = self._problems, []
+        return (*problems, *self._documents.take_problems())
 
     def save_mesh(self, mesh: StoredMesh) -> None:
         """Save a new or changed mesh, atomically. Its documents are added to those that are already saved.
@@ -147,7 +208,7 @@ class Store:
         `LocalError`: `mesh-invalid`."""
         self._check_open()
         folder = self._folder_of(mesh.id)
-        description = encode(mesh)
+        description = folder.describe(mesh)
         _check_sizes(mesh.documents)
         with store_errors(f"save mesh {mesh.id} in {folder.path}"):
             ensure_private_folder(self._meshes)
@@ -167,8 +228,12 @@ class Store:
                 raise
         if is_new:
             # The user has joined or created a mesh, so the notices about ended ones are no longer needed.
-            with suppress(OSError):
+            with suppress(LocalError):
                 clear_ended_meshes(self._folder)
+            self._load_ended()
+        self._mark_loaded(mesh)
+        if self._log.of(mesh.id):
+            self._read_mesh(mesh.id)  # The save may have replaced a damaged file.
 
     def replace_documents(self, mesh: str, obsolete_hashes: tuple[bytes, ...], documents: tuple[bytes, ...]) -> None:
         """Like `DocumentTable.replace`. Ignores unknown hashes. Also raises `mesh-unknown` and `mesh-invalid`."""
@@ -184,6 +249,9 @@ class Store:
         """
         self._check_open()
         folder = self._folder_of(mesh)
+        if mesh in self._unloaded and mesh not in self._known:
+            return None  # An attempt to join again has failed. The damaged folder may still be repaired.
+        self._drop(mesh)
         if ended is not None:
             # Even if the disk is full, the keys must be removed.
             with suppress(LocalError):
@@ -198,12 +266,14 @@ class Store:
         self._check_open()
         self._documents.close()
         aside = set_aside(self._folder)
+        self._known.clear()
         self._closed = True
         return aside
 
     def take_backup(self) -> Path:
         """Save everything in one archive, a private file in the state folder. See `backup.write_archive`."""
         self._check_open()
+        self.repair()
         return write_archive(self._folder, self._documents)
 
     def mark_backed_up(self, meshes: Iterable[str]) -> None:
@@ -259,52 +329,81 @@ class Store:
             raise LocalError("mesh-unknown", f"no mesh {mesh} is kept in {self._folder}", "see `smeg-cli status`")
         return folder
 
-    def _was_replaced_by_restore(self) -> bool:
-        """Whether a machine that was restored from a backup has replaced this one, and no mesh is left here."""
-        if any(_MESH_ID.fullmatch(path.parent.name) for path in self._meshes.glob("*/mesh.json")):
-            return False
-        return any(ended.problem.code == REPLACED_BY_RESTORE.code for ended in read_ended_meshes(self._folder))
+    def _load_ended(self) -> tuple[EndedMesh, ...]:
+        ended, damage = load_ended_meshes(self._folder)
+        self._log.record(_ENDED, [damage])
+        return ended
 
-    def _load_node_keys(self, *, must_exist: bool) -> list[Secret]:
-        """Read or create the `_NODE_KEYS`. Keys that no mesh needs are replaced if other machines may have them too."""
-        has_left_all = all(map(is_folder_of_left_mesh, os.listdir(self._meshes)))
-        may_be_cloned = has_left_all and not is_last_host(self._folder)
-        keys = []
-        for name in _NODE_KEYS:
-            path = self._folder / name
-            secret = read_secret(path) if must_exist or os.path.lexists(path) else None
-            if secret is None or may_be_cloned:
-                secret = new_secret(self._entropy)
-                write_secret(path, secret)
-            keys.append(secret)
-        return keys
-
-    def _load_meshes(self, problems: list[Problem]) -> tuple[list[StoredMesh], set[str]]:
-        """Returns the meshes without their documents, and the ids of those that are on disk but were not loaded."""
-        meshes: list[StoredMesh] = []
-        not_loaded: set[str] = set()
-        for name in sorted(os.listdir(self._meshes)):
-            path = self._meshes / name
-            if (aside := _DAMAGED_FOLDER.fullmatch(name)) is not None:
-                not_loaded.add(aside[1])
-            if not _MESH_ID.fullmatch(name) or path.is_symlink() or not path.is_dir():
+    def _existing_meshes(self) -> Iterator[str]:
+        """The ids of the meshes on disk. This clears away the remains of unfinished joins and removals."""
+        for name in filter(_MESH_ID.fullmatch, os.listdir(self._meshes)):
+            folder = MeshFolder(self._meshes / name)
+            if folder.path.is_symlink() or not folder.path.is_dir():
                 continue
-            folder = MeshFolder(path)
-            try:
-                with store_errors(f"read {path}"):
-                    clear_temporaries(path)
-                    meshes.append(folder.read(problems))
-            except ValueError as error:
-                problem = folder.set_aside_or_remove(str(error))
-                if problem is not None:
-                    not_loaded.add(name)
-                    problems.append(problem)
-            except LocalError as error:
-                if error.problem.code not in ("store-failed", "mesh-newer"):
-                    raise
-                not_loaded.add(name)
-                problems.append(error.problem)
-        return meshes, not_loaded
+            with suppress(OSError):  # `_read_mesh` reports the error.
+                clear_temporaries(folder.path)
+                if not folder.is_mesh():
+                    self._problems += filter(None, [folder.set_aside_or_remove("it has no mesh.json")])
+                    continue
+            yield name
+
+    def _load_node_keys(self) -> None:
+        are_needed = not all(map(is_folder_of_left_mesh, os.listdir(self._meshes)))
+        may_be_cloned = not are_needed and not is_last_host(self._folder)
+        self._log.record(_NODE_KEYS, self._keys.load(bool(self._unloaded), are_needed, may_be_cloned))
+
+    def _open_database(self) -> bool:
+        """False while it has a recent read error. If that lasts, the database is replaced like a damaged one."""
+        self._log.record(_DATABASE, self._documents.read_errors())
+        if lost := self._log.lost(_DATABASE):
+            self._documents.quarantine(lost[0].problem.message)
+            self._log.record(_DATABASE, ())
+        elif self._log.of(_DATABASE):
+            return False
+        if self._documents.open() and self._unloaded and not lost:
+            message = f"the database {self._folder / DATABASE} was missing or empty, so a new one was created"
+            self._problems.append(DATABASE_DAMAGED.problem(message))
+        return True
+
+    def _read_mesh(self, mesh: str) -> StoredMesh | None:
+        """Read a mesh without its documents, and log its damage. None if it cannot run."""
+        folder = MeshFolder(self._meshes / mesh)
+        try:
+            stored, found = folder.load()
+        except OSError as error:
+            stored, found = None, [unreadable(folder.path, DESCRIPTION, error)]
+        except LocalError as error:
+            stored, found = None, [Damage(DESCRIPTION.name, Fault.UNREADABLE, error.problem)]
+        self._log.record(mesh, found)
+        awaits_manifest = any(each.file == MANIFEST and each not in self._log.lost(mesh) for each in found)
+        return None if awaits_manifest else stored
+
+    def _is_lost(self, mesh: str) -> bool:
+        return any(each.file in (DESCRIPTION.name, WIREGUARD_KEY.name) for each in self._log.lost(mesh))
+
+    def _has_regained_key(self, mesh: str) -> bool:
+        with suppress(LocalError):  # If a file stays damaged, it is logged below.
+            self._repair_mesh(mesh)
+        stored = self._read_mesh(mesh)
+        return stored is not None and bool(secret_keys(stored).keys() - secret_keys(self._known[mesh]).keys())
+
+    def _repair_mesh(self, mesh: str) -> None:
+        if mesh in self._known:
+            with store_errors(f"repair {self._meshes / mesh}"):
+                MeshFolder(self._meshes / mesh).repair(self._known[mesh])
+
+    def _mark_loaded(self, mesh: StoredMesh) -> None:
+        self._known[mesh.id] = replace(mesh, documents=(), manifest=Manifest())
+        self._unloaded.discard(mesh.id)
+        self._readable.discard(mesh.id)
+        # From now on the Membership actor reports a lost manifest.
+        self._log.record(mesh.id, [each for each in self._log.of(mesh.id) if each.file != MANIFEST])
+
+    def _drop(self, mesh: str) -> None:
+        self._known.pop(mesh, None)
+        self._unloaded.discard(mesh)
+        self._readable.discard(mesh)
+        self._log.record(mesh, ())
 
 
 def _check_sizes(documents: Iterable[bytes]) -> None:

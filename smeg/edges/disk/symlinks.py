@@ -11,20 +11,19 @@ from glob import iglob
 from pathlib import Path
 
 from smeg.edges.disk.files import store_errors
+from smeg.edges.disk.state_files import MESH_FILES, MESHES, NODE_FILES
 from smeg.edges.disk.volumes import PRIVATE_SUBFOLDER
 from smeg.errors import LocalError
 
 _MESH_ID = "[a-z2-7]" * 32
 _OPENED_PATHS = (
-    *("state.db", "state.db-wal", "last-host", "stays-out.*", "ended.json", "renamed", "name", "accepted-names"),
-    *("exit.json", "exit.nft", "exit.nft.lifted"),
-    *("shares.json", "short-names.json", "short-names-dns.json", "sysctls.json"),
-    *("meshes", f"meshes/{_MESH_ID}", "meshes/*/mesh.json", "meshes/*/endpoints", "meshes/*/manifest.json"),
+    *(file.name for file in NODE_FILES if file.is_opened_through_links),
+    *(MESHES, f"{MESHES}/{_MESH_ID}"),
+    *(f"{MESHES}/*/{file.name}" for file in MESH_FILES if file.is_opened_through_links),
     *(".restoring", ".restored", ".restored/*", ".restored/meshes/*", ".restored/meshes/*/*"),
 )
-"""Patterns of the paths that smegmesh opens, each folder before its contents. Keys, the lock and the API's token are
-not listed, because they are never opened through a link. `tests/edges/test_links_in_state.py` fails if a state file
-in `docs/internals/formats.md` is missing here. `O_NOFOLLOW` would cover neither parent folders nor SQLite's files."""
+"""Patterns of the paths that smegmesh opens, each folder before its contents. `O_NOFOLLOW` would cover neither parent
+folders nor SQLite's files."""
 
 
 def refuse_links(folder: Path) -> None:

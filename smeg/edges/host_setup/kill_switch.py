@@ -10,12 +10,21 @@ from contextlib import closing
 from pathlib import Path
 
 from smeg.config.configuration import Config
-from smeg.edges.disk.exit_override import read_exit_override
-from smeg.edges.disk.files import PRIVATE_FILE, remove_file, store_errors, write_file
+from smeg.edges.disk.files import store_errors, sync_folder
+from smeg.edges.disk.saved_kill_switch import (
+    SavedKillSwitch,
+    delete_kill_switch,
+    is_kill_switch_saved,
+    load_kill_switch,
+    save_kill_switch,
+)
+from smeg.edges.disk.shares_file import load_shares
+from smeg.edges.disk.state_files import KILL_SWITCH, LIFTED_KILL_SWITCH, StateFile
 from smeg.edges.disk.symlinks import refuse_link
 from smeg.edges.firewalls.nftables import TIMEOUT_SECONDS
+from smeg.edges.host_setup.exit_setting import with_exit_override
 from smeg.edges.host_setup.facts import read_facts
-from smeg.edges.host_setup.reconciler import BOOT_FILE, is_kill_switch_saved
+from smeg.edges.host_setup.reconciler import boot_script
 from smeg.edges.host_setup.routing import HostRouting
 from smeg.edges.host_setup.sysctl_manager import SysctlManager
 from smeg.edges.host_setup.tables import Tables, has_kill_switch, remove_exit_chains
@@ -24,12 +33,12 @@ from smeg.edges.system.daemon_user import as_owner
 from smeg.edges.system.interfaces import mesh_interfaces
 from smeg.edges.wireguard.rtnetlink import RouteSocket
 from smeg.errors import LocalError
-from smeg.host.plan import plan_host
+from smeg.host.plan import host_settings, plan_host
 from smeg.model.host_setup.host_plan import HostSettings
 from smeg.problems.host import KILL_SWITCH_NOT_REMOVED
 from smeg.replacing import replace
 
-LIFTED_FILE = "exit.nft.lifted"
+LIFTED_FILE = LIFTED_KILL_SWITCH.name
 """The name of the saved table while the kill switch is *lifted* (temporarily off). A boot does not load it."""
 
 
@@ -49,7 +58,7 @@ def remove_kill_switch(folder: Path) -> None:
             error = own_tables.ensure_main_table(wanted=None, interfaces=())
     if error and has_kill_switch():
         raise KILL_SWITCH_NOT_REMOVED.error(f"the kill switch could not be removed: {error}", "root")
-    remove_file(folder / BOOT_FILE)
+    delete_kill_switch(folder)
     with closing(RouteSocket()) as ip:
         HostRouting(ip).remove_exit_routing()
     if mesh_interfaces():
@@ -60,24 +69,22 @@ def remove_kill_switch(folder: Path) -> None:
 
 def lift_kill_switch(folder: Path) -> bool:
     """Turn off the kill switch, and keep its saved table. Returns whether there was one. Raises `LocalError`."""
-    table = _read_if_exists(folder / BOOT_FILE)
-    if table is not None:
-        write_file(folder / LIFTED_FILE, table, PRIVATE_FILE)
-    remove_kill_switch(folder)
-    return table is not None
+    was_saved = _rename_if_exists(folder / KILL_SWITCH.name, folder / LIFTED_FILE)
+    try:
+        remove_kill_switch(folder)
+    except LocalError:
+        if was_saved and has_kill_switch():  # It is still on, so the next boot has to restore it.
+            _rename_if_exists(folder / LIFTED_FILE, folder / KILL_SWITCH.name)
+        raise
+    return was_saved
 
 
-def restore_kill_switch(folder: Path) -> bool:
+def rearm_kill_switch(config: Config) -> bool:
     """Load the saved table, if there is one. Returns whether the kill switch had been lifted. Raises `LocalError`."""
-    lifted_table = _read_if_exists(folder / LIFTED_FILE)
-    table = lifted_table or _read_if_exists(folder / BOOT_FILE)
-    if table is None:
-        return False
-    _load_table(table)
-    if lifted_table is not None:
-        write_file(folder / BOOT_FILE, lifted_table, PRIVATE_FILE)
-        remove_file(folder / LIFTED_FILE)
-    return lifted_table is not None
+    folder = config.state_dir
+    was_lifted = is_kill_switch_saved(folder, LIFTED_KILL_SWITCH)
+    _load_table(config, LIFTED_KILL_SWITCH if was_lifted else KILL_SWITCH)
+    return _rename_if_exists(folder / LIFTED_FILE, folder / KILL_SWITCH.name)
 
 
 def restore_routing(config: Config) -> None:
@@ -85,7 +92,7 @@ def restore_routing(config: Config) -> None:
 
     The rules are computed for the host's present networks, which may differ from those before a reboot."""
     folder = config.state_dir
-    exit_setting = replace(config, exit=read_exit_override(folder)).exit_in_force
+    exit_setting = with_exit_override(config).exit_in_force
     falls_back_to_direct = exit_setting.or_direct
     if not is_kill_switch_saved(folder) or falls_back_to_direct:
         return
@@ -107,8 +114,7 @@ def restore_after_boot(config: Config) -> None:
 
     def restore() -> None:
         try:
-            if table := _read_if_exists(config.state_dir / BOOT_FILE):
-                _load_table(table)
+            _load_table(config, KILL_SWITCH)
         finally:
             restore_routing(config)
 
@@ -116,22 +122,43 @@ def restore_after_boot(config: Config) -> None:
         as_owner(config.state_dir, work=restore, result=object)
 
 
-def _load_table(table: bytes) -> None:
-    """Load a saved `nft` script, unless the kernel already has a kill switch. Raises `LocalError`."""
-    if has_kill_switch():
+def _load_table(config: Config, file: StateFile) -> None:
+    """Load a saved `nft` script, unless the kernel already has a kill switch. A damaged script is first rebuilt from
+    the exit node setting. Raises `LocalError`."""
+    refuse_link(config.state_dir / file.name)
+    saved, damage = load_kill_switch(config.state_dir, file)
+    if damage is not None:
+        saved = _rebuilt(with_exit_override(config))
+    if saved is None:
         return
-    text = table.decode(errors="replace")
-    # Refuse `include`: the unprivileged daemon may have written the file, even if root owns the folder now.
-    if "include" in text:
+    if has_kill_switch():
+        error = ""
+    elif saved.includes_files:
+        # The unprivileged daemon may have written the file, even if root owns the folder now.
         error = "the saved table includes other files"
     else:
-        error = run(["nft", "-f", "-"], text, TIMEOUT_SECONDS).error
+        error = run(["nft", "-f", "-"], saved.script, TIMEOUT_SECONDS).error
     if error:
         hint = "to continue without the exit node, run `smeg-cli exit off`"
         raise LocalError("block-failed", f"cannot turn on the kill switch: {error}", hint)
+    if damage is not None:
+        save_kill_switch(config.state_dir, saved, file)
 
 
-def _read_if_exists(file: Path) -> bytes | None:
+def _rebuilt(config: Config) -> SavedKillSwitch:
+    with closing(RouteSocket()) as ip:
+        facts = read_facts(ip)
+    shared, _ = load_shares(config.state_dir)
+    _, plan = plan_host(host_settings(replace(config, shared=shared)), meshes=(), facts=facts, has_kill_switch=True)
+    assert plan.at_boot is not None, "a kill switch has a table"
+    return boot_script(plan.at_boot, config.exit)
+
+
+def _rename_if_exists(file: Path, target: Path) -> bool:
     refuse_link(file)
-    with store_errors(f"read {file}"):
-        return file.read_bytes() if file.exists() else None
+    with store_errors(f"rename {file}"):
+        if not file.exists():
+            return False
+        file.replace(target)
+        sync_folder(target.parent)
+    return True

@@ -12,7 +12,13 @@ from __future__ import annotations
 from collections.abc import Callable, Collection
 from pathlib import Path
 
-from smeg.edges.disk.files import PRIVATE_FILE, remove_file, write_file
+from smeg.edges.disk.saved_kill_switch import (
+    SavedKillSwitch,
+    delete_kill_switch,
+    is_kill_switch_saved,
+    save_kill_switch,
+)
+from smeg.edges.disk.state_files import KILL_SWITCH
 from smeg.edges.firewalls.nftables import replacement_script
 from smeg.edges.firewalls.opening import Firewalls
 from smeg.edges.host_setup import tables
@@ -27,9 +33,10 @@ from smeg.host.outcome import ApplyResult
 from smeg.host.packet_path import TABLE
 from smeg.model.host_setup.host_plan import Filter, HostFacts, HostPlan
 from smeg.model.host_setup.kernel_routing import Network
+from smeg.model.routes.exit_choice import ExitOverride
 from smeg.replacing import replace
 
-BOOT_FILE = "exit.nft"
+BOOT_FILE = KILL_SWITCH.name
 """The saved kill switch, in the state folder. `smeg-exit.service` loads it before the network comes up."""
 
 
@@ -37,8 +44,8 @@ class HostReconciler:
     """Applies each new plan to the kernel. Not thread-safe. The owner must call `close`, which undoes no plan."""
 
     def __init__(self, state_folder: Path, on_sysctl_change: ChangeCallback) -> None:
-        self._boot_file = state_folder / BOOT_FILE
-        self._saved_for_boot: Filter | None = None
+        self._folder = state_folder
+        self._saved_for_boot: tuple[Filter | None, ExitOverride] | None = None
         self._sysctls = SysctlManager(state_folder, on_sysctl_change)
         self._firewalls = Firewalls()
         self.tables = tables.Tables()
@@ -48,6 +55,10 @@ class HostReconciler:
     def close(self) -> None:
         self.tables.close()
         self._ip.close()
+
+    @property
+    def damage(self) -> Problem | None:
+        return self._sysctls.damage
 
     def refresh_facts(self, networks: Collection[Network] = ()) -> HostFacts:
         """Read the host's state, including the routes to `networks`, and adopt any sysctls that the host's owner has
@@ -67,7 +78,7 @@ class HostReconciler:
         loaded, steps 3 and 4 use the fallback plan, which needs no nftables."""
         sysctl_problem = self._sysctls.restore_all_except(plan.sysctls)  # Step 1.
         error = self.tables.ensure_main_table(wanted=plan.packet_path, interfaces=interfaces)  # Step 2.
-        boot_problem = self._save_for_boot(plan.at_boot)
+        boot_problem = self._save_for_boot(plan)
         if error:
             plan = build_fallback_plan()
             sysctl_problem = self._sysctls.restore_all_except(plan.sysctls)
@@ -88,21 +99,21 @@ class HostReconciler:
             firewall_failures=tuple(self._firewalls.failures),
         )
 
-    def _save_for_boot(self, wanted: Filter | None) -> Problem | None:
+    def _save_for_boot(self, plan: HostPlan) -> Problem | None:
+        wanted = plan.at_boot, plan.exit_override
         try:
-            if wanted is None and self._boot_file.exists():
-                remove_file(self._boot_file)
-            elif wanted is not None and (wanted != self._saved_for_boot or not self._boot_file.exists()):
-                script = replacement_script("inet", TABLE, table_body(wanted))
-                write_file(self._boot_file, script.encode(), PRIVATE_FILE)
+            if plan.at_boot is None:
+                delete_kill_switch(self._folder)
+            elif wanted != self._saved_for_boot or not is_kill_switch_saved(self._folder):
+                save_kill_switch(self._folder, boot_script(plan.at_boot, plan.exit_override))
         except LocalError as error:
             return error.problem
         self._saved_for_boot = wanted
         return None
 
 
-def is_kill_switch_saved(folder: Path) -> bool:
-    return (folder / BOOT_FILE).exists()
+def boot_script(table: Filter, override: ExitOverride) -> SavedKillSwitch:
+    return SavedKillSwitch(replacement_script("inet", TABLE, table_body(table)), override)
 
 
 def _interface_names(facts: HostFacts) -> list[str]:

@@ -1,7 +1,7 @@
 """Sets network sysctls, and restores their former values when they are no longer needed.
 
 The former values are saved in the state folder, so that the next daemon knows which forwarding the host's owner had
-enabled. They are valid only until the next boot, so a file in /run can take over while the disk is full.
+enabled. They are valid only until the next boot, so a copy in /run takes over if the disk is full or the file damaged.
 
 Before Linux 6.17, IPv6 forwarding has only a global sysctl, and any value but 0 enables it. The daemon *borrows* it by
 writing 2, so that it can notice when the owner, or Docker, writes the usual 1.
@@ -21,15 +21,18 @@ from typing import NamedTuple
 import orjson
 
 from smeg.edges.disk.files import PRIVATE_FILE, remove_file, write_file
+from smeg.edges.disk.loader import load, remove, save
+from smeg.edges.disk.state_files import SYSCTLS
 from smeg.edges.system.daemon_user import TMPFS_FOLDER, is_daemon_user
-from smeg.edges.system.interfaces import MESH_PREFIX
+from smeg.edges.system.interfaces import MESH_PREFIX, mesh_interfaces
 from smeg.edges.system.sysctls import read_kernel_file
 from smeg.errors import LocalError, Problem
 from smeg.host.layout import GLOBAL_FORWARDING
 from smeg.model.host_setup.host_plan import Sysctls
 from smeg.problems.interfaces import NO_PERMISSION
+from smeg.replacing import replace
 
-FILE = "sysctls.json"
+FILE = SYSCTLS.name
 _NET = Path("/proc/sys/net")
 _BOOT_ID = "/proc/sys/kernel/random/boot_id"
 _IPV6_FORWARDING = GLOBAL_FORWARDING[6]
@@ -57,6 +60,8 @@ class SysctlManager:
         self._originals = dict(self._store.saved.originals)
         self._has_borrowed = self._store.saved.has_borrowed
         self._last_wanted: Sysctls = {}
+        self.damage = self._store.damage
+        """Set if former values from this boot may have been lost."""
 
     @staticmethod
     def read(interfaces: Iterable[str]) -> dict[str, str]:
@@ -157,48 +162,53 @@ class _State(NamedTuple):
 
 class _Store:
     def __init__(self, folder: Path) -> None:
-        self._file = folder / FILE
+        self._folder = folder
         tmpfs_folder = TMPFS_FOLDER if is_daemon_user(os.geteuid()) else "/run"
         self._tmpfs_file = Path(tmpfs_folder, f"smegmesh-{blake2b(bytes(folder), digest_size=8).hexdigest()}-{FILE}")
-        self.saved = self._load()
+        copy, _ = load(self._tmpfs_file.parent, replace(SYSCTLS, name=self._tmpfs_file.name), _parse)
+        saved, damage = (copy, None) if copy is not None else load(folder, SYSCTLS, _parse)
+        self.saved = saved or _State({})
+        # Without a mesh interface, no earlier daemon's setup is in force, as after a boot. Then nothing was lost.
+        self.damage = damage.problem if damage is not None and mesh_interfaces() else None
+        self._needs_write = damage is not None and self.damage is None
 
     def save(self, state: _State) -> None:
-        """Write to the state folder or else to /run. If both fail, raises the `LocalError` about the state folder."""
-        if state == self.saved:
+        """Write to the state folder and to /run. If both fail, raises the `LocalError` about the state folder."""
+        if state == self.saved and not self._needs_write:
             return
         if state.originals:
             fields = {"boot": read_kernel_file(_BOOT_ID), "former": state.originals, "has_borrowed": state.has_borrowed}
-            self._write_file(orjson.dumps(fields))
+            self._write_files(orjson.dumps(fields))
         else:
-            remove_file(self._file)
+            remove(self._folder, SYSCTLS, _parse)
             self._remove_tmpfs_file()
-        self.saved = state
+        self.saved, self._needs_write = state, False
 
-    def _write_file(self, data: bytes) -> None:
+    def _write_files(self, data: bytes) -> None:
         try:
-            write_file(self._file, data, PRIVATE_FILE)
-        except LocalError as error:
-            try:
-                write_file(self._tmpfs_file, data, PRIVATE_FILE)
-            except LocalError:
-                raise error from None
+            write_file(self._tmpfs_file, data, PRIVATE_FILE)
+        except LocalError:
+            save(self._folder, SYSCTLS, _parse, data)
+            self._remove_tmpfs_file()  # An outdated copy would take precedence.
         else:
-            self._remove_tmpfs_file()
+            with suppress(LocalError):  # The copy is enough until the next boot, after which neither is needed.
+                save(self._folder, SYSCTLS, _parse, data)
 
     def _remove_tmpfs_file(self) -> None:
         # Where /run is read-only, even the removal of a missing file fails.
         if self._tmpfs_file.exists():
             remove_file(self._tmpfs_file)
 
-    def _load(self) -> _State:
-        """The state is empty if the file is missing, damaged, or from another boot."""
-        with suppress(OSError, ValueError):
-            found = orjson.loads((self._tmpfs_file if self._tmpfs_file.exists() else self._file).read_bytes())
-            match found:
-                case {"boot": boot, "former": dict(former)} if boot == read_kernel_file(_BOOT_ID):
-                    own = {name: str(value) for name, value in former.items() if _MANAGED_SYSCTL.fullmatch(name)}
-                    return _State(own, has_borrowed=found.get("has_borrowed") is True)
-        return _State({})
+
+def _parse(data: bytes) -> _State:
+    """The state is empty if it is from another boot."""
+    match orjson.loads(data):
+        case {"boot": boot, "former": dict(former), **optional}:
+            if boot != read_kernel_file(_BOOT_ID):
+                return _State({})
+            own = {name: str(value) for name, value in former.items() if _MANAGED_SYSCTL.fullmatch(name)}
+            return _State(own, has_borrowed=optional.get("has_borrowed") is True)
+    raise ValueError("it lacks a field, or one has the wrong type")
 
 
 def _container_option(name: str, value: str) -> str:

@@ -30,6 +30,7 @@ class HostSettings(Struct, frozen=True):
     forwarding: Mode = Mode.MESH  # Where IPv6 forwarding may be enabled: on mesh interfaces, host-wide, or nowhere.
     opens_firewalls: bool = True  # Whether smegmesh adds accept rules to other firewalls.
     answers_containers: bool = False  # Whether the daemon serves DNS to containers.
+    exit_override: ExitOverride = field(default_factory=ExitOverride)  # The part of `exit` that commands have set.
 
 
 class MeshOnHost(Struct, frozen=True):
@@ -169,3 +170,5 @@ class HostPlan(Struct, frozen=True):
     """The traffic that other firewalls on the host, such as firewalld or ufw, must allow."""
     clashes: Mapping[str, Problem] = field(default_factory=dict)
     """By interface: the address conflict that keeps this host from having IPv4 in that mesh."""
+    exit_override: ExitOverride = field(default_factory=ExitOverride)
+    """It is saved with `at_boot`, in case its own file gets lost."""

@@ -11,7 +11,7 @@ from msgspec import Struct
 
 from smeg.documents.token_summary import TokenSummary
 from smeg.errors import LocalError
-from smeg.problems.daemon import DOCUMENTS_LOST
+from smeg.problems.daemon import DOCUMENTS_LOST, STATE_FILE_DAMAGED
 
 
 class Topic(StrEnum):
@@ -48,6 +48,8 @@ class Manifest(Struct, frozen=True, rename="camel"):
     """Whether the database has lost documents, and the replica has not matched an intact member's since."""
     tokens_since: int = 0
     """When the user last accepted a loss, in seconds since 1970. This node refuses tokens that are older."""
+    was_lost: bool = False
+    """Whether `was_damaged` is set only because the former manifest could not be read. It may have recorded a loss."""
 
 
 class Loss(Struct, frozen=True):
@@ -57,14 +59,21 @@ class Loss(Struct, frozen=True):
     """None if it is not known what was lost. Empty if all admin documents are present, but others may be missing."""
     denies_all: bool
     """Whether the rules cannot be enforced, so that this host denies all connections from the mesh."""
+    is_only_of_manifest: bool = False
+    """Whether only the manifest is known to be lost, so that the database may be complete."""
 
     def in_words(self) -> str:
+        if self.is_only_of_manifest:
+            return "any that only the damaged manifest.json listed"
         if self.topics is None:
             return "any rules, tags, DNS records, token cancellations and evictions"
         return ", ".join(self.topics) or "which members and used tokens it knew"
 
     def error(self, mesh: str) -> LocalError:
         """The problem in `status`, and the refusal of commands that need the rules. `mesh` is the mesh's name."""
+        if self.is_only_of_manifest:
+            doubt = "this node cannot tell whether its database is complete, and admits no new members"
+            return STATE_FILE_DAMAGED.error(f"manifest.json of {mesh} was damaged, so {doubt}", "manifest", mesh=mesh)
         effect = "admits no new members" + (" and denies all connections from the mesh" if self.denies_all else "")
-        message = f"this node has lost documents of {mesh} ({self.in_words()}), so it {effect}"
+        message = f"this node has lost documents of {mesh} ({self.in_words()}) from state.db, so it {effect}"
         return DOCUMENTS_LOST.error(message, mesh=mesh)

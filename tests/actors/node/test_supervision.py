@@ -21,7 +21,7 @@ from smeg import messages as m
 from smeg.backoff import RESET_AFTER
 from smeg.config.configuration import Config, defaults
 from smeg.core import Message
-from smeg.edges.disk.exit_override import read_exit_override
+from smeg.edges.disk.exit_override import load_exit_override
 from smeg.errors import LocalError, Problem
 from smeg.model.routes.exit_choice import ExitOverride
 from smeg.model.storage.stored_mesh import StoredMesh
@@ -436,11 +436,11 @@ def test_an_exit_that_was_left_for_a_while_is_used_again_by_itself(tmp_path: Pat
     host.ask("exit", use=True, node="", or_direct=False)
     host.ask("exit", use=False, **{"for": 300})
     host.world.run(100.0)
-    assert read_exit_override(tmp_path).use_now is False
+    assert load_exit_override(tmp_path)[0].use_now is False
     if sleeps:
-        vars(host.runtime)["wall"] = lambda: read_exit_override(tmp_path).paused_until
+        vars(host.runtime)["wall"] = lambda: load_exit_override(tmp_path)[0].paused_until
     host.world.run(2.0 if sleeps else 202.0)
-    assert read_exit_override(tmp_path) == ExitOverride(use=True)
+    assert load_exit_override(tmp_path)[0] == ExitOverride(use=True)
 
 
 def test_a_setting_that_comes_before_the_daemon_is_ready_is_confirmed(tmp_path: Path) -> None:
@@ -469,9 +469,3 @@ def test_the_last_error_of_an_actor_is_shown_for_a_day() -> None:
     assert row_of(host, ActorKind.ROUTING)["last_error"]
     world.run(2.0)
     assert not row_of(host, ActorKind.ROUTING)["last_error"]
-
-
-def test_an_unreadable_exit_setting_keeps_the_kill_switch(tmp_path: Path) -> None:
-    assert read_exit_override(tmp_path) == ExitOverride()
-    (tmp_path / "exit.json").mkdir()
-    assert read_exit_override(tmp_path) == ExitOverride(use=True)

@@ -1,0 +1,156 @@
+"""Lists every file of the state folder, with its format and the policy for damage. `loader.py` reads and writes them.
+
+Backups, the check for symlinks and the tables in `docs/internals/formats.md` all follow from this list. A new file
+needs a row here, and a feature that writes it in `tests/edges/full_state.py`.
+"""
+
+from __future__ import annotations
+
+from enum import StrEnum
+from fnmatch import fnmatchcase
+
+from msgspec import Struct
+
+from smeg.problems.daemon import KEY_FILE_DAMAGED, MESH_DAMAGED, STATE_FILE_DAMAGED
+from smeg.problems.kind import DEFAULT_REMEDY, ProblemKind
+
+MESHES = "meshes"
+"""The folder that has a subfolder for each mesh, named after its id."""
+
+
+class Format(StrEnum):
+    KEY = "key"
+    """One line of base64, which is read only if no other user can read it."""
+    JSON = "JSON"
+    TEXT = "text"
+    NFT = "nft script"
+    SQLITE = "SQLite"
+    MARKER = "marker"
+    """Only the existence of the file counts."""
+    FOLDER = "folder"
+
+
+class Policy(StrEnum):
+    """What the daemon does if a file is damaged."""
+
+    CACHE = "cache"
+    """Ignore the file, and rebuild it."""
+    SETTING = "setting"
+    """Use the default, and report."""
+    GUARD = "guard"
+    """Keep the protection that is in force, but add none, and report."""
+    IDENTITY = "identity"
+    """Stop the mesh, remove its interface, report, and retry."""
+
+
+class StateFile(Struct, frozen=True):
+    name: str
+    """A glob pattern, if there can be several such files."""
+    format: Format
+    policy: Policy | None
+    """None for a copy that smegmesh never reads."""
+    contents: str
+    """For the manual."""
+    in_backup: bool = False
+    problem: ProblemKind = STATE_FILE_DAMAGED
+    remedy: str = DEFAULT_REMEDY
+    """Selects the hint of `problem`."""
+    never_follows_links: bool = False
+    """Whether the file is only replaced, or opened with `O_NOFOLLOW`. Keys always are."""
+
+    @property
+    def is_opened_through_links(self) -> bool:
+        return self.policy is not None and self.format is not Format.KEY and not self.never_follows_links
+
+
+def _key(name: str, policy: Policy, contents: str, remedy: str, problem: ProblemKind = KEY_FILE_DAMAGED) -> StateFile:
+    return StateFile(name, Format.KEY, policy, contents, in_backup=True, problem=problem, remedy=remedy)
+
+
+# fmt: off
+NODE_FILES = (
+    IDENTITY_KEY := _key("identity.key", Policy.IDENTITY, "The node's Ed25519 identity.", "node"),
+    CURVE_KEY := _key("curve.key", Policy.IDENTITY, "The node's key for gossip.", "node"),
+    DATABASE := StateFile(
+        "state.db", Format.SQLITE, Policy.GUARD, "All signed documents.", in_backup=True, remedy="database"),
+    DATABASE_LOG := StateFile(
+        "state.db-wal", Format.SQLITE, Policy.CACHE,
+        "The write-ahead log. A change is confirmed only after it has been copied into `state.db`.", remedy="database"),
+    LOCK := StateFile("lock", Format.TEXT, Policy.CACHE, "The running daemon's lock.", never_follows_links=True),
+    LAST_HOST := StateFile("last-host", Format.TEXT, Policy.CACHE, "The boot and network namespace of the last start."),
+    STAYS_OUT := StateFile(
+        "stays-out.*", Format.MARKER, Policy.SETTING,
+        "Prevents rejoining the mesh with this id by a configured token."),
+    ENDED := StateFile("ended.json", Format.JSON, Policy.SETTING, "The meshes from which this node was evicted."),
+    API_TOKEN := StateFile(
+        "api.token", Format.TEXT, Policy.GUARD, "The token of a `smeg-api` that was started by hand.",
+        in_backup=True, never_follows_links=True),
+    SIGN_INS := StateFile(
+        "api.token.sign-ins", Format.JSON, Policy.SETTING, "Its browser sessions.", never_follows_links=True),
+    RENAMED := StateFile("renamed", Format.TEXT, Policy.SETTING, "The node's name after `rename`.", remedy="name"),
+    RESTORED_NAME := StateFile(
+        "name", Format.TEXT, Policy.SETTING, "The node's name after a restore on another host.", remedy="name"),
+    EXIT := StateFile(
+        "exit.json", Format.JSON, Policy.GUARD, "The settings from `exit`.", in_backup=True, remedy="exit"),
+    KILL_SWITCH := StateFile(
+        "exit.nft", Format.NFT, Policy.GUARD,
+        "The kill switch that is loaded at boot. Its first line is a comment that repeats `exit.json`.", remedy="exit"),
+    LIFTED_KILL_SWITCH := StateFile(
+        "exit.nft.lifted", Format.NFT, Policy.GUARD, "The same after `down --direct`.", remedy="exit"),
+    SHARES := StateFile(
+        "shares.json", Format.JSON, Policy.SETTING, "The settings from `share` and `ipv4`.",
+        in_backup=True, remedy="shares"),
+    ACCEPTED_NAMES := StateFile(
+        "accepted-names", Format.TEXT, Policy.SETTING,
+        "The domains from `name accept`. The system service keeps it beside its configuration.", remedy="domains"),
+    SHORT_NAMES := StateFile(
+        "short-names.json", Format.JSON, Policy.SETTING, "What short DNS names mean on this host.",
+        remedy="short_names"),
+    DNS_SHORT_NAMES := StateFile(
+        "short-names-dns.json", Format.JSON, Policy.SETTING, "The same for the DNS server, if `hostsFile` is set.",
+        remedy="short_names"),
+    SYSCTLS := StateFile(
+        "sysctls.json", Format.JSON, Policy.GUARD,
+        "The former values of the sysctls that were changed since the boot. `/run` has a copy.", remedy="sysctls"),
+    StateFile("state.db.version-*", Format.SQLITE, None, "The database before a migration."),
+    DAMAGED_COPY := StateFile("*.damaged-*", Format.TEXT, None, "The last five damaged versions of a file."),
+    OLD_STATE := StateFile(
+        "copy-*", Format.FOLDER, None, "The state from before `restore --replace`, or from the time as a clone."),
+)
+MESH_FILES = (
+    DESCRIPTION := StateFile(
+        "mesh.json", Format.JSON, Policy.IDENTITY,
+        "The mesh's name, public root key and interface, this node's certificates and devices, and some peers' "
+        "endpoints.", in_backup=True, problem=MESH_DAMAGED, remedy="file"),
+    MANIFEST := StateFile(
+        "manifest.json", Format.JSON, Policy.GUARD,
+        "The admin documents that the database must contain, so that a loss is noticed.",
+        in_backup=True, remedy="unreadable_manifest"),
+    WIREGUARD_KEY := _key("wireguard.key", Policy.IDENTITY, "The WireGuard key.", "file", MESH_DAMAGED),
+    PLANNED_KEY := _key("planned.key", Policy.SETTING, "The next WireGuard key during a rotation.", "rotation"),
+    FORMER_KEY := _key("former.key", Policy.SETTING, "The previous WireGuard key during a rotation.", "rotation"),
+    ADMIN_KEY := _key(
+        "admin.key", Policy.SETTING, "The first admin's key. Later admins sign with their identity key.", "admin"),
+    ROOT_KEY := _key("root.key", Policy.SETTING, "The secret root key, until `root forget`.", "root"),
+    STAGED_KEY := _key("*.key.next", Policy.CACHE, "A new key, until `mesh.json` names it.", DEFAULT_REMEDY),
+    ENDPOINTS := StateFile("endpoints", Format.TEXT, Policy.CACHE, "The endpoints that have worked."),
+    BACKED_UP := StateFile("backed-up", Format.MARKER, Policy.CACHE, "The keys are in a backup.",
+                           never_follows_links=True),
+    ROOT_EXPORTED := StateFile("root-exported", Format.MARKER, Policy.CACHE, "The root key was exported.",
+                               never_follows_links=True),
+    DAMAGED_COPY,
+)
+"""The files in the folder of each mesh."""
+# fmt: on
+
+
+def find(path: str) -> StateFile | None:
+    """The row for a path that is relative to the state folder."""
+    match path.split("/"):
+        case [name]:
+            rows: tuple[StateFile, ...] = NODE_FILES
+        case [folder, _mesh, name] if folder == MESHES:
+            rows = MESH_FILES
+        case _:
+            return None
+    return next((row for row in rows if fnmatchcase(name, row.name)), None)

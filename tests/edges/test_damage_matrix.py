@@ -1,0 +1,50 @@
+"""After any damage to a state file, either nothing changes, or a problem names the file and a remedy. No guard is
+weaker. The manual names the exceptions."""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+
+from scenarios.real.hosts import World
+from smeg.edges.disk import state_files as files
+from tests.edges.damage_matrix import faults_by_cell
+from tests.edges.full_state import node_with_full_state
+from tests.helpers.child_calls import ROOT, call_on
+from tests.helpers.nodes import GENEROUS, Node
+
+UNREPORTED, WEAKER = {"a change is not reported"}, {"a guard is weaker"}
+WITHOUT_WITNESS = (
+    "renamed", "shares.json", "accepted-names", "short-names.json", "short-names-dns.json", "ended.json",
+    "manifest.json", "root.key", "api.token", "api.token.sign-ins",
+)  # fmt: skip
+EXCEPTIONS = {
+    **{(name, "missing"): UNREPORTED for name in WITHOUT_WITNESS},
+    **{(name, "missing"): WEAKER for name in ("exit.nft", "exit.nft.lifted", "stays-out.*")},
+    ("lock", "unreadable"): {"no start"},
+    ("state.db-wal", "unreadable"): {"a cache is reported"},
+}
+
+
+@pytest.fixture(scope="module")
+def node(world: World) -> Node:
+    return node_with_full_state(world)
+
+
+def test_the_table_has_exactly_the_files_that_the_features_write(node: Node) -> None:
+    state = node.host.folder / "state"
+    rows = {(name := str(path.relative_to(state))): files.find(name) for path in state.rglob("*") if path.is_file()}
+    assert [name for name, row in rows.items() if row is None] == []
+    assert {row for row in (*files.NODE_FILES, *files.MESH_FILES) if row.policy is not None} == set(rows.values())
+
+
+def test_no_damage_is_silent_or_weakens_a_guard(node: Node) -> None:
+    found = call_on(node.host, faults_by_cell, timeout=3 * GENEROUS)
+    differing = (cell for cell in sorted({*found, *EXCEPTIONS}) if found.get(cell) != EXCEPTIONS.get(cell))
+    assert not (report := "\n".join(f"{cell}: {found.get(cell, 'needs no exception')}" for cell in differing)), report
+
+
+def test_the_manual_names_each_exception() -> None:
+    section = (ROOT / "docs/guides/admins.md").read_text().split("### Exceptions")[1].split("\n#")[0]
+    assert {name for name, _ in EXCEPTIONS} - set(re.findall("`(.+?)`", section)) == set()
