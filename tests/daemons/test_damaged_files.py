@@ -147,6 +147,24 @@ def test_a_setting_has_its_default_until_its_file_can_be_read(server: Node) -> N
     server.call("rename", name="server")
 
 
+def test_the_files_about_names_are_reported_until_they_are_replaced_or_deleted(server: Node) -> None:
+    state = server.host.folder / "state"
+    for name in ("accepted-names", "short-names.json"):
+        (state / name).write_bytes(bytes(50))
+    (server.host.folder / "hosts").touch()
+    server.reconfigure(hostsFile="/run/home/hosts")
+    for name in ("accepted-names", "short-names.json"):
+        wait_for_report(server, name, "state-file-damaged")
+    wait_for("names still resolve", lambda: "admin.home" in (server.host.folder / "hosts").read_text(), 10)
+    server.ask_in_process("name", "accept", "home", "office.lan")
+    assert reports(server, "accepted-names") == []
+    assert (state / "accepted-names.damaged-1").read_bytes() == (state / "short-names.json").read_bytes() == bytes(50)
+    (state / "short-names.json").unlink()
+    wait_for("the file is written anew", (state / "short-names.json").exists, 10)
+    wait_for_value("the report ends", server.problems, [], 10)
+    server.reconfigure(hostsFile=None)
+
+
 def test_a_damaged_cache_is_not_reported(admin: Node, server: Node) -> None:
     path, whole = restart_with(server, "last-host", "garbage")
     wait_until_it_works(admin, server)

@@ -14,12 +14,14 @@ from pathlib import Path
 from random import Random
 
 from scenarios.real.sysctls import add_namespace
-from smeg.edges.host_setup.kill_switch import is_kill_switch_on, remove_kill_switch
+from smeg.config.configuration import Config
+from smeg.edges.host_setup.kill_switch import is_kill_switch_on, rearm_kill_switch, remove_kill_switch
 from smeg.edges.host_setup.owned_tables import OwnedTables
 from smeg.edges.host_setup.reconciler import HostReconciler
 from smeg.edges.host_setup.sysctl_manager import SysctlManager
 from smeg.edges.netlink.host_watch import HostWatch
 from smeg.edges.system.other_process import OtherProcess
+from smeg.errors import LocalError
 from smeg.host.layout import GLOBAL_FORWARDING
 from smeg.host.nft_text import chain
 from smeg.host.outcome import ApplyResult
@@ -211,6 +213,27 @@ def ipv6_forwarding_that_release_4_turned_on_is_not_the_owners(folder: Path) -> 
     assert sh(f"cat /proc/sys/net/{switch}") == "0\n"
 
 
+def lost_sysctls_are_reported_only_if_a_daemon_has_run_since_the_boot(folder: Path) -> None:
+    """The folder has no copy in /run, as in a restarted container."""
+    (folder / "sysctls.json").write_bytes(bytes(50))
+    sh("ip link add smeg-home type bridge")
+    assert "sysctls.json is damaged" in _settings(folder).damage.message
+    sh("ip link delete smeg-home")
+    after_boot = _settings(folder)
+    assert (after_boot.damage, after_boot.restore_all_except(())) == (None, None)
+    assert [file.name for file in folder.glob("sysctls.*")] == ["sysctls.json.damaged-1"]
+
+
+def a_saved_kill_switch_that_includes_files_is_refused(folder: Path) -> None:
+    (folder / "other.nft").write_text("table inet included\n")
+    (folder / "exit.nft").write_text(f'include "{folder}/other.nft"\n')
+    try:
+        rearm_kill_switch(Config(folder, folder, "host"))
+    except LocalError as error:
+        refusal = error.problem.message
+    assert ("includes other files" in refusal, sh("nft list tables")) == (True, "")
+
+
 def _settings(folder: Path) -> SysctlManager:
     return SysctlManager(folder, lambda *_: None)
 
@@ -303,6 +326,8 @@ def the_file_of_former_settings_leads_to_no_other_file(folder: Path) -> None:
 
 
 CHECKS = (
+    lost_sysctls_are_reported_only_if_a_daemon_has_run_since_the_boot,
+    a_saved_kill_switch_that_includes_files_is_refused,
     the_file_of_former_settings_leads_to_no_other_file,
     the_sysctl_that_a_container_is_told_to_set_is_enough,
     a_share_is_set_up_on_a_full_disk_and_the_next_daemon_turns_its_forwarding_off,
