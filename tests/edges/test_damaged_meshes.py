@@ -184,7 +184,7 @@ def test_a_file_that_was_damaged_while_the_store_was_open_is_rewritten_unless_it
             store.load()
             damage(state / name, how)
             store.repair()
-        assert everything(state).get(name) == (None if how == "missing" else whole), how
+        assert not (state / name).exists() if how == "missing" else (state / name).read_bytes() == whole, how
     copies = sorted(path.name for path in state.glob(f"{name}.damaged-*"))
     assert [copy[-1] for copy in copies] == list("23456")
     assert len(copies) == MAX_DAMAGED_COPIES

@@ -37,7 +37,7 @@ def test_every_state_folder_opens_without_a_report(release: int, tmp_path: Path)
             loaded = store.load()
         assert (*loaded.problems, *loaded.damage.problems) == ()
         assert [mesh.name for mesh in loaded.meshes if mesh.manifest.was_damaged] == []
-        assert ConfigFile(tmp_path / "node.yaml", folder, environ={}).read().damaged == ()
+        assert ConfigFile(tmp_path / "node.yaml", folder, environ={"HOME": str(folder)}).read().damaged == ()
         for file in (state_files.KILL_SWITCH, state_files.LIFTED_KILL_SWITCH):
             assert load_kill_switch(folder, file)[1] is None
         for file in (state_files.SHORT_NAMES, state_files.DNS_SHORT_NAMES):

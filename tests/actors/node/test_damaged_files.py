@@ -130,7 +130,7 @@ def test_a_lone_admin_with_a_damaged_manifest_admits_nobody_until_it_accepts_the
 
 def read(folder: Path, text: str = "") -> Config:
     (folder / "node.yaml").write_text(f"backend: dry-run\n{text}")
-    return ConfigFile(folder / "node.yaml", folder, environ={}).read()
+    return ConfigFile(folder / "node.yaml", folder, environ={"HOME": str(folder)}).read()
 
 
 @pytest.mark.parametrize("text", ["", "exitUse: paris", "acceptDefaults: true"])
