@@ -20,6 +20,7 @@ from actors.gossip.outbox import Outbox
 from actors.gossip.own_addresses import OwnAddresses
 from actors.gossip.peer_search import PeerSearch
 from actors.gossip.send_queue import SendQueue
+from actors.gossip.violations import Violations
 from actors.runtimes.address import ActorKind
 from actors.runtimes.base import Actor
 from actors.runtimes.runtime import Runtime
@@ -71,6 +72,7 @@ class GossipActor(Actor):
         self._random = runtime.random(self.name)
         self._address_book = AddressBook()
         self._links = LinkMonitor(self._address_book, self._random)
+        self._violations = Violations(self._address_book)
         self._resolver = Resolver()
         self._search = PeerSearch(self._own, self._address_book, self._resolver)
         self._outbox: Outbox | None = None
@@ -149,7 +151,7 @@ class GossipActor(Actor):
                 return self._dial(message, now)
             case m.MembersChanged():
                 self._members_changed(message, now)
-                self._adapt_to_role(now)
+                self._adapt_to_role()
                 return self._addresses.take_changes()
             case m.MembersFoundAt():
                 # Members answered at these endpoints when this node joined with a one-time code.
@@ -195,7 +197,7 @@ class GossipActor(Actor):
         super().end()
 
     def problems(self) -> Iterable[Problem]:
-        return [*self.transport.problems(), *([self._listen_problem] if self._listen_problem is not None else [])]
+        return [*self.transport.problems(), *self._violations.problems(), *filter(None, [self._listen_problem])]
 
     def close(self) -> None:
         self._addresses.close()
@@ -227,7 +229,7 @@ class GossipActor(Actor):
             if old and current and current != old and (resolved := self.outbox.resolve(current, now)):
                 self.transport.update_endpoints(curve, resolved, now)
 
-    def _adapt_to_role(self, now: float) -> None:
+    def _adapt_to_role(self) -> None:
         """A client polls for heartbeats instead of waking up for each. A node behind NAT uses TCP keepalives, to notice
         a dropped mapping soon. Neither applies on a metered link, where heartbeats are rare."""
         if (is_client := self._address_book.is_client(self._own)) is None:
@@ -240,7 +242,7 @@ class GossipActor(Actor):
         fast = self._address_book.is_undiallable(self._own) and not is_metered
         if fast != self._fast_keepalive:
             self._fast_keepalive = fast
-            self.transport.set_keepalive(self._limits.with_fast_keepalive() if fast else self._limits, now)
+            self.transport.set_keepalive(self._limits.with_fast_keepalive() if fast else self._limits)
 
     def _listen(self, message: m.ListenAt) -> Iterable[Message]:
         self._listen_problem = None
@@ -338,6 +340,7 @@ class GossipActor(Actor):
         self._links.redial(self.outbox, schedule)
         out += self._search.act(self.outbox, schedule)
         self.outbox.expire(schedule)
+        self._violations.expire(schedule)
         if schedule.is_due(self._addresses.refresh_at):
             out += self._refresh_addresses(now)
         self._links.sample_rtts(self.transport, now)
@@ -379,6 +382,8 @@ class GossipActor(Actor):
                     joined = {mesh for mesh, _ in self._address_book.members_with(curve)}
                     joining = (mesh for mesh in self._address_book.meshes_of(curve) if mesh not in joined)
                     out += [m.LinkAccepted(mesh, curve, rtt) for mesh in joining]
+                case events.ProtocolViolated():
+                    self._violations.record(event, now)
                 case events.ClosedIdle(curve):
                     self._addresses.discovery.forget(curve)
                 case events.Connected(curve, endpoint):
@@ -392,6 +397,6 @@ class GossipActor(Actor):
                         self._links.monitored.disconnected(curve, now)
                 case events.ConnectFailed(curve):
                     self._resolver.resolve_again(self._address_book.endpoints_of(curve), now)
-                    self._search.connect_failed(event, self.transport)
+                    self._search.connect_failed(event)
                     out += self._links.connect_failed(event, self.transport, now)
         return out

@@ -20,10 +20,11 @@ MEASURE_EVERY = 1.0
 """Seconds between two RTT samples. An upload slows a link at once, and timeouts must grow before they expire."""
 MAX_REACHED_HOSTS_PER_MESH = 1024
 _HANDSHAKE_TIMEOUTS = (Reason.HANDSHAKE_TIMEOUT, Reason.NO_ANSWER)
+_HANDSHAKE_FAILURES = (Reason.CLOSED, Reason.NO_HANDSHAKE, Reason.DENIED, Reason.VIOLATION)
 OUTCOMES = {
     Reason.REFUSED: Outcome.REFUSED,
     Reason.UNREACHABLE: Outcome.SILENT,
-    **dict.fromkeys((Reason.CLOSED, Reason.NO_HANDSHAKE, Reason.DENIED, *_HANDSHAKE_TIMEOUTS), Outcome.ACCEPTED),
+    **dict.fromkeys((*_HANDSHAKE_FAILURES, *_HANDSHAKE_TIMEOUTS), Outcome.ACCEPTED),
 }
 """The result of the TCP connect in a failed attempt. For any other reason, the endpoint was not tried."""
 

@@ -16,7 +16,6 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
 from smeg.edges.gossip.events import ConnectFailed, Reason
 from smeg.edges.gossip.targets import canonical_endpoint
-from smeg.edges.gossip.transport import Transport
 from smeg.edges.underlay.addresses import has_route
 from smeg.edges.underlay.resolver import Resolver
 from smeg.membership.address_book import AddressBook
@@ -29,11 +28,12 @@ MAX_PEERS = 8
 _RESULT_BY_REASON = {
     Reason.UNREACHABLE: DialResult.NO_ANSWER,
     Reason.REFUSED: DialResult.REFUSED,
-    Reason.CLOSED: DialResult.OTHER_NODE,
+    Reason.CLOSED: DialResult.NO_HANDSHAKE,
     Reason.NO_HANDSHAKE: DialResult.OTHER_NODE,
     Reason.HANDSHAKE_TIMEOUT: DialResult.NO_HANDSHAKE,
     Reason.NO_ANSWER: DialResult.NO_HANDSHAKE,
     Reason.DENIED: DialResult.NO_HANDSHAKE,
+    Reason.VIOLATION: DialResult.NO_HANDSHAKE,
 }
 
 
@@ -82,17 +82,15 @@ class PeerSearch:
     def restart(self, now: float) -> None:
         self._search_by_mesh = {mesh: _Search(now) for mesh in self._search_by_mesh}
 
-    def connect_failed(self, event: ConnectFailed, transport: Transport) -> None:
+    def connect_failed(self, event: ConnectFailed) -> None:
         for search in self._search_by_mesh.values():
             peer = search.peer_by_curve.get(event.curve)
-            if peer and event.endpoint in peer.published_by_resolved and (result := self._classify(event, transport)):
+            if peer and event.endpoint in peer.published_by_resolved and (result := self._classify(event)):
                 peer.connected_rounds = 0
                 peer.results[event.endpoint] = result
 
-    def _classify(self, event: ConnectFailed, transport: Transport) -> DialResult | None:
+    def _classify(self, event: ConnectFailed) -> DialResult | None:
         """None if the endpoint was not tried."""
-        if event.reason is Reason.ENDPOINT_IN_USE and transport.is_connected_to(event.endpoint):
-            return DialResult.OTHER_NODE
         result, host = _RESULT_BY_REASON.get(event.reason), event.endpoint.host
         if result is not DialResult.NO_ANSWER:
             return result

@@ -199,8 +199,7 @@ class Member(Struct, frozen=True):
 
     @property
     def may_be_peer(self) -> bool:
-        """Whether its certificate allows the role of a peer. No other member may be dialled, because whoever answers a
-        CURVE handshake can make libzmq abort."""
+        """Whether its certificate allows the role of a peer. No other member is dialled."""
         return self.certified.role is Role.PEER
 
     @property

@@ -139,6 +139,12 @@ ADMIN_KEY_ONLY_HERE = ProblemKind(
     "Only this node has a key that is needed to manage the mesh, and the key is in no backup.",
     "create a backup with `smeg-cli backup FILE`, and keep it on another machine",
 )
+PROTOCOL_VIOLATION = ProblemKind(
+    "protocol-violation",
+    Severity.PROBLEM,
+    "A member has proven its key, and has then broken the gossip protocol. No version of smegmesh does that.",
+    "check which program has that member's keys, or run `smeg-cli evict {mesh} {node}` on an admin",
+)
 IPV4_CONFLICT = ProblemKind(
     "ipv4-conflict",
     Severity.NOTE,

@@ -1,30 +1,26 @@
-"""Whoever answers a CURVE handshake can crash libzmq. So no socket connects to a member that may not be a peer."""
+"""No socket connects to a member that may not be a peer."""
 
 from __future__ import annotations
 
 import resource
 import socket
 from collections.abc import Iterator
-from contextlib import closing
+from contextlib import ExitStack, closing
 
 import pytest
-import zmq
 
 from smeg import messages as m
 from smeg.documents.certificates import Role
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import x25519_public
 from smeg.edges.gossip import dial_back
-from smeg.edges.gossip.frames import MAX_FRAME
 from smeg.edges.gossip.proven_endpoints import ProvenEndpoints
-from smeg.edges.gossip.zmq_sockets import open_monitor
 from smeg.edges.system.sockets import is_readable
 from smeg.schedule import Schedule
 from tests.actors.watched_peers import HOME, OBSERVER, PEER, Observer, Processes, at, members
 from tests.actors.watched_peers import processes as processes
-from tests.edges.transports import HOST, free_port
+from tests.edges.transports import HOST, Outside, free_port, until
 from tests.helpers.builders import MadeMesh, Node, grant, secret
-from tests.helpers.nodes import GENEROUS
 
 DEMOTED = HOME.founder("peer", serial=2, given=grant(Role.CLIENT))
 """`PEER` after an admin has taken its role."""
@@ -87,14 +83,16 @@ def test_a_test_of_a_client_ends_at_once_and_says_nothing_about_its_ports(listen
     assert not is_readable(listener, 0)
 
 
-def test_a_tested_peer_cannot_send_a_frame_of_any_size(monkeypatch: pytest.MonkeyPatch) -> None:
-    with zmq.Context() as context, context.socket(zmq.DEALER) as server:
-        server.linger, server.curve_server, server.curve_secretkey = 0, True, PEER.curve.reveal()
-        monitor = open_monitor(context, server, "tested", zmq.EVENT_DISCONNECTED)
-        with monitor, dial_back_to(PEER, server.bind_to_random_port(f"tcp://{HOST}"), monkeypatch):
-            assert server.poll(GENEROUS * 1000, zmq.POLLOUT)
-            server.send(bytes(MAX_FRAME + 1))
-            assert monitor.poll(GENEROUS * 1000)
+def test_a_test_finds_that_tcp_works_only_where_the_member_proves_its_key(monkeypatch: pytest.MonkeyPatch) -> None:
+    with ExitStack() as stack:
+        outside = Outside(stack)
+        member, other = outside.node(curve=PEER.curve), outside.node()
+        right, wrong = (
+            stack.enter_context(dial_back_to(PEER, each.at().port, monkeypatch)) for each in (member, other)
+        )
+        assert until(lambda: right.poll(0.0) or right.tcp_works, member)
+        assert until(lambda: wrong.poll(0.0) or not wrong._links, other)
+        assert not wrong.tcp_works
 
 
 def test_a_request_for_a_test_is_refused_with_a_reason_when_no_descriptor_is_left() -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import select
+import socket
 import subprocess
 import time
 from ipaddress import ip_address
@@ -15,6 +16,7 @@ import zmq
 from scenarios.real.sysctls import RESET_SYSCTLS
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import new_secret, x25519_public
+from smeg.edges.gossip.curve import Stage
 from smeg.edges.gossip.events import (
     AddressReported,
     ClosedIdle,
@@ -26,13 +28,16 @@ from smeg.edges.gossip.events import (
     TcpConnected,
 )
 from smeg.edges.gossip.limits import Limits
-from smeg.edges.gossip.targets import RETRY_REPORT_TIMEOUT
 from smeg.errors import LocalError
 from smeg.schedule import Schedule
-from tests.edges.transport_checks import reasons_of_failed_dials
+from tests.edges.transport_checks import reasons_of_failed_dials, waits_without_routes
 from tests.edges.transports import HOST, MESH, Outside, free_port, until
 from tests.helpers.child_calls import call_in_child
+from tests.helpers.left_out import need
 from tests.helpers.nodes import GENEROUS
+
+KEY = x25519_public(new_secret(os.urandom))
+"""No node has this key."""
 
 
 def test_the_next_endpoint_is_tried_when_one_refuses_or_says_nothing(outside: Outside) -> None:
@@ -74,19 +79,18 @@ def test_attempts_are_spread_ever_further_apart_with_jitter(outside: Outside) ->
     client = outside.node(Limits(min_backoff=0.1, max_backoff=2.0, connect_timeout=500.0, min_hello_reply_wait=500.0))
     gone = Endpoint(HOST, free_port())
     now, waits = 1000.0, []
-    client.transport.dial(bytes(32), (gone,), now)
+    client.transport.dial(KEY, (gone,), now)
     for _ in range(8):
         deadline = time.monotonic() + GENEROUS
         while not client.events:
             assert time.monotonic() < deadline
             zmq.zmq_poll([(client.transport.descriptor(), zmq.POLLIN)], 10)
-            now += RETRY_REPORT_TIMEOUT
             client.step(now)
         again = client.deadline
         assert again is not None
         waits.append(again - now)
         client.step(again - 0.01)
-        assert (client.events, client.deadline) == ([ConnectFailed(bytes(32), gone, Reason.REFUSED)], again)
+        assert (client.events, client.deadline) == ([ConnectFailed(KEY, gone, Reason.REFUSED)], again)
         client.events.clear()
         now = again
         client.transport.act(Schedule(now))
@@ -136,18 +140,23 @@ def test_a_host_that_is_late_with_handshakes_gets_ever_more_time_until_it_has_an
 SEGMENT = (
     "ip link set lo up && ip link add near type veth peer name far && ip link set near up && ip link set far up"
     " && ip addr add 192.0.2.1/24 dev near && ip addr add 2001:db8::1/64 dev near nodad"
-    ' && sysctl -qw net.ipv4.neigh.near.retrans_time_ms=50 net.ipv6.neigh.near.retrans_time_ms=50 && exec "$@"'
+    " && sysctl -qw net.ipv4.neigh.near.retrans_time_ms=50 net.ipv6.neigh.near.retrans_time_ms=50"
 )
+
+
+def in_namespace(setup: str) -> list[str]:
+    """The start of a command line that runs in a new network namespace, after the shell command `setup`."""
+    unshare = ["unshare", "--net", "--map-root-user"]
+    if subprocess.run([*unshare, "true"], check=False, capture_output=True).returncode:
+        pytest.skip("needs namespaces")
+    return [*unshare, "sh", "-c", f'{RESET_SYSCTLS}{setup} && exec "$@"', "sh"]
 
 
 def test_a_host_that_nobody_finds_on_the_segment_is_unreachable_and_one_that_refuses_is_not() -> None:
     """The kernel gives up after three requests for the hardware address. Here this happens soon, elsewhere it takes
     seconds."""
-    apart = ["unshare", "--net", "--map-root-user", "sh", "-c", RESET_SYSCTLS + SEGMENT, "sh"]
-    if subprocess.run([*apart, "true"], check=False, capture_output=True).returncode:
-        pytest.skip("needs namespaces")
     hosts = ["192.0.2.2", "192.0.2.1", "2001:db8::2", "2001:db8::1"]
-    assert call_in_child(reasons_of_failed_dials, hosts, wrapper=apart) == {
+    assert call_in_child(reasons_of_failed_dials, hosts, wrapper=in_namespace(SEGMENT)) == {
         "192.0.2.2": Reason.UNREACHABLE,
         "192.0.2.1": Reason.REFUSED,
         "2001:db8::2": Reason.UNREACHABLE,
@@ -160,7 +169,6 @@ def test_a_key_that_is_no_longer_at_an_endpoint_does_not_make_the_new_key_fail(o
     client.transport.dial(x25519_public(new_secret(os.urandom)), (server.at(),), now)
     client.transport.dial(server.key, (server.at(),), now)
     client.step(now)
-    # libzmq's own thread may have ended the old key's handshake already.
     assert server.key not in {event.curve for event in client.events_of(ConnectFailed)}
     assert until(lambda: client.events_of(Connected), server, client)
 
@@ -192,26 +200,12 @@ def test_after_a_change_of_the_port_the_former_port_stays_open_with_its_connecti
     assert until(lambda: Endpoint(HOST, first) in client.refusals(), server, client)
 
 
-def test_the_end_of_an_abandoned_attempt_is_not_taken_for_a_refusal_of_the_next_attempt(outside: Outside) -> None:
-    client, now = outside.node(), time.monotonic()
-    key, endpoints = x25519_public(new_secret(os.urandom)), (Endpoint(HOST, outside.black_hole()),)
-    for _ in range(50):
-        client.transport.redial(key, endpoints, None, now)
-        # This gives libzmq's own thread time to report. If the thread is late, this round shows nothing.
-        for _ in range(3):
-            select.select([client.transport.descriptor()], [], [], 0.002)
-            client.step(now)
-        now += 10
-        client.step(now)
-    assert client.reasons() == {Reason.UNREACHABLE}
-
-
 def test_one_endpoint_for_two_keys_serves_the_first_and_fails_the_second(outside: Outside) -> None:
     server, client = outside.pair()
     liar = x25519_public(new_secret(os.urandom))
     client.transport.dial(liar, (server.at("::ffff:127.0.0.1"),), time.monotonic())
-    client.step()
-    assert client.reasons() == {Reason.ENDPOINT_IN_USE}
+    assert until(client.reasons, server, client)
+    assert client.reasons() == {Reason.NO_HANDSHAKE}
 
     assert client.transport.send(server.key, MESH, b"M", b"still connected")
     assert until(lambda: server.messages, server, client)
@@ -220,19 +214,19 @@ def test_one_endpoint_for_two_keys_serves_the_first_and_fails_the_second(outside
 @pytest.mark.parametrize("host", ["example.org", "fe80::1%lo", "0.0.0.0", "::", "ff02::1", "", "127.0.0.1:1;::2"])
 def test_an_endpoint_that_is_no_usable_address_is_refused(outside: Outside, host: str) -> None:
     client = outside.node()
-    client.transport.dial(bytes(32), (Endpoint(host, 1000), Endpoint(HOST, 0)), time.monotonic())
+    client.transport.dial(KEY, (Endpoint(host, 1000), Endpoint(HOST, 0)), time.monotonic())
     client.step()
 
     assert client.events == [
-        ConnectFailed(bytes(32), Endpoint(host, 1000), Reason.BAD_ENDPOINT),
-        ConnectFailed(bytes(32), Endpoint(HOST, 0), Reason.BAD_ENDPOINT),
+        ConnectFailed(KEY, Endpoint(host, 1000), Reason.BAD_ENDPOINT),
+        ConnectFailed(KEY, Endpoint(HOST, 0), Reason.BAD_ENDPOINT),
     ]
 
 
 def test_no_more_keys_are_dialled_than_the_limit(outside: Outside) -> None:
     client = outside.node(Limits(max_outbound=1))
     one, two = Endpoint(HOST, outside.silent_port()), Endpoint(HOST, outside.silent_port())
-    client.transport.dial(bytes(32), (one,), time.monotonic())
+    client.transport.dial(KEY, (one,), time.monotonic())
     client.transport.dial(bytes(31) + b"\1", (two,), time.monotonic())
     client.step()
 
@@ -266,7 +260,7 @@ def test_an_idle_connection_is_closed_and_one_that_is_used_is_not(outside: Outsi
 
 def test_an_unreachable_key_is_no_longer_dialled_when_nothing_asks_for_it(outside: Outside) -> None:
     client = outside.node(Limits(idle_timeout=0.5, min_backoff=0.02, max_backoff=0.1))
-    client.transport.dial(bytes(32), (Endpoint(HOST, free_port()),), time.monotonic())
+    client.transport.dial(KEY, (Endpoint(HOST, free_port()),), time.monotonic())
 
     assert until(lambda: len(client.refusals()) >= 2, client)
     assert until(lambda: client.count("dialled") == 0, client)
@@ -276,15 +270,15 @@ def test_an_unreachable_key_is_no_longer_dialled_when_nothing_asks_for_it(outsid
 def test_dialling_again_out_of_turn_waits_for_nothing_and_changes_no_turn(outside: Outside) -> None:
     client = outside.node(Limits(min_backoff=50.0, max_backoff=50.0))
     first, second = Endpoint(HOST, free_port()), Endpoint(HOST, free_port())
-    client.transport.dial(bytes(32), (first, second), time.monotonic())
+    client.transport.dial(KEY, (first, second), time.monotonic())
     assert until(lambda: client.refusals() == [first], client)
 
     again = client.deadline
-    assert client.transport.redial(bytes(32), (first, second), first, time.monotonic()) == (first, second)
+    assert client.transport.redial(KEY, (first, second), first, time.monotonic()) == (first, second)
     assert until(lambda: client.refusals() == [first, first], client)
     assert again is not None
     assert until(lambda: (client.deadline or 0.0) >= again, client)
-    client.transport.redial(bytes(32), (first, second), None, time.monotonic())
+    client.transport.redial(KEY, (first, second), None, time.monotonic())
     assert until(lambda: client.refusals() == [first, first, second], client)
 
 
@@ -293,10 +287,10 @@ def test_a_host_that_does_not_answer_is_given_up_before_one_that_lets_itself_be_
 ) -> None:
     client = outside.node(Limits(connect_timeout=0.2, min_hello_reply_wait=30.0, min_handshake=30.0))
     hole, silent = Endpoint(HOST, outside.black_hole()), Endpoint(HOST, outside.silent_port())
-    client.transport.dial(bytes(32), (hole, silent), time.monotonic())
+    client.transport.dial(KEY, (hole, silent), time.monotonic())
 
     assert until(lambda: client.events, client)
-    assert client.events == [ConnectFailed(bytes(32), hole, Reason.UNREACHABLE)]
+    assert client.events == [ConnectFailed(KEY, hole, Reason.UNREACHABLE)]
     assert until(lambda: (client.deadline or 0.0) > time.monotonic() + 20.0, client)
 
 
@@ -381,6 +375,61 @@ def test_a_node_that_has_moved_is_dialled_at_its_new_endpoint(outside: Outside) 
 def test_a_lost_connection_is_made_anew_at_the_first_of_the_new_endpoints(outside: Outside) -> None:
     server, client = outside.pair()
     client.transport.dial(server.key, (server.at(), Endpoint(HOST, free_port())), time.monotonic())
-    client.transport.set_keepalive(Limits(), time.monotonic())
+    client.transport.addresses_lost({HOST}, time.monotonic())
     assert until(lambda: len(client.events_of(Connected)) == 2, server, client)
     assert not client.refusals()
+
+
+def test_new_keepalive_times_apply_to_a_connection_that_stays_open(outside: Outside) -> None:
+    server, client = outside.pair()
+    client.transport.set_keepalive(Limits(keepalive=31.0, user_timeout=2.5))
+    with socket.socket(fileno=os.dup(client.transport._dialler.link(server.key).descriptor)) as tcp:
+        options = [tcp.getsockopt(socket.IPPROTO_TCP, each) for each in (socket.TCP_KEEPIDLE, socket.TCP_USER_TIMEOUT)]
+    assert options == [31, 2500]
+    assert client.transport.reaches(server.key)
+
+
+def test_a_node_that_is_late_with_its_own_steps_does_not_blame_the_server(outside: Outside) -> None:
+    server, client = outside.node(), outside.node(Limits())
+    now = 1000.0
+    client.transport.dial(server.key, (server.at(),), now)
+    while not client.events_of(Connected):
+        assert until(lambda: select.select([client.transport.descriptor()], [], [], 0)[0], server)
+        stage = client.transport._dialler._targets[server.key].attempt.link.stage
+        client.step(now := now + (0 if stage in (Stage.GREETING, Stage.READY) else 60))
+    assert not client.reasons()
+
+
+def test_without_a_route_the_next_endpoint_is_tried_at_once_and_a_round_is_not_hurried() -> None:
+    waits = call_in_child(waits_without_routes, wrapper=in_namespace("true"))
+    assert waits[0] <= Limits().min_backoff
+    assert waits[1] > Limits().connect_timeout
+
+
+ICMP_ERRORS = {
+    "icmp": ("127.0.0.{}", range(16)),
+    "icmpv6": ("2001:db8::{}", range(7)),
+}
+
+
+def test_every_icmp_error_of_a_dialled_host_only_fails_that_attempt() -> None:
+    """The codes are those of "destination unreachable", in RFC 1812 and RFC 4443."""
+    need("nft")
+    setup, hosts = (
+        [
+            "ip link set lo up",
+            "nft add table inet t",
+            "nft 'add chain inet t c { type filter hook input priority 0; }'",
+        ],
+        [],
+    )
+    for protocol, (pattern, codes) in ICMP_ERRORS.items():
+        for code in codes:
+            hosts.append(host := pattern.format(10 + code))
+            family = "ip6" if ":" in host else "ip"
+            setup += [f"ip address add {host} dev lo nodad"] if ":" in host else []
+            setup += [f"nft add rule inet t c {family} daddr {host} tcp dport 5 reject with {protocol} type {code}"]
+    reasons = call_in_child(reasons_of_failed_dials, hosts, 1.0, wrapper=in_namespace(" && ".join(setup)))
+    assert reasons.keys() == set(hosts)
+    assert set(reasons.values()) == {Reason.REFUSED, Reason.UNREACHABLE}
+    assert (reasons["127.0.0.13"], reasons["2001:db8::14"]) == (Reason.REFUSED, Reason.REFUSED)

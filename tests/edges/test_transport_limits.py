@@ -207,7 +207,7 @@ def test_the_files_that_a_process_may_open_suffice_for_all_connections(files: in
     limits = Limits().within(files)
     assert 0 < limits.max_non_member_connections <= limits.max_inbound <= Limits().max_inbound
     assert 0 < limits.max_outbound <= Limits().max_outbound
-    assert limits.max_inbound + 2 * limits.max_outbound <= max(files, 256) * 3 // 4
+    assert limits.max_inbound + limits.max_outbound <= max(files, 256) * 3 // 4
 
 
 def test_a_peer_that_stops_reading_costs_bounded_memory_and_harms_no_other(outside: Outside) -> None:

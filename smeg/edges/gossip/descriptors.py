@@ -109,12 +109,6 @@ def source(descriptor: int) -> str:
     return ""
 
 
-def set_user_timeout(descriptor: int, seconds: float) -> None:
-    """Have the kernel end a connection when the other host has not acknowledged sent data for this long."""
-    with suppress(OSError), _wrap_descriptor(descriptor) as connection:
-        connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, round(seconds * 1000))
-
-
 def write_raw_reply(descriptor: int, received: int, data: bytes) -> None:
     """Write to the socket directly, bypassing libzmq, if exactly `received` bytes have arrived on it. The descriptor is
     duplicated first, so it cannot be reused between the check and the write."""

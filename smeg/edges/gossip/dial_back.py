@@ -10,20 +10,20 @@ Only *proven* endpoints are dialled: those at the address from which the member 
 from __future__ import annotations
 
 import os
+import select
 import socket
 import time
 from collections.abc import Callable, Iterable
 from contextlib import ExitStack, suppress
 
-import zmq
-
 from smeg import messages as m
 from smeg.documents.endpoints import Endpoint
-from smeg.documents.keys import KEY_BYTES, Secret, x25519_public
-from smeg.edges.gossip.frames import MAX_FRAME
-from smeg.edges.gossip.limits import HANDSHAKE_RTTS
+from smeg.documents.keys import KEY_BYTES, Secret
+from smeg.edges.gossip.curve import Stage
+from smeg.edges.gossip.events import Reason
+from smeg.edges.gossip.limits import HANDSHAKE_RTTS, Limits
+from smeg.edges.gossip.link import Link, LinkError
 from smeg.edges.gossip.proven_endpoints import ProvenEndpoints, proven_endpoints, read_underlay_view
-from smeg.edges.gossip.zmq_sockets import monitor_events, open_monitor
 from smeg.edges.system.sockets import family_of, is_readable, underlay_socket
 from smeg.edges.underlay.pings import Echo
 from smeg.errors import RemoteError
@@ -50,7 +50,7 @@ Resolve = Callable[[tuple[Endpoint, ...], float], tuple[Endpoint, ...]]
 
 
 class DialBackAttempt:
-    """One test. Construction opens its sockets and starts dialling, or raises `OSError` or `ZMQError`."""
+    """One test. Construction opens its sockets and starts dialling, or raises `OSError`."""
 
     def __init__(self, own_key: Secret, request: m.DialBack, resolve: Resolve, now: float) -> None:
         self.request = request
@@ -66,22 +66,19 @@ class DialBackAttempt:
                 opened.callback(self.echo.close)
             kind = socket.SOCK_DGRAM | socket.SOCK_NONBLOCK
             self.udp_sockets = {each: opened.enter_context(underlay_socket(each, kind)) for each in families}
-            self.context: zmq.Context[zmq.Socket[bytes]] = zmq.Context()
-            opened.callback(self.context.destroy, linger=0)
-            self.dealer = _open_dealer(self.context, own_key, server_key=request.member.certified.curve)
-            self.monitor = open_monitor(self.context, self.dealer, "dial-back", zmq.EVENT_HANDSHAKE_SUCCEEDED)
+            self._poller = opened.enter_context(select.epoll())
+            self._links: dict[int, Link] = {}
+            opened.callback(self._close_links)
+            for endpoint in self.gossip.endpoints:
+                self._dial(own_key, endpoint)
             self._opened = opened.pop_all()
-        for endpoint in self.gossip.endpoints:
-            self.dealer.setsockopt(zmq.IPV6, int(":" in endpoint.host))
-            with suppress(zmq.ZMQError):
-                self.dealer.connect(f"tcp://{endpoint}")
         self.entropy = os.urandom(ENTROPY_BYTES)
         """Contains the sender index by which responses to the handshake initiations are recognised."""
         self.tcp_works = self.udp_works = self.ping_answered = False
 
     def poll(self, now: float) -> m.DialledBack | None:
         """Read responses and resend probes. Returns the result, or None while the test is still running."""
-        self.tcp_works |= any(True for _ in monitor_events(self.monitor, limit=16))
+        self._advance_links()
         self.udp_works |= any(map(self._read_response, self.udp_sockets.values()))
         self.ping_answered |= self.echo is not None and self.echo.poll_reply()
         if now >= self.probe_at:
@@ -94,6 +91,29 @@ class DialBackAttempt:
         if now < self.deadline and not (both_work and (self.ping_answered or self.echo is None)):
             return None
         return self._report(both_work)
+
+    def _dial(self, own_key: Secret, endpoint: Endpoint) -> None:
+        try:
+            link = Link(own_key, self.request.member.certified.curve, endpoint, Limits(), self._poller)
+        except LinkError as error:
+            if error.reason is Reason.NO_SOCKET:  # That says nothing about the member.
+                raise OSError(error.reason) from error
+        else:
+            self._links[link.descriptor] = link
+
+    def _advance_links(self) -> None:
+        for descriptor, _ in self._poller.poll(0):
+            try:
+                self._links[descriptor].advance([])
+            except LinkError:
+                self._links.pop(descriptor).close()
+        if any(link.stage is Stage.READY for link in self._links.values()):
+            self.tcp_works = True
+            self._close_links()
+
+    def _close_links(self) -> None:
+        while self._links:
+            self._links.popitem()[1].close()
 
     def _report(self, both_work: bool) -> m.DialledBack:
         request, result = self.request, None
@@ -138,18 +158,6 @@ def _endpoints_to_test(request: m.DialBack, resolve: Resolve, now: float) -> lis
     return [proven_endpoints(request.address, _resolved(each, resolve, now), underlay) for each in published]
 
 
-def _open_dealer(context: zmq.Context[zmq.Socket[bytes]], own_key: Secret, server_key: bytes) -> zmq.Socket[bytes]:
-    dealer = context.socket(zmq.DEALER)
-    dealer.setsockopt(zmq.LINGER, 0)
-    # Nothing reads what the member sends, and libzmq would keep it in memory.
-    dealer.setsockopt(zmq.MAXMSGSIZE, MAX_FRAME)
-    dealer.setsockopt(zmq.RCVHWM, 1)
-    dealer.setsockopt(zmq.CURVE_SERVERKEY, server_key)
-    dealer.setsockopt(zmq.CURVE_PUBLICKEY, x25519_public(own_key))
-    dealer.setsockopt(zmq.CURVE_SECRETKEY, own_key.reveal())
-    return dealer
-
-
 class DialBacks:
     def __init__(self, own_key: Secret) -> None:
         self._own_key = own_key
@@ -162,7 +170,7 @@ class DialBacks:
         try:
             if len(self._attempts) < MAX_DIAL_BACKS:
                 self._attempts.append(DialBackAttempt(self._own_key, request, resolve, now))
-        except (OSError, zmq.ZMQError) as error:
+        except OSError as error:
             return str(error)
         return ""
 

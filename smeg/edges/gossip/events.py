@@ -18,16 +18,19 @@ class Reason(StrEnum):
     REFUSED = "connection refused: nobody listens there"
     """Suggests that the host is up and its daemon is down, but a firewall may also refuse."""
     CLOSED = "connection closed"
+    """The server had proven its key."""
     NO_HANDSHAKE = "not this node, or not smegmesh"
-    """The server has another key, or speaks another protocol."""
+    """The server has closed the connection, or has sent something else, before it had proven its key."""
     HANDSHAKE_TIMEOUT = "the handshake timed out"
     """The server is overloaded, hangs, or is rate-limiting non-members."""
     DENIED = "the handshake was rejected"
-    """The server's authentication handler denied this node's key."""
+    """The server has sent an ERROR command. Anybody on the path can do that."""
+    VIOLATION = "it broke the gossip protocol"
+    """See `ProtocolViolated`."""
     NO_ANSWER = "no answer after the handshake"
-    ENDPOINT_IN_USE = "this endpoint is in use for another key"
     BAD_ENDPOINT = "not a literal address and port"
     TOO_MANY = "too many connections are kept already"
+    NO_SOCKET = "this host has no resources for another connection"
 
 
 class TcpConnected(Struct, frozen=True):
@@ -86,5 +89,12 @@ class AddressReported(Struct, frozen=True):
     address: bytes
 
 
+class ProtocolViolated(Struct, frozen=True):
+    """The holder of `curve` has sent `fault` inside the encryption, so the connection was closed."""
+
+    curve: bytes
+    fault: str
+
+
 _OutboundEvent = TcpConnected | Connected | Disconnected | ClosedIdle | ConnectFailed | AddressReported
-Event = _OutboundEvent | InboundOpened | InboundClosed
+Event = _OutboundEvent | InboundOpened | InboundClosed | ProtocolViolated

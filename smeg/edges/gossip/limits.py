@@ -10,8 +10,8 @@ from smeg.replacing import replace
 HANDSHAKE_RTTS = 4
 """Round trips of the handshake after the TCP connect: two for the ZMTP greeting, two for CURVE."""
 _NON_GOSSIP_FILES = 192
-_FILES_PER_OUTBOUND = 2
-"""File descriptors that libzmq needs per outbound connection."""
+UNMEASURED_TIMEOUT = 15.0
+"""The minimum TCP user timeout, in seconds, until a connection's RTT has been measured."""
 
 
 class Limits(Struct, frozen=True):
@@ -80,9 +80,19 @@ class Limits(Struct, frozen=True):
     accept_pause: float = 1.0
     """Time for which no connections are accepted after the file descriptors ran out."""
 
+    @property
+    def keepalive_interval(self) -> float:
+        """The time between two TCP keepalive probes that get no answer."""
+        return min(self.keepalive, UNMEASURED_TIMEOUT) / 2
+
+    @property
+    def first_user_timeout(self) -> float:
+        """The TCP user timeout of a new connection. It also applies to the connect, when the RTT is still unknown."""
+        return max(self.user_timeout, UNMEASURED_TIMEOUT)
+
     def handshake_timeout(self, rtt: RoundTrip, handshake_done: bool) -> float:
-        """Seconds from an outbound TCP connect to the end of the next phase: the CURVE handshake or, once that is done,
-        the reply to this node's first message, the hello."""
+        """Seconds to wait for the server's next step in the CURVE handshake or, once that is done, for the reply to
+        this node's first message, the hello."""
         if handshake_done:
             return max(self.min_hello_reply_wait, min(self.max_handshake, rtt.time_for(HANDSHAKE_RTTS + 1)))
         return max(self.min_handshake, min(self.max_handshake, rtt.time_for(HANDSHAKE_RTTS)))
@@ -101,6 +111,6 @@ class Limits(Struct, frozen=True):
         excess connections are accepted before they can be closed."""
         available = max(files - _NON_GOSSIP_FILES, 64)
         inbound = min(self.max_inbound, available // 2)
-        outbound = min(self.max_outbound, available // 4 // _FILES_PER_OUTBOUND)
+        outbound = min(self.max_outbound, available // 4)
         for_non_members = min(self.max_non_member_connections, inbound // 2)
         return replace(self, max_inbound=inbound, max_non_member_connections=for_non_members, max_outbound=outbound)

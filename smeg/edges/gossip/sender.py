@@ -9,12 +9,14 @@ from __future__ import annotations
 from collections import Counter, OrderedDict
 from collections.abc import Iterable, Sequence
 from enum import StrEnum
+from functools import partial
 
 import zmq
 
 from smeg.edges.gossip.dialler import Dialler
 from smeg.edges.gossip.frames import count_traffic, pack
 from smeg.edges.gossip.limits import Limits
+from smeg.edges.gossip.link import Link
 from smeg.edges.gossip.rate_limiter import MemberRateLimiter
 from smeg.edges.gossip.zmq_sockets import NO_WAIT
 from smeg.errors import RemoteError
@@ -42,7 +44,7 @@ class Sender:
         self._rate_limiter = MemberRateLimiter(limits)
 
     def reaches(self, curve: bytes) -> bool:
-        return curve in self._inbound or self._dialler.routing_id(curve) is not None
+        return curve in self._inbound or self._dialler.link(curve) is not None
 
     def use_inbound(self, curve: bytes, routing_id: bytes) -> None:
         if self._inbound.get(curve) == routing_id:
@@ -81,14 +83,14 @@ class Sender:
     ) -> None:
         """Send a message over the outbound connection to `curve` and over each routing id in `inbound`. Raises
         `RemoteError` if the message is malformed, which would be a bug: callers send payloads of a fixed size."""
-        connections = [(self._server, routing_id) for routing_id in inbound]
-        if (outbound_id := self._dialler.routing_id(curve)) is not None:
-            self._dialler.mark_used(outbound_id, now)
-            connections.append((self._dialler.socket, outbound_id))
+        senders = [partial(_try_send, self._server, routing_id) for routing_id in inbound]
+        if (link := self._dialler.link(curve)) is not None:
+            self._dialler.mark_used(curve, now)
+            senders.append(partial(_send_outbound, link))
         parts = pack(mesh, channel, payload)
-        for socket, routing_id in connections:
+        for send in senders:
             is_within_rate = self._rate_limiter.take(curve, channel, len(payload), now)
-            drop_reason = _try_send(socket, routing_id, parts) if is_within_rate else _DropReason.RECEIVER_RATE
+            drop_reason = send(parts) if is_within_rate else _DropReason.RECEIVER_RATE
             if drop_reason:
                 self._counts[f"dropped-{drop_reason}"] += 1
             else:
@@ -102,15 +104,19 @@ class Sender:
         _, channel, payload = parts
         if not self._rate_limiter.take(curve, channel, len(payload), now):
             return _DropReason.RECEIVER_RATE
-        if (routing_id := self._dialler.routing_id(curve)) is not None:
-            self._dialler.mark_used(routing_id, now)
-            return _try_send(self._dialler.socket, routing_id, parts)
+        if (link := self._dialler.link(curve)) is not None:
+            self._dialler.mark_used(curve, now)
+            return _send_outbound(link, parts)
         if (routing_id := self._inbound.get(curve)) is None:
             return _DropReason.NO_CONNECTION
         drop_reason = _try_send(self._server, routing_id, parts)
         if drop_reason is _DropReason.NO_CONNECTION:
             del self._inbound[curve]
         return drop_reason
+
+
+def _send_outbound(link: Link, parts: Sequence[bytes]) -> _DropReason | None:
+    return None if link.send(parts) else _DropReason.QUEUE_FULL
 
 
 def _try_send(socket: zmq.Socket[bytes], routing_id: bytes, parts: Sequence[bytes]) -> _DropReason | None:

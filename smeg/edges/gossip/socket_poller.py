@@ -30,6 +30,10 @@ class SocketPoller:
         self._epoll.register(socket.fileno(), select.EPOLLIN)
         self._to_check.add(socket)
 
+    def add_descriptor(self, descriptor: int) -> None:
+        """Make this poller's descriptor readable while a level-triggered one is."""
+        self._epoll.register(descriptor, select.EPOLLIN)
+
     def replace(self, old: RouterInbox, new: RouterInbox) -> None:
         """Call this before the old socket is closed."""
         self._epoll.unregister(old.socket.fileno())
@@ -56,7 +60,7 @@ class SocketPoller:
 
     def ready(self) -> set[zmq.Socket[bytes]]:
         """Collect new edges, and return the sockets that may have input. Each stays marked until it is found empty."""
-        self._to_check.update(self._sockets[descriptor] for descriptor, _ in self._epoll.poll(0))
+        self._to_check.update(self._sockets[each] for each, _ in self._epoll.poll(0) if each in self._sockets)
         return set(self._to_check)
 
     def pending(self) -> bool:

@@ -7,56 +7,52 @@ from ipaddress import IPv6Address, ip_address
 from msgspec import Struct
 
 from smeg.documents.endpoints import Endpoint
+from smeg.edges.gossip.curve import Stage
 from smeg.edges.gossip.events import Reason
 from smeg.edges.gossip.limits import Limits
+from smeg.edges.gossip.link import Link
 from smeg.model.timeouts import handshake_factor
 from smeg.model.tunnels.round_trip import UNKNOWN_RTT, RoundTrip
 
-RETRY_REPORT_TIMEOUT = 0.02
-"""Seconds after a failure within which libzmq reports a retry. Without that report, the connection was refused."""
-
 
 class Attempt(Struct):
-    """One `connect`, until it fails or its connection is closed. Times are monotonic seconds. Its steps set, in order,
-    `has_started`, then `failed_at` or else `descriptor`, then `handshake_done`, and finally `answered_at`."""
+    """One `Link`, until it fails or is closed. Times are monotonic seconds."""
 
-    routing_id: bytes
+    link: Link
     endpoint: Endpoint
-    address: str
-    started_at: float
-    connect_timeout: float = 0.0
-    is_redial: bool = False
+    progress_at: float
+    """When the attempt began, or last advanced by a step. So this node's own delays do not count against the server."""
+    connect_timeout: float
+    timeout_factor: int
+    """Multiplies the handshake timeout."""
+    is_redial: bool
     """An attempt outside the rotation of the endpoints. It changes neither their order nor the backoff."""
-    has_started: bool = False
-    """Whether the socket monitor has reported the start of this attempt."""
-    failed_at: float | None = None
-    """When the TCP connect failed. It counts as refused unless libzmq reports a retry."""
-    descriptor: int | None = None
-    connected_at: float = 0.0
     rtt: RoundTrip = UNKNOWN_RTT
     """Measured after the TCP handshake."""
-    handshake_done: bool = False
     answered_at: float | None = None
     """When the server replied to the transport's hello, which makes the connection established."""
     used_at: float = 0.0
-    timeout_factor: int = 1
-    """Multiplies the handshake timeout."""
+
+    @property
+    def is_connected(self) -> bool:
+        """Whether the TCP connect has succeeded."""
+        return self.link.stage is not None
+
+    @property
+    def handshake_done(self) -> bool:
+        return self.link.stage is Stage.READY
 
     def deadline(self, limits: Limits) -> float:
         """When the attempt times out or, once its hello is answered, when the connection counts as idle."""
         if self.answered_at is not None:
             return self.used_at + limits.idle_timeout
-        if self.failed_at is not None:
-            return self.failed_at + RETRY_REPORT_TIMEOUT
-        if self.descriptor is None:
-            return self.started_at + self.connect_timeout
+        if not self.is_connected:
+            return self.progress_at + self.connect_timeout
         seconds = self.timeout_factor * limits.handshake_timeout(self.rtt, self.handshake_done)
-        return self.connected_at + min(seconds, limits.max_handshake)
+        return self.progress_at + min(seconds, limits.max_handshake)
 
     def timeout_reason(self) -> Reason:
-        if self.failed_at is not None:
-            return Reason.REFUSED
-        if self.descriptor is None:
+        if not self.is_connected:
             return Reason.UNREACHABLE
         return Reason.NO_ANSWER if self.handshake_done else Reason.HANDSHAKE_TIMEOUT
 
@@ -102,7 +98,7 @@ class Target(Struct):
     def extend_timeout(self, attempt: Attempt) -> bool:
         """Raise the handshake timeout after `attempt` has timed out: a host that accepted the connection may be
         overloaded, and reconnecting adds load. Returns whether the attempt's timeout has grown."""
-        if attempt.descriptor is None:
+        if not attempt.is_connected:
             return False
         previous_factor = attempt.timeout_factor
         attempt.timeout_factor = self.timeout_factor = handshake_factor(self.timeout_factor)
@@ -118,11 +114,8 @@ class Target(Struct):
 
 
 def canonical_endpoint(endpoint: Endpoint) -> Endpoint | None:
-    """The endpoint in the one spelling that libzmq's events use, or None if it is not an address to connect to.
-
-    Names are refused because libzmq would look them up on its I/O thread, which serves all connections. IPv6 zones are
-    refused because libzmq reports them differently.
-    """
+    """The endpoint in the one spelling that events use, or None if it is not an address to connect to. Names are
+    refused because a lookup would block, and IPv6 zones because they mean nothing to other hosts."""
     try:
         address = ip_address(endpoint.host)
     except ValueError:

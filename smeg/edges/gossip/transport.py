@@ -19,7 +19,7 @@ from msgspec import Struct
 
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import KEY_BYTES, Secret, x25519_public
-from smeg.edges.gossip.descriptors import receive_idle_time, round_trip
+from smeg.edges.gossip.descriptors import receive_idle_time, remote_address, round_trip
 from smeg.edges.gossip.dialler import Dialler
 from smeg.edges.gossip.events import AddressReported, Event, InboundClosed, InboundOpened
 from smeg.edges.gossip.frames import (
@@ -103,14 +103,12 @@ class Transport:
             copy_small_messages(self._context)
             self._zap = ZapHandler(self._context, ZAP_DOMAIN, self._policy.decide)
             self._listener = Listener(self._context, curve, address, port, limits)
-            self._dialler = Dialler(self._context, curve, limits, rng, self._events)
+            self._dialler = Dialler(curve, limits, rng, self._events)
         except BaseException:
             self._context.destroy(linger=0)
             raise
-        self._poller = SocketPoller(
-            (self._listener.monitor, self._dialler.monitor),
-            (self._zap.inbox, RouterInbox(self._listener.socket), RouterInbox(self._dialler.socket)),
-        )
+        self._poller = SocketPoller((self._listener.monitor,), (self._zap.inbox, RouterInbox(self._listener.socket)))
+        self._poller.add_descriptor(self._dialler.descriptor)
         self._filter = MessageFilter(self._policy, self._dialler, limits)
         self._sender = Sender(self._listener.socket, self._dialler, limits, self._counts)
         self.port = self._listener.port
@@ -121,7 +119,7 @@ class Transport:
 
     def pending(self) -> bool:
         """Whether `receive` would find something now that the descriptor may not report."""
-        return self._poller.pending()
+        return self._dialler.has_more or self._poller.pending()
 
     def admit(self, members: Container[bytes]) -> None:
         """Set the CURVE keys of the members of all meshes. `members` may be a live view; call again when it changes."""
@@ -141,16 +139,13 @@ class Transport:
         if len(curve) != KEY_BYTES:
             raise LocalError("bad-key", f"a CURVE key has {KEY_BYTES} bytes, this has {len(curve)}")
         self._dialler.dial(curve, endpoints, now)
-        self._recheck_sockets()
 
     def redial(
         self, curve: bytes, endpoints: tuple[Endpoint, ...], first: Endpoint | None, now: float
     ) -> tuple[Endpoint, ...]:
         """Like `dial`, but ignore the backoff, and begin at `first` if given. A running attempt continues. Returns the
         usable endpoints, in the canonical form that events use."""
-        usable = self._dialler.redial(curve, endpoints, first, now)
-        self._recheck_sockets()
-        return usable
+        return self._dialler.redial(curve, endpoints, first, now)
 
     def dialled(self) -> tuple[bytes, ...]:
         """The keys that this node is connected to or dialling."""
@@ -158,18 +153,16 @@ class Transport:
 
     def update_endpoints(self, curve: bytes, endpoints: tuple[Endpoint, ...], now: float) -> None:
         self._dialler.update_endpoints(curve, endpoints, now)
-        self._recheck_sockets()
 
     def addresses_lost(self, addresses: Collection[str], now: float) -> None:
         """Redial outbound and close inbound connections on lost local addresses. TCP would take long to notice."""
         self._dialler.addresses_lost(addresses, now)
         self._listener.connections.addresses_lost(addresses)
         self._read_listener_monitor(now)
-        self._recheck_sockets(self._listener.monitor, self._dialler.monitor)
+        self._recheck_sockets(self._listener.monitor)
 
     def reset_backoff(self, now: float) -> None:
         self._dialler.reset_backoff(now)
-        self._recheck_sockets(self._dialler.monitor)
 
     def close_stalled(self, curves: Collection[bytes], now: float) -> None:
         """Close the connections with these keys that are in TCP retransmission backoff, and redial the outbound ones.
@@ -179,7 +172,7 @@ class Transport:
         self._dialler.redial_stalled(curves, now)
         self._listener.connections.close_stalled(curves)
         self._read_listener_monitor(now)
-        self._recheck_sockets(self._listener.monitor, self._dialler.monitor)
+        self._recheck_sockets(self._listener.monitor)
 
     def listen(self, address: str, port: int) -> None:
         """Rebind to another address and port. On failure, raises `LocalError` and changes nothing."""
@@ -187,22 +180,17 @@ class Transport:
         self.port = self._listener.port
         self._recheck_sockets()
 
-    def set_keepalive(self, limits: Limits, now: float) -> None:
+    def set_keepalive(self, limits: Limits) -> None:
         """Apply these TCP keepalive times to outbound connections."""
-        self._dialler.set_keepalive(limits, now)
-        self._recheck_sockets(self._dialler.monitor)
+        self._dialler.set_keepalive(limits)
 
     def reaches(self, curve: bytes) -> bool:
         """Whether there is a connection in either direction over which to send to `curve`."""
         return self._sender.reaches(curve)
 
-    def is_connected_to(self, endpoint: Endpoint) -> bool:
-        return self._dialler.is_connected_to(endpoint)
-
     def mark_used(self, curve: bytes, now: float) -> None:
         """Restart the idle timer of the outbound connection to `curve`."""
-        if (routing_id := self._dialler.routing_id(curve)) is not None:
-            self._dialler.mark_used(routing_id, now)
+        self._dialler.mark_used(curve, now)
 
     def send(self, curve: bytes, mesh: str, channel: bytes, payload: bytes) -> bool:
         """Queue a message for `curve`. Returns False if it was dropped. True does not guarantee delivery."""
@@ -224,7 +212,7 @@ class Transport:
         """Read a limited number of messages from each socket, and answer handshakes. Never waits."""
         self._now = now
         messages: list[Inbound] = []
-        listener, dialler = self._listener, self._dialler
+        listener = self._listener
         ready = self._poller.ready()
         if listener.monitor in ready:
             self._read_listener_monitor(now)
@@ -233,11 +221,7 @@ class Transport:
             self._zap.renew_socket(self._poller, now)
         if listener.socket in ready:
             messages += self._read_messages(listener.socket, self._handle_from_listener)
-        if dialler.monitor in ready:
-            dialler.read_monitor(now)
-            self._recheck_sockets()
-        if dialler.socket in ready:
-            messages += self._read_messages(dialler.socket, self._handle_from_dialler)
+        messages += self._read_outbound(now)
         has_more = self.pending()
         if not has_more:
             self._backlog_since = None
@@ -258,7 +242,7 @@ class Transport:
         self._listener.act(schedule)
         self._dialler.act(schedule)
         if schedule.acted:
-            self._recheck_sockets(self._dialler.monitor)
+            self._recheck_sockets()
         return self._take_events()
 
     def rtts(self) -> dict[bytes, RoundTrip]:
@@ -280,12 +264,13 @@ class Transport:
 
     def close(self) -> None:
         """Close everything at once. Messages that were not sent are lost. May be called again."""
+        self._dialler.close()
         self._poller.close()
         self._context.destroy(linger=0)
 
     def _recheck_sockets(self, *monitors: zmq.Socket[bytes]) -> None:
         """Any call on a ZeroMQ socket may consume its edge-triggered wake-up, so the poller must look again."""
-        self._poller.recheck(self._listener.socket, self._dialler.socket, *monitors)
+        self._poller.recheck(self._listener.socket, *monitors)
 
     def _take_events(self) -> tuple[Event, ...]:
         events = tuple(self._events)
@@ -328,14 +313,13 @@ class Transport:
         if frames.channel == HELLO:
             self._sender.answer(head.bytes, hello_answer(peer_address(head)))
             return None
-        return self._to_inbound(curve, frames, head, descriptor)
+        return self._to_inbound(curve, frames, descriptor)
 
     def _handle_new_sender(self, curve: bytes, descriptor: int, address: str, now: float) -> None:
         self._events.append(InboundOpened(curve, round_trip(descriptor)))
         # The link works again, so do not leave messages on an outbound connection that is stale.
         self._dialler.redial_stalled((curve,), now)
         self._dialler.connected_from(curve, address, now)
-        self._poller.recheck(self._dialler.monitor, self._dialler.socket)
 
     def _inbound_descriptor(self, head: zmq.Frame, now: float) -> int:
         """The descriptor of the inbound connection on which a message came, or `_CLOSED_DESCRIPTOR`."""
@@ -347,19 +331,25 @@ class Transport:
         self._poller.recheck(self._listener.monitor)
         return descriptor if connections.is_from(descriptor, address) else _CLOSED_DESCRIPTOR
 
-    def _handle_from_dialler(self, head: zmq.Frame, parts: list[bytes], now: float) -> Inbound | None:
-        routing_id = head.bytes
-        curve, frames = self._dialler.key_of(routing_id), parse(parts)
+    def _read_outbound(self, now: float) -> Iterator[Inbound]:
+        for curve, descriptor, parts in self._dialler.read(now):
+            try:
+                if (message := self._handle_from_dialler(curve, descriptor, parse(parts), now)) is not None:
+                    yield message
+            except RemoteError as error:
+                self._counts[f"dropped-{error.problem.code}"] += 1
+
+    def _handle_from_dialler(self, curve: bytes, descriptor: int, frames: Frames, now: float) -> Inbound | None:
         self._filter.check_from_outbound(curve, frames.channel, len(frames.payload), now)
         if frames.channel == HELLO_ANSWER:
-            self._dialler.mark_established(routing_id, now)
+            self._dialler.mark_established(curve, now)
             if frames.payload:
                 self._events.append(AddressReported(curve, frames.payload))
             return None
-        self._dialler.mark_used(routing_id, now)
-        return self._to_inbound(curve, frames, head, int(head.get(zmq.SRCFD)))
+        self._dialler.mark_used(curve, now)
+        return self._to_inbound(curve, frames, descriptor)
 
-    def _to_inbound(self, curve: bytes, frames: Frames, head: zmq.Frame, descriptor: int) -> Inbound:
+    def _to_inbound(self, curve: bytes, frames: Frames, descriptor: int) -> Inbound:
         count_traffic(self._counts, "in", frames.channel, len(frames.payload))
         message = Inbound(curve, frames.mesh, frames.channel, frames.payload)
         if self._backlog_since is not None and self._now > self._backlog_since + BACKLOG_SECONDS:
@@ -367,5 +357,5 @@ class Transport:
             arrived_at = self._backlog_since if idle_time is None else time.monotonic() - idle_time
             message = replace(message, arrived_at=min(self._now, arrived_at))
         if frames.channel == DIAL_BACK:
-            message = replace(message, address=peer_address(head), rtt=round_trip(descriptor))
+            message = replace(message, address=remote_address(descriptor), rtt=round_trip(descriptor))
         return message

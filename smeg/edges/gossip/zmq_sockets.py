@@ -21,8 +21,6 @@ _BACKLOG = 256
 INBOUND_KEEPALIVE_FACTOR = 1.25  # The server side waits longer, because one side's probes suffice.
 _READABLE = int(zmq.POLLIN)
 NO_WAIT = int(zmq.NOBLOCK)
-UNMEASURED_TIMEOUT = 15.0
-"""The minimum TCP_USER_TIMEOUT, in seconds, until a connection's RTT has been measured."""
 _ZERO_COPY_RECV = 10
 """ZMQ_ZERO_COPY_RECV, which pyzmq does not define."""
 
@@ -36,6 +34,7 @@ def copy_small_messages(context: zmq.Context[zmq.Socket[bytes]]) -> None:
 def make_server(context: zmq.Context[zmq.Socket[bytes]], curve: Secret, limits: Limits) -> zmq.Socket[bytes]:
     """A CURVE server socket. It accepts only the keys that the context's ZAP handler allows."""
     socket = make_router(context, curve, limits)
+    socket.setsockopt(zmq.RCVHWM, 0)  # libzmq can abort at this limit. `Connections` limits what it buffers.
     socket.setsockopt(zmq.CURVE_SERVER, 1)
     socket.setsockopt(zmq.ZAP_DOMAIN, ZAP_DOMAIN)
     socket.setsockopt(zmq.ZAP_ENFORCE_DOMAIN, 1)
@@ -45,7 +44,7 @@ def make_server(context: zmq.Context[zmq.Socket[bytes]], curve: Secret, limits: 
 
 def make_router(context: zmq.Context[zmq.Socket[bytes]], curve: Secret, limits: Limits) -> zmq.Socket[bytes]:
     """A ROUTER with this node's CURVE key and all limits set, neither bound nor connected. Reseeds libc's `rand`."""
-    _seed_routing_ids()
+    seed_routing_ids()
     socket = context.socket(zmq.ROUTER)
     socket.setsockopt(zmq.LINGER, 0)
     socket.setsockopt(zmq.ROUTER_MANDATORY, 1)
@@ -66,12 +65,11 @@ def set_keepalive(socket: zmq.Socket[bytes], limits: Limits) -> None:
     """Set TCP keepalive and the user timeout for future connections."""
     socket.setsockopt(zmq.TCP_KEEPALIVE, 1)
     socket.setsockopt(zmq.TCP_KEEPALIVE_IDLE, round(limits.keepalive))
-    socket.setsockopt(zmq.TCP_KEEPALIVE_INTVL, max(1, round(min(limits.keepalive, UNMEASURED_TIMEOUT) / 2)))
-    # This timeout also applies to the connect, when the RTT is still unknown.
-    socket.setsockopt(zmq.TCP_MAXRT, milliseconds(max(limits.user_timeout, UNMEASURED_TIMEOUT)))
+    socket.setsockopt(zmq.TCP_KEEPALIVE_INTVL, max(1, round(limits.keepalive_interval)))
+    socket.setsockopt(zmq.TCP_MAXRT, milliseconds(limits.first_user_timeout))
 
 
-def _seed_routing_ids() -> None:
+def seed_routing_ids() -> None:
     """Seed the C library's `rand`, from which the next ROUTER takes the first number of its routing ids.
 
     libzmq does not seed it, so every process would count from the same number. A client could then claim the next
