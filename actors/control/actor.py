@@ -48,6 +48,8 @@ from smeg.problems.daemon import ACTOR_STUCK
 from smeg.problems.kind import DEFAULT_REMEDY
 from smeg.schedule import Schedule
 
+REQUESTS_PER_TURN = 64
+"""After this many, the actor serves its inbox and the watchdog. So a flood of requests does not make it hang."""
 REPLY_TIMEOUT_SECONDS = 60.0
 MAX_WAITING = 256
 LOADING_TIMEOUT = 5.0
@@ -113,9 +115,13 @@ class ControlActor(Actor):
         deferred, self._awaiting_mesh = self._awaiting_mesh, []
         out = [message for pending in deferred for message in self._handle_request(pending, schedule)]
         # Receive last: ZeroMQ's descriptor is edge-triggered, and sending a reply can swallow the edge.
-        while (received := self._server.receive()) is not None:
+        for _ in range(REQUESTS_PER_TURN):
+            if (received := self._server.receive()) is None:
+                break
             client, command = received
             out += self._handle_request(_Pending(client, command, schedule.now), schedule)
+        if not self._server.is_drained:
+            schedule.wake_at(schedule.now)
         return out
 
     def problems(self) -> Iterable[Problem]:

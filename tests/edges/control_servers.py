@@ -3,11 +3,15 @@
 from __future__ import annotations
 
 import os
+import select
+import socket
 import subprocess
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
+
+from smeg.edges.gossip.zmtp import COMMAND, GREETING, METADATA, encode_frame
 
 ROOT = Path(__file__).parents[2]
 LONG = 60.0
@@ -44,3 +48,20 @@ def daemon(path: Path, user: int | None = None, group: str = "") -> Iterator[sub
             yield process
         finally:
             process.kill()
+
+
+def hold_connections(path: str, user: int, group: int, count: int, limit: int) -> list[int]:
+    """Open connections as another user. Returns the numbers of those that are closed until only `limit` are left."""
+    os.setgroups([group])
+    os.setuid(user)
+    connections, poll = [socket.socket(socket.AF_UNIX) for _ in range(count)], select.poll()
+    for connection in connections:
+        connection.connect(path)
+        connection.sendall(GREETING[:12] + b"NULL".ljust(52, b"\0") + encode_frame(COMMAND, b"\x05READY" + METADATA))
+        poll.register(connection, select.POLLRDHUP)
+    closed = []
+    while len(closed) < count - limit and (events := poll.poll(LONG * 500)):
+        for descriptor, _ in events:
+            poll.unregister(descriptor)
+            closed.append(descriptor)
+    return [number for number, connection in enumerate(connections) if connection.fileno() in closed]

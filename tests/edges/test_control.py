@@ -17,12 +17,13 @@ import orjson
 import pytest
 import zmq
 
-from smeg.control_protocol import MAX_REPLY, MAX_REQUEST, Command
+from smeg.control_protocol import MAX_REPLY, MAX_REQUEST, Command, encode_request
 from smeg.edges.serving.control import ControlServer
 from smeg.edges.serving.control_client import MAX_PATH, call
 from smeg.errors import LocalError, Problem, RemoteError
 from tests.edges.control_servers import LONG, daemon
 from tests.helpers.canned_daemon import canned_daemon
+from tests.helpers.nodes import wait_for
 
 LONG_MS = 60_000
 SOON = LONG / 2
@@ -276,3 +277,23 @@ def test_a_server_that_closes_late_leaves_the_socket_of_its_successor(path: Path
         server.close()
         assert path.is_socket()
     assert not path.exists()
+
+
+def test_a_flood_of_refused_requests_does_not_hold_up_the_caller(path: Path, server: ControlServer) -> None:
+    with raw(path, zmq.DEALER) as asking:
+        for _ in range(600):
+            asking.send(b"junk")
+        asking.send_multipart([b"", encode_request(Command("status", {}))])
+        asking.close(linger=LONG_MS)
+        asking.context.term()
+        wait_for("libzmq has read all", lambda: server.socket.poll(0), 5)
+        results = []
+        wait_for("the request", lambda: results.append(server.receive()) or results[-1], 5)
+    assert len(results) > 600 // 256
+    assert server.receive() is None
+    assert server.is_drained
+
+
+def test_libzmq_never_stops_reading_a_client(server: ControlServer) -> None:
+    """libzmq can abort when a connection ends in that state."""
+    assert server.socket.rcvhwm == 0

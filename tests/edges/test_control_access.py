@@ -15,11 +15,14 @@ from contextlib import ExitStack, closing
 from pathlib import Path
 
 import pytest
+import zmq
 
+from smeg.edges.serving import connection_limit
 from smeg.edges.serving.control import ControlServer, call
 from smeg.errors import LocalError
-from tests.edges.control_servers import LONG, ROOT, SERVE, daemon
+from tests.edges.control_servers import LONG, ROOT, SERVE, daemon, hold_connections
 from tests.helpers.canned_daemon import canned_daemon
+from tests.helpers.child_calls import call_in_child
 from tests.helpers.nodes import wait_for
 
 NOBODY = 65534
@@ -245,3 +248,20 @@ def test_a_request_without_a_recorded_sender_is_refused(open_path: Path) -> None
         client.sendall(bytes([1, 0, 1, 1, len(request) + 1, 0]) + request)
         assert server.socket.poll(int(LONG * 1000))
         assert server.receive() is None
+
+
+@as_root
+def test_a_viewer_cannot_use_up_the_descriptors_and_root_has_no_limit(open_path: Path, monkeypatch) -> None:
+    monkeypatch.setattr(connection_limit, "MAX_CONNECTIONS_PER_USER", 5)
+    viewers = grp.getgrnam("users")
+    with canned_daemon(open_path, "", viewers.gr_name) as canned, ExitStack() as stack:
+        canned.answers["status"] = {"healthy": True}
+        context = stack.enter_context(zmq.Context())
+        roots = [stack.enter_context(context.socket(zmq.REQ)) for _ in range(8)]
+        for root in roots:
+            root.linger, root.reconnect_ivl = 0, -1
+            root.connect(f"ipc://{open_path}")
+        assert call_in_child(hold_connections, str(open_path), NOBODY, viewers.gr_gid, 20, 5) == list(range(15))
+        for root in roots:
+            root.send(b'{"version": 1, "command": "status", "arguments": {}}')
+            assert root.poll(LONG * 1000)

@@ -71,12 +71,13 @@ def test_the_rest_of_the_servers_greeting_waits_for_the_signature_of_the_client(
 
 
 def commands_of_a_connection() -> dict[str, bytes]:
-    client, server = new_pair()
+    sender, receiver = new_pair()
     commands = {"ERROR": encode_frame(COMMAND, b"\x05ERROR\x03400")}
-    for name, sender, receiver in ("HELLO", client, server), ("WELCOME", server, client), ("INITIATE", client, server), ("READY", server, client):  # fmt: skip
+    for name in ("HELLO", "WELCOME", "INITIATE", "READY"):
         receiver.feed(output := sender.take_output(), [])
         commands[name] = output.removeprefix(GREETING)
-    return commands | {"MESSAGE": client.seal([b""])}
+        sender, receiver = receiver, sender
+    return commands | {"MESSAGE": sender.seal([b""])}
 
 
 @pytest.mark.parametrize(("step", "order"), [(1, ("HELLO", "INITIATE")), (-1, ("WELCOME", "READY"))])

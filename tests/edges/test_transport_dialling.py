@@ -407,29 +407,23 @@ def test_without_a_route_the_next_endpoint_is_tried_at_once_and_a_round_is_not_h
 
 
 ICMP_ERRORS = {
-    "icmp": ("127.0.0.{}", range(16)),
+    "icmp": ("127.0.0.{}", [code for code in range(16) if code != 4]),
     "icmpv6": ("2001:db8::{}", range(7)),
 }
 
 
 def test_every_icmp_error_of_a_dialled_host_only_fails_that_attempt() -> None:
-    """The codes are those of "destination unreachable", in RFC 1812 and RFC 4443."""
+    """The codes are those of "destination unreachable", in RFC 1812 and RFC 4443. Code 4 only lowers the MTU."""
     need("nft")
-    setup, hosts = (
-        [
-            "ip link set lo up",
-            "nft add table inet t",
-            "nft 'add chain inet t c { type filter hook input priority 0; }'",
-        ],
-        [],
-    )
+    chain = "nft 'add chain inet t c { type filter hook input priority 0; }'"
+    setup, hosts = ["ip link set lo up", "nft add table inet t", chain], []
     for protocol, (pattern, codes) in ICMP_ERRORS.items():
         for code in codes:
             hosts.append(host := pattern.format(10 + code))
             family = "ip6" if ":" in host else "ip"
             setup += [f"ip address add {host} dev lo nodad"] if ":" in host else []
             setup += [f"nft add rule inet t c {family} daddr {host} tcp dport 5 reject with {protocol} type {code}"]
-    reasons = call_in_child(reasons_of_failed_dials, hosts, 1.0, wrapper=in_namespace(" && ".join(setup)))
+    reasons = call_in_child(reasons_of_failed_dials, hosts, wrapper=in_namespace(" && ".join(setup)))
     assert reasons.keys() == set(hosts)
     assert set(reasons.values()) == {Reason.REFUSED, Reason.UNREACHABLE}
     assert (reasons["127.0.0.13"], reasons["2001:db8::14"]) == (Reason.REFUSED, Reason.REFUSED)

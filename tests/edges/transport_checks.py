@@ -17,12 +17,12 @@ from smeg.edges.gossip.transport import Transport
 from smeg.schedule import Schedule, act_until_settled
 
 
-def reasons_of_failed_dials(hosts: list[str], timeout: float = 30.0) -> dict[str, Reason]:
+def reasons_of_failed_dials(hosts: list[str]) -> dict[str, Reason]:
     transport = Transport(
         Secret(bytes(31) + bytes([8])),
         "*",
         0,
-        Limits(connect_timeout=timeout, min_hello_reply_wait=30.0),
+        Limits(connect_timeout=30.0, min_hello_reply_wait=30.0),
         random.Random(1),
     )
     for place, host in enumerate(hosts, 1):

@@ -8,6 +8,8 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
+import zmq
+
 from smeg.control_protocol import Command
 from smeg.edges.serving.control import ControlServer
 from smeg.errors import Problem
@@ -40,8 +42,7 @@ def canned_daemon(path: Path, group: str = "", viewers: str = "") -> Iterator[Ca
 
     def serve() -> None:
         while not done.is_set():
-            if not server.socket.poll(10):
-                continue
+            zmq.zmq_poll([(server.descriptor, zmq.POLLIN)], 10)
             while (request := server.receive()) is not None:
                 asker, command = request
                 daemon.asked.append(command)

@@ -10,6 +10,7 @@ File permissions decide who can connect (`control_file.py`). Peer credentials ar
 from __future__ import annotations
 
 import os
+import select
 from collections.abc import Mapping
 from contextlib import ExitStack
 from pathlib import Path
@@ -21,7 +22,9 @@ import zmq
 from smeg.commands.catalogue import READ_ONLY_COMMANDS
 from smeg.compat.keywords import with_former_keyword
 from smeg.control_protocol import MAX_REQUEST, Command, decode_request, encode_reply
+from smeg.edges.gossip.zmq_sockets import seed_routing_ids
 from smeg.edges.serving.callers import caller_of_message
+from smeg.edges.serving.connection_limit import ConnectionLimit
 from smeg.edges.serving.control_client import call as call  # The documented Python API imports it from here.
 from smeg.edges.serving.control_client import socket_address
 from smeg.edges.serving.control_file import bound_control_socket
@@ -31,6 +34,8 @@ from smeg.errors import LocalError, Problem, RemoteError
 _LINGER_MS = 250
 """How long `close` may wait for queued replies."""
 _HANDSHAKE_TIMEOUT_MS = 3000
+_MAX_REFUSALS = 256
+"""Requests that one call of `receive` refuses, so that a flood cannot hold up the caller."""
 
 
 class ControlServer:
@@ -49,9 +54,18 @@ class ControlServer:
         self._context = zmq.Context()
         self.dropped = 0
         """Replies that were dropped because the client had disconnected or was not reading."""
+        self.is_drained = True
+        """Whether the last `receive` has found nothing more to do. If not, the descriptor may stay silent."""
+        seed_routing_ids()
         self.socket: zmq.Socket[bytes] = self._context.socket(zmq.ROUTER)
         """For polling only."""
+        self._limit: ConnectionLimit | None = None
         try:
+            self._poller = self._socket_file.enter_context(select.epoll())
+            self._poller.register(self.socket.fileno(), select.EPOLLIN)
+            if not self._is_private:
+                self._limit = ConnectionLimit(self.socket)
+                self._poller.register(self._limit.descriptor, select.EPOLLIN)
             self._listen(bound, address)
         except BaseException:
             self.close()
@@ -63,6 +77,7 @@ class ControlServer:
 
     def _listen(self, bound: UnixSocket, address: str) -> None:
         self.socket.setsockopt(zmq.MAXMSGSIZE, MAX_REQUEST)
+        self.socket.setsockopt(zmq.RCVHWM, 0)  # libzmq can abort when a connection has reached this limit.
         self.socket.setsockopt(zmq.HANDSHAKE_IVL, _HANDSHAKE_TIMEOUT_MS)
         self.socket.setsockopt(zmq.LINGER, _LINGER_MS)
         self.socket.setsockopt(zmq.ROUTER_MANDATORY, 1)
@@ -81,15 +96,18 @@ class ControlServer:
 
     @property
     def descriptor(self) -> int:
-        """Edge-triggered, and `reply` may consume the edge. After a `reply`, call `receive` until it returns None."""
-        return int(self.socket.getsockopt(zmq.FD))
+        """Edge-triggered, and `reply` may consume the edge. After a `reply`, call `receive` until `is_drained`."""
+        return self._poller.fileno()
 
     def receive(self) -> tuple[bytes, Command] | None:
         """The next (client routing id, command), or None. Malformed and unauthorised requests are refused here."""
-        while True:
+        has_read_events = self._limit is None or self._limit.enforce()
+        self.is_drained = False
+        for _ in range(_MAX_REFUSALS):
             try:
                 routing_frame, *other_frames = self.socket.recv_multipart(zmq.NOBLOCK, copy=False)
             except zmq.Again:
+                self.is_drained = has_read_events
                 return None
             client, frames = routing_frame.bytes, [frame.bytes for frame in other_frames]
             try:
@@ -105,6 +123,7 @@ class ControlServer:
                 return client, command
             except RemoteError as error:
                 self.reply(client, error.problem)
+        return None
 
     def _authorise(self, routing_frame: zmq.Frame) -> Literal["full", "read-only"]:
         """The access that the sender has. Raises `RemoteError` if it has none."""
@@ -136,6 +155,9 @@ class ControlServer:
         """Stop listening, and remove the socket file and the lock file. Idempotent."""
         if self._context.closed:
             return
+        if self._limit is not None:
+            self.socket.disable_monitor()
+            self._limit.close()
         self.socket.close()
         # This waits until libzmq has released the path.
         self._context.term()

@@ -1,0 +1,53 @@
+"""Limits each local user's connections to the control socket, because libzmq aborts when descriptors run out."""
+
+from __future__ import annotations
+
+import os
+
+import zmq
+
+from smeg.edges.gossip.descriptors import shut_down
+from smeg.edges.gossip.zmq_sockets import monitor_events, open_monitor
+from smeg.edges.serving.callers import caller_of_connection
+
+MAX_CONNECTIONS_PER_USER = 256
+"""Root and the daemon's own user have no limit."""
+_MAX_EVENTS = 65536
+
+
+class ConnectionLimit:
+    """Closes a user's oldest connections. Call `enforce` whenever the edge-triggered `descriptor` is readable."""
+
+    def __init__(self, server: zmq.Socket[bytes]) -> None:
+        self._monitor = open_monitor(server.context, server, "control", zmq.EVENT_ACCEPTED | zmq.EVENT_DISCONNECTED)
+        self.descriptor = self._monitor.fileno()
+        self._open: dict[int, int] = {}
+        """The user of each limited connection, by descriptor. The oldest is first."""
+
+    def enforce(self) -> bool:
+        """Returns whether all events were read."""
+        count = 0
+        for event in monitor_events(self._monitor, _MAX_EVENTS):
+            count += 1
+            self._open.pop(event.value, None)
+            user = _user_of(event.value) if event.kind == zmq.EVENT_ACCEPTED else None
+            if user is not None and user not in (0, os.geteuid()):
+                self._open[event.value] = user
+                if len(self._open) > MAX_CONNECTIONS_PER_USER:
+                    self._close_excess_of(user)
+        return count < _MAX_EVENTS
+
+    def _close_excess_of(self, user: int) -> None:
+        descriptors = [descriptor for descriptor, each in self._open.items() if each == user]
+        for descriptor in descriptors[:-MAX_CONNECTIONS_PER_USER]:
+            del self._open[descriptor]
+            if _user_of(descriptor) == user:  # libzmq may have closed the descriptor, and another may use it.
+                shut_down(descriptor)
+
+    def close(self) -> None:
+        self._monitor.close()
+
+
+def _user_of(descriptor: int) -> int | None:
+    caller = caller_of_connection(descriptor)
+    return caller.user if caller is not None else None
