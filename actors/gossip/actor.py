@@ -306,8 +306,7 @@ class GossipActor(Actor):
             except RemoteError:
                 self._unknown_senders += 1
         out += self._handle_events(batch.events, now)
-        # The barriers may count a full batch as read, because a socket that has yielded less is drained.
-        replies = self._barriers.poll_replies(self._limits.batch, is_more_waiting=batch.more)
+        replies = self._barriers.poll_replies(batch.turns, is_more_waiting=batch.more)
         self._send_batch(now)
         read_datagrams = self._heartbeats.read_now if replies else self._heartbeats.read
         return [*out, *read_datagrams(self.transport, now), *replies]

@@ -1,7 +1,7 @@
 """Implements a flush barrier: before the failure detector suspects a member, it sends `CatchUp`, and the Gossip actor
 replies `CaughtUp` once it has sent its backlog and read from every connection.
 
-The sockets of an overloaded node are never empty. But reading is round-robin, so N messages cover N connections.
+The sockets of an overloaded node are never empty. But reading is round-robin, so N reads cover N connections.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ class _Barrier(Struct):
     last_number: int
     """The sequence number of the last message that entered the send queue before the barrier."""
     unread: int | None = None
-    """The number of messages that remain to be read. None until the backlog is sent."""
+    """The number of reads that remain. None until the backlog is sent."""
     sent_at: float | None = None
 
 

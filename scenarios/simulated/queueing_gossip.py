@@ -24,7 +24,8 @@ from smeg.schedule import Schedule
 
 DATAGRAMS_IN_BUFFER = 2 * RECEIVE_BUFFER // 1024
 """The kernel doubles the size of a buffer, and counts about a kilobyte for each datagram."""
-MESSAGES_IN_CONNECTION = LIMITS.send_queue + LIMITS.receive_queue
+MESSAGES_IN_CONNECTION = LIMITS.send_queue + 32
+"""The sender's queue, and an estimate for the buffers on the way."""
 
 Arrival = tuple[bytes, str, m.Channel, bytes]
 """The CURVE key of the sender, the mesh, the channel and the payload."""

@@ -46,11 +46,12 @@ def test_during_a_backlog_a_message_is_dated_by_its_connection(outside: Outside,
     server, client = outside.pair(Limits(batch=1))
     reader, writer = (client, server) if reader_has_dialled else (server, client)
     for _ in range(20):
-        assert writer.transport.send(reader.key, MESH, b"H", b"old")
+        assert writer.transport.send(reader.key, MESH, b"H", bytes(500))
     sent_at = time.monotonic()
     assert until(lambda: time.monotonic() > sent_at + 0.5, writer)
     assert until(lambda: reader.messages, reader)
-    reader.step(later := time.monotonic() + 2 * BACKLOG_SECONDS)
+    later, read = time.monotonic() + 2 * BACKLOG_SECONDS, len(reader.messages)
+    assert until(lambda: reader.step(later) or reader.messages[read:])
     first, *_, last = reader.messages
     assert first.arrived_at is None
     assert sent_at - 0.1 < last.arrived_at < later - 2 * BACKLOG_SECONDS - 0.1
@@ -59,13 +60,14 @@ def test_during_a_backlog_a_message_is_dated_by_its_connection(outside: Outside,
 def test_during_a_backlog_a_message_of_a_connection_that_has_ended_counts_as_old(outside: Outside) -> None:
     server, client = outside.pair(Limits(batch=1))
     for _ in range(4):
-        assert client.transport.send(server.key, MESH, b"H", b"old")
+        assert client.transport.send(server.key, MESH, b"H", bytes(8000))
     assert until(lambda: server.transport.pending() and server.messages, server)
     began_by = time.monotonic()
     client.transport.close()
     assert server.transport._listener.monitor.poll(1000 * GENEROUS), "the connection ends"
-    server.transport._recheck_sockets(server.transport._listener.monitor)  # The poll may have consumed the wake-up.
-    server.step(time.monotonic() + 2 * BACKLOG_SECONDS)
+    server.transport._poller.recheck(server.transport._listener.monitor)  # The poll may have consumed the wake-up.
+    read = len(server.messages)
+    assert until(lambda: server.step(began_by + 2 * BACKLOG_SECONDS) or server.messages[read:])
     assert server.count("connections-in") == 0
     assert server.messages[-1].arrived_at <= began_by
 
@@ -82,15 +84,16 @@ def test_an_unsendable_message_is_refused_and_counted(outside: Outside) -> None:
 
 def test_a_batch_is_bounded_and_says_that_there_is_more(outside: Outside) -> None:
     server, client = outside.pair(Limits(batch=8))
-    payloads = [b"%d" % number for number in range(400)]
+    payloads = [b"%1000d" % number for number in range(400)]
     for payload in payloads:
         assert client.transport.send(server.key, MESH, b"M", payload)
 
     batches: list[Batch] = []
     while sum(len(batch.messages) for batch in batches) < len(payloads):
+        client.step()
         assert server.transport.pending() or zmq.zmq_poll([(server.transport.descriptor(), zmq.POLLIN)], 60_000)
         batches.append(server.transport.receive(time.monotonic()))
-    assert max(len(batch.messages) for batch in batches) == 8
+    assert max(len(batch.messages) for batch in batches) <= 8 + 8192 // 1000, "the last chunk is read to its end"
     assert any(batch.more for batch in batches)
     assert [message.payload for batch in batches for message in batch.messages] == payloads
 
@@ -99,7 +102,7 @@ def test_a_message_that_the_descriptor_no_longer_reports_is_still_pending(outsid
     server, client = outside.pair(Limits(batch=1))
     until(lambda: server.transport.reaches(client.key), server, client)
     for _ in range(2):
-        assert client.transport.send(server.key, MESH, b"M", b"x")
+        assert client.transport.send(server.key, MESH, b"M", bytes(9000))
     deadline = time.monotonic() + GENEROUS
     while not server.messages:
         assert time.monotonic() < deadline
@@ -116,7 +119,7 @@ def test_a_message_that_the_descriptor_no_longer_reports_is_still_pending(outsid
 def test_malformed_messages_of_a_member_are_dropped_by_reason_and_the_next_is_read(outside: Outside) -> None:
     server = outside.node()
     dealer = outside.member(server)
-    for parts in ([b"abc"], [b"a", b"M", b"", b""], [b"A", b"M", b""], [b"a", b"MM", b""], [b"a", b"!", b""]):
+    for parts in ([b"abc"], [b"a", b"M"], [b"A", b"M", b""], [b"a", b"MM", b""], [b"a", b"!", b""]):
         dealer.send_multipart(parts)
     dealer.send_multipart([b"a", b"M", bytes(MAX_PAYLOAD_BYTES + 1)])
     dealer.send_multipart([b"a", b"M", b"good"])

@@ -2,23 +2,18 @@
 
 from __future__ import annotations
 
-import ctypes
 import os
 import socket
 import time
 from collections.abc import Iterator
 from contextlib import ExitStack
 
-import pytest
-
 from smeg.documents.keys import new_secret, x25519_public
-from smeg.edges.gossip import zap
 from smeg.edges.gossip.events import Connected, InboundOpened, Reason
 from smeg.edges.gossip.limits import Limits
+from smeg.edges.gossip.zmtp import GREETING
 from smeg.replacing import replace
-from tests.edges.transport_checks import claim_routing_ids
 from tests.edges.transports import MESH, QUICK, Outside, server_address, until
-from tests.helpers.child_calls import call_in_child
 from tests.helpers.nodes import GENEROUS, wait_for
 
 NO_STRANGERS = replace(QUICK, max_non_member_connections=-1)
@@ -35,35 +30,6 @@ def test_of_an_unknown_key_only_a_join_passes(outside: Outside) -> None:
     assert until(lambda: server.messages, server, stranger)
     assert [message.channel for message in server.messages] == [b"J"]
     assert server.count("dropped-guest-channel") == 3
-
-
-class MallocInfo(ctypes.Structure):
-    _fields_ = (("before", ctypes.c_size_t * 7), ("allocated", ctypes.c_size_t), ("after", ctypes.c_size_t * 2))
-
-
-def test_the_queues_of_finished_handshakes_are_freed_and_connections_go_on(outside: Outside, monkeypatch) -> None:
-    if (mallinfo := getattr(ctypes.CDLL(None), "mallinfo2", None)) is None:
-        pytest.skip("this C library does not count allocated memory")
-    mallinfo.restype = MallocInfo
-    monkeypatch.setattr(zap, "HANDSHAKES_PER_SOCKET", 41)
-    server, members = outside.node(), []
-
-    def add_member() -> None:
-        members.append(outside.member(server))
-        members[-1].send_multipart([MESH.encode(), b"M", b"first"])
-        assert until(lambda: len(server.messages) == len(members), server)
-
-    for _ in range(40):
-        add_member()
-    before = mallinfo().allocated
-    add_member()
-    assert until(lambda: mallinfo().allocated < before - 40 * 16 * 1024, server)
-
-    add_member()
-    for member in members:
-        member.send_multipart([MESH.encode(), b"M", b"second"])
-    assert until(lambda: len(server.messages) == 2 * 42, server)
-    assert len({message.curve for message in server.messages}) == 42
 
 
 def test_a_stranger_that_asks_too_often_is_not_heard(outside: Outside) -> None:
@@ -129,9 +95,7 @@ def test_a_joiner_that_had_to_wait_connects_by_itself_once_it_is_admitted(outsid
 
 def test_a_client_without_a_key_and_one_with_the_wrong_server_key_are_refused(outside: Outside) -> None:
     server = outside.node()
-    naked = outside.foreign()
-    naked.connect(f"tcp://{server.at()}")
-    naked.send_multipart([MESH.encode(), b"J", b"x"])
+    outside.tcp(server).sendall(GREETING.replace(b"CURVE", b"NULL\0"))
     assert until(lambda: server.count("handshake-failed"), server)
 
     mistaken = outside.node()
@@ -159,26 +123,17 @@ def test_a_key_that_is_no_point_of_the_curve_is_reported_and_harms_nothing(outsi
     assert until(lambda: server.messages, server, client)
 
 
-def test_two_clients_that_claim_one_routing_id_are_both_ignored(outside: Outside) -> None:
+def test_clients_that_claim_one_routing_id_each_get_only_their_own_messages(outside: Outside) -> None:
     server = outside.node()
     claimants = [outside.member(server, claim=b"mine") for _ in range(2)]
-    for claimant in claimants:
-        claimant.send_multipart([MESH.encode(), b"M", b"x"])
-    honest = outside.member(server)
-    honest.send_multipart([MESH.encode(), b"M", b"honest"])
-
-    assert until(lambda: server.messages and server.count("dropped-claimed-id"), server)
-    assert [message.payload for message in server.messages] == [b"honest"]
-    reached = [key for key in outside.members if server.transport.send(key, MESH, b"M", b"secret")]
-    assert len(reached) == 1
-    assert honest.poll(3000)
-    assert not any(claimant.poll(50) for claimant in claimants)
-
-
-def test_a_client_cannot_guess_the_next_routing_id() -> None:
-    # The first random numbers of a C library without a seed. They are the same in every process.
-    first = [0x6B8B4567, 0xE43C9869, 0xF4B0DC51]
-    call_in_child(claim_routing_ids, first)
+    for number, claimant in enumerate(claimants):
+        claimant.send_multipart([MESH.encode(), b"M", b"%d" % number])
+    assert until(lambda: len(server.messages) == 2, server)
+    for message in server.messages:
+        assert server.transport.send(message.curve, MESH, b"M", message.payload)
+    for number, claimant in enumerate(claimants):
+        assert claimant.poll(GENEROUS * 1000)
+        assert claimant.recv_multipart()[-1] == b"%d" % number
 
 
 def test_members_are_asked_for_one_by_one_so_they_may_be_a_view(outside: Outside) -> None:
@@ -212,6 +167,6 @@ def test_a_late_message_of_a_member_does_not_count_for_a_stranger_that_has_got_i
         for stranger in strangers:
             stranger.bind(("127.0.0.2", 0))
             stranger.connect(server_address(server))
-            assert stranger.recv(1)
+        wait_for("libzmq has accepted them", lambda: descriptors() >= before + 1, 1)
         assert until(lambda: len(server.messages) == 2, server)
         assert len(server.events_of(InboundOpened)) == 1

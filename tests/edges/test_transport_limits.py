@@ -7,8 +7,6 @@ import os
 import random
 import resource
 import socket
-import subprocess
-import sys
 import time
 from contextlib import ExitStack, closing, suppress
 
@@ -16,13 +14,11 @@ import pytest
 import zmq
 
 from smeg.edges.gossip import connections
-from smeg.edges.gossip.connections import SECONDS_BETWEEN_BATCH_SWEEPS, Connections
 from smeg.edges.gossip.events import Connected
 from smeg.edges.gossip.frames import MAX_PAYLOAD_BYTES
 from smeg.edges.gossip.limits import Limits
 from smeg.edges.gossip.listener import PROBLEM_HOLD_SECONDS
 from smeg.replacing import replace
-from smeg.schedule import Schedule
 from tests.edges.transports import HOST, MESH, QUICK, Node, Outside, drained, resident, server_address, until
 from tests.helpers.nodes import GENEROUS
 
@@ -50,46 +46,18 @@ def test_a_huge_declared_frame_is_reset_before_memory_is_reserved(outside: Outsi
     def declare(size: int) -> socket.socket:
         client = outside.tcp(server)
         client.sendall(b"\xff" + bytes(8) + b"\x7f\x03\x01" + b"CURVE".ljust(20, b"\0") + bytes(32))
-        client.sendall(b"\x06" + size.to_bytes(8, "big") + b"\x05HELLO" + bytes(1000))
+        client.sendall(b"\x06" + size.to_bytes(8, "big") + b"\x05HELLO" + bytes(900))
         client.settimeout(GENEROUS)
         return client
 
-    modest = declare(60_000)
+    modest = declare(1024)
     huge = [declare(256 * 2**20) for _ in range(4)]
+    assert until(lambda: server.count("connections-cut") == 4, server)
     assert all(drained(client) for client in huge)
-    assert until(lambda: server.count("connections-in") == 1, server)
+    assert server.count("connections-in") == 1
     modest.settimeout(0.01)
     assert not drained(modest)
     assert resident() - before < 5 * 2**20
-
-
-# libzmq's client only passes on complete messages. So the message without end is a very long one of 480 MB.
-MESSAGE_WITHOUT_END = """
-import sys, zmq
-dealer = zmq.Context().socket(zmq.DEALER)
-dealer.curve_publickey, dealer.curve_secretkey = zmq.curve_keypair()
-dealer.curve_serverkey = bytes.fromhex(sys.argv[2])
-dealer.connect(f"tcp://127.0.0.1:{sys.argv[1]}")
-part = bytes(60000)
-for _ in range(8000):
-    dealer.send(part, zmq.SNDMORE)
-dealer.send(b"end")
-sys.stdin.read()
-"""
-
-
-def test_a_message_without_end_is_cut_before_it_fills_the_memory(outside: Outside) -> None:
-    server = outside.node(Limits(receive_queue=8, max_undelivered=2**20))
-    before = resident()
-    command = [sys.executable, "-c", MESSAGE_WITHOUT_END, str(server.transport.port), server.key.hex()]
-    with subprocess.Popen(command, stdin=subprocess.PIPE) as endless:
-        try:
-            assert until(lambda: server.count("connections-cut"), server, seconds=15)
-        finally:
-            endless.kill()
-    assert until(lambda: server.count("connections-in") == 0, server)
-    assert resident() - before < 240 * 2**20
-    assert not server.messages
 
 
 def members_of(server: Node, outside: Outside, count: int) -> list[zmq.Socket[bytes]]:
@@ -111,19 +79,6 @@ def test_connections_are_measured_in_turn_and_first_after_a_message(outside: Out
     members[0].send_multipart([MESH.encode(), b"M", b"y"])
     assert until(lambda: len(server.messages) == 7, server)
     assert server.messages[0].curve in server.transport.rtts()
-
-
-def test_each_member_of_a_crowd_has_its_turn_to_be_cut_for_a_message_without_end(outside: Outside, monkeypatch) -> None:
-    monkeypatch.setattr(connections, "SWEEP_BATCH_SIZE", 2)
-    server = outside.node(Limits(receive_queue=8, max_undelivered=0))
-    last = members_of(server, outside, 6)[-1]
-    for _ in range(3):
-        last.send_multipart([bytes(60_000)] * 20)
-    now, deadline = time.monotonic(), time.monotonic() + GENEROUS
-    while not server.count("connections-cut") and time.monotonic() < deadline:
-        now += SECONDS_BETWEEN_BATCH_SWEEPS / 2
-        server.transport.act(Schedule(now))
-    assert (server.count("connections-cut"), server.count("connections-in")) == (1, 5)
 
 
 def test_a_stranger_that_stays_too_long_is_cut_and_members_stay(outside: Outside) -> None:
@@ -307,20 +262,14 @@ def test_a_strangers_large_message_counts_as_many(outside: Outside) -> None:
     assert len(server.messages) == 1
 
 
-def test_the_connection_of_a_former_member_has_the_timeout_of_a_stranger() -> None:
-    with socket.create_server(("127.0.0.1", 0)) as server, socket.create_connection(server.getsockname()) as one:
-        connections = Connections(Limits(non_member_lifetime=10.0))
-        connections.record_opened(one.fileno(), 0.0)
-        connections.record_delivered(one.fileno(), 1)
-        connections.record_sender(one.fileno(), b"evicted", b"link", frozenset({b"evicted"}))
-        for now in range(100):
-            connections.set_members(frozenset({b"evicted"}))
-            connections.sweep(Schedule(float(now)))
-        connections.set_members(frozenset())
-        connections.sweep(Schedule(105.0))
-        assert connections.cuts == 0
-        connections.sweep(Schedule(115.0))
-        assert connections.cuts == 1
+def test_the_connection_of_a_former_member_has_the_timeout_of_a_stranger(outside: Outside) -> None:
+    server, _ = outside.pair(Limits(non_member_lifetime=10.0))
+    now = time.monotonic() + 100
+    server.step(now)
+    server.transport.admit(frozenset())
+    for seconds, cuts in (5, 0), (14, 0), (16, 1):
+        server.step(now + seconds)
+        assert server.count("connections-cut") == cuts
 
 
 def test_a_port_that_is_taken_during_a_pause_is_reported_with_its_address(outside: Outside) -> None:

@@ -10,7 +10,7 @@ from itertools import pairwise
 import zmq
 
 from smeg.documents.endpoints import Endpoint
-from smeg.documents.keys import Secret, new_secret, x25519_public
+from smeg.documents.keys import Secret, new_secret
 from smeg.edges.gossip.events import Reason
 from smeg.edges.gossip.limits import Limits
 from smeg.edges.gossip.transport import Transport
@@ -46,35 +46,3 @@ def waits_without_routes() -> list[float]:
         assert failure.reason is Reason.UNREACHABLE
         times.append(deadline)
     return [later - sooner for sooner, later in pairwise(times)]
-
-
-def claim_routing_ids(first_numbers: list[int]) -> None:
-    """Clients claim the routing ids that follow these numbers, and then others connect. The process must survive."""
-    curve = new_secret(os.urandom)
-    server = Transport(curve, "127.0.0.1", 0, Limits(), random.Random(1))
-    context = zmq.Context()
-    dealers = []
-
-    def connect(claim):
-        dealer = context.socket(zmq.DEALER)
-        dealer.curve_publickey, dealer.curve_secretkey = zmq.curve_keypair()
-        dealer.curve_serverkey = x25519_public(curve)
-        if claim:
-            dealer.setsockopt(zmq.ROUTING_ID, claim)
-        dealer.connect(f"tcp://127.0.0.1:{server.port}")
-        dealer.send_multipart([b"abc", b"J", b"x"])
-        dealers.append(dealer)
-        heard = len(dealers)
-        deadline = time.monotonic() + 60
-        while sum(server.counters().get(name, 0) for name in ("messages-in", "dropped-claimed-id")) < heard:
-            assert time.monotonic() < deadline
-            zmq.zmq_poll([(server.descriptor(), zmq.POLLIN)], 10)
-            server.receive(time.monotonic())
-
-    for first in first_numbers:
-        for number in range(3):
-            connect(b"\0" + (first + number).to_bytes(4, "big"))
-    for _ in range(6):
-        connect(b"")
-    context.destroy(linger=0)
-    server.close()

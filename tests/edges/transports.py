@@ -15,10 +15,12 @@ import zmq
 
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import Secret, new_secret, x25519_public
+from smeg.edges.gossip.curve import CurveClient
 from smeg.edges.gossip.events import Connected, ConnectFailed, Event, Reason
 from smeg.edges.gossip.limits import Limits
 from smeg.edges.gossip.transport import Inbound, Transport
 from smeg.schedule import act_until_settled
+from tests.edges.curve_pairs import Wire
 from tests.helpers.nodes import GENEROUS
 
 MESH = "abcdefgh234567"
@@ -141,6 +143,12 @@ class Outside:
     def tcp(self, server: Node, source: str = HOST) -> socket.socket:
         place = HOST, server.transport.port
         return self._stack.enter_context(closing(socket.create_connection(place, 5, (source, 0))))
+
+    def wire(self, server: Node, curve: Secret | None = None, source: str = HOST) -> Wire:
+        """A client that has finished the handshake, and can send any frames."""
+        wire = Wire(self.tcp(server, source), CurveClient(curve or new_secret(os.urandom), server.key))
+        assert until(wire.is_ready, server)
+        return wire
 
     def black_hole(self) -> int:
         """A port on which the kernel does not answer at all, because the queue of connections is full."""

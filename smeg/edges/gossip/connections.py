@@ -1,61 +1,59 @@
-"""Watches inbound TCP connections through TCP_INFO, measures their RTTs, and cuts (shuts down) abusive ones.
+"""Tracks the inbound TCP connections, measures their RTTs, and cuts (shuts down) those that exceed a limit.
 
-- Endless messages: libzmq limits frame size and queue length, but not the frames per message, so one message could
-  exhaust memory unseen. A connection is cut if TCP_INFO counts far more bytes than libzmq has delivered.
 - Non-members: a connection that does not authenticate as a member is cut after a timeout.
 - Floods: at the connection limit, the oldest *silent* connection (one without a message yet) of the *source* (IPv4
   address or IPv6 /64) with the most is cut. So a flooder loses its own connections, and a new node has time to send.
+- Keys: a key with too many connections loses the one that it has used least recently.
 
-`curve` is a public CURVE key (ZeroMQ's). A *key query* asks for this node's, and `Connections.sweep` answers it.
+A connection is cut with shutdown(2), and libzmq then closes it. ZeroMQ's own way to close one would wait for a client
+that does not read. `curve` is a public CURVE key (ZeroMQ's).
 """
 
 from __future__ import annotations
 
 import math
 from collections import OrderedDict
-from collections.abc import Callable, Collection, Container, Iterator
+from collections.abc import Collection, Container, Iterator, Sequence
 from itertools import islice
 
 from msgspec import Struct
 
 from smeg.edges.gossip import descriptors
-from smeg.edges.gossip.frames import MAX_PAYLOAD_BYTES
+from smeg.edges.gossip.curve import CurveServer
+from smeg.edges.gossip.events import Event, InboundClosed
+from smeg.edges.gossip.handshake_queue import HandshakeQueue
 from smeg.edges.gossip.key_queries import GREETING_BYTES, QUERY
 from smeg.edges.gossip.limits import Limits
 from smeg.model.tunnels.round_trip import RoundTrip
 from smeg.schedule import Schedule
 
 SECONDS_BETWEEN_NON_MEMBER_SWEEPS = 0.25
-SECONDS_BETWEEN_BATCH_SWEEPS = 2.0
-SWEEP_BATCH_SIZE = 512
 MAX_RTTS_PER_CALL = 128
 TIMER_SLACK = 0.6
 """Seconds by which periodic work may be deferred, so that it shares the Gossip actor's wake-up for a heartbeat."""
 FLOOD_THRESHOLD = 8
 """More silent connections than this from one source count as a flood. Hosts behind a NAT may open a few at once."""
-_PING_BYTES_RATE = 64.0
-"""Bytes per second tolerated for the ZMTP pings and pongs of older versions, which libzmq never delivers."""
+CLOSED_DESCRIPTOR = -1
 
 
-class _Connection(Struct):
-    started_at: float
-    """When it was accepted, or when its key stopped being a member. Timeouts and `_PING_BYTES_RATE` count from here."""
+class Connection(Struct, eq=False):
+    descriptor: int
+    """`CLOSED_DESCRIPTOR` once it has closed."""
     address: str
-    delivered: int = 0
-    curve: bytes = b""
-    """The authenticated CURVE key. Like `routing_id`, it is empty until the first message."""
+    source: str
+    started_at: float
+    """When it was accepted, advanced in the handshake, or stopped being a member's. Timeouts count from here."""
     routing_id: bytes = b""
-
-    def awaits_key_answer(self, info: descriptors.TcpInfo) -> bool:
-        # libzmq reports a connection before its I/O thread has sent the ZMTP greeting, which the answer must follow.
-        return info.received == len(QUERY) and not self.delivered and info.sent >= GREETING_BYTES
-
-
-class ClosedConnection(Struct, frozen=True):
-    """An authenticated connection that has closed, other than by `cut`."""
-
-    curve: bytes
-    routing_id: bytes
+    session: CurveServer | None = None
+    """Like `routing_id`, it is set when the socket has announced the connection."""
+    opening: bytes = b""
+    """The client's first bytes, which may be a key query."""
+    waiting: bytes = b""
+    """Input that waits in the `HandshakeQueue`."""
+    curve: bytes = b""
+    """The authenticated key. It is empty until the first message, because a dial-back sends none."""
+    non_member_cost: int = 0
+    """Compared with `Limits.max_non_member_bytes`."""
 
 
 class SilentConnections:
@@ -95,52 +93,43 @@ class SilentConnections:
 
 
 class Connections:
-    """The inbound connections, by file descriptor, as in libzmq's monitor events and message metadata.
+    """The inbound connections. libzmq's monitor reports by descriptor that one has opened or closed. Its socket names
+    them by routing id, and `attach` links the two. Appends `InboundClosed` to `events`.
 
-    libzmq may reuse a descriptor before the old connection's close event or last messages are read. So a message is
-    attributed to a connection only if their addresses match. The wrong connection can still be cut, or be attributed to
-    another key at that address until its next message. Both do little harm: shutdown(2) affects only sockets, the
-    remote node reconnects, and no message is authorised by the key recorded here.
+    libzmq may reuse a descriptor before the old connection's chunks are read. Until the new connection is announced,
+    an old one from the same address can be mistaken for it, and can get it cut. The remote node then reconnects. No
+    message is ever attributed to the wrong key, because a session reads only the chunks of its routing id.
     """
 
-    def __init__(self, limits: Limits) -> None:
-        self._open: dict[int, _Connection] = {}
-        self._by_key: dict[bytes, list[int]] = {}
-        """The open connections of each key, the oldest first."""
-        self._to_measure: OrderedDict[int, None] = OrderedDict()
+    def __init__(self, limits: Limits, events: list[Event]) -> None:
+        self._open: dict[int, Connection] = {}
+        self._by_routing_id: dict[bytes, Connection] = {}
+        self._ended: OrderedDict[bytes, Connection] = OrderedDict()
+        """Closed connections whose last messages may be unread, by routing id."""
+        self._by_key: dict[bytes, list[Connection]] = {}
+        """The open connections of each key. The one with the newest message is last."""
+        self._to_measure: OrderedDict[Connection, None] = OrderedDict()
         """The authenticated connections, in the order in which `rtts` reads them."""
-        self._to_sweep: list[int] = []
-        """The rest of the current round-robin pass."""
-        self._non_members: set[int] = set()
+        self._non_members: set[Connection] = set()
         """The open connections that have not authenticated as a member."""
         self._silent = SilentConnections(limits.max_silent_per_address)
-        self._max_undelivered = limits.max_undelivered + limits.receive_queue * MAX_PAYLOAD_BYTES
+        self.handshakes: HandshakeQueue[Connection] = HandshakeQueue()
         self._limits = limits
-        self._non_members_swept_at = self._batch_swept_at = -math.inf
-        self.key_answer: Callable[[], bytes] = lambda: b""
-        """Builds the answer to a key query. The owner sets it once it knows its meshes."""
+        self._events = events
+        self._swept_at = -math.inf
         self.cuts = 0
         self.flooded_by = ""
         """The source that last lost a connection for flooding, at `flooded_at`."""
         self.flooded_at = -math.inf
         self.full_at = -math.inf
         """When a connection was last cut at the connection limit, without a flood."""
-        self._closed_unreported: list[ClosedConnection] = []
 
     def __len__(self) -> int:
         return len(self._open)
 
-    def __contains__(self, descriptor: int) -> bool:
-        return descriptor in self._open
-
-    def is_from(self, descriptor: int, address: str) -> bool:
-        """Whether the connection is open and its remote address is `address`, a message's `Peer-Address`."""
-        connection = self._open.get(descriptor)
-        return connection is not None and connection.address == address.partition("%")[0]
-
     @property
     def active(self) -> int:
-        """The number of connections on which something has arrived."""
+        """The number of connections on which a message has arrived."""
         return len(self._open) - len(self._silent)
 
     @property
@@ -150,131 +139,130 @@ class Connections:
     def is_connected(self, curve: bytes) -> bool:
         return curve in self._by_key
 
-    def routing_ids(self, curve: bytes) -> list[bytes]:
-        """The routing ids of all open connections authenticated with this key, oldest first."""
-        return [self._open[descriptor].routing_id for descriptor in self._by_key.get(curve, ())]
+    def of_key(self, curve: bytes) -> Sequence[Connection]:
+        """The open connections that are authenticated with this key. The one with the newest message is last."""
+        return self._by_key.get(curve, ())
+
+    def with_routing_id(self, routing_id: bytes) -> Connection | None:
+        return self._by_routing_id.get(routing_id) or self._ended.get(routing_id)
 
     def record_opened(self, descriptor: int, now: float) -> None:
         """Track an accepted connection. If it exceeds a limit, cut a silent one."""
         self.record_closed(descriptor)
-        self._open[descriptor] = _Connection(now, descriptors.remote_address(descriptor))
-        source = descriptors.source(descriptor)
+        address = descriptors.remote_address(descriptor)
+        source = descriptors.source_of(address)
+        self._open[descriptor] = connection = Connection(descriptor, address, source, now)
         self._silent.add(descriptor, source)
-        self._non_members.add(descriptor)
+        self._non_members.add(connection)
         if (oldest := self._silent.oldest_over_limit(source)) is not None:
             self.flooded_by, self.flooded_at = source, now
-            self.cut(oldest)
+            self.cut(self._open[oldest])
         elif len(self._open) > self._limits.max_inbound:
             oldest, busiest = self._silent.oldest_of_busiest()
             if self._silent.count(busiest) > FLOOD_THRESHOLD:
                 self.flooded_by, self.flooded_at = busiest, now
             else:
                 self.full_at = now
-            self.cut(oldest)
+            self.cut(self._open[oldest])
+
+    def attach(self, descriptor: int, address: str, routing_id: bytes, session: CurveServer) -> Connection | None:
+        """Give the open connection its routing id and its session. Returns None if the id is an earlier connection's.
+        `address` is the `Peer-Address` of the socket's notice."""
+        connection = self._open.get(descriptor)
+        if connection is None or connection.address != address.partition("%")[0]:
+            return None
+        if connection.curve or (connection.routing_id and not _is_later(routing_id, connection.routing_id)):
+            return None
+        self._by_routing_id.pop(connection.routing_id, None)
+        self.handshakes.discard(connection.source, connection)
+        connection.routing_id, connection.session = routing_id, session
+        connection.opening = connection.waiting = b""
+        self._by_routing_id[routing_id] = connection
+        return connection
+
+    def record_message(self, connection: Connection, curve: bytes, members: Container[bytes]) -> bool:
+        """Record a message from the holder of `curve`. Returns whether it is the first of an open connection."""
+        if connection.descriptor == CLOSED_DESCRIPTOR:
+            return False
+        same_key = self._by_key.setdefault(curve, [])
+        if is_first := not connection.curve:
+            connection.curve = curve
+            same_key.append(connection)
+            self._silent.discard(connection.descriptor)
+            self._to_measure[connection] = None
+            if len(same_key) > self._limits.max_inbound_per_key:
+                self.cut(same_key[0])
+        elif same_key[-1] is not connection:
+            same_key.remove(connection)
+            same_key.append(connection)
+        self._to_measure.move_to_end(connection, last=False)
+        if connection in self._non_members and curve in members:
+            self._non_members.remove(connection)
+        return is_first
 
     def rtts(self) -> Iterator[tuple[bytes, RoundTrip]]:
         """Yield (key, RTT) for the next `MAX_RTTS_PER_CALL` authenticated connections, and move them to the back
         of the queue. A message moves its connection to the front."""
-        for descriptor in list(islice(self._to_measure, MAX_RTTS_PER_CALL)):
-            self._to_measure.move_to_end(descriptor)
-            yield self._open[descriptor].curve, descriptors.round_trip(descriptor)
+        for connection in list(islice(self._to_measure, MAX_RTTS_PER_CALL)):
+            self._to_measure.move_to_end(connection)
+            yield connection.curve, descriptors.round_trip(connection.descriptor)
 
     def record_closed(self, descriptor: int) -> None:
-        """Stop tracking a connection. If it was authenticated, `take_closed` will return it."""
-        connection = self._untrack(descriptor)
-        if connection is not None and connection.curve:
-            self._closed_unreported.append(ClosedConnection(connection.curve, connection.routing_id))
-
-    def take_closed(self) -> list[ClosedConnection]:
-        closed, self._closed_unreported = self._closed_unreported, []
-        return closed
-
-    def _untrack(self, descriptor: int) -> _Connection | None:
-        connection = self._open.pop(descriptor, None)
-        self._silent.discard(descriptor)
-        self._non_members.discard(descriptor)
-        self._to_measure.pop(descriptor, None)
-        if connection is not None:
-            self._unindex_key(descriptor, connection.curve)
-        return connection
-
-    def _unindex_key(self, descriptor: int, curve: bytes) -> None:
-        others = [each for each in self._by_key.pop(curve, ()) if each != descriptor]
-        if others:
-            self._by_key[curve] = others
-
-    def record_delivered(self, descriptor: int, size: int) -> None:
-        if connection := self._open.get(descriptor):
-            connection.delivered += size
-            self._silent.discard(descriptor)
-
-    def record_sender(self, descriptor: int, curve: bytes, routing_id: bytes, members: Container[bytes]) -> bool:
-        """Record the key and routing id of a received message. Returns whether they are new for this connection."""
+        """Stop tracking a connection that has closed. Its unread messages are still delivered."""
         if (connection := self._open.get(descriptor)) is None:
-            return False
-        is_new_sender = connection.curve != curve or connection.routing_id != routing_id
-        if is_new_sender:
-            self._unindex_key(descriptor, connection.curve)
-            self._by_key.setdefault(curve, []).append(descriptor)
-            self._by_key[curve].sort(key=lambda each: self._open[each].started_at)
-            self._to_measure[descriptor] = None
-            connection.curve = curve
-            connection.routing_id = routing_id
-            self._non_members.add(descriptor)
-        self._to_measure.move_to_end(descriptor, last=False)
-        if descriptor in self._non_members and curve in members:
-            self._non_members.remove(descriptor)
-        return is_new_sender
+            return
+        self._untrack(connection)
+        if connection.session is not None and connection.session.is_ready:
+            self._ended[connection.routing_id] = connection
+            if len(self._ended) > self._limits.max_inbound:
+                self._ended.popitem(last=False)
+        if connection.curve and connection.curve not in self._by_key:
+            self._events.append(InboundClosed(connection.curve))
+
+    def forget_ended(self) -> None:
+        """Call this when the socket is empty."""
+        self._ended.clear()
+
+    def _untrack(self, connection: Connection) -> None:
+        del self._open[connection.descriptor]
+        self._silent.discard(connection.descriptor)
+        connection.descriptor = CLOSED_DESCRIPTOR
+        self._by_routing_id.pop(connection.routing_id, None)
+        self._non_members.discard(connection)
+        self._to_measure.pop(connection, None)
+        self.handshakes.discard(connection.source, connection)
+        if connection.curve:
+            self._by_key[connection.curve].remove(connection)
+            if not self._by_key[connection.curve]:
+                del self._by_key[connection.curve]
 
     def set_members(self, members: Container[bytes]) -> None:
-        """Demote the connections of former members. Their non-member timeout starts at the last sweep."""
-        for descriptor, connection in self._open.items():
-            if descriptor not in self._non_members and connection.curve not in members:
-                self._non_members.add(descriptor)
-                connection.started_at = max(connection.started_at, self._non_members_swept_at)
+        """Demote the connections of former members. Their non-member timeout starts at the next sweep."""
+        for connection in self._open.values():
+            if connection not in self._non_members and connection.curve not in members:
+                self._non_members.add(connection)
+                connection.started_at = math.inf
 
-    def sweep(self, schedule: Schedule) -> None:
-        """When due, answer key queries, and cut connections that buffer too much or exceed the non-member timeout."""
-        now = schedule.now
-        if self._open and schedule.is_due(self._batch_swept_at + SECONDS_BETWEEN_BATCH_SWEEPS, TIMER_SLACK):
-            self._batch_swept_at = now
-            batch = self._take_next_batch()
-        elif self._non_members and schedule.is_due(self._non_members_swept_at + SECONDS_BETWEEN_NON_MEMBER_SWEEPS):
-            batch = []
-        else:
-            return
-        self._non_members_swept_at = now
-        for descriptor in self._non_members.union(batch):
-            self._sweep_connection(descriptor, now)
+    def is_sweep_due(self, schedule: Schedule) -> bool:
+        return bool(self._non_members) and schedule.is_due(self._swept_at + SECONDS_BETWEEN_NON_MEMBER_SWEEPS)
 
-    def _sweep_connection(self, descriptor: int, now: float) -> None:
-        info = descriptors.tcp_info(descriptor)
-        if info is None:
-            self.record_closed(descriptor)
-        elif self._open[descriptor].awaits_key_answer(info):
-            descriptors.write_raw_reply(descriptor, len(QUERY), self.key_answer())
-            self._untrack(descriptor)
-            descriptors.shut_down(descriptor)
-        else:
-            self._enforce_limits(descriptor, info, now)
+    def sweep(self, now: float) -> None:
+        """Close the connections whose key query is answered, and cut those that exceed the non-member timeout."""
+        self._swept_at = now
+        for connection in list(self._non_members):
+            connection.started_at = min(connection.started_at, now)
+            if connection.opening == QUERY and _has_sent_key_answer(connection):
+                self._shut_down(connection)
+            elif self._has_timed_out(connection, now - connection.started_at):
+                self.cut(connection)
 
-    def _enforce_limits(self, descriptor: int, info: descriptors.TcpInfo, now: float) -> None:
-        connection = self._open[descriptor]
-        age = now - connection.started_at
-        is_buffering = info.received - connection.delivered - age * _PING_BYTES_RATE > self._max_undelivered
-        is_expired = descriptor in self._non_members and age > self._non_member_timeout(connection, info.round_trip)
-        if is_buffering or is_expired:
-            self.cut(descriptor)
-
-    def _take_next_batch(self) -> list[int]:
-        waiting = self._to_sweep or list(self._open)
-        self._to_sweep = waiting[SWEEP_BATCH_SIZE:]
-        return [descriptor for descriptor in waiting[:SWEEP_BATCH_SIZE] if descriptor in self._open]
-
-    def _non_member_timeout(self, connection: _Connection, rtt: RoundTrip) -> float:
-        """The maximum age in seconds. Before the first message, it is only the time for a handshake."""
-        timeout = self._limits.non_member_lifetime
-        return timeout if connection.delivered else min(timeout, self._limits.first_message_timeout(rtt))
+    def _has_timed_out(self, connection: Connection, age: float) -> bool:
+        """Before the first message, a connection has only the time for a handshake."""
+        if age > self._limits.non_member_lifetime:
+            return True
+        if connection.curve or connection.waiting or age <= self._limits.min_first_message_wait:
+            return False
+        return age > self._limits.first_message_timeout(descriptors.round_trip(connection.descriptor))
 
     def addresses_lost(self, addresses: Collection[str]) -> None:
         """Close the connections to local addresses that this host has lost. Nothing else would report them dead."""
@@ -282,15 +270,33 @@ class Connections:
             self.record_closed(descriptor)
             descriptors.shut_down(descriptor)
 
-    def close_stalled(self, curves: Container[bytes]) -> None:
+    def close_stalled(self, curves: Collection[bytes]) -> None:
         """Close the connections of these keys that are in TCP retransmission backoff."""
-        for descriptor in [each for each, connection in self._open.items() if connection.curve in curves]:
+        for descriptor in [connection.descriptor for curve in curves for connection in self.of_key(curve)]:
             if descriptors.is_backing_off(descriptor):
                 self.record_closed(descriptor)
                 descriptors.shut_down(descriptor)
 
-    def cut(self, descriptor: int) -> None:
-        """Shut a connection down and count it. libzmq sees a close by the remote end."""
-        if self._untrack(descriptor) is not None:
+    def cut(self, connection: Connection) -> None:
+        """Shut a connection down and count it. Its unread chunks are discarded."""
+        self._ended.pop(connection.routing_id, None)
+        if connection.descriptor != CLOSED_DESCRIPTOR:
             self.cuts += 1
-            descriptors.shut_down(descriptor)
+            self._shut_down(connection)
+
+    def _shut_down(self, connection: Connection) -> None:
+        # libzmq may have closed the descriptor since the monitor was read.
+        if connection.address and descriptors.remote_address(connection.descriptor) == connection.address:
+            descriptors.shut_down(connection.descriptor)
+        self._untrack(connection)
+
+
+def _has_sent_key_answer(connection: Connection) -> bool:
+    """libzmq writes on a thread of its own."""
+    info = descriptors.tcp_info(connection.descriptor)
+    return info is None or info.sent > GREETING_BYTES
+
+
+def _is_later(routing_id: bytes, other: bytes) -> bool:
+    """libzmq numbers its connections with a 32-bit counter, which starts anywhere."""
+    return 0 < (int.from_bytes(routing_id) - int.from_bytes(other)) % 2**32 < 2**31

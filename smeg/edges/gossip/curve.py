@@ -84,6 +84,10 @@ class CurveSession(ABC):
         """The answer to the newest PING. It gets its nonce when there is room to send it."""
 
     @property
+    def is_ready(self) -> bool:
+        return self.stage is Stage.READY
+
+    @property
     def has_output(self) -> bool:
         return bool(self._output or self._pong)
 

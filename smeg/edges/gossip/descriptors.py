@@ -1,7 +1,7 @@
-"""Inspects and shuts down libzmq's TCP connections by file descriptor, mostly with TCP_INFO.
+"""Inspects and shuts down TCP connections by file descriptor, mostly with TCP_INFO.
 
-libzmq owns the descriptors, and may have closed or reused one at any time. So each query has a result for "unknown",
-and only socket calls are used, which fail on any other kind of descriptor.
+libzmq owns the descriptors of inbound connections, and may have closed or reused one at any time. So each query has a
+result for "unknown", and only socket calls are used, which fail on any other kind of descriptor.
 """
 
 from __future__ import annotations
@@ -24,8 +24,8 @@ from smeg.model.tunnels.round_trip import UNKNOWN_RTT, RoundTrip
 _TCP_SOCKET = socket.AF_INET, socket.SOCK_STREAM, socket.IPPROTO_TCP
 _TCP_INFO = 11
 """The option's number on Linux. On other systems the call fails, as if the descriptor were not a TCP socket."""
-_RTT_AND_BYTES = struct.Struct("=68xII52xQ64xQ")
-"""tcpi_rtt, tcpi_rttvar, tcpi_bytes_received and tcpi_bytes_sent in struct tcp_info (linux/tcp.h, since Linux 4.19)."""
+_RTT_AND_BYTES = struct.Struct("=68xII124xQ")
+"""tcpi_rtt, tcpi_rttvar and tcpi_bytes_sent in struct tcp_info (linux/tcp.h, since Linux 4.19)."""
 _RETRANSMISSION = struct.Struct("=2xB5xI")
 """tcpi_retransmits and tcpi_rto."""
 _LAST_DATA = struct.Struct("=52xI")
@@ -41,8 +41,6 @@ class TcpInfo(Struct, frozen=True):
     """Selected fields of struct tcp_info. All are zero if the kernel is too old."""
 
     round_trip: RoundTrip = UNKNOWN_RTT
-    received: int = 0
-    """In bytes."""
     sent: int = 0
     """In bytes, including retransmissions."""
 
@@ -53,8 +51,8 @@ def tcp_info(descriptor: int) -> TcpInfo | None:
         return None
     if len(info) < _RTT_AND_BYTES.size:
         return TcpInfo()
-    smoothed, variation, received, sent = _RTT_AND_BYTES.unpack(info)
-    return TcpInfo(RoundTrip(smoothed * _MICROSECOND, variation * _MICROSECOND), received, sent)
+    smoothed, variation, sent = _RTT_AND_BYTES.unpack(info)
+    return TcpInfo(RoundTrip(smoothed * _MICROSECOND, variation * _MICROSECOND), sent)
 
 
 def _read_tcp_info(descriptor: int, size: int) -> bytes | None:
@@ -99,28 +97,12 @@ def remote_address(descriptor: int) -> str:
     return ""
 
 
-def source(descriptor: int) -> str:
-    """The remote IPv4 address or IPv6 /64, as one host may use all of it. Empty if the connection is closed."""
-    with suppress(OSError), _wrap_descriptor(descriptor) as connection:
-        address = _ip_of(connection.getpeername())
-        if isinstance(address, IPv6Address):
-            return str(IPv6Network((int(address), 64), strict=False))
-        return str(address or "")
-    return ""
-
-
-def write_raw_reply(descriptor: int, received: int, data: bytes) -> None:
-    """Write to the socket directly, bypassing libzmq, if exactly `received` bytes have arrived on it. The descriptor is
-    duplicated first, so it cannot be reused between the check and the write."""
-    with suppress(OSError):
-        duplicate = os.dup(descriptor)
-        try:
-            info = tcp_info(duplicate)
-            if info is not None and info.received == received:
-                with _wrap_descriptor(duplicate) as connection:
-                    connection.send(data, socket.MSG_DONTWAIT | socket.MSG_NOSIGNAL)
-        finally:
-            os.close(duplicate)
+def source_of(remote: str) -> str:
+    """The IPv4 address or IPv6 /64 of a `remote_address`, as one host may use all of it."""
+    address = parse_address(remote)
+    if isinstance(address, IPv6Address):
+        return str(IPv6Network((int(address), 64), strict=False))
+    return str(address or "")
 
 
 def shut_down(descriptor: int) -> None:

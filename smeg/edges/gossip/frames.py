@@ -18,10 +18,6 @@ from smeg.errors import RemoteError
 from smeg.messages import Channel
 
 MAX_PAYLOAD_BYTES = 64 * 1024
-MAX_FRAME = MAX_PAYLOAD_BYTES + 64
-"""The largest frame that libzmq accepts: a full payload plus CURVE's 33-byte envelope (ZeroMQ RFC 26)."""
-MESSAGE_OVERHEAD = 3 * 48
-"""A lower bound on the bytes of framing and encryption per message."""
 
 HELLO = b"?"
 HELLO_ANSWER = b"!"

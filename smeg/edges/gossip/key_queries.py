@@ -1,8 +1,7 @@
 """Asks a gossip port for its public CURVE key. A joining node needs this if it knows only an address (`--via`).
 
-CURVE does not respond to a client without the server's key, and libzmq owns the port. So a query poses as a truncated
-ZMTP greeting (`QUERY`). libzmq sends the start of its own greeting and waits. The sweep in `connections.py` finds the
-connection by its count of received bytes, writes the answer directly to the socket, and closes it.
+CURVE does not respond to a client without the server's key. So a query poses as a truncated ZMTP greeting (`QUERY`).
+The server sends the start of its own greeting, then the answer, and closes the connection.
 
 The answer has one NaCl secretbox per mesh, keyed by the mesh id, so only callers who know an id can read it. It is not
 authenticated: `smeg/local/bootstrap_search.py` then requests the key's certificates. See `docs/internals/formats.md`.
@@ -29,7 +28,7 @@ from smeg.edges.underlay.resolver import Resolver
 from smeg.schedule import Schedule
 
 QUERY = b"\xffsmeg?\n"
-"""Shorter than the first 10 bytes of a ZMTP greeting, which libzmq always sends together."""
+"""Shorter than the first 10 bytes of a ZMTP greeting, which every client sends together."""
 GREETING_BYTES = 10
 NONCE_BYTES = 24
 BOX_BYTES = 48

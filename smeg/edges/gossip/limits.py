@@ -20,6 +20,8 @@ class Limits(Struct, frozen=True):
 
     max_inbound: int = 4096
     """Inbound connections. Beyond this, even members must retry later."""
+    max_inbound_per_key: int = 32
+    """A key has several connections after a change of its address, or if its machine was cloned."""
     max_non_member_connections: int = 2048
     """Non-member connections while no member is connected. Every two member connections lower it by one."""
     max_outbound: int = 512
@@ -27,10 +29,12 @@ class Limits(Struct, frozen=True):
     max_endpoints: int = 8
     """Endpoints that are tried for one key. The rest are ignored."""
     batch: int = 256
-    """Messages that one `receive` takes from each socket."""
+    """Messages after which one `receive` stops reading inbound connections. It also sizes each outbound read."""
+    handshakes_per_turn: int = 64
+    """Steps of inbound handshakes that one `receive` takes."""
     send_queue: int = 512
-    receive_queue: int = 32
-    """Unread messages that libzmq keeps, so at most 2 MiB. Further messages wait in the kernel and at the sender."""
+    receive_queue: int = 8
+    """Unread chunks of up to 8 KiB that libzmq keeps. Further bytes wait in the kernel and at the sender."""
 
     non_member_handshakes_rate: float = 20.0
     non_member_handshakes_burst: float = 40.0
@@ -54,8 +58,10 @@ class Limits(Struct, frozen=True):
     """The minimum timeout for an inbound connection's first message (`first_message_timeout`)."""
     max_silent_per_address: int = 256
     """Connections without a first message, per source address. Beyond this, the oldest is closed."""
-    max_undelivered: int = 14 * 1024 * 1024
-    """Bytes that libzmq may buffer for one connection on top of a full receive queue. Beyond this, it is closed."""
+    max_non_member_bytes: int = 1024 * 1024
+    """A non-member's connection is closed after this many bytes, unless this node is dialling its key."""
+    non_member_frame_bytes: int = 1024
+    """Each frame counts as this many more, because small frames cost more CPU time than their bytes."""
 
     min_handshake: float = 3.0
     """The minimum timeout of an outbound handshake (`handshake_timeout`)."""
@@ -98,7 +104,7 @@ class Limits(Struct, frozen=True):
         return max(self.min_handshake, min(self.max_handshake, rtt.time_for(HANDSHAKE_RTTS)))
 
     def first_message_timeout(self, rtt: RoundTrip) -> float:
-        """Seconds from accepting a connection to its first message."""
+        """Seconds to wait for a client's next step in the handshake, or for its first message."""
         return max(self.min_first_message_wait, min(self.max_handshake, rtt.time_for(HANDSHAKE_RTTS)))
 
     def with_fast_keepalive(self) -> Limits:

@@ -16,9 +16,10 @@ from ipaddress import ip_address
 import zmq
 
 from smeg.documents.endpoints import Endpoint
-from smeg.documents.keys import Secret
 from smeg.edges.gossip.connections import Connections
+from smeg.edges.gossip.events import Event
 from smeg.edges.gossip.limits import Limits
+from smeg.edges.gossip.link import OUT_OF_RESOURCES
 from smeg.edges.gossip.zmq_sockets import make_server, monitor_events, open_monitor
 from smeg.edges.system.own_process import OPEN_FILES
 from smeg.errors import LocalError, Problem
@@ -40,35 +41,27 @@ MSS = 1220
 stall until each side considers the other dead."""
 PROBLEM_HOLD_SECONDS = 60.0
 """Seconds for which `IDLE_CONNECTIONS` and `CONNECTIONS_FULL` are reported after a connection was cut to make room."""
-_MONITORED_EVENTS = (
-    zmq.EVENT_LISTENING
-    | zmq.EVENT_ACCEPTED
-    | zmq.EVENT_ACCEPT_FAILED
-    | zmq.EVENT_DISCONNECTED
-    | zmq.EVENT_HANDSHAKE_FAILED_PROTOCOL
-    | zmq.EVENT_HANDSHAKE_FAILED_NO_DETAIL
-)
+_MONITORED_EVENTS = zmq.EVENT_LISTENING | zmq.EVENT_ACCEPTED | zmq.EVENT_ACCEPT_FAILED | zmq.EVENT_DISCONNECTED
 _NO_IPV6 = frozenset({errno.EAFNOSUPPORT, errno.EADDRNOTAVAIL, errno.ENODEV, errno.EINVAL, errno.EPROTONOSUPPORT})
 
 
 class Listener:
     """Binds on construction, like `socketserver`. `address` is an IP address, or `*` for all. Port 0 picks a free one.
-    `curve` is this node's secret key for ZeroMQ's encryption, CURVE.
 
     Raises `LocalError` with code `port-in-use`, `address-not-here`, `port-forbidden` or `cannot-listen`.
     """
 
     def __init__(
-        self, context: zmq.Context[zmq.Socket[bytes]], curve: Secret, address: str, port: int, limits: Limits
+        self, context: zmq.Context[zmq.Socket[bytes]], address: str, port: int, limits: Limits, events: list[Event]
     ) -> None:
         self._pause_problems: dict[str, Problem] = {}
         """The problems that keep connections from being accepted, by code."""
         self._flood_problem: Problem | None = None
         self._full_problem: Problem | None = None
         self._limits = limits
-        self.connections = Connections(limits)
+        self.connections = Connections(limits, events)
         self.counts: Counter[str] = Counter()
-        self.socket = make_server(context, curve, limits)
+        self.socket = make_server(context, limits)
         self.monitor = open_monitor(context, self.socket, "listener", _MONITORED_EVENTS)
         self._address = address
         self._endpoint = self._bind(address, port)
@@ -130,9 +123,8 @@ class Listener:
                     self.connections.record_closed(event.value)
                 case zmq.EVENT_ACCEPT_FAILED:
                     self.counts["accept-failed"] += 1
-                    self._stop_accepting(now, event.value)
-                case _:
-                    self.counts["handshake-failed"] += 1
+                    if event.value in OUT_OF_RESOURCES:  # Other errors concern only one client.
+                        self._stop_accepting(now, event.value)
 
     def _stop_accepting(self, now: float, error_number: int) -> None:
         if self._paused_until is None:
@@ -154,7 +146,9 @@ class Listener:
         return [*self._pause_problems.values(), *filter(None, (self._flood_problem, self._full_problem))]
 
     def act(self, schedule: Schedule) -> None:
-        self.connections.sweep(schedule)
+        if self.connections.is_sweep_due(schedule):
+            self.read_monitor(schedule.now)
+            self.connections.sweep(schedule.now)
         self._flood_problem = _hold(self._flood_problem, self.connections.flooded_at, self._describe_flood, schedule)
         self._full_problem = _hold(self._full_problem, self.connections.full_at, self._describe_full, schedule)
         if schedule.is_due(self._paused_until):

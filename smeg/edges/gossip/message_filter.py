@@ -1,7 +1,7 @@
 """Authorises and rate-limits each received message, by its channel and its sender's ZeroMQ CURVE key (`curve`).
 
 Every message is checked, because a connection stays open when its key joins or is evicted. No payload is read.
-`head` is a message's first frame, with the routing id. Drop counters and errors call a non-member a guest or stranger.
+Drop counters and errors call a non-member a guest or stranger.
 A hello is the dialler's first message after the handshake. Its answer establishes the connection.
 """
 
@@ -9,43 +9,12 @@ from __future__ import annotations
 
 from collections.abc import Container
 
-import zmq
-
-from smeg.documents.keys import KEY_BYTES
+from smeg.edges.gossip.access_policy import AccessPolicy
 from smeg.edges.gossip.frames import HELLO, HELLO_ANSWER, JOIN_REPLY_CHANNELS, JOIN_REQUEST_CHANNELS
 from smeg.edges.gossip.limits import Limits
 from smeg.edges.gossip.rate_limiter import MemberRateLimiter
-from smeg.edges.gossip.zap import AccessPolicy
 from smeg.errors import RemoteError
 from smeg.rate_limits import TokenBucket, TokenBuckets
-
-_GENERATED_ID_BYTES = 5
-
-
-def authenticated_key(head: zmq.Frame) -> bytes:
-    """The key that ZAP authenticated for a message's connection. Raises `RemoteError` if there is none.
-
-    A ZeroMQ client may choose its own routing id. Such connections are rejected: only ids that libzmq generated, which
-    start with a zero byte, are trusted.
-    """
-    routing_id = head.bytes
-    if len(routing_id) != _GENERATED_ID_BYTES or routing_id[0] != 0:
-        raise RemoteError("claimed-id", "the connection claims a routing id")
-    try:
-        curve = bytes.fromhex(str(head.get("User-Id")))
-    except (zmq.ZMQError, ValueError):
-        curve = b""
-    if len(curve) != KEY_BYTES:
-        raise RemoteError("no-user-id", "the connection proved no key")
-    return curve
-
-
-def peer_address(head: zmq.Frame) -> str:
-    """The address from which the connection of a message comes, as text. Empty if it is unknown."""
-    try:
-        return str(head.get("Peer-Address"))
-    except zmq.ZMQError:
-        return ""
 
 
 class MessageFilter:

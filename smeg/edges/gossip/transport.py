@@ -1,8 +1,8 @@
-"""Provides the gossip transport: one listening and one dialling ZeroMQ socket, shared by all meshes of a daemon.
+"""Provides the gossip transport: one listening ZeroMQ socket and the outbound connections, shared by all meshes.
 
-Every delivered message is well-formed, comes from a CURVE key (ZeroMQ's transport key) that passed ZAP (ZeroMQ's
-authentication protocol), and is on a channel that this key may use, as a member or a non-member. The transport does not
-know which mesh a member belongs to. It never reads a payload, never blocks, and is not thread-safe.
+Every delivered message is well-formed, comes from a CURVE key (ZeroMQ's transport key) that a handshake has proven, and
+is on a channel that this key may use, as a member or a non-member. The transport does not know which mesh a member
+belongs to. It never reads a payload, never blocks, and is not thread-safe.
 
 A hello is the dialler's first message. Its answer establishes the connection, and reports the dialler's address.
 """
@@ -19,27 +19,18 @@ from msgspec import Struct
 
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import KEY_BYTES, Secret, x25519_public
+from smeg.edges.gossip.access_policy import AccessPolicy
 from smeg.edges.gossip.descriptors import receive_idle_time, remote_address, round_trip
 from smeg.edges.gossip.dialler import Dialler
-from smeg.edges.gossip.events import AddressReported, Event, InboundClosed, InboundOpened
-from smeg.edges.gossip.frames import (
-    DIAL_BACK,
-    HELLO,
-    HELLO_ANSWER,
-    MESSAGE_OVERHEAD,
-    Frames,
-    count_traffic,
-    hello_answer,
-    parse,
-)
+from smeg.edges.gossip.events import AddressReported, Event, InboundOpened
+from smeg.edges.gossip.frames import DIAL_BACK, HELLO, HELLO_ANSWER, Frames, count_traffic, hello_answer, parse
 from smeg.edges.gossip.key_queries import seal_answer
 from smeg.edges.gossip.limits import Limits
 from smeg.edges.gossip.listener import Listener
-from smeg.edges.gossip.message_filter import MessageFilter, authenticated_key, peer_address
+from smeg.edges.gossip.message_filter import MessageFilter
 from smeg.edges.gossip.sender import Sender
+from smeg.edges.gossip.server import Received, Server
 from smeg.edges.gossip.socket_poller import SocketPoller
-from smeg.edges.gossip.zap import AccessPolicy, ZapHandler, ZapStatus
-from smeg.edges.gossip.zmq_sockets import ZAP_DOMAIN, RouterInbox, copy_small_messages
 from smeg.errors import LocalError, Problem, RemoteError
 from smeg.model.tunnels.round_trip import UNKNOWN_RTT, RoundTrip
 from smeg.rate_limits import TokenBucket
@@ -47,9 +38,7 @@ from smeg.replacing import replace
 from smeg.schedule import Schedule
 
 _COMMAND_POLL_INTERVAL = 100
-"""A busy libzmq socket delivers this many messages before it notices input on a previously idle connection."""
-_CLOSED_DESCRIPTOR = -1
-"""Stands for a connection that has closed. It matches no tracked connection."""
+"""A busy libzmq socket delivers this many chunks before it notices input on a previously idle connection."""
 BACKLOG_SECONDS = 1.0
 """Once the sockets have been non-empty for this long, arrival times are taken from TCP_INFO."""
 
@@ -67,15 +56,13 @@ class Inbound(Struct, frozen=True):
     """Set only during a backlog: when the connection last received data or, if closed, when the backlog began."""
 
 
-_Handler = Callable[[zmq.Frame, list[bytes], float], Inbound | None]
-"""Takes a message's frames and the time. Returns None for a hello or its answer. Raises `RemoteError` to drop it."""
-
-
 class Batch(Struct, frozen=True):
     messages: tuple[Inbound, ...]
     events: tuple[Event, ...]
     more: bool
     """Whether more can be read at once."""
+    turns: int = 0
+    """How many connections had their turn, if `more`. See `Transport.fair_queue_round`."""
 
 
 class Transport:
@@ -100,17 +87,15 @@ class Transport:
         """Since when every `receive` has left messages unread."""
         self._context: zmq.Context[zmq.Socket[bytes]] = zmq.Context()
         try:
-            copy_small_messages(self._context)
-            self._zap = ZapHandler(self._context, ZAP_DOMAIN, self._policy.decide)
-            self._listener = Listener(self._context, curve, address, port, limits)
+            self._listener = Listener(self._context, address, port, limits, self._events)
             self._dialler = Dialler(curve, limits, rng, self._events)
         except BaseException:
             self._context.destroy(linger=0)
             raise
-        self._poller = SocketPoller((self._listener.monitor,), (self._zap.inbox, RouterInbox(self._listener.socket)))
-        self._poller.add_descriptor(self._dialler.descriptor)
+        self._server = Server(curve, self._listener, self._policy, self._dialler, limits, self._events)
+        self._poller = SocketPoller((self._listener.monitor, self._listener.socket), (self._dialler.descriptor,))
         self._filter = MessageFilter(self._policy, self._dialler, limits)
-        self._sender = Sender(self._listener.socket, self._dialler, limits, self._counts)
+        self._sender = Sender(self._server, self._listener.connections, self._dialler, limits, self._counts)
         self.port = self._listener.port
 
     def descriptor(self) -> int:
@@ -119,7 +104,7 @@ class Transport:
 
     def pending(self) -> bool:
         """Whether `receive` would find something now that the descriptor may not report."""
-        return self._dialler.has_more or self._poller.pending()
+        return self._dialler.has_more or bool(self._listener.connections.handshakes) or self._poller.pending()
 
     def admit(self, members: Container[bytes]) -> None:
         """Set the CURVE keys of the members of all meshes. `members` may be a live view; call again when it changes."""
@@ -128,7 +113,7 @@ class Transport:
 
     def answer_key_queries(self, meshes: Callable[[], list[str]]) -> None:
         """Tell this node's CURVE key to callers that know the id of one of these meshes."""
-        self._listener.connections.key_answer = lambda: seal_answer(self._public_key, meshes())
+        self._server.key_answer = lambda: seal_answer(self._public_key, meshes())
 
     def dial_only(self, may_dial: Callable[[bytes], bool]) -> None:
         """Set a predicate that must allow a key before each connection attempt. Open connections stay."""
@@ -157,9 +142,9 @@ class Transport:
     def addresses_lost(self, addresses: Collection[str], now: float) -> None:
         """Redial outbound and close inbound connections on lost local addresses. TCP would take long to notice."""
         self._dialler.addresses_lost(addresses, now)
+        self._listener.read_monitor(now)
         self._listener.connections.addresses_lost(addresses)
-        self._read_listener_monitor(now)
-        self._recheck_sockets(self._listener.monitor)
+        self._poller.recheck(self._listener.monitor)
 
     def reset_backoff(self, now: float) -> None:
         self._dialler.reset_backoff(now)
@@ -170,15 +155,15 @@ class Transport:
         if not curves:
             return
         self._dialler.redial_stalled(curves, now)
+        self._listener.read_monitor(now)
         self._listener.connections.close_stalled(curves)
-        self._read_listener_monitor(now)
-        self._recheck_sockets(self._listener.monitor)
+        self._poller.recheck(self._listener.monitor)
 
     def listen(self, address: str, port: int) -> None:
         """Rebind to another address and port. On failure, raises `LocalError` and changes nothing."""
         self._listener.move(address, port)
         self.port = self._listener.port
-        self._recheck_sockets()
+        self._poller.recheck(self._listener.socket)
 
     def set_keepalive(self, limits: Limits) -> None:
         """Apply these TCP keepalive times to outbound connections."""
@@ -199,39 +184,42 @@ class Transport:
     def send_to_many(self, curves: Iterable[bytes], mesh: str, channel: bytes, payload: bytes) -> int:
         """Send one message to several keys. Returns for how many it was queued."""
         sent = self._sender.send_to_many(curves, mesh, channel, payload, self._now)
-        self._recheck_sockets()
+        self._poller.recheck(self._listener.socket)
         return sent
 
     def send_on_all_connections(self, curve: bytes, mesh: str, channel: bytes, payload: bytes) -> None:
         """Like `send`, but over every connection with this key. Cloned daemons may share a key."""
-        inbound = self._listener.connections.routing_ids(curve)
-        self._sender.send_over_each(curve, inbound, mesh=mesh, channel=channel, payload=payload, now=self._now)
-        self._recheck_sockets()
+        self._sender.send_over_each(curve, mesh, channel, payload, self._now)
+        self._poller.recheck(self._listener.socket)
 
     def receive(self, now: float) -> Batch:
-        """Read a limited number of messages from each socket, and answer handshakes. Never waits."""
+        """Read a limited number of messages, and advance a limited number of handshakes. Never waits."""
         self._now = now
         messages: list[Inbound] = []
-        listener = self._listener
+        listener, server, turns = self._listener, self._server, self._limits.batch
         ready = self._poller.ready()
         if listener.monitor in ready:
-            self._read_listener_monitor(now)
-        if self._zap.socket in ready:
-            self._zap.serve(now, self._limits.batch)
-            self._zap.renew_socket(self._poller, now)
+            listener.read_monitor(now)
         if listener.socket in ready:
-            messages += self._read_messages(listener.socket, self._handle_from_listener)
-        messages += self._read_outbound(now)
+            messages += self._handle_inbound(server.read(now))
+            turns = turns if server.is_drained else server.chunks_read
+            self._poller.recheck(listener.monitor)
+        if listener.connections.handshakes:
+            messages += self._handle_inbound(server.advance_handshakes(now))
+            turns = min(turns, self._limits.handshakes_per_turn) if listener.connections.handshakes else turns
+            self._poller.recheck(listener.socket, listener.monitor)
+        if self._dialler.descriptor in ready or self._dialler.has_more:
+            messages += self._read_outbound(now)
         has_more = self.pending()
         if not has_more:
             self._backlog_since = None
         elif self._backlog_since is None or now < self._backlog_since:
             self._backlog_since = now
-        return Batch(tuple(messages), self._take_events(), has_more)
+        return Batch(tuple(messages), self._take_events(), has_more, turns)
 
     def fair_queue_round(self) -> int:
-        """Messages to read per socket until fair queueing has served every connection and pending handshake."""
-        return max(len(self._listener.connections), len(self._dialler)) + _COMMAND_POLL_INTERVAL
+        """The turns (`Batch.turns`) after which fair queueing has served every connection and waiting handshake."""
+        return len(self._listener.connections) + _COMMAND_POLL_INTERVAL
 
     def problems(self) -> list[Problem]:
         return self._listener.problems()
@@ -242,7 +230,7 @@ class Transport:
         self._listener.act(schedule)
         self._dialler.act(schedule)
         if schedule.acted:
-            self._recheck_sockets()
+            self._poller.recheck(self._listener.socket, self._listener.monitor)
         return self._take_events()
 
     def rtts(self) -> dict[bytes, RoundTrip]:
@@ -255,7 +243,7 @@ class Transport:
         """Totals of messages, payload bytes, drops and handshakes, and the current numbers of connections."""
         counts = Counter(self._counts)
         counts.update(self._listener.counts)
-        counts.update({f"handshakes-{status.name.lower()}": self._zap.counts[status] for status in ZapStatus})
+        counts.update(self._server.counts)
         counts["connections-in"] = len(self._listener.connections)
         counts["connections-out"] = self._dialler.count_established()
         counts["connections-cut"] = self._listener.connections.cuts
@@ -268,68 +256,31 @@ class Transport:
         self._poller.close()
         self._context.destroy(linger=0)
 
-    def _recheck_sockets(self, *monitors: zmq.Socket[bytes]) -> None:
-        """Any call on a ZeroMQ socket may consume its edge-triggered wake-up, so the poller must look again."""
-        self._poller.recheck(self._listener.socket, *monitors)
-
     def _take_events(self) -> tuple[Event, ...]:
         events = tuple(self._events)
         self._events.clear()
         return events
 
-    def _read_listener_monitor(self, now: float) -> None:
-        self._listener.read_monitor(now)
-        connections = self._listener.connections
-        self._policy.active_connections = connections.active
-        self._policy.member_connections = connections.member_count
-        for closed in connections.take_closed():
-            self._sender.drop_inbound(closed.curve, closed.routing_id)
-            if remaining := connections.routing_ids(closed.curve):
-                self._sender.use_inbound_if_none(closed.curve, remaining[-1])
-            else:
-                self._events.append(InboundClosed(closed.curve))
-
-    def _read_messages(self, socket: zmq.Socket[bytes], handle: _Handler) -> Iterator[Inbound]:
-        for _ in range(self._limits.batch):
-            if (received := self._poller.take_message(socket)) is None:
-                return
+    def _handle_inbound(self, received: Iterable[Received]) -> Iterator[Inbound]:
+        for connection, curve, parts in received:
+            if self._listener.connections.record_message(connection, curve, self._policy.members):
+                self._handle_new_sender(curve, connection.descriptor, connection.address, self._now)
             try:
-                if (message := handle(*received, self._now)) is not None:
-                    yield message
+                frames = parse(parts)
+                self._filter.check_from_inbound(curve, frames.channel, len(frames.payload), self._now)
             except RemoteError as error:
                 self._counts[f"dropped-{error.problem.code}"] += 1
-
-    def _handle_from_listener(self, head: zmq.Frame, parts: list[bytes], now: float) -> Inbound | None:
-        connections, descriptor = self._listener.connections, self._inbound_descriptor(head, now)
-        connections.record_delivered(descriptor, sum(map(len, parts)) + MESSAGE_OVERHEAD)
-        curve = authenticated_key(head)
-        is_new_sender = connections.record_sender(descriptor, curve, head.bytes, self._policy.members)
-        if is_new_sender:
-            self._handle_new_sender(curve, descriptor, peer_address(head), now)
-        frames = parse(parts)
-        self._filter.check_from_inbound(curve, frames.channel, len(frames.payload), now)
-        if descriptor in connections:
-            self._sender.use_inbound(curve, head.bytes)
-        if frames.channel == HELLO:
-            self._sender.answer(head.bytes, hello_answer(peer_address(head)))
-            return None
-        return self._to_inbound(curve, frames, descriptor)
+                continue
+            if frames.channel == HELLO:
+                self._server.send(connection, hello_answer(connection.address))
+            else:
+                yield self._to_inbound(curve, frames, connection.descriptor, connection.address)
 
     def _handle_new_sender(self, curve: bytes, descriptor: int, address: str, now: float) -> None:
         self._events.append(InboundOpened(curve, round_trip(descriptor)))
         # The link works again, so do not leave messages on an outbound connection that is stale.
         self._dialler.redial_stalled((curve,), now)
         self._dialler.connected_from(curve, address, now)
-
-    def _inbound_descriptor(self, head: zmq.Frame, now: float) -> int:
-        """The descriptor of the inbound connection on which a message came, or `_CLOSED_DESCRIPTOR`."""
-        connections, descriptor, address = self._listener.connections, int(head.get(zmq.SRCFD)), peer_address(head)
-        if connections.is_from(descriptor, address):
-            return descriptor
-        # The connection may be newer than the last event that was read from the monitor.
-        self._read_listener_monitor(now)
-        self._poller.recheck(self._listener.monitor)
-        return descriptor if connections.is_from(descriptor, address) else _CLOSED_DESCRIPTOR
 
     def _read_outbound(self, now: float) -> Iterator[Inbound]:
         for curve, descriptor, parts in self._dialler.read(now):
@@ -349,7 +300,7 @@ class Transport:
         self._dialler.mark_used(curve, now)
         return self._to_inbound(curve, frames, descriptor)
 
-    def _to_inbound(self, curve: bytes, frames: Frames, descriptor: int) -> Inbound:
+    def _to_inbound(self, curve: bytes, frames: Frames, descriptor: int, address: str = "") -> Inbound:
         count_traffic(self._counts, "in", frames.channel, len(frames.payload))
         message = Inbound(curve, frames.mesh, frames.channel, frames.payload)
         if self._backlog_since is not None and self._now > self._backlog_since + BACKLOG_SECONDS:
@@ -357,5 +308,5 @@ class Transport:
             arrived_at = self._backlog_since if idle_time is None else time.monotonic() - idle_time
             message = replace(message, arrived_at=min(self._now, arrived_at))
         if frames.channel == DIAL_BACK:
-            message = replace(message, address=remote_address(descriptor), rtt=round_trip(descriptor))
+            message = replace(message, address=address or remote_address(descriptor), rtt=round_trip(descriptor))
         return message

@@ -9,6 +9,7 @@ File permissions decide who can connect (`control_file.py`). Peer credentials ar
 
 from __future__ import annotations
 
+import ctypes
 import os
 import select
 from collections.abc import Mapping
@@ -22,7 +23,6 @@ import zmq
 from smeg.commands.catalogue import READ_ONLY_COMMANDS
 from smeg.compat.keywords import with_former_keyword
 from smeg.control_protocol import MAX_REQUEST, Command, decode_request, encode_reply
-from smeg.edges.gossip.zmq_sockets import seed_routing_ids
 from smeg.edges.serving.callers import caller_of_message
 from smeg.edges.serving.connection_limit import ConnectionLimit
 from smeg.edges.serving.control_client import call as call  # The documented Python API imports it from here.
@@ -56,7 +56,7 @@ class ControlServer:
         """Replies that were dropped because the client had disconnected or was not reading."""
         self.is_drained = True
         """Whether the last `receive` has found nothing more to do. If not, the descriptor may stay silent."""
-        seed_routing_ids()
+        _seed_routing_ids()
         self.socket: zmq.Socket[bytes] = self._context.socket(zmq.ROUTER)
         """For polling only."""
         self._limit: ConnectionLimit | None = None
@@ -162,3 +162,12 @@ class ControlServer:
         # This waits until libzmq has released the path.
         self._context.term()
         self._socket_file.close()
+
+
+def _seed_routing_ids() -> None:
+    """Seed the C library's `rand`, from which the next ROUTER takes the first number of its routing ids.
+
+    libzmq does not seed it, so every process would count from the same number. A client could then claim the next
+    number as its own routing id, and libzmq would abort this process at the next connection.
+    """
+    ctypes.CDLL(None).srand(ctypes.c_uint(int.from_bytes(os.urandom(4), "little")))
