@@ -28,7 +28,7 @@ TRANSFER = 0.12e-3
 CHANGE = 2.5e-3
 """The additional cost of a membership or liveness change, for each actor that receives it."""
 HANDSHAKE = 2.6e-3
-"""A new connection, at each end. A libzmq thread does this work, concurrently with the actors."""
+"""A new connection, at each end. As in release 5, it runs beside the actors. Today the Gossip actor does this work."""
 
 
 def of_message(message: Message) -> float:

@@ -295,5 +295,5 @@ def test_a_flood_of_refused_requests_does_not_hold_up_the_caller(path: Path, ser
 
 
 def test_libzmq_never_stops_reading_a_client(server: ControlServer) -> None:
-    """libzmq can abort when a connection ends in that state."""
+    """With a limit on its receive queue, libzmq is not safe against its clients."""
     assert server.socket.rcvhwm == 0

@@ -5,7 +5,7 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from smeg.edges.gossip.connections import SilentConnections
+from smeg.edges.gossip.connections import ConnectionsBySource
 from tests.helpers.builders import QUICK
 
 SOURCES = st.sampled_from(["192.0.2.1", "198.51.100.7", "2001:db8::/64"])
@@ -14,7 +14,7 @@ SOURCES = st.sampled_from(["192.0.2.1", "198.51.100.7", "2001:db8::/64"])
 @QUICK
 @given(st.lists(SOURCES, max_size=60), st.integers(1, 5), st.integers(2, 9))
 def test_the_oldest_of_the_address_with_most_goes(sources: list[str], of_one: int, of_all: int) -> None:
-    silent, open_now = SilentConnections(of_one), list[tuple[int, str]]()
+    silent, open_now = ConnectionsBySource(of_one), list[tuple[int, str]]()
     for descriptor, source in enumerate(sources):
         silent.add(descriptor, source)
         open_now.append((descriptor, source))

@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import select
 import socket
-import subprocess
 import time
 from ipaddress import ip_address
 from itertools import pairwise
@@ -13,7 +12,6 @@ from itertools import pairwise
 import pytest
 import zmq
 
-from scenarios.real.sysctls import RESET_SYSCTLS
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import new_secret, x25519_public
 from smeg.edges.gossip.curve import Stage
@@ -31,7 +29,7 @@ from smeg.edges.gossip.limits import Limits
 from smeg.errors import LocalError
 from smeg.schedule import Schedule
 from tests.edges.transport_checks import reasons_of_failed_dials, waits_without_routes
-from tests.edges.transports import HOST, MESH, Outside, free_port, until
+from tests.edges.transports import HOST, MESH, Outside, free_port, in_namespace, until
 from tests.helpers.child_calls import call_in_child
 from tests.helpers.left_out import need
 from tests.helpers.nodes import GENEROUS
@@ -142,14 +140,6 @@ SEGMENT = (
     " && ip addr add 192.0.2.1/24 dev near && ip addr add 2001:db8::1/64 dev near nodad"
     " && sysctl -qw net.ipv4.neigh.near.retrans_time_ms=50 net.ipv6.neigh.near.retrans_time_ms=50"
 )
-
-
-def in_namespace(setup: str) -> list[str]:
-    """The start of a command line that runs in a new network namespace, after the shell command `setup`."""
-    unshare = ["unshare", "--net", "--map-root-user"]
-    if subprocess.run([*unshare, "true"], check=False, capture_output=True).returncode:
-        pytest.skip("needs namespaces")
-    return [*unshare, "sh", "-c", f'{RESET_SYSCTLS}{setup} && exec "$@"', "sh"]
 
 
 def test_a_host_that_nobody_finds_on_the_segment_is_unreachable_and_one_that_refuses_is_not() -> None:

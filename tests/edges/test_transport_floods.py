@@ -99,7 +99,7 @@ def test_connections_that_are_reset_in_a_burst_leave_nothing_behind(outside: Out
     descriptors = len(os.listdir("/proc/self/fd"))
     for _ in range(3):
         wire = outside.wire(server, curve)
-        burst = b"".join(wire.session.seal(HELLO_FRAMES) + wire.session.seal_frame(*PING) for _ in range(700))
+        burst = b"".join(wire.session.seal(HELLO_FRAMES) for _ in range(900))
         wire.tcp.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
         wire.tcp.send(burst)
         wire.tcp.close()
@@ -148,6 +148,18 @@ def test_one_key_cannot_take_all_connections(outside: Outside) -> None:
         assert until(lambda count=2 * number + 2: len(server.messages) == count, server)
     assert until(wires[1].has_closed, server)
     assert server.count("connections-in") == 3
+
+
+def test_the_strangers_of_one_source_crowd_out_only_each_other(outside: Outside) -> None:
+    server = outside.node(Limits(max_non_members_per_address=2))
+    server.transport.admit({MEMBER_KEY})
+    wires = []
+    for curve, source in (MEMBER, HOST), (None, "127.0.0.2"), (None, HOST), (None, HOST), (None, HOST):
+        wires.append(wire := outside.wire(server, curve, source))
+        wire.send(*HELLO_FRAMES)
+        assert until(lambda wire=wire: wire.step() or wire.messages, server)
+    assert until(wires[2].has_closed, server)
+    assert server.count("connections-in") == 4
 
 
 def test_the_handshakes_of_one_source_delay_neither_messages_nor_other_handshakes(outside: Outside) -> None:

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import os
 import random
+import select
+import socket
 import time
 from itertools import pairwise
 
@@ -14,6 +16,7 @@ from smeg.documents.keys import Secret, new_secret
 from smeg.edges.gossip.events import Reason
 from smeg.edges.gossip.limits import Limits
 from smeg.edges.gossip.transport import Transport
+from smeg.edges.system.sockets import family_of
 from smeg.schedule import Schedule, act_until_settled
 
 
@@ -46,3 +49,31 @@ def waits_without_routes() -> list[float]:
         assert failure.reason is Reason.UNREACHABLE
         times.append(deadline)
     return [later - sooner for sooner, later in pairwise(times)]
+
+
+def greeted_connections(server_host: str, rounds: list[list[str]]) -> list[list[bool]]:
+    """Connect from each address in turn, and say which connections the listener greets. Each round has a period of
+    the throttle to itself, in which one source may open two connections, and all together five."""
+    transport = Transport(
+        new_secret(os.urandom), "*", 0, Limits(max_accepts=5, max_accepts_per_source=2), random.Random(1)
+    )
+    results, kept = [], []
+    for now, sources in enumerate(rounds):
+        results.append([])
+        act_until_settled(transport.act, 2.0 * now)
+        for source in sources:
+            kept.append(tcp := socket.socket(family_of(source), socket.SOCK_STREAM | socket.SOCK_NONBLOCK))
+            tcp.bind((source, 0))
+            tcp.connect_ex((server_host, transport.port))
+            # On loopback, the kernel has accepted or dropped the SYN within microseconds, and repeats it after 1 s.
+            results[-1].append(bool(select.select([], [tcp], [], 0.2)[1]))
+            while results[-1][-1] and not select.select([tcp], [], [], 0.01)[0]:
+                transport.receive(2.0 * now)
+            if not results[-1][-1]:
+                kept.pop().close()
+    for tcp in kept:  # Open connections are not affected.
+        tcp.sendall(b"junk")
+    while transport.counters()["connections-cut"] < len(kept):
+        select.select([transport.descriptor()], [], [], 0.01)
+        transport.receive(2.0 * now)
+    return results

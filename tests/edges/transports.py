@@ -6,6 +6,7 @@ import os
 import random
 import resource
 import socket
+import subprocess
 import time
 from collections.abc import Callable
 from contextlib import ExitStack, closing, suppress
@@ -13,6 +14,7 @@ from contextlib import ExitStack, closing, suppress
 import pytest
 import zmq
 
+from scenarios.real.sysctls import RESET_SYSCTLS
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import Secret, new_secret, x25519_public
 from smeg.edges.gossip.curve import CurveClient
@@ -185,6 +187,14 @@ def free_port() -> int:
         with suppress(OSError), socket.create_server((HOST, port)):
             return port
     raise AssertionError("this worker has used all of its ports")
+
+
+def in_namespace(setup: str) -> list[str]:
+    """The start of a command line that runs in a new network namespace, after the shell command `setup`."""
+    unshare = ["unshare", "--net", "--map-root-user"]
+    if subprocess.run([*unshare, "true"], check=False, capture_output=True).returncode:
+        pytest.skip("needs namespaces")
+    return [*unshare, "sh", "-c", f'{RESET_SYSCTLS}{setup} && exec "$@"', "sh"]
 
 
 def resident() -> int:

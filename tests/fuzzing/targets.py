@@ -1,8 +1,9 @@
 """The targets of `make fuzz`, by name."""
 
-from tests.fuzzing import members, names, ssh_answers, strangers, streams
+from tests.fuzzing import connections, members, names, ssh_answers, strangers, streams
 
 TARGETS = {
+    "connection": connections.Connection,
     "gossip": members.Gossip,
     "paths": members.PathMessages,
     "documents": members.Documents,

@@ -1,6 +1,7 @@
 """Tracks the inbound TCP connections, measures their RTTs, and cuts (shuts down) those that exceed a limit.
 
-- Non-members: a connection that does not authenticate as a member is cut after a timeout.
+- Non-members: a connection that does not authenticate as a member is cut after a timeout, or when its source has
+  too many of them.
 - Floods: at the connection limit, the oldest *silent* connection (one without a message yet) of the *source* (IPv4
   address or IPv6 /64) with the most is cut. So a flooder loses its own connections, and a new node has time to send.
 - Keys: a key with too many connections loses the one that it has used least recently.
@@ -56,8 +57,8 @@ class Connection(Struct, eq=False):
     """Compared with `Limits.max_non_member_bytes`."""
 
 
-class SilentConnections:
-    """The descriptors of the connections on which nothing has arrived yet, by source."""
+class ConnectionsBySource:
+    """The descriptors of some connections, by source."""
 
     def __init__(self, max_per_source: int) -> None:
         self._max_per_source = max_per_source
@@ -112,7 +113,9 @@ class Connections:
         """The authenticated connections, in the order in which `rtts` reads them."""
         self._non_members: set[Connection] = set()
         """The open connections that have not authenticated as a member."""
-        self._silent = SilentConnections(limits.max_silent_per_address)
+        self._silent = ConnectionsBySource(limits.max_silent_per_address)
+        self._strangers = ConnectionsBySource(limits.max_non_members_per_address)
+        """The connections whose first message came from a non-member, until it is a member."""
         self.handshakes: HandshakeQueue[Connection] = HandshakeQueue()
         self._limits = limits
         self._events = events
@@ -146,8 +149,8 @@ class Connections:
     def with_routing_id(self, routing_id: bytes) -> Connection | None:
         return self._by_routing_id.get(routing_id) or self._ended.get(routing_id)
 
-    def record_opened(self, descriptor: int, now: float) -> None:
-        """Track an accepted connection. If it exceeds a limit, cut a silent one."""
+    def record_opened(self, descriptor: int, now: float) -> str:
+        """Track an accepted connection, and return its source. If it exceeds a limit, cut a silent one."""
         self.record_closed(descriptor)
         address = descriptors.remote_address(descriptor)
         source = descriptors.source_of(address)
@@ -164,6 +167,7 @@ class Connections:
             else:
                 self.full_at = now
             self.cut(self._open[oldest])
+        return source
 
     def attach(self, descriptor: int, address: str, routing_id: bytes, session: CurveServer) -> Connection | None:
         """Give the open connection its routing id and its session. Returns None if the id is an earlier connection's.
@@ -198,6 +202,11 @@ class Connections:
         self._to_measure.move_to_end(connection, last=False)
         if connection in self._non_members and curve in members:
             self._non_members.remove(connection)
+            self._strangers.discard(connection.descriptor)
+        elif is_first:
+            self._strangers.add(connection.descriptor, connection.source)
+            if (oldest := self._strangers.oldest_over_limit(connection.source)) is not None:
+                self.cut(self._open[oldest])
         return is_first
 
     def rtts(self) -> Iterator[tuple[bytes, RoundTrip]]:
@@ -226,6 +235,7 @@ class Connections:
     def _untrack(self, connection: Connection) -> None:
         del self._open[connection.descriptor]
         self._silent.discard(connection.descriptor)
+        self._strangers.discard(connection.descriptor)
         connection.descriptor = CLOSED_DESCRIPTOR
         self._by_routing_id.pop(connection.routing_id, None)
         self._non_members.discard(connection)

@@ -12,13 +12,13 @@ import os
 import socket
 import struct
 import termios
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from ipaddress import IPv4Address, IPv6Address, IPv6Network
 
 from msgspec import Struct
 
-from smeg.edges.system.sockets import parse_address
+from smeg.edges.system.sockets import Instruction, attach_filter, parse_address
 from smeg.model.tunnels.round_trip import UNKNOWN_RTT, RoundTrip
 
 _TCP_SOCKET = socket.AF_INET, socket.SOCK_STREAM, socket.IPPROTO_TCP
@@ -103,6 +103,18 @@ def source_of(remote: str) -> str:
     if isinstance(address, IPv6Address):
         return str(IPv6Network((int(address), 64), strict=False))
     return str(address or "")
+
+
+def filter_listener(descriptor: int, port: int, program: Sequence[Instruction]) -> bool:
+    """Attach a socket filter, or raise `OSError`. Returns False if the descriptor no longer listens at this port."""
+    is_same = False
+    with suppress(OSError), _wrap_descriptor(descriptor) as listener:
+        is_listening = listener.getsockopt(socket.SOL_SOCKET, socket.SO_ACCEPTCONN)
+        is_same = bool(is_listening) and listener.getsockname()[1:2] == (port,)
+    if is_same:
+        with _wrap_descriptor(descriptor) as listener:
+            attach_filter(listener, program)
+    return is_same
 
 
 def shut_down(descriptor: int) -> None:

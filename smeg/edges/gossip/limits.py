@@ -58,6 +58,11 @@ class Limits(Struct, frozen=True):
     """The minimum timeout for an inbound connection's first message (`first_message_timeout`)."""
     max_silent_per_address: int = 256
     """Connections without a first message, per source address. Beyond this, the oldest is closed."""
+    max_non_members_per_address: int = 128
+    """Connections of non-members with a first message, per source address. Beyond this, the oldest is closed."""
+    max_accepts: int = 1024
+    max_accepts_per_source: int = 300
+    """New connections in a second. Further ones are ignored until the next (`accept_throttle.py`)."""
     max_non_member_bytes: int = 1024 * 1024
     """A non-member's connection is closed after this many bytes, unless this node is dialling its key."""
     non_member_frame_bytes: int = 1024

@@ -16,6 +16,7 @@ from ipaddress import ip_address
 import zmq
 
 from smeg.documents.endpoints import Endpoint
+from smeg.edges.gossip.accept_throttle import AcceptThrottle
 from smeg.edges.gossip.connections import Connections
 from smeg.edges.gossip.events import Event
 from smeg.edges.gossip.limits import Limits
@@ -60,6 +61,7 @@ class Listener:
         self._full_problem: Problem | None = None
         self._limits = limits
         self.connections = Connections(limits, events)
+        self.throttle = AcceptThrottle(limits)
         self.counts: Counter[str] = Counter()
         self.socket = make_server(context, limits)
         self.monitor = open_monitor(context, self.socket, "listener", _MONITORED_EVENTS)
@@ -117,8 +119,9 @@ class Listener:
             match event.kind:
                 case zmq.EVENT_LISTENING:
                     _clamp_mss(event.value)
+                    self.throttle.add_listener(event.value, _port_of(event.endpoint))
                 case zmq.EVENT_ACCEPTED:
-                    self.connections.record_opened(event.value, now)
+                    self.throttle.record_accepted(self.connections.record_opened(event.value, now), now)
                 case zmq.EVENT_DISCONNECTED:
                     self.connections.record_closed(event.value)
                 case zmq.EVENT_ACCEPT_FAILED:
@@ -161,6 +164,8 @@ class Listener:
 
     def _describe_flood(self) -> Problem:
         message = f"{self.connections.flooded_by} holds many idle connections to port {self.port}"
+        if self.throttle.error:
+            message += f", and their rate cannot be limited: {self.throttle.error}"
         return IDLE_CONNECTIONS.problem(message)
 
     def _describe_full(self) -> Problem:

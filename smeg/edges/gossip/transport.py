@@ -202,6 +202,7 @@ class Transport:
             listener.read_monitor(now)
         if listener.socket in ready:
             messages += self._handle_inbound(server.read(now))
+            listener.throttle.record_read(server.chunks_read, server.is_drained)
             turns = turns if server.is_drained else server.chunks_read
             self._poller.recheck(listener.monitor)
         if listener.connections.handshakes:
@@ -228,6 +229,7 @@ class Transport:
         """Do everything that is due: dial again, give up attempts, close connections, accept connections again."""
         self._now = schedule.now
         self._listener.act(schedule)
+        self._listener.throttle.act(schedule, has_input=self._backlog_since is not None)
         self._dialler.act(schedule)
         if schedule.acted:
             self._poller.recheck(self._listener.socket, self._listener.monitor)

@@ -77,7 +77,7 @@ class ControlServer:
 
     def _listen(self, bound: UnixSocket, address: str) -> None:
         self.socket.setsockopt(zmq.MAXMSGSIZE, MAX_REQUEST)
-        self.socket.setsockopt(zmq.RCVHWM, 0)  # libzmq can abort when a connection has reached this limit.
+        self.socket.setsockopt(zmq.RCVHWM, 0)  # With a limit, libzmq is not safe against its clients.
         self.socket.setsockopt(zmq.HANDSHAKE_IVL, _HANDSHAKE_TIMEOUT_MS)
         self.socket.setsockopt(zmq.LINGER, _LINGER_MS)
         self.socket.setsockopt(zmq.ROUTER_MANDATORY, 1)

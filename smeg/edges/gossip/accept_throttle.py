@@ -1,0 +1,118 @@
+"""Limits the rate of new connections to the gossip port, with a socket filter that drops SYN packets.
+
+libzmq accepts connections on a thread of its own, faster than the Gossip actor can shed them, and cannot be paused. So
+after too many in one period, the kernel ignores new ones from that source (IPv4 address or IPv6 /64), or from all. Open
+connections are not affected, and TCP repeats a dropped SYN after a second.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable
+from ipaddress import ip_network
+
+from smeg.edges.gossip.descriptors import filter_listener
+from smeg.edges.gossip.limits import Limits
+from smeg.edges.system.sockets import (
+    JUMP_IF_AT_LEAST,
+    JUMP_IF_EQUAL,
+    LOAD_BYTE,
+    LOAD_FOUR_BYTES,
+    RETURN_LENGTH,
+    Instruction,
+)
+from smeg.schedule import Schedule
+
+PERIOD = 1.0
+"""In seconds. A period also lasts until the chunks of its connections have been read."""
+_JUMP_IF_ANY_BIT = 0x45
+_IP_HEADER = 2**32 - 0x100000
+"""SKF_NET_OFF in linux/filter.h. Other offsets count from the TCP header."""
+_TCP_FLAGS, _SYN = 13, 2
+_IPV4_SOURCE, _IPV6_SOURCE, _FIRST_BYTE_OF_IPV6 = 12, 8, 0x60
+_ACCEPT: Instruction = (RETURN_LENGTH, 0, 0, 2**32 - 1)
+_DROP: Instruction = (RETURN_LENGTH, 0, 0, 0)
+
+
+class AcceptThrottle:
+    def __init__(self, limits: Limits) -> None:
+        self._limits = limits
+        self._listeners: dict[int, int] = {}
+        """The port of each listening socket, by descriptor."""
+        self._accepted: Counter[str] = Counter()
+        """The connections of this period, by source."""
+        self._total = 0
+        self._ends_at: float | None = None
+        self._unread_chunks = 0
+        """An upper bound for those of this period's connections."""
+        self._blocked: list[str] = []
+        self._is_filtering = False
+        self.error = ""
+        """Why the last filter could not be attached. Some kernels demand the capability NET_ADMIN."""
+
+    def add_listener(self, descriptor: int, port: int) -> None:
+        self._listeners[descriptor] = port
+
+    def record_accepted(self, source: str, now: float) -> None:
+        if self._ends_at is None:
+            self._ends_at = now + PERIOD
+        self._total += 1
+        self._unread_chunks += self._limits.receive_queue + 2
+        if self._total > self._limits.max_accepts:
+            return
+        self._accepted[source] += 1
+        if self._total == self._limits.max_accepts:
+            self._apply(syn_filter(None))
+        elif source and self._accepted[source] == self._limits.max_accepts_per_source:
+            self._blocked.append(source)
+            self._apply(syn_filter(self._blocked))
+
+    def record_read(self, chunks: int, is_drained: bool) -> None:
+        self._unread_chunks = 0 if is_drained else max(0, self._unread_chunks - chunks)
+
+    def act(self, schedule: Schedule, has_input: bool) -> None:
+        """`has_input` says whether the listener has more to read. If so, this is called again soon."""
+        if (has_input and self._unread_chunks) or not schedule.is_due(self._ends_at):
+            return
+        if self._is_filtering:
+            self._apply([_ACCEPT])
+        self._accepted.clear()
+        self._total, self._unread_chunks, self._ends_at, self._blocked, self._is_filtering = 0, 0, None, [], False
+
+    def _apply(self, program: list[Instruction]) -> None:
+        self._is_filtering, self.error = True, ""
+        for descriptor, port in list(self._listeners.items()):
+            try:
+                if not filter_listener(descriptor, port, program):
+                    del self._listeners[descriptor]
+            except OSError as error:
+                self.error = error.strerror or str(error)
+
+
+def syn_filter(sources: Iterable[str] | None) -> list[Instruction]:
+    """Drops the SYN packets of these sources, or with None of all. Accepted connections inherit the filter, so it must
+    pass all other packets."""
+    program = [(LOAD_BYTE, 0, 0, _TCP_FLAGS), (_JUMP_IF_ANY_BIT, 1, 0, _SYN), _ACCEPT]
+    if sources is None:
+        return [*program, _DROP]
+    for network in map(ip_network, sources):
+        packed = network.network_address.packed
+        first, second = int.from_bytes(packed[:4]), int.from_bytes(packed[4:8])
+        program.append((LOAD_BYTE, 0, 0, _IP_HEADER))
+        if network.version == 4:
+            program += [
+                (JUMP_IF_AT_LEAST, 3, 0, _FIRST_BYTE_OF_IPV6),
+                (LOAD_FOUR_BYTES, 0, 0, _IP_HEADER + _IPV4_SOURCE),
+                (JUMP_IF_EQUAL, 0, 1, first),
+                _DROP,
+            ]
+        else:
+            program += [
+                (JUMP_IF_AT_LEAST, 0, 5, _FIRST_BYTE_OF_IPV6),
+                (LOAD_FOUR_BYTES, 0, 0, _IP_HEADER + _IPV6_SOURCE),
+                (JUMP_IF_EQUAL, 0, 3, first),
+                (LOAD_FOUR_BYTES, 0, 0, _IP_HEADER + _IPV6_SOURCE + 4),
+                (JUMP_IF_EQUAL, 0, 1, second),
+                _DROP,
+            ]
+    return [*program, _ACCEPT]

@@ -1,0 +1,35 @@
+"""After too many new connections, the kernel ignores further ones for a moment."""
+
+from __future__ import annotations
+
+import pytest
+
+from smeg.edges.gossip.accept_throttle import PERIOD, AcceptThrottle
+from smeg.edges.gossip.limits import Limits
+from smeg.schedule import Schedule
+from tests.edges.transport_checks import greeted_connections
+from tests.edges.transports import in_namespace
+from tests.helpers.child_calls import call_in_child
+
+IPV4 = "127.0.0.1", "127.0.0.2", "127.0.0.2", "127.0.0.3", "127.0.0.4", "127.0.0.5"
+IPV6 = "::1", "2001:db8:0:1::1", "2001:db8:0:1::2", "2001:db8:0:2::1", "2001:db9:0:1::1", "2001:db8:0:3::1"
+
+
+@pytest.mark.parametrize("addresses", [IPV4, IPV6], ids=["ipv4", "ipv6"])
+def test_a_source_is_ignored_before_all_are_and_only_for_a_period(addresses: tuple[str, ...]) -> None:
+    server, one, same_source, two, three, four = addresses
+    setup = " && ".join(["ip link set lo up", *(f"ip address add {each} dev lo nodad" for each in IPV6[1:])])
+    rounds = [[one, one, same_source, two, three, three, four], [one, four, one]]
+    assert call_in_child(greeted_connections, server, rounds, wrapper=in_namespace(setup)) == [
+        [True, True, False, True, True, True, False],
+        [True, True, True],
+    ]
+
+
+def test_a_period_lasts_until_its_connections_have_been_read() -> None:
+    throttle = AcceptThrottle(Limits(receive_queue=8))
+    throttle.record_accepted("192.0.2.1", 0.0)
+    for chunks, has_ended in (9, False), (1, True):
+        throttle.record_read(chunks, is_drained=False)
+        throttle.act(schedule := Schedule(PERIOD), has_input=True)
+        assert schedule.acted == has_ended
