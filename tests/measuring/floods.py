@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 import time
 from base64 import b64decode
 from collections.abc import Iterator
@@ -40,6 +39,7 @@ def trial(world: World, load: str, seconds: int) -> str:
     deaths = {flooder.name: time.time()}
     flooder.kill9()
     prunes = [Prunes(node, deaths, len(node.log())) for node in nodes[:-1]]
+    assert peer.daemon is not None
     pid, address = peer.daemon.pid, (str(peer.host.address(4)), GOSSIP_PORT)
     memory, used = resident_mib(pid), processor_seconds(pid)
     keys = x25519_public(curve_key(peer)), curve_key(flooder).reveal()
@@ -57,4 +57,4 @@ def curve_key(node: Node) -> Secret:
 
 
 def peak_mib(pid: int) -> float:
-    return int(re.search(r"VmHWM:\s*(\d+)", Path(f"/proc/{pid}/status").read_text())[1]) / 1024
+    return int(Path(f"/proc/{pid}/status").read_text().partition("VmHWM:")[2].split()[0]) / 1024

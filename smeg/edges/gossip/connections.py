@@ -228,7 +228,10 @@ class Connections:
         if connection.curve and connection.curve not in self._by_key:
             self._events.append(InboundClosed(connection.curve))
 
-    def forget_ended(self) -> None:
+    def forget_ended(self, routing_id: bytes) -> None:
+        self._ended.pop(routing_id, None)
+
+    def forget_all_ended(self) -> None:
         """Call this when the socket is empty."""
         self._ended.clear()
 
@@ -289,7 +292,7 @@ class Connections:
 
     def cut(self, connection: Connection) -> None:
         """Shut a connection down and count it. Its unread chunks are discarded."""
-        self._ended.pop(connection.routing_id, None)
+        self.forget_ended(connection.routing_id)
         if connection.descriptor != CLOSED_DESCRIPTOR:
             self.cuts += 1
             self._shut_down(connection)

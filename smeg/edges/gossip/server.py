@@ -66,7 +66,7 @@ class Server:
                 routing_id = self._socket.recv(NO_WAIT)
             except zmq.Again:
                 self.is_drained = True
-                self._connections.forget_ended()
+                self._connections.forget_all_ended()
                 return
             chunk = self._socket.recv(NO_WAIT, copy=False)
             self.chunks_read += 1
@@ -74,11 +74,13 @@ class Server:
             if (connection := self._connections.with_routing_id(routing_id)) is None:
                 if not chunk.bytes:  # The notice of a new connection. Other chunks are from one that was cut.
                     self._greet(routing_id, chunk)
+            elif not chunk.bytes:  # The notice of a close. A full queue can lose it, so the monitor is what counts.
+                self._connections.forget_ended(routing_id)
             elif (session := connection.session) is not None and session.is_ready:
                 frames_before = session.frames_read
                 yield from self._feed(connection, session, chunk.bytes)
                 budget -= max(0, session.frames_read - frames_before - 1) // MAX_PARTS
-            elif chunk.bytes:
+            else:
                 self._queue_handshake(connection, chunk.bytes)
 
     def advance_handshakes(self, now: float) -> Iterator[Received]:
