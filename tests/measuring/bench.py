@@ -25,6 +25,7 @@ from tests.measuring import (
     costs,
     crowded_trials,
     detection_plot,
+    fallback,
     flood_loads,
     floods,
     joiner,
@@ -101,6 +102,7 @@ PARTS: dict[str, Part | TimedPart] = {
     "rules": Part(rules.measure, 3000, 300),
     "relays": Part(relays.measure, 3, 1),
     "pairs": Part(pairs.measure, len(pairs.KINDS), 2),
+    "fallback": Part(fallback.measure, 3, 1),
 }
 
 
