@@ -95,6 +95,15 @@ def test_a_test_finds_that_tcp_works_only_where_the_member_proves_its_key(monkey
         assert not wrong.tcp_works
 
 
+def test_a_test_dials_again_after_a_refusal(monkeypatch: pytest.MonkeyPatch) -> None:
+    with ExitStack() as stack:
+        attempt = stack.enter_context(dial_back_to(PEER, port := free_port(), monkeypatch))
+        assert until(lambda: attempt.poll(0.0) or not attempt._links)
+        member = Outside(stack).node(port=port, curve=PEER.curve)
+        assert until(lambda: attempt.poll(dial_back.PROBE_EVERY) or attempt.tcp_works, member)
+        assert attempt.tcp_works
+
+
 def test_a_request_for_a_test_is_refused_with_a_reason_when_no_descriptor_is_left() -> None:
     request = m.DialBack(HOME.id, members(HOME, {PEER: ()}).members[PEER.key], 1, HOST, secret("dial-back"))
     dial_backs, (soft, hard) = dial_back.DialBacks(OBSERVER.curve), resource.getrlimit(resource.RLIMIT_NOFILE)

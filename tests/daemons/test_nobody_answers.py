@@ -146,7 +146,7 @@ def outcomes(joiner: Daemon, other: Daemon) -> dict[str, tuple[str, Problem]]:
     ("name", "reason"),
     [
         ("nobody", "nobody listens there"),
-        ("ssh", "connection closed"),
+        ("ssh", "not smegmesh"),
         ("noise", "not smegmesh"),
         ("silence", "the handshake timed out"),
         ("closed", ""),

@@ -19,16 +19,24 @@ IPV6 = "::1", "2001:db8:0:1::1", "2001:db8:0:1::2", "2001:db8:0:2::1", "2001:db9
 def test_a_source_is_ignored_before_all_are_and_only_for_a_period(addresses: tuple[str, ...]) -> None:
     server, one, same_source, two, three, four = addresses
     setup = " && ".join(["ip link set lo up", *(f"ip address add {each} dev lo nodad" for each in IPV6[1:])])
-    rounds = [[one, one, same_source, two, three, three, four], [one, four, one]]
-    assert call_in_child(greeted_connections, server, rounds, wrapper=in_namespace(setup)) == [
-        [True, True, False, True, True, True, False],
-        [True, True, True],
-    ]
+    rounds = [[one, one, same_source, two, three, four], [four, one]]
+    greeted = call_in_child(greeted_connections, server, rounds, wrapper=in_namespace(setup))
+    assert greeted == [[True, True, False, True, True, False], [True, True]]
+
+
+def test_a_source_that_is_known_only_later_ends_the_block_of_all() -> None:
+    throttle = AcceptThrottle(Limits(max_accepts=5, max_accepts_per_source=3))
+    for _ in range(5):
+        throttle.record_accepted(0.0)
+    assert throttle._filtered is None
+    for _ in range(3):
+        throttle.record_notice("192.0.2.1", 0.0)
+    assert throttle._filtered == ["192.0.2.1"]
 
 
 def test_a_period_lasts_until_its_connections_have_been_read() -> None:
     throttle = AcceptThrottle(Limits(receive_queue=8))
-    throttle.record_accepted("192.0.2.1", 0.0)
+    throttle.record_accepted(0.0)
     for chunks, has_ended in (9, False), (1, True):
         throttle.record_read(chunks, is_drained=False)
         throttle.act(schedule := Schedule(PERIOD), has_input=True)

@@ -14,13 +14,13 @@ import zmq
 
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import new_secret
-from smeg.edges.gossip.events import Connected
+from smeg.edges.gossip.events import Connected, InboundClosed
 from smeg.edges.gossip.frames import MAX_PAYLOAD_BYTES
 from smeg.edges.gossip.limits import Limits
 from smeg.edges.gossip.transport import BACKLOG_SECONDS, Batch, Inbound, Transport
 from smeg.errors import LocalError
 from smeg.model.tunnels.round_trip import UNKNOWN_RTT
-from tests.edges.transports import HOST, MESH, Outside, until
+from tests.edges.transports import HOST, MESH, Outside, free_port, until
 from tests.helpers.nodes import GENEROUS
 
 
@@ -224,3 +224,10 @@ def test_a_message_of_a_closed_connection_does_not_get_the_round_trip_of_another
     with socket.socket(fileno=os.dup2(other.fileno(), descriptor)):
         assert until(lambda: server.messages, server)
     assert server.messages[0].rtt == UNKNOWN_RTT
+
+
+def test_the_connections_of_an_address_that_is_no_longer_listened_on_are_reported_as_closed(outside: Outside) -> None:
+    server, client = outside.pair()
+    server.transport.listen("::1", free_port())
+    assert not server.transport.reaches(client.key)
+    assert until(lambda: server.events_of(InboundClosed), server)

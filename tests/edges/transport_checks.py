@@ -53,9 +53,9 @@ def waits_without_routes() -> list[float]:
 
 def greeted_connections(server_host: str, rounds: list[list[str]]) -> list[list[bool]]:
     """Connect from each address in turn, and say which connections the listener greets. Each round has a period of
-    the throttle to itself, in which one source may open two connections, and all together five."""
+    the throttle to itself, in which one source may open two connections, and all unblocked ones together two."""
     transport = Transport(
-        new_secret(os.urandom), "*", 0, Limits(max_accepts=5, max_accepts_per_source=2), random.Random(1)
+        new_secret(os.urandom), "*", 0, Limits(max_accepts=2, max_accepts_per_source=2), random.Random(1)
     )
     results, kept = [], []
     for now, sources in enumerate(rounds):

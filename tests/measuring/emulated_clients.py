@@ -34,7 +34,7 @@ import zmq
 from smeg.documents.keys import NodeKey, Secret, x25519_public
 from smeg.edges.gossip.descriptors import local_address
 from smeg.edges.gossip.frames import HELLO_ANSWER, HELLO_FRAMES
-from smeg.edges.gossip.zmq_sockets import monitor_events, open_monitor
+from smeg.edges.system.zmq_monitor import monitor_events, open_monitor
 from smeg.liveness.heartbeat import HeartbeatMessage
 from smeg.liveness.member_states import MemberState, StateUpdate
 from smeg.membership.clocks import time_payload

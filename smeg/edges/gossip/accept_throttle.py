@@ -25,6 +25,8 @@ from smeg.schedule import Schedule
 
 PERIOD = 1.0
 """In seconds. A period also lasts until the chunks of its connections have been read."""
+MAX_BLOCKED_SOURCES = 4
+"""The connections of so many blocked sources do not count towards the limit for all."""
 _JUMP_IF_ANY_BIT = 0x45
 _IP_HEADER = 2**32 - 0x100000
 """SKF_NET_OFF in linux/filter.h. Other offsets count from the TCP header."""
@@ -39,33 +41,36 @@ class AcceptThrottle:
         self._limits = limits
         self._listeners: dict[int, int] = {}
         """The port of each listening socket, by descriptor."""
-        self._accepted: Counter[str] = Counter()
-        """The connections of this period, by source."""
-        self._total = 0
+        self._accepted = 0
+        self._notices: Counter[str] = Counter()
+        """By source. Like the other counts, they are of this period."""
         self._ends_at: float | None = None
         self._unread_chunks = 0
         """An upper bound for those of this period's connections."""
         self._blocked: list[str] = []
-        self._is_filtering = False
+        self._filtered: list[str] | None = []
+        """The argument of the `syn_filter` that is attached."""
         self.error = ""
         """Why the last filter could not be attached. Some kernels demand the capability NET_ADMIN."""
 
     def add_listener(self, descriptor: int, port: int) -> None:
         self._listeners[descriptor] = port
 
-    def record_accepted(self, source: str, now: float) -> None:
-        if self._ends_at is None:
-            self._ends_at = now + PERIOD
-        self._total += 1
+    def record_accepted(self, now: float) -> None:
+        self._ends_at = self._ends_at or now + PERIOD
+        self._accepted += 1
         self._unread_chunks += self._limits.receive_queue + 2
-        if self._total > self._limits.max_accepts:
-            return
-        self._accepted[source] += 1
-        if self._total == self._limits.max_accepts:
-            self._apply(syn_filter(None))
-        elif source and self._accepted[source] == self._limits.max_accepts_per_source:
+        self._update_filter()
+
+    def record_notice(self, source: str, now: float) -> None:
+        """Count the socket's notice of an unknown connection. Unlike the monitor, it names the source even if the
+        connection has closed. One that fails in the handshake has a second notice, and so counts twice."""
+        self._ends_at = self._ends_at or now + PERIOD
+        self._notices[source] += 1
+        is_over_limit = source and self._notices[source] == self._limits.max_accepts_per_source
+        if is_over_limit and len(self._blocked) < MAX_BLOCKED_SOURCES:
             self._blocked.append(source)
-            self._apply(syn_filter(self._blocked))
+        self._update_filter()
 
     def record_read(self, chunks: int, is_drained: bool) -> None:
         self._unread_chunks = 0 if is_drained else max(0, self._unread_chunks - chunks)
@@ -74,13 +79,15 @@ class AcceptThrottle:
         """`has_input` says whether the listener has more to read. If so, this is called again soon."""
         if (has_input and self._unread_chunks) or not schedule.is_due(self._ends_at):
             return
-        if self._is_filtering:
-            self._apply([_ACCEPT])
-        self._accepted.clear()
-        self._total, self._unread_chunks, self._ends_at, self._blocked, self._is_filtering = 0, 0, None, [], False
+        self._accepted, self._notices, self._unread_chunks, self._ends_at, self._blocked = 0, Counter(), 0, None, []
+        self._update_filter()
 
-    def _apply(self, program: list[Instruction]) -> None:
-        self._is_filtering, self.error = True, ""
+    def _update_filter(self) -> None:
+        of_others = self._accepted - sum(self._notices[source] for source in self._blocked)
+        sources = None if of_others >= self._limits.max_accepts else list(self._blocked)
+        if sources == self._filtered:
+            return
+        self._filtered, self.error, program = sources, "", syn_filter(sources)
         for descriptor, port in list(self._listeners.items()):
             try:
                 if not filter_listener(descriptor, port, program):

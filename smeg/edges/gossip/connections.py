@@ -149,8 +149,8 @@ class Connections:
     def with_routing_id(self, routing_id: bytes) -> Connection | None:
         return self._by_routing_id.get(routing_id) or self._ended.get(routing_id)
 
-    def record_opened(self, descriptor: int, now: float) -> str:
-        """Track an accepted connection, and return its source. If it exceeds a limit, cut a silent one."""
+    def record_opened(self, descriptor: int, now: float) -> None:
+        """Track an accepted connection. If it exceeds a limit, cut a silent one."""
         self.record_closed(descriptor)
         address = descriptors.remote_address(descriptor)
         source = descriptors.source_of(address)
@@ -167,7 +167,6 @@ class Connections:
             else:
                 self.full_at = now
             self.cut(self._open[oldest])
-        return source
 
     def attach(self, descriptor: int, address: str, routing_id: bytes, session: CurveServer) -> Connection | None:
         """Give the open connection its routing id and its session. Returns None if the id is an earlier connection's.
@@ -279,16 +278,20 @@ class Connections:
 
     def addresses_lost(self, addresses: Collection[str]) -> None:
         """Close the connections to local addresses that this host has lost. Nothing else would report them dead."""
-        for descriptor in [each for each in self._open if descriptors.local_address(each) in addresses]:
-            self.record_closed(descriptor)
-            descriptors.shut_down(descriptor)
+        self._close_all([each for each in self._open if descriptors.local_address(each) in addresses])
+
+    def port_lost(self, port: int) -> None:
+        self._close_all([each for each in self._open if descriptors.local_port(each) == port])
 
     def close_stalled(self, curves: Collection[bytes]) -> None:
         """Close the connections of these keys that are in TCP retransmission backoff."""
-        for descriptor in [connection.descriptor for curve in curves for connection in self.of_key(curve)]:
-            if descriptors.is_backing_off(descriptor):
-                self.record_closed(descriptor)
-                descriptors.shut_down(descriptor)
+        of_keys = (connection.descriptor for curve in curves for connection in self.of_key(curve))
+        self._close_all(list(filter(descriptors.is_backing_off, of_keys)))
+
+    def _close_all(self, closing: list[int]) -> None:
+        for descriptor in closing:
+            self.record_closed(descriptor)
+            descriptors.shut_down(descriptor)
 
     def cut(self, connection: Connection) -> None:
         """Shut a connection down and count it. Its unread chunks are discarded."""

@@ -89,6 +89,14 @@ def local_address(descriptor: int) -> str:
     return ""
 
 
+def local_port(descriptor: int) -> int:
+    """0 if the connection is closed."""
+    with suppress(OSError), _wrap_descriptor(descriptor) as connection:
+        if _ip_of(name := connection.getsockname()) is not None:
+            return int(name[1])
+    return 0
+
+
 def remote_address(descriptor: int) -> str:
     """The remote address, spelled like libzmq's `Peer-Address` without a zone. Empty if the connection is closed."""
     with suppress(OSError), _wrap_descriptor(descriptor) as connection:
@@ -109,8 +117,7 @@ def filter_listener(descriptor: int, port: int, program: Sequence[Instruction]) 
     """Attach a socket filter, or raise `OSError`. Returns False if the descriptor no longer listens at this port."""
     is_same = False
     with suppress(OSError), _wrap_descriptor(descriptor) as listener:
-        is_listening = listener.getsockopt(socket.SOL_SOCKET, socket.SO_ACCEPTCONN)
-        is_same = bool(is_listening) and listener.getsockname()[1:2] == (port,)
+        is_same = local_port(descriptor) == port and bool(listener.getsockopt(socket.SOL_SOCKET, socket.SO_ACCEPTCONN))
     if is_same:
         with _wrap_descriptor(descriptor) as listener:
             attach_filter(listener, program)

@@ -54,6 +54,7 @@ class DialBackAttempt:
 
     def __init__(self, own_key: Secret, request: m.DialBack, resolve: Resolve, now: float) -> None:
         self.request = request
+        self._own_key = own_key
         self.gossip, self.wireguard = _endpoints_to_test(request, resolve, now)
         timeout = max(MIN_TIMEOUT, min(MAX_TIMEOUT, request.rtt.time_for(ROUND_TRIPS)))
         self.deadline = now + timeout if self.gossip.endpoints or request.ping_address else now
@@ -67,10 +68,9 @@ class DialBackAttempt:
             kind = socket.SOCK_DGRAM | socket.SOCK_NONBLOCK
             self.udp_sockets = {each: opened.enter_context(underlay_socket(each, kind)) for each in families}
             self._poller = opened.enter_context(select.epoll())
-            self._links: dict[int, Link] = {}
+            self._links: dict[Endpoint, Link] = {}
             opened.callback(self._close_links)
-            for endpoint in self.gossip.endpoints:
-                self._dial(own_key, endpoint)
+            self._dial()
             self._opened = opened.pop_all()
         self.entropy = os.urandom(ENTROPY_BYTES)
         """Contains the sender index by which responses to the handshake initiations are recognised."""
@@ -83,6 +83,9 @@ class DialBackAttempt:
         self.ping_answered |= self.echo is not None and self.echo.poll_reply()
         if now >= self.probe_at:
             self.probe_at = now + PROBE_EVERY
+            if not self.tcp_works:
+                with suppress(OSError):  # The first attempt was made, and a later one may be.
+                    self._dial()
             if not self.udp_works:
                 self._send_handshakes()
             if self.echo is not None and not self.ping_answered:
@@ -92,21 +95,24 @@ class DialBackAttempt:
             return None
         return self._report(both_work)
 
-    def _dial(self, own_key: Secret, endpoint: Endpoint) -> None:
-        try:
-            link = Link(own_key, self.request.member.certified.curve, endpoint, Limits(), self._poller)
-        except LinkError as error:
-            if error.reason is Reason.NO_SOCKET:  # That says nothing about the member.
-                raise OSError(error.reason) from error
-        else:
-            self._links[link.descriptor] = link
+    def _dial(self) -> None:
+        """Connect to each endpoint that has no connection. Raises `OSError` if this host cannot."""
+        for endpoint in [each for each in self.gossip.endpoints if each not in self._links]:
+            try:
+                link = Link(self._own_key, self.request.member.certified.curve, endpoint, Limits(), self._poller)
+            except LinkError as error:
+                if error.reason is Reason.NO_SOCKET:
+                    raise OSError(error.reason) from error
+            else:
+                self._links[endpoint] = link
 
     def _advance_links(self) -> None:
-        for descriptor, _ in self._poller.poll(0):
+        ready = {descriptor for descriptor, _ in self._poller.poll(0)}
+        for endpoint, link in [(endpoint, link) for endpoint, link in self._links.items() if link.descriptor in ready]:
             try:
-                self._links[descriptor].advance([])
+                link.advance([])
             except LinkError:
-                self._links.pop(descriptor).close()
+                self._links.pop(endpoint).close()
         if any(link.stage is Stage.READY for link in self._links.values()):
             self.tcp_works = True
             self._close_links()

@@ -15,12 +15,12 @@ from smeg.edges.gossip.curve import CurveClient, RejectedError, Stage
 from smeg.edges.gossip.events import Reason
 from smeg.edges.gossip.limits import Limits
 from smeg.edges.gossip.zmtp import ProtocolError
+from smeg.edges.system.shortages import SHORTAGES
 from smeg.edges.system.sockets import closed_on_error, family_of
 from smeg.model.host_setup.kernel_routing import GOSSIP_DSCP
 
 _READ_BYTES_PER_MESSAGE = 256
 """One read takes this many bytes for each message of `Limits.batch`."""
-OUT_OF_RESOURCES = frozenset({errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM})
 
 
 class LinkError(Exception):
@@ -143,6 +143,6 @@ class Link:
 
 
 def _why_not_connected(error_number: int | None) -> Reason:
-    if error_number in OUT_OF_RESOURCES:
+    if error_number in SHORTAGES:
         return Reason.NO_SOCKET
     return Reason.REFUSED if error_number == errno.ECONNREFUSED else Reason.UNREACHABLE

@@ -20,9 +20,10 @@ from smeg.edges.gossip.accept_throttle import AcceptThrottle
 from smeg.edges.gossip.connections import Connections
 from smeg.edges.gossip.events import Event
 from smeg.edges.gossip.limits import Limits
-from smeg.edges.gossip.link import OUT_OF_RESOURCES
-from smeg.edges.gossip.zmq_sockets import make_server, monitor_events, open_monitor
+from smeg.edges.gossip.zmq_sockets import make_server
 from smeg.edges.system.own_process import OPEN_FILES
+from smeg.edges.system.shortages import SHORTAGES
+from smeg.edges.system.zmq_monitor import monitor_events, open_monitor
 from smeg.errors import LocalError, Problem
 from smeg.problems.daemon import (
     ACCEPT_FAILED,
@@ -106,12 +107,16 @@ class Listener:
         elif only_port_changes:
             self._previous_endpoint = old_endpoint
         else:
-            self.socket.unbind(old_endpoint)
+            self._unbind(old_endpoint)
         self._address, self.port = address, _port_of(self._endpoint)
+
+    def _unbind(self, endpoint: str) -> None:
+        self.connections.port_lost(_port_of(endpoint))  # libzmq would close them without an event.
+        self.socket.unbind(endpoint)
 
     def _unbind_previous(self) -> None:
         if self._previous_endpoint is not None:
-            self.socket.unbind(self._previous_endpoint)
+            self._unbind(self._previous_endpoint)
         self._previous_endpoint = None
 
     def read_monitor(self, now: float) -> None:
@@ -121,18 +126,19 @@ class Listener:
                     _clamp_mss(event.value)
                     self.throttle.add_listener(event.value, _port_of(event.endpoint))
                 case zmq.EVENT_ACCEPTED:
-                    self.throttle.record_accepted(self.connections.record_opened(event.value, now), now)
+                    self.connections.record_opened(event.value, now)
+                    self.throttle.record_accepted(now)
                 case zmq.EVENT_DISCONNECTED:
                     self.connections.record_closed(event.value)
                 case zmq.EVENT_ACCEPT_FAILED:
                     self.counts["accept-failed"] += 1
-                    if event.value in OUT_OF_RESOURCES:  # Other errors concern only one client.
+                    if event.value in SHORTAGES:  # Other errors concern only one client.
                         self._stop_accepting(now, event.value)
 
     def _stop_accepting(self, now: float, error_number: int) -> None:
         if self._paused_until is None:
             with contextlib.suppress(zmq.ZMQError):
-                self.socket.unbind(self._endpoint)
+                self._unbind(self._endpoint)
                 self._unbind_previous()
             message = f"cannot accept connections on port {self.port}: {zmq.strerror(error_number)}"
             self._pause(ACCEPT_FAILED.problem(message), now)

@@ -16,12 +16,13 @@ from smeg.documents.keys import Secret, x25519_public
 from smeg.edges.gossip.access_policy import AccessPolicy
 from smeg.edges.gossip.connections import Connection
 from smeg.edges.gossip.curve import MAX_HANDSHAKE_FRAME, MAX_PARTS, CurveServer
+from smeg.edges.gossip.descriptors import source_of
 from smeg.edges.gossip.events import Event, ProtocolViolated
 from smeg.edges.gossip.key_queries import GREETING_BYTES, QUERY
 from smeg.edges.gossip.limits import Limits
 from smeg.edges.gossip.listener import Listener
-from smeg.edges.gossip.zmq_sockets import NO_WAIT
 from smeg.edges.gossip.zmtp import ProtocolError
+from smeg.edges.system.zmq_monitor import NO_WAIT
 
 _MORE_FOLLOWS = NO_WAIT | int(zmq.SNDMORE)
 _MAX_WAITING_BYTES = 2 * MAX_HANDSHAKE_FRAME
@@ -122,6 +123,7 @@ class Server:
         except zmq.ZMQError:  # It was reset before libzmq had its address.
             return
         self._listener.read_monitor(self._now)
+        self._listener.throttle.record_notice(source_of(address), self._now)
         session = CurveServer(self._curve, self._public_key, self._admits)
         if (connection := self._connections.attach(descriptor, address, routing_id, session)) is not None:
             self._write(connection, session.take_output)

@@ -11,7 +11,7 @@ from collections.abc import Iterable
 
 import zmq
 
-from smeg.edges.gossip.zmq_sockets import readable
+from smeg.edges.system.zmq_monitor import readable
 
 
 class SocketPoller:

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import os
+import socket
+from contextlib import suppress
 
 import zmq
 
-from smeg.edges.gossip.descriptors import shut_down
-from smeg.edges.gossip.zmq_sockets import monitor_events, open_monitor
 from smeg.edges.serving.callers import caller_of_connection
+from smeg.edges.system.zmq_monitor import monitor_events, open_monitor
 
 MAX_CONNECTIONS_PER_USER = 256
 """Root and the daemon's own user have no limit."""
@@ -41,8 +42,10 @@ class ConnectionLimit:
         descriptors = [descriptor for descriptor, each in self._open.items() if each == user]
         for descriptor in descriptors[:-MAX_CONNECTIONS_PER_USER]:
             del self._open[descriptor]
-            if _user_of(descriptor) == user:  # libzmq may have closed the descriptor, and another may use it.
-                shut_down(descriptor)
+            # libzmq may have closed the descriptor, and another connection may have it. A duplicate cannot change.
+            with suppress(OSError), socket.fromfd(descriptor, socket.AF_UNIX, socket.SOCK_STREAM) as connection:
+                if _user_of(connection.fileno()) == user:
+                    connection.shutdown(socket.SHUT_RDWR)
 
     def close(self) -> None:
         self._monitor.close()
