@@ -34,10 +34,19 @@ def test_a_source_that_is_known_only_later_ends_the_block_of_all() -> None:
     assert throttle._filtered == ["192.0.2.1"]
 
 
-def test_a_period_lasts_until_its_connections_have_been_read() -> None:
+def test_a_period_lasts_until_closed_connections_have_been_read() -> None:
     throttle = AcceptThrottle(Limits(receive_queue=8))
     throttle.record_accepted(0.0)
+    throttle.record_closed()
     for chunks, has_ended in (9, False), (1, True):
         throttle.record_read(chunks, is_drained=False)
         throttle.act(schedule := Schedule(PERIOD), has_input=True)
         assert schedule.acted == has_ended
+
+
+def test_connections_that_stay_open_do_not_prolong_a_period() -> None:
+    throttle = AcceptThrottle(Limits())
+    for _ in range(2000):
+        throttle.record_accepted(0.0)
+    throttle.act(Schedule(PERIOD), has_input=True)
+    assert throttle._filtered == []

@@ -181,15 +181,16 @@ def test_the_handshakes_of_one_source_delay_neither_messages_nor_other_handshake
     assert [each.source for each in connections if each.waiting] == ["127.0.0.2"] * 99
 
 
-def test_a_handshake_that_waits_for_this_node_does_not_time_out(outside: Outside) -> None:
+def test_no_handshake_times_out_while_this_node_has_unread_input(outside: Outside) -> None:
     server = outside.node(Limits(handshakes_per_turn=0))
-    silent, waiting = outside.tcp(server), outside.tcp(server)
+    _, waiting = outside.tcp(server), outside.tcp(server)
     waiting.sendall(GREETING)
     connections = server.transport._listener.connections
     assert until(lambda: len(connections) == 2 and connections.handshakes, server)
     server.step(time.monotonic() + 2 * Limits().min_first_message_wait)
-    assert drained(silent)
-    assert server.count("connections-in") == 1
+    assert len(connections) == 2
+    server.step(time.monotonic() + 2 * Limits().non_member_lifetime)
+    assert len(connections) == 0
 
 
 @pytest.mark.parametrize("split", [len(QUERY), 3])

@@ -24,7 +24,7 @@ from smeg.edges.system.sockets import (
 from smeg.schedule import Schedule
 
 PERIOD = 1.0
-"""In seconds. A period also lasts until the chunks of its connections have been read."""
+"""In seconds. A period also lasts until the chunks of closed connections have been read."""
 MAX_BLOCKED_SOURCES = 4
 """The connections of so many blocked sources do not count towards the limit for all."""
 _JUMP_IF_ANY_BIT = 0x45
@@ -46,7 +46,7 @@ class AcceptThrottle:
         """By source. Like the other counts, they are of this period."""
         self._ends_at: float | None = None
         self._unread_chunks = 0
-        """An upper bound for those of this period's connections."""
+        """An estimate for those of closed connections."""
         self._blocked: list[str] = []
         self._filtered: list[str] | None = []
         """The argument of the `syn_filter` that is attached."""
@@ -59,7 +59,6 @@ class AcceptThrottle:
     def record_accepted(self, now: float) -> None:
         self._ends_at = self._ends_at or now + PERIOD
         self._accepted += 1
-        self._unread_chunks += self._limits.receive_queue + 2
         self._update_filter()
 
     def record_notice(self, source: str, now: float) -> None:
@@ -71,6 +70,10 @@ class AcceptThrottle:
         if is_over_limit and len(self._blocked) < MAX_BLOCKED_SOURCES:
             self._blocked.append(source)
         self._update_filter()
+
+    def record_closed(self) -> None:
+        """libzmq keeps a closed connection until its chunks and its two notices are read, and no limit counts it."""
+        self._unread_chunks += self._limits.receive_queue + 2
 
     def record_read(self, chunks: int, is_drained: bool) -> None:
         self._unread_chunks = 0 if is_drained else max(0, self._unread_chunks - chunks)

@@ -258,21 +258,23 @@ class Connections:
     def is_sweep_due(self, schedule: Schedule) -> bool:
         return bool(self._non_members) and schedule.is_due(self._swept_at + SECONDS_BETWEEN_NON_MEMBER_SWEEPS)
 
-    def sweep(self, now: float) -> None:
-        """Close the connections whose key query is answered, and cut those that exceed the non-member timeout."""
+    def sweep(self, now: float, read_until: float) -> None:
+        """Close the connections whose key query is answered, and cut those that exceed a timeout. Input that came
+        after `read_until` may be unread, so that time does not count against a handshake."""
         self._swept_at = now
         for connection in list(self._non_members):
             connection.started_at = min(connection.started_at, now)
             if connection.opening == QUERY and _has_sent_key_answer(connection):
                 self._shut_down(connection)
-            elif self._has_timed_out(connection, now - connection.started_at):
+            elif self._has_timed_out(connection, now, read_until):
                 self.cut(connection)
 
-    def _has_timed_out(self, connection: Connection, age: float) -> bool:
+    def _has_timed_out(self, connection: Connection, now: float, read_until: float) -> bool:
         """Before the first message, a connection has only the time for a handshake."""
-        if age > self._limits.non_member_lifetime:
+        if now - connection.started_at > self._limits.non_member_lifetime:
             return True
-        if connection.curve or connection.waiting or age <= self._limits.min_first_message_wait:
+        age = read_until - connection.started_at
+        if connection.curve or age <= self._limits.min_first_message_wait:
             return False
         return age > self._limits.first_message_timeout(descriptors.round_trip(connection.descriptor))
 

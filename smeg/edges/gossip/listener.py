@@ -130,6 +130,7 @@ class Listener:
                     self.throttle.record_accepted(now)
                 case zmq.EVENT_DISCONNECTED:
                     self.connections.record_closed(event.value)
+                    self.throttle.record_closed()
                 case zmq.EVENT_ACCEPT_FAILED:
                     self.counts["accept-failed"] += 1
                     if event.value in SHORTAGES:  # Other errors concern only one client.
@@ -154,10 +155,12 @@ class Listener:
     def problems(self) -> list[Problem]:
         return [*self._pause_problems.values(), *filter(None, (self._flood_problem, self._full_problem))]
 
-    def act(self, schedule: Schedule) -> None:
+    def act(self, schedule: Schedule, backlog_since: float | None = None) -> None:
+        """`backlog_since` is the time since which input has been waiting to be read, if any is."""
+        self.throttle.act(schedule, has_input=backlog_since is not None)
         if self.connections.is_sweep_due(schedule):
             self.read_monitor(schedule.now)
-            self.connections.sweep(schedule.now)
+            self.connections.sweep(schedule.now, read_until=schedule.now if backlog_since is None else backlog_since)
         self._flood_problem = _hold(self._flood_problem, self.connections.flooded_at, self._describe_flood, schedule)
         self._full_problem = _hold(self._full_problem, self.connections.full_at, self._describe_full, schedule)
         if schedule.is_due(self._paused_until):

@@ -228,8 +228,7 @@ class Transport:
     def act(self, schedule: Schedule) -> tuple[Event, ...]:
         """Do everything that is due: dial again, give up attempts, close connections, accept connections again."""
         self._now = schedule.now
-        self._listener.act(schedule)
-        self._listener.throttle.act(schedule, has_input=self._backlog_since is not None)
+        self._listener.act(schedule, self._backlog_since)
         self._dialler.act(schedule)
         if schedule.acted:
             self._poller.recheck(self._listener.socket, self._listener.monitor)
