@@ -11,6 +11,7 @@ from smeg.edges.system.sysctls import read_kernel_file
 from smeg.edges.wireguard.port import WireGuardPort
 from smeg.edges.wireguard.programs import read_version
 from tests.edges.crowded import without_descriptors
+from tests.edges.transports import in_namespace
 from tests.helpers.child_calls import call_in_child
 
 READS = {
@@ -36,7 +37,9 @@ def errors_during_a_shortage() -> dict[str, int | None]:
 
 
 def test_a_shortage_is_an_error() -> None:
-    assert call_in_child(errors_during_a_shortage) == dict.fromkeys(READS, errno.EMFILE)
+    """Without a namespace, an ordinary user is refused a raw socket before the kernel looks for a descriptor."""
+    errors = call_in_child(errors_during_a_shortage, wrapper=in_namespace("true"))
+    assert errors == dict.fromkeys(READS, errno.EMFILE)
 
 
 def test_a_file_that_this_kernel_lacks_is_empty() -> None:
