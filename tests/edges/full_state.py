@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import signal
 
 from scenarios.real.hosts import World
@@ -12,8 +13,9 @@ from tests.helpers.nodes import Node, all_at_once, wait_for
 
 def node_with_full_state(world: World) -> Node:
     """It is as after a power failure. It is the admin of `home`, a member of `work`, and was evicted from `old`."""
-    gate = Node(world.host("gate"), world.wireguard(), name=None, hostsFile="/run/home/hosts")
-    hub = Node(world.host("hub"), "dry-run")
+    patient = {"heartBeatInterval": 600, "suspectAfter": 12}
+    gate = Node(world.host("gate"), world.wireguard(), name=None, hostsFile="/run/home/hosts", **patient)
+    hub = Node(world.host("hub"), "dry-run", **patient)
     gate.host.run(["sh", "-ec", "touch hosts; ip link add lan type bridge; ip address add 192.168.7.1/24 dev lan"])
     gate.host.run(["ip", "link", "set", "lan", "up"])
     all_at_once(node.start for node in (gate, hub))
@@ -23,9 +25,11 @@ def node_with_full_state(world: World) -> Node:
         gate.call("join-mesh", token=hub.call("invite", mesh=mesh)["token"])
     hub.call("evict", mesh="old", node="gate")
     wait_for("it is evicted", lambda: len(gate.call("list-meshes")["meshes"]) == 2, 10)
+    # The key stays planned, because its admin still counts as alive, but never signs it.
+    os.kill(hub.daemon.pid, signal.SIGSTOP)
+    gate.call("rotate-key", mesh="work", overlap=3600)
     hub.kill9()
 
-    gate.call("rotate-key", mesh="work", overlap=3600)  # No admin is there to sign it, so the key stays planned.
     gate.ask_in_process("rules", "apply", "home", "-", input="allow: [{from: all, to: all, ports: [22]}]")
     gate.call("rename", name="door")
     gate.ask_in_process("name", "accept", "home", "office.lan")
