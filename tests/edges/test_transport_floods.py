@@ -1,4 +1,4 @@
-"""What a listener does with clients that send too much, or send it in the wrong way."""
+"""The listener limits clients that flood it or break the protocol, and keeps serving the others."""
 
 from __future__ import annotations
 

@@ -31,7 +31,7 @@ class Format(StrEnum):
 
 
 class Policy(StrEnum):
-    """What the daemon does if a file is damaged."""
+    """The daemon's response to a damaged file."""
 
     CACHE = "cache"
     """Ignore the file, and rebuild it."""

@@ -92,7 +92,7 @@ class CurveSession(ABC):
         return bool(self._output or self._pong)
 
     def take_output(self) -> bytes:
-        """What this side has to send by itself: its part of the handshake, and the answer to a PING."""
+        """Remove and return the pending output: this side's part of the handshake, and the answer to a PING."""
         output = self._output + (self.seal_frame(SEALED_COMMAND, self._pong) if self._pong else b"")
         self._output = self._pong = b""
         return output

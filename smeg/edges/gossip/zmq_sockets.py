@@ -12,7 +12,7 @@ INBOUND_KEEPALIVE_FACTOR = 1.25  # The server side waits longer, because one sid
 
 
 def make_server(context: zmq.Context[zmq.Socket[bytes]], limits: Limits) -> zmq.Socket[bytes]:
-    """An unbound STREAM socket. It passes on the bytes of its connections without parsing them."""
+    """An unbound STREAM socket. It delivers the bytes of its connections without parsing them."""
     socket = context.socket(zmq.STREAM)
     socket.setsockopt(zmq.LINGER, 0)
     socket.setsockopt(zmq.SNDHWM, limits.send_queue)

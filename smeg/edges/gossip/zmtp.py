@@ -15,7 +15,7 @@ _LONG = 2
 _MAX_SHORT_SIZE = 255
 
 METADATA = b"\x0bSocket-Type\0\0\0\x06ROUTER" + b"\x08Identity\0\0\0\0"
-"""What both sides say about themselves in the handshake."""
+"""The properties that both sides send in the handshake: the socket type, and an empty routing id."""
 _TYPES_THAT_FIT_A_ROUTER = (b"ROUTER", b"DEALER", b"REQ")
 
 
