@@ -32,7 +32,7 @@ class DamagedFiles:
         self._retry_at = 0.0
         self._removal_failure: Problem | None = None
         self._removed_interfaces: frozenset[str] = frozenset()
-        """Those that the Host actor has yet to learn of, so that it removes their nftables tables."""
+        """The removed interfaces that the Host actor has yet to learn of. It then removes their nftables tables."""
 
     def update(self, damage: StateDamage) -> None:
         self._meshes.damage, self._retry_at = damage, 0.0
