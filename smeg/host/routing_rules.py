@@ -8,6 +8,8 @@
 | 21244 | `_device_rules` | on a host with devices (phones) and several meshes |
 | 21245 to 21253 (`INTERFACE_RULES`) | `ipv6_rules.py` | with the IPv6 routes of the mesh interfaces |
 
+On a host that has moved its rule for the `local` table behind these, `_local_rule` precedes them.
+
 `UNMARKED_TABLE` holds the routes to shared subnets and exit nodes. `OVERLAY_TABLE` holds the IPv6 routes into the
 meshes while they must not be in the main table. `layout.facts` is a snapshot of the kernel's network state.
 
@@ -42,7 +44,7 @@ from smeg.model.tunnels.interface import DIRECT_MARK, EXIT_MARK, SHARED_MARK
 from smeg.replacing import replace
 
 EXIT_RULES = range(79, 90)
-_LOCAL, _MARKED = EXIT_RULES[0:2]  # The host's own addresses stay local; then `EXIT_MARK` selects the exit node.
+_MARKED = EXIT_RULES[1]  # `EXIT_MARK` selects the exit node. The priority before it is for `_local_rule`.
 _EXEMPT = EXIT_RULES[2]  # WireGuard, DHCP, gossip, the meshes and some DNS servers bypass the exit node.
 _DESPITE_LAN, _LAN = EXIT_RULES[3:5]  # Some packets to the LAN use the exit node; then the others bypass it.
 _INTERNET = EXIT_RULES[5]  # Everything else uses the exit node.
@@ -59,12 +61,23 @@ _GOSSIP_CLASS = GOSSIP_DSCP << 2
 
 
 def routing_rules(layout: Layout, gossip_ports: Collection[int]) -> Iterator[RoutingRule]:
-    rules = [*_device_rules(layout), *ipv6_rules(layout, gossip_ports)]
     for family in (4, 6):
-        exit_rules = _exit_rules(layout, family, gossip_ports)
-        subnet_rules = (*_shared_subnet_rules(layout, family), *_preempting_rules(layout, family))
-        rules += (replace(rule, family=family) for rule in (*exit_rules, *subnet_rules))
-    return (_gossip_through_foreign_vpn(rule, layout) for rule in rules)
+        exit_rules = list(_exit_rules(layout, family, gossip_ports))
+        mesh_rules = [*_shared_subnet_rules(layout, family), *_preempting_rules(layout, family)]
+        if family == 6:
+            mesh_rules += (*_device_rules(layout), *ipv6_rules(layout, gossip_ports))
+        # Each set has its own `_local_rule`, because the kill switch is also added and removed without the daemon.
+        for rules in (exit_rules, mesh_rules):
+            for rule in (*_local_rule(layout, family, rules), *rules):
+                yield _gossip_through_foreign_vpn(replace(rule, family=family), layout)
+
+
+def _local_rule(layout: Layout, family: int, rules: Collection[RoutingRule]) -> Iterator[RoutingRule]:
+    """Keep `rules` from capturing packets to the host's own addresses. The kernel's rule for them has priority 0, but
+    Cilium moves it to 100, and hosts with VRFs to 32765. This one comes as late as possible, behind the VRFs' rules."""
+    first = min((rule.priority for rule in rules), default=None)
+    if first is not None and first <= layout.facts.foreign_rules.get(family, ForeignRuleSummary()).local_priority:
+        yield RoutingRule(first - 1, LOCAL_TABLE)
 
 
 def _gossip_through_foreign_vpn(rule: RoutingRule, layout: Layout) -> RoutingRule:
@@ -81,9 +94,6 @@ def _exit_rules(layout: Layout, family: int, gossip_ports: Collection[int]) -> I
     cannot tell a reply from a leak, so replies to the internet then stop, too."""
     if family not in layout.exit_families:
         return
-    if layout.facts.foreign_rules.get(family, ForeignRuleSummary()).local_priority > _LOCAL:
-        # Cilium moves the kernel's rule for the host's own addresses from 0 to 100.
-        yield RoutingRule(_LOCAL, LOCAL_TABLE)
     yield RoutingRule(_MARKED, UNMARKED_TABLE, mark=EXIT_MARK)
 
     exempt = RoutingRule(_EXEMPT, goto=_END)

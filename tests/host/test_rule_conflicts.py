@@ -1,10 +1,17 @@
 """smegmesh overtakes the rule of another VPN, but does not race it."""
 
+from itertools import product
+from math import inf
+from random import Random
+
+import pytest
+
 from smeg.host.layout import Layout
 from smeg.host.routing_rules import EXIT_RULES
 from smeg.host.rule_conflicts import RulePreemption, rule_problems
 from smeg.model.host_setup.host_plan import HostFacts, HostSettings
-from smeg.model.host_setup.kernel_routing import ForeignRuleSummary, FullTunnelRule
+from smeg.model.host_setup.kernel_routing import LOCAL_TABLE, ForeignRuleSummary, FullTunnelRule
+from tests.host.hosts import random_case
 
 
 def vpn(priority):
@@ -33,3 +40,19 @@ def test_if_only_ipv6_uses_an_exit_node_a_vpn_that_takes_ipv6_first_is_reported(
     assert codes(6, EXIT_RULES.start - 1, has_kill_switch=False) == []
     assert codes(4, EXIT_RULES.start - 1) == []
     assert codes(6, 32765) == []
+
+
+@pytest.mark.parametrize("moved_to", [0, 100, 32765])
+def test_no_own_rule_precedes_the_lookup_of_local_addresses(moved_to):
+    for seed in range(30):
+        random = Random(seed)
+        case = random_case(random).with_facts(
+            foreign_rules=dict.fromkeys((4, 6), ForeignRuleSummary(moved_to)),
+            preempted_priority=random.choice([{}, {4: 50, 6: 5000}, {4: 32000, 6: 50}]),
+        )
+        planned = case.plan().rules
+        for family, removed in product((4, 6), ((), EXIT_RULES)):
+            rules = [rule for rule in planned if rule.family == family and rule.priority not in removed]
+            first = min((rule.priority for rule in rules if rule.table != LOCAL_TABLE), default=inf)
+            local = min((rule.priority for rule in rules if rule.table == LOCAL_TABLE), default=None)
+            assert local == (first - 1 if first <= moved_to else None), seed
