@@ -18,6 +18,7 @@ from smeg import __file__ as package_file
 from smeg import __version__
 from smeg.answers.doctor.findings import DaemonFacts, Facts
 from smeg.config.configuration import Config
+from smeg.edges.disk.files import is_mounted_read_only
 from smeg.edges.netlink.host_routes import default_routes
 from smeg.edges.system.commands import find_program, run
 from smeg.edges.system.daemon_user import CAPABILITIES, own_capabilities
@@ -70,6 +71,7 @@ def collect_facts(
         resolver_error=resolver_error,
         daemon=daemon,
         daemon_error=daemon_error,
+        is_state_read_only=is_mounted_read_only(config.state_dir),
     )
 
 

@@ -14,6 +14,8 @@ STORE_FAILED = ProblemKind(
     "check the disk and its file system",
     full="free some space there",
     forbidden="make it accessible to the user that runs the daemon",
+    read_only="remount its file system read-write, or put the state folder (`stateDir`) on a writable one",
+    sqlite="install a release of smegmesh, which brings its own SQLite, or use a Python with a newer one",
     remote="use a local file system",
     no_folder="choose another folder, or move that file away",
     remove="remove it by hand",

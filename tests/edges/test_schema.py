@@ -3,8 +3,10 @@ it."""
 
 from __future__ import annotations
 
+import sqlite3
 import subprocess
 import tempfile
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -82,3 +84,13 @@ def test_an_upgrade_that_is_killed_at_any_moment_is_done_by_the_next_start() -> 
         (Path(folder) / "before").mkdir()
         keep(Path(folder) / "before/state.db")
         assert call_in_child(kill_upgrades, Path(folder)) > 20
+
+
+def test_sql_that_this_sqlite_does_not_know_is_not_called_damage(tmp_path: Path) -> None:
+    path = tmp_path / "state.db"
+    with closing(DocumentTable(path)) as table:
+        table.replace_all("mesh", [b"document"])
+    with pytest.raises(LocalError, match=f"SQLite {sqlite3.sqlite_version} cannot"):
+        DocumentTable(path, [*MIGRATIONS, "SELECT * FROM sqlite_of_tomorrow"]).open()
+    with closing(DocumentTable(path)) as table:
+        assert (table.read(), table.take_problems()) == ({"mesh": (b"document",)}, ())

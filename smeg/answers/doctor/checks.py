@@ -15,6 +15,7 @@ from smeg.config.configuration import Config
 from smeg.config.keys import MAX_MTU, MIN_MTU
 from smeg.errors import Problem
 from smeg.ports import in_words
+from smeg.problems.daemon import STORE_FAILED
 from smeg.problems.host import NO_FORWARDING
 from smeg.problems.interfaces import NO_BACKEND, no_ipv6_problem
 from smeg.public_addresses import is_public
@@ -48,6 +49,13 @@ def _check_daemon(facts: Facts, config: Config) -> Iterable[Finding]:
         for message, hint in facts.daemon.problems:
             yield Finding("daemon", State.WRONG, message, hint or "see `smeg-cli status` and the log of smeg-node")
         yield from (Finding("daemon", State.WARNING, message, hint) for message, hint in facts.daemon.notes)
+
+
+def _check_state_folder(facts: Facts, config: Config) -> Iterable[Finding]:
+    # A running daemon reports its own write errors, and may have other mounts than this process.
+    if facts.is_state_read_only and facts.daemon is None and not facts.access_denied:
+        message = f"the state folder {config.state_dir} is on a read-only file system"
+        yield Finding("daemon", State.WRONG, message, STORE_FAILED.hint("read_only"))
 
 
 def _check_privileges(facts: Facts, config: Config) -> Iterable[Finding]:
@@ -263,6 +271,6 @@ def _check_dns(facts: Facts, config: Config) -> Iterable[Finding]:
 
 
 CHECKS: tuple[Check, ...] = (
-    _check_daemon, _check_privileges, _check_wireguard, _check_ipv6, _check_forwarding, _check_ports_bindable,
-    _check_endpoint, _check_clock, _check_mtu, _check_routing_rules, check_ports, _check_dns,
+    _check_state_folder, _check_daemon, _check_privileges, _check_wireguard, _check_ipv6, _check_forwarding,
+    _check_ports_bindable, _check_endpoint, _check_clock, _check_mtu, _check_routing_rules, check_ports, _check_dns,
 )  # fmt: skip

@@ -143,6 +143,8 @@ class Facts(Struct, frozen=True):
     """The TCP port on which this host serves an invitation code. 0 if there is none."""
     daemon: DaemonFacts | None = None
     daemon_error: Problem | None = None
+    is_state_read_only: bool = False
+    """Whether the state folder is on a read-only mount."""
 
     @property
     def access_denied(self) -> bool:

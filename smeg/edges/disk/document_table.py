@@ -16,7 +16,7 @@ from pathlib import Path
 
 from smeg.documents.signing import document_hash
 from smeg.edges.disk import state_files
-from smeg.edges.disk.files import PRIVATE_FILE, append_suffix, store_errors, sync_folder
+from smeg.edges.disk.files import PRIVATE_FILE, append_suffix, is_mounted_read_only, store_errors, sync_folder
 from smeg.edges.disk.loader import path_for_copy, unreadable
 from smeg.edges.disk.schema import MIGRATIONS, copy, newer_database_error, upgrade
 from smeg.errors import LocalError, Problem
@@ -35,7 +35,7 @@ _WRITE_VERSION_OFFSET = 18
 """This header byte is 1 for a rollback journal, or 2 for WAL (https://www.sqlite.org/fileformat.html, section 1.3)."""
 _CACHE_KIB = 256
 """The page cache, in KiB. It can be small, because everything is read only once, at the start."""
-_INSERT = "INSERT INTO documents (mesh, hash, bytes) VALUES (?, ?, ?) ON CONFLICT DO NOTHING"
+_INSERT = "INSERT OR IGNORE INTO documents (mesh, hash, bytes) VALUES (?, ?, ?)"
 
 
 class DocumentTable:
@@ -180,11 +180,20 @@ class DocumentTable:
         except BaseException as error:
             connection.close()
             if getattr(error, "sqlite_errorcode", None) == sqlite3.SQLITE_ERROR:
-                # SQLite reports an error in the SQL, but the SQL is correct. So the database is damaged.
+                # SQLite reports an error in the SQL. If the same SQL works on a new database, this one is damaged.
+                self._check_library()
                 raise sqlite3.DatabaseError(str(error)) from error
             raise
         self._connection = connection
         return is_new
+
+    def _check_library(self) -> None:
+        try:
+            with closing(sqlite3.connect(":memory:", isolation_level=None)) as empty:
+                self._check_and_upgrade(empty, version=0)
+        except sqlite3.Error as error:
+            message = f"SQLite {sqlite3.sqlite_version} cannot set up a database: {error}"
+            raise STORE_FAILED.error(message, "sqlite") from error
 
     def _configure(self, connection: sqlite3.Connection) -> int:
         """Returns the schema version. A database from a later release is refused before anything is written."""
@@ -208,7 +217,7 @@ class DocumentTable:
         # `quick_check` skips indexes, and a wrong index could make `_INSERT` ignore a new row.
         if connection.execute("PRAGMA integrity_check(1)").fetchone()[0] != "ok":
             raise sqlite3.DatabaseError("the integrity check failed")
-        tables = connection.execute("SELECT name FROM sqlite_schema WHERE type = 'table'").fetchall()
+        tables = connection.execute("SELECT name FROM sqlite_master WHERE type = 'table'").fetchall()
         if version < 0 or (version == 0 and tables):
             raise sqlite3.DatabaseError(f"no release has written version {version}")
         if version < len(self._migrations):
@@ -250,6 +259,8 @@ class DocumentTable:
         # An error without a result code is a failed check of this module, or undecodable text. Both mean damage.
         if code is not None and not _means_damage(code):
             remedy = "full" if code & _PRIMARY_CODE_MASK == sqlite3.SQLITE_FULL else DEFAULT_REMEDY
+            if is_mounted_read_only(self._path):
+                remedy = "read_only"
             raise STORE_FAILED.error(f"cannot use the database {self._path}: {error}", remedy) from error
         return self.quarantine(str(error))
 

@@ -33,8 +33,10 @@ def store_failed(action: str, error: OSError) -> LocalError:
     match error.errno:
         case errno.ENOSPC | errno.EDQUOT | errno.EFBIG:
             remedy = "full"
-        case errno.EACCES | errno.EPERM | errno.EROFS:
+        case errno.EACCES | errno.EPERM:
             remedy = "forbidden"
+        case errno.EROFS:
+            remedy = "read_only"
         case _:
             remedy = DEFAULT_REMEDY
     return STORE_FAILED.error(f"cannot {action}: {error.strerror or type(error).__name__}", remedy)
@@ -46,6 +48,14 @@ def store_errors(action: str) -> Iterator[None]:
         yield
     except OSError as error:
         raise store_failed(action, error) from error
+
+
+def is_mounted_read_only(path: Path) -> bool:
+    """Whether a file is, or would be created, on a read-only mount."""
+    for each in (path, *path.parents):
+        with suppress(OSError):
+            return bool(os.statvfs(each).f_flag & os.ST_RDONLY)
+    return False
 
 
 def append_suffix(path: Path, suffix: str) -> Path:
@@ -134,7 +144,8 @@ def remove_file(file: Path) -> None:
     try:
         file.unlink(missing_ok=True)
     except OSError as error:
-        raise STORE_FAILED.error(f"cannot remove {file}: {error.strerror}", "remove") from error
+        remedy = "read_only" if error.errno == errno.EROFS else "remove"
+        raise STORE_FAILED.error(f"cannot remove {file}: {error.strerror}", remedy) from error
 
 
 def write_file(path: Path, data: bytes, mode: int) -> None:

@@ -7,6 +7,7 @@ import re
 import shlex
 import sqlite3
 from collections.abc import Sequence
+from contextlib import closing
 from pathlib import Path
 
 from smeg.edges.disk.files import PRIVATE_FILE, append_suffix, store_errors, sync_folder, temporary_for
@@ -37,7 +38,10 @@ def copy(connection: sqlite3.Connection, path: Path, target: Path) -> None:
         try:
             os.close(os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, PRIVATE_FILE))
             # Use the same connection. Opening and closing the file once more would drop its locks.
-            connection.execute("VACUUM INTO ?", (str(temporary),))
+            with closing(sqlite3.connect(temporary, isolation_level=None)) as new:
+                connection.backup(new)  # `VACUUM INTO` would need SQLite 3.27.
+                # Make it one file without the pages of deleted documents.
+                new.executescript("PRAGMA journal_mode = OFF; PRAGMA temp_store = MEMORY; VACUUM")
             with open(temporary, "rb") as file:
                 os.fsync(file.fileno())
             os.replace(temporary, target)
