@@ -51,6 +51,7 @@ from smeg.model.host_setup.hooks import MAX_COMMANDS, Command
 from smeg.model.routes.load_balancing import MAX_WEIGHT
 from smeg.model.routes.route_policy import PrefixRule
 from smeg.model.routes.shares import MAX_SHARES
+from smeg.model.timeouts import DEFAULT_RESTART_GRACE
 from smeg.notation import read_size
 from smeg.ports import DEFAULT_GOSSIP_PORT as DEFAULT_GOSSIP_PORT
 from smeg.ports import DEFAULT_WIREGUARD_PORT as DEFAULT_WIREGUARD_PORT
@@ -185,8 +186,9 @@ class FileConfig:
         "freeze briefly.",
         restart=True)] = 3.0
     restart_grace: Annotated[float, Key(
-        duration_in(0, 3600), "How long a member keeps its tunnels while its host is up but its daemon is not.",
-        restart=True)] = 30.0
+        duration_in(0, 3600), "How long a member keeps its tunnels while its host is up but its daemon is not. "
+        "With the default, it has to answer pings through its tunnel to stay beyond 30 s.",
+        restart=True)] = DEFAULT_RESTART_GRACE
     hide_after: Annotated[float, Key(
         duration_in(1, 86400),
         "How long an ephemeral member has to be offline before this node stops listing it.",

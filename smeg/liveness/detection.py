@@ -4,13 +4,15 @@ from __future__ import annotations
 
 from msgspec import Struct
 
+from smeg.model.timeouts import DEFAULT_RESTART_GRACE
+
 
 class DetectionConfig(Struct, frozen=True):
     interval: float = 5.0
     """The time between two epochs: the rounds of the *roll call*, a liveness check that every member answers."""
     suspect_after: float = 3.0
     """The shortest silence after which a member is suspected."""
-    restart_grace: float = 30.0
+    restart_grace: float = DEFAULT_RESTART_GRACE
     """How long a member's daemon may be down, while its host is up, before the member is pruned."""
     fast: bool = True
     """Whether members send each other heartbeats. Without them, only the roll call detects failures."""

@@ -9,7 +9,8 @@
 
 If the member's host refuses connections (`monitored_links`) or answers a ping through the tunnel, two observers are
 enough to declare that only its daemon is down. `host_probes` notices when such a host stops answering, unless its link
-is metered (paid by volume). A node's *lag* is the seconds by which it is behind with its work. Heartbeats report it.
+is metered (paid by volume). After a while, only pings count (`slow_restarts`). A node's *lag* is the seconds by which
+it is behind with its work. Heartbeats report it.
 """
 
 from __future__ import annotations
@@ -29,6 +30,7 @@ from smeg.liveness.lag import MIN_DELAY, LagMonitor
 from smeg.liveness.member_states import MemberState, MemberStates
 from smeg.liveness.probes import Probes
 from smeg.liveness.recipients import Recipients
+from smeg.liveness.slow_restarts import SlowRestarts
 from smeg.liveness.work_budget import Cost, WorkBudget
 from smeg.model.timeouts import NEWCOMER_GRACE
 from smeg.schedule import Schedule
@@ -106,6 +108,7 @@ class FailureDetector:
         self._monitored_hosts: set[NodeKey] = set()
         """Members whose daemons went down while this node monitored them. It goes on monitoring their hosts."""
         self._host_probes = HostProbes()
+        self._slow_restarts = SlowRestarts(states.restart_grace)
         self._paused_until = -inf
 
     def update(self, now: float) -> None:
@@ -115,6 +118,7 @@ class FailureDetector:
         remaining = before & self._probes.monitored.keys()
         self._monitored_hosts = set(filter(self._states.is_down, self._monitored_hosts | (before - remaining)))
         self._host_probes.keep_only(remaining | self._monitored_hosts)
+        self._slow_restarts.set_down(self._states.down if self._recipients.members.is_peer(self._own) else (), now)
         host_failures = {Suspicion(key, MemberState.DEAD) for key in self._monitored_hosts}
         self._suspicions.keep_only(lambda each: each.member in remaining or each in host_failures)
 
@@ -148,6 +152,8 @@ class FailureDetector:
             self._probes.monitored[key].host_last_seen = now
         if key in self._monitored_hosts:
             self._host_probes.answered(key)
+            if key in self._slow_restarts.overdue:
+                self._suspicions.own.pop(Suspicion(key, MemberState.DEAD), None)
 
     # This node's own evidence.
 
@@ -159,7 +165,7 @@ class FailureDetector:
             return False
         self._paused_until = now + self._probes.scan_pause(CHECK_PAUSE_PER_MEMBER)
         times = self._probes.next_check_at(is_cut_off), *self._suspicions.own.values(), *self._host_probes.due_times
-        return schedule.is_due(min(times))
+        return schedule.is_due(min(*times, self._slow_restarts.next_due))
 
     def check(self, read_until: float, is_cut_off: bool, now: float) -> list[Message]:
         """Ping, suspect and decide. This node has sent and read everything up to the time `read_until`."""
@@ -209,6 +215,10 @@ class FailureDetector:
         return [m.HostProbeNeeded(self._recipients.mesh, member)] if is_allowed else []
 
     def _probe_hosts(self, now: float) -> list[Message]:
+        for key in self._slow_restarts.take_due(now):
+            if key not in self._host_probes and self._own in self._observers(key):
+                self._monitored_hosts.add(key)
+                self._host_probes.start(key, now)
         mesh, due = self._recipients.mesh, self._host_probes.take_due(now)
         out: list[Message] = [m.HostProbeNeeded(mesh, key) for key in due.to_probe if key in self._monitored_hosts]
         for key in due.gone:
@@ -218,6 +228,8 @@ class FailureDetector:
 
     def connection_refused(self, key: NodeKey, now: float) -> list[Message]:
         """The member's host refuses connections. So the host is up and the daemon is down."""
+        if key in self._slow_restarts.overdue:
+            return []
         self._suspicions.own.pop(Suspicion(key, MemberState.DEAD), None)
         self._host_probes.forget(key)
         if key not in self._probes.monitored:

@@ -37,6 +37,9 @@ class HostProbes:
         """Start probing, because this node suspects that only the daemon of this member is down."""
         self._hosts[key] = _Host(now + PROBE_INTERVAL)
 
+    def __contains__(self, key: NodeKey) -> bool:
+        return key in self._hosts
+
     def forget(self, key: NodeKey) -> None:
         self._hosts.pop(key, None)
 

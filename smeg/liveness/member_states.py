@@ -100,7 +100,7 @@ class _OfflineBefore(Container[NodeKey]):
 
 class MemberStates:
     def __init__(self, restart_grace: float) -> None:
-        self._restart_grace = restart_grace
+        self.restart_grace = restart_grace
         self._newest: dict[NodeKey, StateUpdate] = {}
         self.failure_reports: dict[NodeKey, StateUpdate] = {}
         """The updates that report a member dead or daemon-down, and that nothing has cleared."""
@@ -175,7 +175,7 @@ class MemberStates:
         return update.precedence > newest.precedence and update.incarnation <= limit
 
     def would_prune(self, update: StateUpdate) -> bool:
-        return update.state is MemberState.DEAD or (update.state is MemberState.DAEMON_DOWN and not self._restart_grace)
+        return update.state is MemberState.DEAD or (update.state is MemberState.DAEMON_DOWN and not self.restart_grace)
 
     def merge(self, update: StateUpdate, now: float, outdated: bool) -> bool:
         """Apply an update, and return whether to forward it. It is `outdated` if the member has answered since."""
@@ -245,7 +245,7 @@ class MemberStates:
             self._down_until.pop(key, None)
         elif not was_offline or host_is_back:
             # A second report that the daemon is down does not start the grace period again.
-            self._down_until[key] = now + self._restart_grace
+            self._down_until[key] = now + self.restart_grace
         self._offline_since.setdefault(key, now)
         if not was_offline or was_down != self.is_down(key):
             self.version += 1

@@ -186,3 +186,54 @@ def test_a_daemon_that_is_down_is_pruned_after_the_grace_or_when_its_host_falls_
     for key in (one, other):
         bench.start(key)
     assert bench.run(5.0, bench.agree)
+
+
+def stopped_member(role: str, peers: int, detection: DetectionConfig | None = None) -> tuple[Bench, NodeKey]:
+    """A peer's host refuses connections, and a client has announced its restart."""
+    bench = Bench(members(peers, 2), detection or DetectionConfig(HB))
+    bench.run(12.0)
+    victim = getattr(bench.known.rings, role)[0]
+    bench.deliver(victim, m.Restarting())
+    (bench.refuse if role == "peers" else bench.kill)(victim)
+    return bench, victim
+
+
+def pruned_by(bench: Bench, victim: NodeKey, seconds: float) -> set[bool]:
+    """After these seconds, in which the observers of a peer keep dialling it."""
+    for _ in range(round(seconds)):
+        for key in bench.living if bench.known.is_peer(victim) else ():
+            bench.deliver(key, m.LinkRefused(MESH.id, victim))
+        bench.run(1.0)
+    return {victim in bench.views[key].pruned for key in bench.living}
+
+
+STOPPED = [("clients", 1), ("clients", 3), ("peers", 2), ("peers", 4), *long_cases(("peers", 12))]
+
+
+@pytest.mark.parametrize(("role", "peers"), STOPPED)
+@pytest.mark.parametrize(("answers_for", "kept_for", "pruned_after"), [(0, 29, 32), (60, 62, 67), (118, 119, 122)])
+def test_a_member_stays_beyond_30_s_only_while_it_answers_through_its_tunnel(
+    role: str, peers: int, answers_for: int, kept_for: int, pruned_after: int
+) -> None:
+    bench, victim = stopped_member(role, peers)
+    bench.hosts = {victim}
+    assert pruned_by(bench, victim, answers_for) == {False}
+    bench.hosts = {victim} if pruned_after > 120 else set()
+    assert pruned_by(bench, victim, kept_for - answers_for) == {False}
+    assert pruned_by(bench, victim, pruned_after - kept_for) == {True}
+    bench.start(victim)
+    assert bench.run(5.0, bench.agree)
+
+
+def test_new_observers_ping_a_member_whose_observers_have_failed() -> None:
+    bench, victim = stopped_member("clients", 5)
+    bench.run(2.0)
+    for key in bench.known.rings.observers(victim, ()):
+        bench.kill(key)
+    assert pruned_by(bench, victim, 31) == {True}
+
+
+@pytest.mark.parametrize("role", ["peers", "clients"])
+def test_a_configured_grace_needs_no_answers(role: str) -> None:
+    bench, victim = stopped_member(role, 3, DetectionConfig(HB, restart_grace=60.0))
+    assert (pruned_by(bench, victim, 58), pruned_by(bench, victim, 4)) == ({False}, {True})

@@ -1,0 +1,42 @@
+"""Tracks the members whose daemons have been down for so long that their hosts have to answer through their tunnels.
+
+At first, an announced restart or a refused connection shows that a host is up. But a server whose service was stopped
+refuses connections, too, and a client may lose power after its announcement. So after `TRUST_FOR`, the observers ping
+the host (`host_probes.py`), and declare a silent one dead about 30 s after its daemon has stopped.
+
+This applies to the default `restartGrace`. Any other value holds without that test, also for hosts that drop pings.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from math import inf
+
+from smeg.documents.keys import NodeKey
+from smeg.model.timeouts import DEFAULT_RESTART_GRACE
+
+TRUST_FOR = 25.0
+"""In seconds."""
+
+
+class SlowRestarts:
+    def __init__(self, restart_grace: float) -> None:
+        self._trust_for = TRUST_FOR if restart_grace == DEFAULT_RESTART_GRACE else inf
+        self._due_at: dict[NodeKey, float] = {}
+        self.overdue: set[NodeKey] = set()
+        """The members that have been down for `TRUST_FOR`."""
+
+    def set_down(self, down: Iterable[NodeKey], now: float) -> None:
+        self._due_at = {key: self._due_at.get(key, now + self._trust_for) for key in down}
+        self.overdue &= self._due_at.keys()
+
+    @property
+    def next_due(self) -> float:
+        return min(self._due_at.values(), default=inf)
+
+    def take_due(self, now: float) -> list[NodeKey]:
+        """The members whose hosts need pings. Each is due again later, because its observers may change."""
+        due = sorted(key for key, at in self._due_at.items() if at <= now)
+        self._due_at |= dict.fromkeys(due, now + self._trust_for)
+        self.overdue.update(due)
+        return due
