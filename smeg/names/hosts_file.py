@@ -5,8 +5,9 @@
     10.98.17.4 wiki.example.org # smeg-node
 
 Other tools sort the file, remove its comments, and join or split its lines. So each line is recognised on its own:
-by its comment, or by an address in one of this node's meshes together with a name in their zone, or because this daemon
-has written that name with that address. Everything else in the file is *foreign*, and stays as it is.
+by its comment, or because this daemon has written that name with that address, or by an address in one of this node's
+meshes together with a name in its zone that the daemon publishes or that has the form `LABEL.MESH.ZONE`. Everything
+else in the file is *foreign*, and stays as it is.
 
 Releases 0.1 and 1.1 wrote their lines without `OWN_COMMENT`, between the comments `BEGIN` and `END`.
 """
@@ -17,6 +18,7 @@ from collections.abc import Collection, Container, Iterable, Mapping
 from contextlib import suppress
 from io import BytesIO
 from ipaddress import IPv4Network, ip_address
+from typing import NamedTuple
 
 from smeg.model.addressing.ipv4 import PRIVATE, is_private
 from smeg.model.host_setup.kernel_routing import Address, Network
@@ -39,6 +41,16 @@ _ShortForms = dict[tuple[Address | None, bytes], set[bytes]]
 """The first labels of the meshes' FQDNs in the file, by the address and the comment of their lines."""
 
 
+class _OwnNames(NamedTuple):
+    """What identifies smeg-node's names in a line without its comment."""
+
+    meshes: MeshZones
+    published: Container[bytes]
+    """The FQDNs that have no single-label form."""
+    rewritten: OwnPairs
+    """The lines of smeg-node that another tool has changed."""
+
+
 def with_names(
     file: bytes,
     names: Iterable[HostEntry],
@@ -56,8 +68,9 @@ def with_names(
     this node is or was. `written` is `own_pairs` of the last result. `long_names` are FQDNs without a single-label
     form. They are omitted if a foreign line has them.
     """
-    lines = BytesIO(file).readlines()
-    foreign_parts = _foreign_parts(lines, meshes or {}, rewritten=written - own_pairs(file))
+    lines, long_names = BytesIO(file).readlines(), list(long_names)
+    own = _OwnNames(meshes or {}, {name.encode() for name, _ in long_names}, rewritten=written - own_pairs(file))
+    foreign_parts = _foreign_parts(lines, own)
     foreign_names = (name.decode("latin-1") for line in foreign_parts for name in line.partition(b"#")[0].split()[1:])
     taken = {*_RESERVED_NAMES, hostname.partition(".")[0].lower(), *map(str.lower, foreign_names)}
     wanted = []
@@ -104,6 +117,17 @@ def own_pairs(file: bytes) -> OwnPairs:
     return frozenset((words[0], words[1]) for words in marked if _is_own_format(words))
 
 
+def removed_from_unmarked_lines(before: bytes, after: bytes) -> list[str]:
+    """What `with_names` has taken out of lines without smeg-node's comment, each as `ADDRESS NAME`."""
+    return sorted(pair.decode("latin-1") for pair in _unmarked_pairs(before) - _unmarked_pairs(after))
+
+
+def _unmarked_pairs(file: bytes) -> set[bytes]:
+    lines = (line.partition(b"#") for line in file.splitlines() if _may_have_mesh_address(line))
+    unmarked = (text.split() for text, _, comment in lines if comment.strip().lower() != OWN_COMMENT)
+    return {address + b" " + name for address, *names in unmarked for name in names}
+
+
 def may_be_written(address: Address) -> bool:
     """Whether an address may go into the file: only the private addresses that a mesh can have."""
     return address.packed[0] == 0xFD if address.version == 6 else any(address in network for network in PRIVATE)
@@ -123,13 +147,12 @@ def _line(address: Address, names: str) -> bytes:
     return f"{address} {names} # ".encode() + OWN_COMMENT + b"\n"
 
 
-def _foreign_parts(lines: list[bytes], meshes: MeshZones, rewritten: OwnPairs) -> list[bytes]:
-    """The part of each line that other tools wrote: the whole line, some of its names, or nothing. `rewritten` are the
-    lines of smeg-node that another tool has changed."""
+def _foreign_parts(lines: list[bytes], own: _OwnNames) -> list[bytes]:
+    """The part of each line that other tools wrote: the whole line, some of its names, or nothing."""
     block = _legacy_block(lines)
     outside = (line for number, line in enumerate(lines) if number not in block and _may_have_mesh_address(line))
-    short = _short_forms(outside, meshes)
-    return [_foreign_part(line, number in block, meshes, short, rewritten) for number, line in enumerate(lines)]
+    short = _short_forms(outside, own.meshes)
+    return [_foreign_part(line, number in block, own, short) for number, line in enumerate(lines)]
 
 
 def _legacy_block(lines: list[bytes]) -> range:
@@ -147,13 +170,13 @@ def _short_forms(lines: Iterable[bytes], meshes: MeshZones) -> _ShortForms:
     found: _ShortForms = {}
     for line in lines:
         text, _, comment = line.partition(b"#")
-        address, fqdns = _address_and_fqdns(text, meshes)
+        address, fqdns, _ = _names_in_zone(text, meshes)
         if fqdns:
             found.setdefault((address, comment.strip()), set()).update(map(_first_label, fqdns))
     return found
 
 
-def _foreign_part(line: bytes, in_block: bool, meshes: MeshZones, short: _ShortForms, rewritten: OwnPairs) -> bytes:
+def _foreign_part(line: bytes, in_block: bool, own: _OwnNames, short: _ShortForms) -> bytes:
     """Drop a line that is marked as smeg-node's. From any other, drop only the names that smeg-node has written."""
     if not line.startswith(b"#") and not _may_have_mesh_address(line):
         return line
@@ -164,10 +187,11 @@ def _foreign_part(line: bytes, in_block: bool, meshes: MeshZones, short: _ShortF
     is_marked_as_own = in_block or comment.strip().lower() == OWN_COMMENT
     if is_marked_as_own and _is_own_format(words):
         return b""
-    address, fqdns = _address_and_fqdns(text, meshes)
+    address, fqdns, subdomains = _names_in_zone(text, own.meshes)
     # Another tool may have joined lines with the same address, or given each name a line of its own.
     own_names = fqdns | set(map(_first_label, fqdns)) | short.get((address, comment.strip()), set())
-    foreign = [name for name in words[1:] if name.lower() not in own_names and (words[0], name) not in rewritten]
+    own_names |= {name for name in subdomains if is_marked_as_own or name in own.published}
+    foreign = [name for name in words[1:] if name.lower() not in own_names and (words[0], name) not in own.rewritten]
     if foreign == words[1:]:
         return line
     kept = [words[0], *foreign] if foreign else []
@@ -176,13 +200,16 @@ def _foreign_part(line: bytes, in_block: bool, meshes: MeshZones, short: _ShortF
     return b" ".join(kept) + b"\n" if kept else b""
 
 
-def _address_and_fqdns(text: bytes, meshes: MeshZones) -> tuple[Address | None, set[bytes]]:
-    """The address of a line, and its names that are in the zones of the mesh with this address."""
+def _names_in_zone(text: bytes, meshes: MeshZones) -> tuple[Address | None, set[bytes], set[bytes]]:
+    """The address of a line, and its names in the zones of the mesh with this address: first those of the form
+    `LABEL.MESH.ZONE`, then those with more labels."""
     words = text.lower().split()
     address = _parse_mesh_address(words[0]) if words else None
     zones = next((zones for mesh, zones in meshes.items() if address is not None and address in mesh), ())
     suffixes = tuple(f".{zone}".encode() for zone in zones)
-    return address, {word for word in words if word.endswith(suffixes)}
+    names = {word for word in words if word.endswith(suffixes)}
+    with_one_label = {name for name in names if name.removeprefix(_first_label(name)) in suffixes}
+    return address, with_one_label, names - with_one_label
 
 
 def _is_own_format(words: list[bytes], min_dots: int = 1) -> bool:

@@ -3,6 +3,7 @@ are removed."""
 
 from __future__ import annotations
 
+import os
 import subprocess
 from collections.abc import Callable
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
@@ -250,3 +251,30 @@ def test_outside_names_come_and_go_and_leave_the_lines_of_others_alone(tmp_path:
     path.write_text(f"{DEBIAN}{FOUR} shop.example{comment}\n")
     file.write([], MESHES)
     assert path.read_text() == DEBIAN
+
+
+@pytest.mark.parametrize("address", [ONE, FOUR])
+def test_own_names_below_a_member_stay_and_each_removal_is_reported(tmp_path: Path, address) -> None:
+    path, own = tmp_path / "hosts", f"{address} git.web.home.smeg git  wiki.web.home.smeg # mine\n"
+    path.write_text(f"{own}{address} old.home.smeg old shop.web.home.smeg shop\n")
+    file = HostsFile(str(path))
+    file.write([("web", "home", (address,))], MESHES, long_names=[("shop.web.home.smeg", (address,))])
+    assert file.take_removals() == [f"{address} {name}" for name in ("old", "old.home.smeg", "shop.web.home.smeg")]
+    file.write([], MESHES)
+    assert (path.read_text(), file.take_removals()) == (f"{own}{address} shop\n", [])
+
+
+def test_others_can_use_the_file_while_its_new_contents_are_computed(tmp_path: Path, monkeypatch) -> None:
+    path, appended = tmp_path / "hosts", [b"192.0.2.9 late\n"]
+    path.write_text(DEBIAN)
+
+    def computing(*arguments, **named) -> bytes:
+        # With O_NONBLOCK, `open` fails instead of waiting for a lease.
+        with open(os.open(path, os.O_WRONLY | os.O_APPEND | os.O_NONBLOCK), "ab") as other:
+            other.write(appended.pop() if appended else b"")
+        return with_names(*arguments, **named)
+
+    monkeypatch.setattr("smeg.edges.dns.hosts_file.with_names", computing)
+    file = HostsFile(str(path))
+    assert [write(file, [("web", "home", (ONE,))]) for _ in range(2)] == [False, True]
+    assert path.read_text() == f"{DEBIAN}192.0.2.9 late\n{ONE} web.home.smeg web # smeg-node\n"

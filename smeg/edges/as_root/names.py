@@ -33,8 +33,11 @@ DomainReader = Callable[[], Container[str]]
 """Reads the accepted domains. Called only for external names, so that a failure cannot affect the mesh zones."""
 
 
-def write_hosts(request: WriteHosts, configs: Sequence[Config], accepted: DomainReader) -> tuple[bool, frozenset[str]]:
-    """Returns whether the file was written, and its single-label names. Only a `last` request overwrites a busy one."""
+def write_hosts(
+    request: WriteHosts, configs: Sequence[Config], accepted: DomainReader
+) -> tuple[bool, frozenset[str], list[str]]:
+    """Returns whether the file was written, its single-label names, and `HostsFile.take_removals`. Only a `last`
+    request overwrites a busy file."""
     path, zone = request.file
     _check_file_and_zones(request, configs)
     names = [(label, mesh, tuple(map(_mesh_address, addresses))) for label, mesh, addresses in request.names]
@@ -47,7 +50,7 @@ def write_hosts(request: WriteHosts, configs: Sequence[Config], accepted: Domain
     with _write_lock:
         file = _hosts_file(path, zone)
         is_written = file.write(names, meshes, taken_labels, now=time.monotonic(), force=request.last, long_names=fqdns)
-        return is_written, file.short_names
+        return is_written, file.short_names, file.take_removals()
 
 
 def _check_file_and_zones(request: WriteHosts, configs: Sequence[Config]) -> None:

@@ -1,14 +1,16 @@
 """Maintains the members' entries in /etc/hosts (or a file like it), preserving all other lines.
 
 The file is edited in place, because in a container or sandbox it is a bind mount and cannot be replaced. A write lease
-(fcntl(2)) keeps other processes from opening it meanwhile. If one already has it open, the write is postponed.
+(fcntl(2)) keeps other processes from opening it meanwhile. If one already has it open, the write is postponed. Every
+name lookup of the host waits for the lease, so the new contents are computed first, and then compared and swapped.
 """
 
 from __future__ import annotations
 
 import fcntl
 import os
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
 from errno import EAGAIN, EFBIG, ENOSPC, EROFS
 from io import FileIO
 from signal import SIGURG
@@ -17,7 +19,16 @@ from typing import NamedTuple
 from smeg.edges.system import root_helper
 from smeg.edges.system.root_requests import WriteHosts
 from smeg.errors import LocalError
-from smeg.names.hosts_file import FqdnEntry, HostEntry, MeshZones, OwnPairs, own_pairs, short_names_in, with_names
+from smeg.names.hosts_file import (
+    FqdnEntry,
+    HostEntry,
+    MeshZones,
+    OwnPairs,
+    own_pairs,
+    removed_from_unmarked_lines,
+    short_names_in,
+    with_names,
+)
 from smeg.prefixes import Network
 from smeg.problems.kind import DEFAULT_REMEDY
 from smeg.problems.names import HOSTS_FILE_UNWRITABLE
@@ -27,6 +38,7 @@ _REPLACED_REASON = "another program replaced the file"
 BUSY_TIMEOUT = 10.0
 """Seconds after which the file is written without a lease. Some readers keep it open for a long time."""
 _PAGE = 4096
+_FORCED_ATTEMPTS = 3
 
 
 class _Inputs(NamedTuple):
@@ -49,6 +61,12 @@ class HostsFile:
         """The address and FQDN of each line that this daemon wrote last."""
         self.short_names: frozenset[str] = frozenset()
         """The members' single-label names in the file after the last write."""
+        self._removals: list[str] = []
+
+    def take_removals(self) -> list[str]:
+        """What was removed from lines without the daemon's comment since the last call, each as `ADDRESS NAME`."""
+        removals, self._removals = self._removals, []
+        return removals
 
     def fingerprint(self) -> object:
         """An opaque value that changes with the file or the hostname, and on every call if stat(2) fails."""
@@ -69,39 +87,48 @@ class HostsFile:
         """Replace the members' entries with `names` and `long_names` (FQDNs without a single-label alias).
 
         Labels in `resolvable` get no single-label alias, because the host's resolver already knows them. Returns False
-        if another process has the file open. The caller then retries, and must pass the monotonic time as `now` for
-        `BUSY_TIMEOUT` to expire; `now` is optional only for compatibility. With `force`, which is for the caller's last
-        attempt, the file is written anyway. Raises `LocalError`.
+        if another process has the file open, or keeps changing it. The caller then retries, and must pass the monotonic
+        time as `now` for `BUSY_TIMEOUT` to expire; `now` is optional only for compatibility. With `force`, which is for
+        the caller's last attempt, an open file is written anyway. Raises `LocalError`.
         """
         self._all_meshes.update(meshes)
         inputs = _Inputs(list(names), frozenset(resolvable), os.uname().nodename, list(long_names))
         try:
             if self._last_write == (inputs, _fingerprint(os.stat(self._path))):
                 return True
-            with open(self._path, "r+b", buffering=0) as file:
-                if not os.fstat(file.fileno()).st_nlink:
-                    raise _write_error(self._path, f"{_REPLACED_REASON}, and this service still sees the old one")
-                if _try_take_lease(file):
-                    self._busy_since = None
-                elif self._busy_since is None:
-                    self._busy_since = now
-                if not force and self._busy_since is not None and now < self._busy_since + BUSY_TIMEOUT:
-                    return False
-                self._rewrite(file, inputs)
+            return any(self._try_rewrite(inputs, now, force) for _ in range(_FORCED_ATTEMPTS if force else 1))
         except OSError as error:
             # The systemd unit makes /etc read-only except for this file. A file that replaces it is read-only, too.
             reason = f"{_REPLACED_REASON}, or it is read-only" if error.errno == EROFS else error.strerror or str(error)
             raise _write_error(self._path, reason, is_full=error.errno == ENOSPC) from error
+
+    def _try_rewrite(self, inputs: _Inputs, now: float, force: bool) -> bool:
+        with self._open() as file:
+            old = _read(file)
+        new = with_names(old, **inputs._asdict(), meshes=self._all_meshes, zone=self._zone, written=self._own_lines)
+        with self._open() as file:
+            if not (self._may_write(file, now) or force) or _read(file) != old:
+                return False
+            _write_difference(file.fileno(), old, new)
+            self._last_write = inputs, _fingerprint(os.fstat(file.fileno()))
+        self.short_names, self._own_lines = short_names_in(new), own_pairs(new)
+        self._removals += removed_from_unmarked_lines(old, new)
         return True
 
-    def _rewrite(self, file: FileIO, inputs: _Inputs) -> None:
-        if os.fstat(file.fileno()).st_size > _MAX_BYTES:
-            raise OSError(EFBIG, os.strerror(EFBIG))
-        old = file.readall()
-        new = with_names(old, **inputs._asdict(), meshes=self._all_meshes, zone=self._zone, written=self._own_lines)
-        _write_difference(file.fileno(), old, new)
-        self.short_names, self._own_lines = short_names_in(new), own_pairs(new)
-        self._last_write = inputs, _fingerprint(os.fstat(file.fileno()))
+    @contextmanager
+    def _open(self) -> Iterator[FileIO]:
+        with open(self._path, "r+b", buffering=0) as file:
+            if not os.fstat(file.fileno()).st_nlink:
+                raise _write_error(self._path, f"{_REPLACED_REASON}, and this service still sees the old one")
+            yield file
+
+    def _may_write(self, file: FileIO, now: float) -> bool:
+        """Take the lease. Returns whether that has worked, or has failed for `BUSY_TIMEOUT`."""
+        if _try_take_lease(file):
+            self._busy_since = None
+        elif self._busy_since is None:
+            self._busy_since = now
+        return self._busy_since is None or now >= self._busy_since + BUSY_TIMEOUT
 
 
 class _HostsFileInHelper(HostsFile):
@@ -121,7 +148,8 @@ class _HostsFileInHelper(HostsFile):
         fqdns = tuple((name, [each.packed for each in addresses]) for name, addresses in long_names)
         file = self._path, self._zone
         request = WriteHosts(file, packed, zones, resolvable=list(resolvable), last=force, long_names=fqdns)
-        is_written, self.short_names = root_helper.ask(request, tuple[bool, frozenset[str]])
+        is_written, self.short_names, removals = root_helper.ask(request, tuple[bool, frozenset[str], list[str]])
+        self._removals += removals
         return is_written
 
 
@@ -134,6 +162,12 @@ def has_own_lines(path: str) -> bool:
             return bool(own_pairs(file.read(_MAX_BYTES)))
     except OSError:
         return False
+
+
+def _read(file: FileIO) -> bytes:
+    if os.fstat(file.fileno()).st_size > _MAX_BYTES:
+        raise OSError(EFBIG, os.strerror(EFBIG))
+    return file.readall()
 
 
 def _fingerprint(status: os.stat_result) -> tuple[int, ...]:
