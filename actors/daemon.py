@@ -38,7 +38,7 @@ from smeg.edges.system import root_helper
 from smeg.edges.system.delayed_cleanup import remove_later
 from smeg.edges.system.own_process import own_privileges, raise_open_file_limit
 from smeg.edges.system.root_requests import ReopenLog
-from smeg.edges.system.sd_notify import READY, STOPPING, notify, notify_ready
+from smeg.edges.system.sd_notify import READY, STOPPING, notify
 from smeg.edges.system.standard_streams import OutputFiles
 from smeg.edges.underlay.used_networks import used_ipv4
 from smeg.edges.wireguard.backends import open_backend
@@ -85,7 +85,7 @@ def production_environment(
         open_backend=lambda spec: open_backend(config.backend, config.wireguard_program, spec),
         underlay=Underlay,
         optional=optional_actors(config, runtime),
-        notify_ready=lambda interfaces: notify(READY),
+        notify_ready=lambda: notify(READY),
         read_config=read_config,
         read_overrides=read_overrides,
         for_config=for_config,
@@ -97,7 +97,6 @@ def production_environment(
         environment,
         handshake_interval=WIREGUARD_POLL_SECONDS,
         routed=used_ipv4,
-        notify_ready=notify_ready,
         remove_later=lambda: remove_later(config.state_dir / LOCK_FILE),
         remove_interfaces=remove_interfaces_of,
         check_exit_use=check_no_other_vpn,

@@ -236,6 +236,9 @@ class HostActor(Actor):
             yield self._outcome.denied_to_exit_users
             yield self._outcome.ipv4_routed
             yield m.ContainerBridges(self._outcome.layout.facts.container_bridges)
+            if not self._outcome.applied.routing_problems:
+                meshes = (each for each in self._outcome.layout.meshes if self._meshes.has_inputs_for([each.interface]))
+                yield from (m.MeshSetUp(mesh.id, self.kind.value) for mesh in meshes)
         yield m.ExitDegraded(self.kind.value, _NO_INTERNET_REASON if self._counters.uplink.is_down else "")
 
     def _update_problems(self, schedule: Schedule) -> None:

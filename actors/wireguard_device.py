@@ -129,7 +129,7 @@ class WireGuardDeviceActor(Actor):
         if any(isinstance(message, m.InterfaceApplied) for message in out):
             self._hooks.addresses = tuple(map(str, self._interface.addresses))
             self._hooks.try_start(Hook.POST_UP, now)
-        return out
+        return [*out, m.MeshSetUp(self.mesh, self.kind.value)] if self._controller.is_set_up else out
 
     def _bring_up(self, now: float) -> list[Message]:
         self._hooks.try_start(Hook.PRE_UP, now)

@@ -28,6 +28,7 @@ from actors.runtimes.runtime import Runtime
 from smeg import messages as m
 from smeg.core import Message
 from smeg.edges.dns.resolved import ResolvedLinks
+from smeg.edges.dns.resolved_drift import DriftMonitor
 from smeg.edges.dns.resolved_fallback import FIXED_IN_VERSION, FallbackMonitor
 from smeg.edges.serving.dns_server import DnsServer, ReceivedQuery
 from smeg.errors import LocalError, Problem
@@ -63,11 +64,15 @@ class _ShortNames:
         self._check_at = 0.0
         self._checked_zone_version = 0
 
+    @property
+    def is_up_to_date(self) -> bool:
+        return self._zone.version == self._checked_zone_version
+
     def check_soon(self, now: float) -> None:
         self._check_at = min(self._check_at, now + SHORT_NAMES_DELAY)
 
     def act(self, schedule: Schedule) -> Iterable[Message]:
-        if self._zone.version != self._checked_zone_version:
+        if not self.is_up_to_date:
             self.check_soon(schedule.now)
         if not schedule.is_due(self._check_at):
             return []
@@ -108,7 +113,8 @@ class DnsActor(Actor):
         self._addresses = addresses
         self._port = port
         fallback = FallbackMonitor(self._bound_endpoints, self._log_resolved_error) if resolved else None
-        self._resolved = ResolvedLinks(fallback=fallback) if resolved else None
+        drift = DriftMonitor(self._log_lost_registration, self._log_resolved_error) if resolved else None
+        self._resolved = ResolvedLinks(fallback=fallback, drift=drift) if resolved else None
         """Holds the state of the registration. None if that is turned off, which a reload can do at any time."""
         self._registered_zone_version = 0
         self._zone = Zone(addresses, tuple(zone.split(".")))
@@ -174,6 +180,8 @@ class DnsActor(Actor):
         out.append(m.DnsRecordsApplied(self.kind.value, self._records.served, self._records.undecided, results))
         if self._servers and (self._resolved is None or self._resolved.is_up_to_date):
             out.append(m.DomainsApplied(self.kind.value, self._zone.external.accepted))
+            if self._resolved is None or not self._resolved.is_registered or self._short_names.is_up_to_date:
+                out += (m.MeshSetUp(mesh, self.kind.value) for mesh in self._zone.complete_meshes())
         return out
 
     def problems(self) -> Iterable[Problem]:
@@ -201,6 +209,9 @@ class DnsActor(Actor):
 
     def _log_resolved_error(self, error: str) -> None:
         self.runtime.log("warning", "could not ask systemd-resolved for its servers", problem=error)
+
+    def _log_lost_registration(self, interface: str) -> None:
+        self.runtime.log("warning", "systemd-resolved has lost the settings, which are set again", interface=interface)
 
     def _serve(self, now: float) -> None:
         self._forwarded.forwarder.receive(now)

@@ -74,14 +74,18 @@ class HostsActor(Actor):
         self._first_failure: Problem | None = None
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:
+        complete_before = self._zone.complete_meshes()
         self._zone.update(message)
         changed = self._zone.version != self._written_version or isinstance(message, m.HostnameResolved)
-        if changed and self._zone.started:
+        if self._zone.complete_meshes() - complete_before:  # At a boot, other services wait for these names.
+            self._write_at = min(self._write_at, now + WRITE_DEBOUNCE_SECONDS)
+        elif changed and self._zone.started:
             self._write_at = min(self._write_at, max(now + WRITE_DEBOUNCE_SECONDS, self._earliest_write))
         return []
 
     def act(self, schedule: Schedule) -> Iterable[Message]:
         out = self._update_file(schedule.now) if schedule.is_due(self._write_at) else []
+        self._log_removals()
         if self._name_check is not None:
             self._name_check.act(schedule)
         results = None if self._name_check is None else dict(self._name_check.results)
@@ -93,9 +97,15 @@ class HostsActor(Actor):
     def release(self) -> None:
         self.emit([m.ShortNamesDecided(self.kind.value, (), None, {})])
         try:
-            self._file.write((), self._zone.zones_by_network(), force=True)
+            if not self._file.write((), self._zone.zones_by_network(), force=True):
+                self.runtime.log("warning", "names stay in the hosts file", problem="another program keeps changing it")
         except LocalError as error:
             self.runtime.log("warning", "names stay in the hosts file", problem=str(error.problem))
+        self._log_removals()
+
+    def _log_removals(self) -> None:
+        for entry in self._file.take_removals():
+            self.runtime.log("warning", "removed a mesh name from an unmarked line of the hosts file", entry=entry)
 
     def close(self) -> None:
         self._short_names.close()
@@ -165,7 +175,9 @@ class HostsActor(Actor):
         left_out = [name for label, name in assignment.assigned.items() if label not in self._file.short_names]
         found = {name.long: m.ShortNameClash(name.label, name.long, m.ShortNameOwner.HOSTS_FILE) for name in left_out}
         clashes = [*found.values(), *(clash for clash in assignment.clashes if clash.fqdn not in found)]
-        return [*self._short_names.report(clashes), m.DomainsApplied(self.kind.value, self._zone.external.accepted)]
+        applied = m.DomainsApplied(self.kind.value, self._zone.external.accepted)
+        set_up = (m.MeshSetUp(mesh, self.kind.value) for mesh in self._zone.complete_meshes())
+        return [*self._short_names.report(clashes), applied, *set_up]
 
     def _write_names(self, assignment: Assignment, overlapping: list[Network], now: float) -> bool:
         zones, ids = self._zone.zones_by_network(), self._zone.mesh_ids_by_label()

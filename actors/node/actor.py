@@ -34,6 +34,7 @@ from actors.node.factory import ActorFactory
 from actors.node.mesh_entry import MeshEntry, MeshPhase, MeshProgress
 from actors.node.meshes import Meshes
 from actors.node.node_problems import NodeProblems
+from actors.node.readiness import Readiness
 from actors.node.reloading import ReloadHandler
 from actors.node.stop_order import LEAVE_TIMEOUT_SECONDS, StagedStop
 from actors.node.supervision import DAY, Supervisor
@@ -77,6 +78,7 @@ class Node(Actor):
         self._configured_join = ConfiguredJoin(runtime, self._factory, self._meshes)
         self._damaged_files = DamagedFiles(self._reloading, self._supervisor)
         self._devices = DeviceSupport(self._factory, self._supervisor)
+        self._readiness = Readiness(runtime, environment.notify_ready)
         self._duplicates: DuplicateIdentityHandler | None = None
         """Detects another daemon with this node's keys. None until the Store has read the keys."""
         self._avoids_resolved: bool | None = None
@@ -110,7 +112,7 @@ class Node(Actor):
                 self._shut_down(problem=None)
         if self._shutdown is None:
             if self._has_bound_sockets() and not self._has_started_meshes:
-                self._start_saved_meshes()
+                self._start_saved_meshes(now)
             out += self._duplicates.act(schedule) if self._duplicates is not None else []
         # A request may change the configuration, so this comes before the steps that follow from such a change.
         deferred, self._deferred = self._deferred, []
@@ -118,6 +120,7 @@ class Node(Actor):
             out += self._handle_request(request, now)
         if self._shutdown is None:
             self._start_daemon_actors(schedule)
+            self._readiness.act(self._supervisor.slots, schedule)
             out += self._reloading.confirm_overrides()
             if self._has_started_meshes:
                 out += self._damaged_files.act(schedule)
@@ -170,6 +173,8 @@ class Node(Actor):
                 return self._on_loaded(message, now)
             case m.ControlReady():
                 self._has_control_socket = True
+            case m.MeshSetUp():
+                self._readiness.note(message)
             case m.ResolvedAvoided(is_avoided):
                 self._avoids_resolved = is_avoided
             case m.GossipReady():
@@ -303,12 +308,12 @@ class Node(Actor):
     def _has_bound_sockets(self) -> bool:
         return self._factory.gossip is not None and self._has_control_socket
 
-    def _start_saved_meshes(self) -> None:
+    def _start_saved_meshes(self, now: float) -> None:
         self._has_started_meshes = True
         self._reloading.warn_of_unknown_meshes()
         for entry in self._meshes.values():
             self._meshes.start(entry)
-        self._factory.environment.notify_ready([entry.stored.interface for entry in self._meshes.values()])
+        self._readiness.begin(self._meshes, now)
 
     def _addresses_found(self, found: m.AddressesFound) -> list[Message]:
         if self._factory.gossip is None:

@@ -77,8 +77,8 @@ class ActorEnvironment(Struct, frozen=True):
     """Returns the IPv4 networks that this host reaches, and that a new mesh therefore avoids."""
     ml_kem: MlKem | None = INSTALLED
     """For preshared keys. None if the installed `cryptography` has no ML-KEM."""
-    notify_ready: Callable[[Collection[str]], None] = lambda interfaces: None
-    """Reports readiness to the service manager as soon as these interfaces have their addresses."""
+    notify_ready: Callable[[], None] = lambda: None
+    """Reports readiness to the service manager."""
     remove_later: Callable[[], None] = lambda: None
     """Schedules the removal of the interfaces that an exiting daemon leaves, unless a successor adopts them."""
     read_config: Callable[[], Config] | None = None

@@ -125,6 +125,7 @@ LISTENERS: Mapping[type[Message], tuple[ActorKind, ...]] = {
     m.MeshForgotten: (ActorKind.NODE,),
     m.MeshLoaded: (ActorKind.NODE,),
     m.MeshRekeyed: (ActorKind.NODE,),
+    m.MeshSetUp: (ActorKind.NODE,),
     m.MeshStarted: (
         ActorKind.NODE,
         ActorKind.CONTROL,
@@ -268,6 +269,7 @@ STATES = frozenset(
         m.LivenessChanged,
         m.MembersChanged,
         m.MembersFoundAt,
+        m.MeshSetUp,
         m.MeshStarted,
         m.MetricsServed,
         m.MonitoredMembers,

@@ -63,6 +63,10 @@ class _PlanWaits:
         if self._is_adopting:
             self._is_adopting, self._keep_adopted_until = False, now + KEEP_ADOPTED
 
+    @property
+    def has_routes(self) -> bool:
+        return m.RoutesChanged not in self._awaited_messages
+
     def due_at(self) -> float:
         keep_until = self._keep_adopted_until if self._awaited_messages else -inf
         return max(self.paused_until, self.retry_at, keep_until)
@@ -93,6 +97,8 @@ class InterfaceController:
         self._awaits_firewall = awaits_firewall
         """Whether the access rules may still be missing in the kernel, so that tunnels would bypass them."""
         self._has_applied = False
+        self.is_set_up = False
+        """Whether a plan with the mesh's routes has been applied."""
         self._failure: Problem | None = None
         """Why the last attempt to open or change the interface has failed."""
         self._endpoint_problems: Iterable[Problem] = ()
@@ -222,6 +228,7 @@ class InterfaceController:
         except LocalError as error:
             return self._plan_failed(error.problem, now)
         self._failure = None
+        self.is_set_up = self._waits.has_routes
         if key_is_published:
             self._former_interface.mirror(planner.reported_state(), planner.view, now)
         self._monitor.plan_applied(added, now)

@@ -131,3 +131,10 @@ class StoppedForGood(Struct, frozen=True):
 
 class Restarting(Struct, frozen=True):
     """A successor will adopt the interfaces, so other members are told that the host stays up."""
+
+
+class MeshSetUp(Struct, frozen=True):
+    """The actor `source` has applied the mesh's saved state to the host: its addresses, routes or names."""
+
+    mesh: str
+    source: str

@@ -28,6 +28,7 @@ class NamedMesh:
         self.own_address = ""
         self.facts = MeshFacts.without_documents(mesh_id)
         self.routing = m.RoutesChanged(mesh_id, ())
+        self.has_routing = False
         self._for_devices = for_devices
         self.index = MeshNames()
 

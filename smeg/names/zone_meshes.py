@@ -51,7 +51,7 @@ class ZoneMeshes:
             case m.RoutesChanged(mesh_id):
                 mesh = self._mesh(mesh_id)
                 changed = mesh.routing.shares != message.shares  # The subnets that this node shares.
-                mesh.routing = message
+                mesh.routing, mesh.has_routing = message, True
             case m.LivenessChanged(mesh_id, pruned=pruned):
                 changed = self._mesh(mesh_id).index.set_pruned(pruned)
             case m.Ipv4Routed(networks):
@@ -75,6 +75,10 @@ class ZoneMeshes:
     def state_stamp(self) -> tuple[int, int]:
         """Like `version`, but also changes with every state update, even one that affects no answer."""
         return self.version, self._update_count
+
+    def complete_meshes(self) -> set[str]:
+        """The started meshes whose members and routes are known, so that all of their names have addresses."""
+        return {mesh.id for mesh in self.started.values() if mesh.facts.members and mesh.has_routing}
 
     def _mesh(self, mesh_id: str) -> NamedMesh:
         if mesh_id not in self._meshes:

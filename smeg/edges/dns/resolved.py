@@ -1,7 +1,9 @@
 """Registers the daemon with systemd-resolved as the DNS server for the meshes' domains, by running `resolvectl`.
 
 A registration belongs to a mesh interface. It is silently lost when resolved restarts or the interface is recreated, so
-both are polled. It may include *external* domains outside the mesh's zone, and is retried without them if that fails.
+both are polled. It is also repeated when another program has changed it (`resolved_drift.py`).
+
+It may include *external* domains outside the mesh's zone, and is retried without them if that fails.
 While a registration would disable resolved's `FallbackDNS=` servers (`resolved_fallback.py`), it is reverted instead.
 """
 
@@ -25,6 +27,7 @@ from smeg.problems.names import RESOLVED_NOT_CONFIGURED
 from smeg.schedule import Schedule
 
 if TYPE_CHECKING:
+    from smeg.edges.dns.resolved_drift import DriftMonitor
     from smeg.edges.dns.resolved_fallback import FallbackMonitor
 
 SOCKET = Path("/run/systemd/resolve/io.systemd.Resolve")
@@ -87,9 +90,14 @@ class _Attempt(Struct, frozen=True):
 class ResolvedLinks:
     """Keeps each mesh interface registered, running one `resolvectl` sequence at a time."""
 
-    def __init__(self, socket: Path = SOCKET, fallback: FallbackMonitor | None = None) -> None:
+    def __init__(
+        self, socket: Path = SOCKET, fallback: FallbackMonitor | None = None, drift: DriftMonitor | None = None
+    ) -> None:
         self._socket = socket
         self._fallback = fallback
+        self._drift = drift
+        self._drift_check_at = 0.0
+        """Not sooner than `CHECK_EVERY` after a registration, so that two programs cannot fight in a tight loop."""
         self._is_reverting = False
         """Whether links are being reverted instead of registered, to protect the fallback servers."""
         self._is_checking_fallback = False
@@ -150,11 +158,14 @@ class ResolvedLinks:
         if self._in_progress is not None:
             schedule.wake_at(schedule.now + POLL_EVERY)
             return None
+        if self._drift is not None:
+            self._poll_drift(self._drift, schedule)
         if self._links and schedule.is_due(self._check_at):
             self._poll_fallback(schedule.now)
             self._check_at = schedule.now + (POLL_EVERY if self._is_checking_fallback else CHECK_EVERY)
             if not self._is_checking_fallback:
                 self._start_next(server, schedule.now)
+                self._check_drift(server, schedule.now)
         return problem
 
     def withdraw_external_domains(self, server: str) -> list[str]:
@@ -172,6 +183,21 @@ class ResolvedLinks:
             self._in_progress.commands.close()
         if self._fallback is not None:
             self._fallback.close()
+        if self._drift is not None:
+            self._drift.close()
+
+    def _check_drift(self, server: str, now: float) -> None:
+        if self._drift is not None and self._in_progress is None and self.is_registered and now >= self._drift_check_at:
+            links = (link for link in self._links.values() if link.attempted_for and link.problem is None)
+            self._drift.check(server, {link.interface: (*link.domains, *link.external) for link in links}, now)
+
+    def _poll_drift(self, drift: DriftMonitor, schedule: Schedule) -> None:
+        drifted = drift.take_drifted()
+        for link in self._links.values():
+            if link.interface in drifted:
+                link.attempted_for, self._check_at = None, schedule.now
+        if drift.is_reading:
+            schedule.wake_at(schedule.now + POLL_EVERY)
 
     def _handle_result(self, attempt: _Attempt, server: str, now: float) -> Problem | None:
         """Finish a registration and return its problem, or restart it without the external domains."""
@@ -186,7 +212,7 @@ class ResolvedLinks:
         message = f"cannot register this node's DNS server with systemd-resolved ({link.interface}): {error}"
         link.problem = RESOLVED_NOT_CONFIGURED.problem(message) if error else None
         link.retry_at = now + RETRY_AFTER
-        self._in_progress = None
+        self._in_progress, self._drift_check_at = None, now + CHECK_EVERY
         # Another mesh may need a registration, too.
         self._check_at = now
         return link.problem

@@ -89,6 +89,13 @@ def read_servers() -> tuple[set[Server], set[Server]]:
     return {_to_server(each, {}) for each in manager.servers}, {_to_server(each, {}) for each in manager.fallback}
 
 
+def read_link_scopes(names: Collection[str]) -> dict[str, Scope]:
+    """The scopes of those of these interfaces that exist. Raises `UnknownScopesError`."""
+    manager, interfaces = _read_properties(_Manager, _PATH), dict(socket.if_nameindex())
+    links = _read_links(index for index, name in interfaces.items() if name in names)
+    return {interfaces[index]: _link_scope(manager, index, link, interfaces) for index, link in links.items()}
+
+
 def read_scopes(own: Collection[Server]) -> list[Scope]:
     """The scopes that resolved would have without the servers in `own`. Slow. Raises `UnknownScopesError`."""
     manager = _read_properties(_Manager, _PATH)
