@@ -90,6 +90,7 @@ PARTS: dict[str, Part | TimedPart] = {
     "crowd-mishaps": TimedPart(crowded_trials.mishaps, 3000, 300, 60, 10),
     "floods": TimedPart(floods.measure, len(flood_loads.LOADS), 1, 60, 5),
     "daemons": TimedPart(many_daemons.measure, 100, 8, 240, 60),
+    "daemons-release-7": TimedPart(partial(many_daemons.measure_release, 7), 100, 8, 240, 60),
     "daemons-mixed": TimedPart(many_daemons.measure_mixed, 18, 6, 120, 60),
     "client": TimedPart(client_costs.measure, 5, 2, 60, 10),
     "client-traffic": TimedPart(client_traffic.measure, 2, 2, 600, 20),

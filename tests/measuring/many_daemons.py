@@ -263,6 +263,11 @@ def measure(
         yield from mesh.ending()
 
 
+def measure_release(release: int, count: int, seconds: int, peer_priority: bool = False) -> Figures:
+    with released(release) as programs:
+        yield from measure(count, seconds, [launcher(programs)], peer_priority)
+
+
 def measure_mixed(count: int, seconds: int, checkout: Path | None = None, peer_priority: bool = False) -> Figures:
     """The trial with daemons of release 5 and of release 4 or a checkout, and then with today's daemons among them."""
     with ExitStack() as installed:

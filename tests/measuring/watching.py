@@ -16,7 +16,7 @@ from tests.helpers.nodes import Node
 PATIENCE = 90.0
 """In seconds."""
 _PRUNED = re.compile(r"^(\S+) \[[a-z ]+\] pruned .*\bname=(\S+)", re.MULTILINE)
-_STARTS_AND_STOPS = re.compile(r"^(\S+) \[[a-z ]+\] (starting|stopping)\b", re.MULTILINE)
+_STARTS_AND_STOPS = re.compile(r"^(\S+) \[[a-z ]+\] (mesh-works|stopping)\b", re.MULTILINE)
 
 
 def seconds_until(holds: Callable[[], object], limit: float = PATIENCE) -> float:
@@ -52,9 +52,9 @@ def alive(node: Node) -> int:
 
 
 def was_running(node: Node, at: float) -> bool:
-    """Whether the node's daemon had loaded its code and was not stopping at this time, in seconds since 1970."""
+    """Whether the node's daemon had loaded its mesh and was not stopping at this time, in seconds since 1970."""
     lines = _STARTS_AND_STOPS.findall(node.log())
-    return [event for time, event in lines if datetime.fromisoformat(time).timestamp() <= at][-1:] == ["starting"]
+    return [event for time, event in lines if datetime.fromisoformat(time).timestamp() <= at][-1:] == ["mesh-works"]
 
 
 class Prunes:
