@@ -31,6 +31,7 @@ nav:
           - guides/acls.md
           - guides/firewall.md
       - Operation:
+          - guides/mounts.md
           - guides/web-ui.md
           - guides/troubleshooting.md
   - Reference:

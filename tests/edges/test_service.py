@@ -7,7 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from smeg.edges.system.service import API, Background, hidden_from_service, parse_startup_error, timeout_error
+from smeg.edges.system.service import API, Background, hidden_from_service, parse_startup_error
+from smeg.edges.system.systemctl import timeout_error
 from smeg.errors import LocalError
 
 EARLIER = "2026-03-01T09:12:44Z [error    ] actor failed                   actor=gossip\n"

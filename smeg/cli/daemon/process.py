@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import os
+import time
 from pathlib import Path
 
 from smeg.cli.daemon.config import check_startable
+from smeg.cli.program import report
 from smeg.cli.settings import DAEMON_ABSENT, CliSettings
 from smeg.commands.declaration import Ask
 from smeg.commands.node import STATUS
@@ -13,12 +15,15 @@ from smeg.commands.values import Changed
 from smeg.default_paths import control_socket, default_folders
 from smeg.edges.system.service import Service
 from smeg.edges.system.service import service as service_manager
+from smeg.edges.system.systemctl import REPORT_AFTER
 from smeg.edges.system.writable import can_write
 from smeg.errors import LocalError, suppress_codes
 from smeg.steps.polling import poll_for
 
 NO_AUTOSTART_HINT = "smeg-node will not start at boot on this machine: run this command again after every boot"
-_START_TIMEOUT_SECONDS = 30.0
+_IDLE_TIMEOUT_SECONDS = 30.0
+"""How long a starting daemon may be idle in total. Time in which it uses or awaits the CPU or disk does not count."""
+_START_TIMEOUT_SECONDS = 300.0
 
 
 def daemon_answers(settings: CliSettings) -> bool:
@@ -80,16 +85,29 @@ def node_service() -> Service:
     # In some containers only /run is writable.
     logs = (Path("/var/log/smeg-node.log"), Path("/run/smeg-node.log"))
     log = next(filter(can_write, logs), logs[0]) if os.geteuid() == 0 else state / "smeg-node.log"
-    return service_manager(control_socket(runtime), log)
+    return service_manager(control_socket(runtime), log, _report_wait)
+
+
+def _report_wait(text: str) -> None:
+    report("waiting", text)
 
 
 def _await_daemon(ask: Ask, manager: Service) -> None:
+    began, waited, idle, has_reported = time.monotonic(), 0.0, 0.0, False
     for _ in poll_for(_START_TIMEOUT_SECONDS):
-        with suppress_codes(*DAEMON_ABSENT):
+        with suppress_codes(*DAEMON_ABSENT, "timeout"):
             # Port 0 means not bound yet: the daemon may still find that its gossip port is in use, and exit.
             if "gossip" not in (status := ask(STATUS({}))) or status["gossip"].get("port") != 0:
                 return
         if problem := manager.startup_failure():
             raise LocalError(problem.code, problem.message, problem.hint)
-    message = f"smeg-node did not answer within {_START_TIMEOUT_SECONDS:g} s"
+        before, waited = waited, time.monotonic() - began
+        if not manager.is_busy:
+            idle += waited - before
+        elif waited >= REPORT_AFTER and not has_reported:
+            _report_wait("smeg-node is still starting")
+            has_reported = True
+        if idle >= _IDLE_TIMEOUT_SECONDS:
+            break
+    message = f"smeg-node did not answer within {waited:.0f} s"
     raise LocalError("start-failed", message, f"see `{manager.log_hint}`")

@@ -152,7 +152,15 @@ def _add_units(units: Path) -> None:
     (units / "nftables.service.d").mkdir(parents=True)
     shutil.copy(_UNITS / "nftables.conf", units / "nftables.service.d/smeg-exit.conf")
     for unit in _UNITS.glob("*.service"):
-        (units / unit.name).write_text(unit.read_text().replace("/opt/smegmesh/bin/", "/usr/bin/"))
+        _copy_for_package(unit, units, 0o644)
+    for generator in _UNITS.glob("*-generator"):
+        _copy_for_package(generator, units.with_name("system-generators"), 0o755)
+
+
+def _copy_for_package(file: Path, folder: Path, mode: int) -> None:
+    folder.mkdir(exist_ok=True)
+    (folder / file.name).write_text(file.read_text().replace("/opt/smegmesh/bin/", "/usr/bin/"))
+    (folder / file.name).chmod(mode)
 
 
 if __name__ == "__main__":

@@ -42,12 +42,23 @@ class OtherProcess(Struct, frozen=True):
         return True
 
 
+def is_busy(pid: int) -> bool:
+    """Whether a thread of the process is running, or is waiting for the CPU (R) or the disk (D)."""
+    with suppress(FileNotFoundError, ProcessLookupError):
+        return any(_stat(thread)[:1] in (["R"], ["D"]) for thread in Path(f"/proc/{pid}/task").iterdir())
+    return False
+
+
 def _start_time_of(pid: int) -> str | None:
-    """When a process started, in clock ticks since boot: proc_pid_stat(5). None if it has ended."""
+    """When a process started, in clock ticks since boot. None if it has ended, also as a zombie (Z)."""
+    fields = _stat(Path(f"/proc/{pid}"))
+    return fields[19] if fields and fields[0] not in "ZX" else None
+
+
+def _stat(folder: Path) -> list[str]:
+    """The fields of proc_pid_stat(5), from the state on. Empty if the process is gone."""
     try:
         # The name of the program, in parentheses, may itself contain spaces and parentheses.
-        fields = Path(f"/proc/{pid}/stat").read_text(errors="replace").rpartition(")")[2].split()
+        return (folder / "stat").read_text(errors="replace").rpartition(")")[2].split()
     except (FileNotFoundError, ProcessLookupError):
-        return None
-    state, start_time = fields[0], fields[19]
-    return None if state in "ZX" else start_time  # A zombie (Z) or dead (X) process has ended.
+        return []

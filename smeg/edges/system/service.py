@@ -16,11 +16,11 @@ from importlib import resources
 from pathlib import Path
 
 from smeg.edges.system.accounts import make_user
-from smeg.edges.system.commands import run
 from smeg.edges.system.delayed_cleanup import MAX_SHUTDOWN_SECONDS
 from smeg.edges.system.installation import programs_folder
 from smeg.edges.system.listeners import listener_at
-from smeg.edges.system.other_process import OtherProcess
+from smeg.edges.system.other_process import OtherProcess, is_busy
+from smeg.edges.system.systemctl import OnWait, run_job, run_systemd_tool, systemctl, systemctl_output
 from smeg.edges.system.writable import can_write
 from smeg.errors import LocalError, Problem
 
@@ -34,8 +34,10 @@ _DROP_INS = {NAME: {"nftables.service.d/smeg-exit.conf": "nftables.conf"}}
 """Drop-ins for foreign units: the path below a unit folder, and the shipped file with its text."""
 UNITS = Path("/usr/local/lib/systemd/system")
 """The unit folder for installations without a package. An administrator's units in /etc take precedence."""
+_GENERATORS = {NAME: (UNITS.with_name("system-generators") / "smeg-mounts-generator",)}
+"""Where the shipped generators of a unit are installed. One in /run would be gone at the next boot."""
 _SHIPPED_BIN = "/opt/smegmesh/bin/"
-"""The path of the executables in the shipped units. `unit_text` replaces it."""
+"""The path of the executables in the shipped units. `_shipped_text` replaces it."""
 _RUNTIME_UNITS = Path("/run/systemd/system")
 """The folder for runtime units. It exists if the machine was booted with systemd: sd_booted(3)."""
 _ENABLED_UNITS = Path("/etc/systemd/system")
@@ -44,9 +46,7 @@ _HIDDEN_FOLDERS = ("/home", "/root", "/run/user", "/tmp", "/var/tmp")
 """The folders that `ProtectHome` and `PrivateTmp` in the units hide."""
 _EXIT_EXEC = "203"
 """The exit status of a service whose program could not be executed: systemd.exec(5)."""
-_TIMEOUT = 60.0
 _ERROR_AND_HINT = re.compile(r"^error: (.+?)(?:\nhint: ([^\n]+))?\s*\Z", re.DOTALL | re.MULTILINE)
-_JOB = re.compile(r"^ *\d+ +(\S+) +\S+ +(running|waiting)", re.MULTILINE)
 _MAX_LOG = 1024 * 1024  # In bytes. If the log is larger, the next start begins a new one.
 
 
@@ -61,20 +61,22 @@ def executable_path(name: str = NAME) -> Path:
 
 def unit_text(name: str = NAME) -> str:
     """The unit for systemd, with the path of this installation's program."""
-    shipped = _shipped_text(f"{name}.service")
-    return re.sub(rf"{_SHIPPED_BIN}([\w-]+)", lambda found: str(executable_path(found[1])), shipped)
+    return _shipped_text(f"{name}.service")
 
 
 def _shipped_text(file: str) -> str:
-    return (resources.files("smeg.edges.system") / "units" / file).read_text()
+    shipped = (resources.files("smeg.edges.system") / "units" / file).read_text()
+    return re.sub(rf"{_SHIPPED_BIN}([\w-]+)", lambda found: str(executable_path(found[1])), shipped)
 
 
 class Systemd:
-    def __init__(self, name: str = NAME) -> None:
+    def __init__(self, name: str = NAME, on_wait: OnWait = lambda text: None) -> None:
         self._name = name
+        self._on_wait = on_wait
         self._unit = f"{name}.service"
         self._companions = _COMPANIONS.get(name, ())
         self._drop_ins = _DROP_INS.get(name, {})
+        self._generators = _GENERATORS.get(name, ())
         self.log_hint = f"journalctl --unit {name}"
         """The shell command that shows why the service did not start."""
 
@@ -87,7 +89,7 @@ class Systemd:
         """Start the service at every boot from now on, if possible."""
         self._install()
         if self.can_start_at_boot:
-            _systemctl("enable", self._unit)
+            systemctl("enable", self._unit)
 
     def start(self) -> None:
         self.enable_at_boot()
@@ -95,15 +97,15 @@ class Systemd:
 
     def restart(self) -> None:
         self._install()
-        if _systemctl_output("is-enabled", self._unit) == "enabled":
+        if systemctl_output("is-enabled", self._unit) == "enabled":
             # An earlier version may have had fewer units.
-            _systemctl("enable", self._unit)
+            systemctl("enable", self._unit)
         self._launch("restart")
 
     def _launch(self, verb: str) -> None:
         """Run `systemctl start` or `restart`, which waits for readiness. Raises `LocalError` with the cause."""
         try:
-            _systemctl(verb, self._unit)
+            run_job(verb, self._unit, self._on_wait)
         except LocalError:
             if problem := self.startup_failure():
                 raise LocalError(problem.code, problem.message, problem.hint) from None
@@ -112,18 +114,18 @@ class Systemd:
     def stop(self) -> None:
         """Stop the service until the next boot."""
         if self.installed:
-            _systemctl("stop", self._unit)
+            systemctl("stop", self._unit)
 
     def remove(self) -> bool:
         """Stop, disable and uninstall the service. Returns False if it was not installed."""
         if not self.installed:
             return False
-        _systemctl("stop", self._unit)
+        systemctl("stop", self._unit)
         for name in self._companions:
             if Systemd(name).is_running:
-                _systemctl("stop", f"{name}.service")
+                systemctl("stop", f"{name}.service")
         if self.can_start_at_boot:
-            _systemctl("disable", self._unit)
+            systemctl("disable", self._unit)
         for name in (self._name, *self._companions):
             for folder in (UNITS, _RUNTIME_UNITS):
                 (folder / f"{name}.service").unlink(missing_ok=True)
@@ -131,7 +133,9 @@ class Systemd:
             drop_in.unlink(missing_ok=True)
             if drop_in.parent.is_dir() and not any(drop_in.parent.iterdir()):
                 drop_in.parent.rmdir()
-        _systemctl("daemon-reload")
+        for generator in filter(Path.exists, self._generators):
+            generator.unlink()
+        systemctl("daemon-reload")
         return True
 
     @property
@@ -140,14 +144,19 @@ class Systemd:
 
     @property
     def is_running(self) -> bool:
-        return _systemctl_output("is-active", self._unit) == "active"
+        return systemctl_output("is-active", self._unit) == "active"
+
+    @property
+    def is_busy(self) -> bool:
+        pid = self._property("MainPID")
+        return pid.isdecimal() and is_busy(int(pid))
 
     def _unit_file(self) -> str:
         """The path of the unit file that systemd uses; empty if it has none."""
         return self._property("FragmentPath")
 
     def _property(self, name: str) -> str:
-        return _systemctl_output("show", f"--property={name}", "--value", self._unit)
+        return systemctl_output("show", f"--property={name}", "--value", self._unit)
 
     def _install(self) -> None:
         # Where /etc is read-only, no user can be added, and the daemon stays root.
@@ -160,11 +169,12 @@ class Systemd:
             return
         texts = {folder / f"{name}.service": unit_text(name) for name in (*self._companions, self._name)}
         texts |= {folder / path: _shipped_text(file) for path, file in self._drop_ins.items()}
+        texts |= {path: _shipped_text(path.name) for path in self._generators if can_write(path)}
         changed = {path: text for path, text in texts.items() if not path.exists() or path.read_text() != text}
         for path, text in changed.items():
-            _write(path, text)
+            _write(path, text, 0o755 if path in self._generators else 0o644)
         if changed:
-            _systemctl("daemon-reload")
+            systemctl("daemon-reload")
 
     def startup_failure(self) -> Problem | None:
         """Why the service failed to start; None while it may still start."""
@@ -177,8 +187,8 @@ class Systemd:
             return hidden
         invocation = self._property("InvocationID")
         # The journal may not have read the service's last lines yet.
-        _run_systemd_tool(("journalctl", "--sync"))
-        output = _run_systemd_tool(("journalctl", "--output=cat", f"_SYSTEMD_INVOCATION_ID={invocation}")).stdout
+        run_systemd_tool(("journalctl", "--sync"))
+        output = run_systemd_tool(("journalctl", "--output=cat", f"_SYSTEMD_INVOCATION_ID={invocation}")).stdout
         return parse_startup_error(output, f"systemd reports that {self._name} has failed", self.log_hint, self._name)
 
     def log_command(self, lines: int) -> list[str]:
@@ -251,6 +261,10 @@ class Background:
             raise LocalError("stop-failed", message, f"see its state with `ps -l {pid}`, or restart the host")
         return True
 
+    @property
+    def is_busy(self) -> bool:
+        return self._process is not None and is_busy(self._process.pid)
+
     def startup_failure(self) -> Problem | None:
         """Why the process has exited; None while it runs."""
         if self._process is None or self._process.poll() is None:
@@ -279,8 +293,8 @@ def parse_startup_error(output: str, default_message: str, log: str, name: str =
 Service = Systemd | Background
 
 
-def service(control: Path, log: Path) -> Service:
-    return Systemd() if _systemd_runs() else Background(control, log)
+def service(control: Path, log: Path, on_wait: OnWait = lambda text: None) -> Service:
+    return Systemd(on_wait=on_wait) if _systemd_runs() else Background(control, log)
 
 
 def _systemd_runs() -> bool:
@@ -296,49 +310,11 @@ def make_api_user() -> bool:
     return make_user(API, f"/var/lib/{API}")
 
 
-def _write(path: Path, text: str) -> None:
+def _write(path: Path, text: str, mode: int) -> None:
     try:
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_text(text)
+        path.chmod(mode)
     except OSError as error:
         hint = "run this as root, or start smeg-node another way"
         raise LocalError("unit-failed", f"cannot write {path}: {error.strerror}", hint) from error
-
-
-def _systemctl(*argv: str) -> None:
-    process = _run_systemd_tool(("systemctl", *argv))
-    if process.returncode:
-        output = " ".join(process.stderr.split()) or f"exit status {process.returncode}"
-        message = f"systemctl {' '.join(argv)} failed: {output}"
-        raise LocalError("systemctl-failed", message, "see `journalctl --catalog`")
-
-
-def _systemctl_output(*argv: str) -> str:
-    return _run_systemd_tool(("systemctl", *argv)).stdout.strip()
-
-
-def _run_systemd_tool(command: Sequence[str]) -> subprocess.CompletedProcess[str]:
-    try:
-        return subprocess.run(command, capture_output=True, text=True, timeout=_TIMEOUT, check=False)
-    except subprocess.TimeoutExpired:
-        raise timeout_error(command, run(["systemctl", "list-jobs", "--no-legend", "--full"]).output) from None
-    except OSError as error:
-        message = f"cannot run {command[0]}: {error.strerror}"
-        raise LocalError("systemctl-failed", message, "see `journalctl --catalog`") from error
-
-
-def timeout_error(command: Sequence[str], listed_jobs: str) -> LocalError:
-    """Explain a timeout by the queued jobs: a job waits for the units ordered before it. smeg-node follows
-    network-online.target, for which systemd-networkd-wait-online.service waits two minutes if a link is not fully
-    configured."""
-    message = f"`{' '.join(command)}` did not finish within {_TIMEOUT:g} s"
-    states = dict(_JOB.findall(listed_jobs))
-    unit, running = command[-1], [name for name, state in states.items() if state == "running"]
-    if states.get(unit) == "waiting" and running:
-        message += f": the job is queued, and systemd is still busy with {', '.join(running)}"
-        hint = f"see `systemctl status {running[0]}`; run this command again when `systemctl list-jobs` lists no job"
-    elif unit in states:
-        hint = f"see `journalctl --unit {unit}`"
-    else:
-        hint = "see `systemctl list-jobs` and `journalctl --catalog`"
-    return LocalError("systemctl-failed", message, hint)

@@ -41,7 +41,8 @@ from smeg.steps.remote.new_machine import NewMachine
 from smeg.steps.remote.own_node import LocalNode
 
 TOKEN_SECONDS = 600
-_UP_SECONDS = 240.0
+_UP_SECONDS = 540.0
+"""On a slow machine, the start of the service alone may take 300 s."""
 _FIRST_REPLY_SECONDS = 25.0
 """How long ssh stays open if the new node does not respond. Its daemon needs up to 20 s to report a dead tunnel."""
 _REPLY_SECONDS = 45.0
