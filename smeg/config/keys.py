@@ -51,7 +51,6 @@ from smeg.model.host_setup.hooks import MAX_COMMANDS, Command
 from smeg.model.routes.load_balancing import MAX_WEIGHT
 from smeg.model.routes.route_policy import PrefixRule
 from smeg.model.routes.shares import MAX_SHARES
-from smeg.model.timeouts import DEFAULT_RESTART_GRACE
 from smeg.notation import read_size
 from smeg.ports import DEFAULT_GOSSIP_PORT as DEFAULT_GOSSIP_PORT
 from smeg.ports import DEFAULT_WIREGUARD_PORT as DEFAULT_WIREGUARD_PORT
@@ -59,6 +58,7 @@ from smeg.replacing import replace
 
 MAX_FILE_LENGTH = 64 * 1024
 """The maximum length of a configuration file, in characters."""
+DEFAULT_RESTART_GRACE = 120.0
 WEB_PORTS = (80, 443)
 """A peer can use one of these as its gossip port, to serve members behind firewalls that allow only web traffic."""
 MIN_MTU = 1280

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from msgspec import Struct
 
-from smeg.model.timeouts import DEFAULT_RESTART_GRACE
+from smeg.config.keys import DEFAULT_RESTART_GRACE
 
 
 class DetectionConfig(Struct, frozen=True):

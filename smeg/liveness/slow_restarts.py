@@ -12,8 +12,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 from math import inf
 
+from smeg.config.keys import DEFAULT_RESTART_GRACE
 from smeg.documents.keys import NodeKey
-from smeg.model.timeouts import DEFAULT_RESTART_GRACE
 
 TRUST_FOR = 25.0
 """In seconds."""

@@ -64,8 +64,6 @@ LAG_PER_TURN = 2.0
 """A busy peer serves its clients round-robin, in `heartbeat_turns`. If it announces this lag for each turn, a client of
 any release pings it only when a heartbeat is really missing."""
 
-DEFAULT_RESTART_GRACE = 120.0
-"""Seconds for which a member keeps its tunnels while its host is up without its daemon."""
 NEWCOMER_GRACE = 10.0
 ORPHAN_GRACE = 6.0
 """The grace period of a client that has lost both peers. It notices that late if their heartbeats were rare."""

@@ -162,8 +162,10 @@ def holds(today: Any, before: Any) -> bool:
     return bool(today == before)
 
 
-OTHER_DEFAULTS = {1: {"role": "auto"}, 2: {}, 3: {}, 4: {}, 5: {}, 6: {}, 7: {}}
-"""Defaults that have changed since each release, with their old values. `docs/guides/upgrade.md` explains the
+OTHER_DEFAULTS = {
+    release: {"restart_grace": 120.0} | ({"role": "auto"} if release == 1 else {}) for release in RELEASES
+}
+"""Defaults that have changed since each release, with their new values. `docs/guides/upgrade.md` explains the
 consequences."""
 
 
@@ -183,7 +185,8 @@ def test_variables_keep_their_names_and_meanings(release: int) -> None:
     assert {key.name: key.variable for key in KEYS}.items() >= recorded["names"].items()
     for environ, before in recorded["meanings"]:
         today = plain(with_variables(defaults("host", True, {}), environ))
-        assert [name for name in before if not holds(today[name], before[name])] == [], environ
+        differs = {name: today[name] for name in before if not holds(today[name], before[name])}
+        assert differs.items() <= OTHER_DEFAULTS[release].items(), environ
 
 
 @pytest.mark.parametrize("release", RELEASES)
