@@ -35,6 +35,7 @@ def check_host(facts: Facts, config: Config) -> list[Finding]:
 
 
 def _check_daemon(facts: Facts, config: Config) -> Iterable[Finding]:
+    yield from _check_state_folder(facts, config)
     if facts.daemon is None:
         not_running = Problem("daemon-not-running", "smeg-node is not running", "start it with `smeg-cli up`")
         error = facts.daemon_error or not_running
@@ -271,6 +272,6 @@ def _check_dns(facts: Facts, config: Config) -> Iterable[Finding]:
 
 
 CHECKS: tuple[Check, ...] = (
-    _check_state_folder, _check_daemon, _check_privileges, _check_wireguard, _check_ipv6, _check_forwarding,
+    _check_daemon, _check_privileges, _check_wireguard, _check_ipv6, _check_forwarding,
     _check_ports_bindable, _check_endpoint, _check_clock, _check_mtu, _check_routing_rules, check_ports, _check_dns,
 )  # fmt: skip
