@@ -1,4 +1,4 @@
-"""Measures TCP through one relay and through two, as a share of a direct path, and beside release 3.
+"""Measures TCP through one relay and through two, as a share of a direct path, and beside the last release.
 
 Two peers relay for clients that cannot send UDP to each other. All are real daemons on a private network of this
 machine. Packets cross its links one by one, as on a wire, and the clients' interfaces join them again. The relays'
@@ -17,11 +17,13 @@ from typing import Any
 from scenarios.real.hosts import Host, Process, World
 from smeg.edges.wireguard.programs import DEFAULT_NAME, choose_program, query_version
 from smeg.edges.wireguard.relay_rules import SUSPENSION_MILLISECONDS
+from tests.helpers.nodes import daemon_answers
 from tests.measuring.pairs import PATIENCE, ask, received
 from tests.measuring.processes import processor_seconds, speed
 from tests.measuring.release import compared, released
 
 MESH = "relays"
+RELEASE = 7
 MAX_CLIENTS = 16
 TRANSFER_SECONDS = 3
 PINGS = 300
@@ -85,7 +87,7 @@ class RelayedMesh:
         settings = f"stateDir: /run/home/state\nbackend: {self._world.wireguard()}\nrole: {role}\n"
         (host.folder / "node.yaml").write_text(settings)
         self.daemons[host] = host.start(["smeg-node", "--config", "node.yaml"], env=self._environment)
-        _wait(f"the daemon of {host.name}", (host.folder.parent / "smegmesh/control.sock").exists)
+        _wait(f"the daemon of {host.name}", lambda: daemon_answers(host))
         if host is self.peers[0]:
             ask(host, "new-mesh", name=MESH)
         else:
@@ -150,12 +152,12 @@ def measure(rounds: int) -> Iterator[tuple[str, str]]:
     with World() as world:
         program = ".".join(map(str, query_version(choose_program(DEFAULT_NAME)) or ()))
         yield "WireGuard", "in the kernel" if world.wireguard() == "kernel" else f"{DEFAULT_NAME} {program}"
-    with released() as environment:
+    with released(RELEASE) as environment:
         for joining in (False, True):
             with World() as world, World() as other_world:
                 meshes = RelayedMesh(world, joining), RelayedMesh(other_world, joining, environment)
                 figures = _medians(*meshes, rounds)
             for name, (new, old) in figures.items():
                 share = f"{new / figures[DIRECT][0]:.0%} of direct; " if name in (ONE_RELAY, TWO_RELAYS) else ""
-                figure = compared(new, old, UNITS.get(name, "{:,.0f} Mbit/s"))
+                figure = compared(new, old, UNITS.get(name, "{:,.0f} Mbit/s"), RELEASE)
                 yield f"{'joined: ' if joining else ''}{name}", share + figure
