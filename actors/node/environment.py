@@ -23,6 +23,7 @@ from smeg.interface.underlay import Underlay
 from smeg.local.startup import Keys
 from smeg.membership.document_store import DocumentStore
 from smeg.paths.agreements.ml_kem import INSTALLED, MlKem
+from smeg.relaying.port import WireGuardPort
 
 MakeIoActor = Callable[[Keys], Actor]
 
@@ -94,6 +95,8 @@ class ActorEnvironment(Struct, frozen=True):
     """Reads the runtime overrides again, but not the configuration file. Raises `LocalError`."""
     remove_interfaces: Callable[[Collection[str], Collection[str]], frozenset[str]] = lambda meshes, keep: frozenset()
     """Removes the interfaces of these meshes, except those to keep, and returns their names. Raises `LocalError`."""
+    open_relay_port: Callable[[int], WireGuardPort] | None = None
+    """Opens the Relay actor's sockets on a UDP port. None in the simulator, whose network does the relaying."""
 
     @property
     def is_simulated(self) -> bool:

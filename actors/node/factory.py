@@ -9,6 +9,7 @@ from actors.membership import MembershipActor
 from actors.mesh import MeshActor
 from actors.node.environment import ActorEnvironment
 from actors.paths import PathsActor
+from actors.relay import RelayActor
 from actors.routing_table import RoutingTableActor
 from actors.runtimes.address import ActorKind
 from actors.runtimes.base import Actor
@@ -31,6 +32,7 @@ from smeg.model.membership.record_settings import MeshSettings, RoleSetting, lan
 from smeg.model.storage.stored_mesh import StoredMesh
 from smeg.model.tunnels.interface import InterfaceSpec
 from smeg.paths.agreements.core import Paths
+from smeg.relaying.core import Relay
 from smeg.routing.core import RoutingTable
 
 
@@ -80,7 +82,7 @@ class ActorFactory:
         return environment.optional[kind].make(self._keys)
 
     def make_core_actors(self, stored: StoredMesh, origin: Origin, token: Token | None) -> Iterator[Actor]:
-        """All actors of a mesh except its WireGuard device actor. These do no I/O."""
+        """All actors of a mesh except its WireGuard device and Relay actors. These do no I/O."""
         runtime, mesh = self._runtime, stored.id
         yield self._paths_actor(mesh)
         yield MembershipActor(runtime, mesh, self._membership_core(stored, origin))
@@ -107,6 +109,10 @@ class ActorFactory:
         return environment.device(
             self._runtime, stored.id, self._own, spec, settings, environment.open_backend, environment.underlay()
         )
+
+    def make_relay_actor(self, stored: StoredMesh) -> RelayActor:
+        relay = Relay(stored.id, x25519_public(stored.wireguard), self.environment.open_relay_port)
+        return RelayActor(self._runtime, stored.id, relay)
 
     def self_configured(self, stored: StoredMesh) -> m.SelfConfigured:
         return m.SelfConfigured(stored.id, self._mesh_settings(stored))

@@ -1,7 +1,7 @@
 """Starts, restarts, pauses and deletes the meshes of this node, by the state machine in `mesh_entry.py`.
 
-A mesh is created, joined or read from disk (its `origin`), and its five actors are started together. If one of them
-fails, all five are restarted from the state on disk, while the interface stays up. When a membership ends, the
+A mesh is created, joined or read from disk (its `origin`), and its six actors are started together. If one of them
+fails, all six are restarted from the state on disk, while the interface stays up. When a membership ends, the
 interface is removed, the actors stop, and then the Store actor deletes the mesh. While another daemon uses this node's
 keys, the meshes are paused: they have neither actors nor an interface, but stay on disk.
 """
@@ -123,6 +123,7 @@ class Meshes(dict[str, MeshEntry]):
         self._start_interface_actor(entry)
         for actor in self._factory.make_core_actors(entry.stored, entry.origin, entry.token):
             self._supervisor.start(actor)
+        self._supervisor.start(self._factory.make_relay_actor(entry.stored))
         # The actors have the documents now, and a large mesh has many. They are read again for the next start.
         entry.stored = replace(entry.stored, documents=())
         # Control ignores a mesh until its name and state are announced, so do that before the new actors begin.
@@ -280,7 +281,7 @@ class Meshes(dict[str, MeshEntry]):
             entry.started_cleanup_actor = True
             self._start_interface_actor(entry)
             supervisor.tell(slot, _NO_RECEIVERS)
-        supervisor.release([slot])
+        supervisor.release([slot, (ActorKind.RELAY, entry.stored.id)])
         supervisor.stop([slot], deadline)
 
     def deleted(self, mesh: str, keys_folder: str) -> list[Message]:

@@ -17,7 +17,7 @@ STAGES: tuple[tuple[tuple[ActorKind, ...], float], ...] = (
     ((ActorKind.CONTROL,), 2.0),
     ((ActorKind.MESH, ActorKind.HEARTBEAT, ActorKind.PATHS), 2.0),
     ((ActorKind.MEMBERSHIP,), 2.0),
-    ((ActorKind.WIREGUARD_DEVICE,), 8.0),
+    ((ActorKind.WIREGUARD_DEVICE, ActorKind.RELAY), 8.0),
     (
         (
             ActorKind.ROUTING,

@@ -31,6 +31,7 @@ class ActorKind(StrEnum):
     HEARTBEAT = "heartbeat"
     WIREGUARD_DEVICE = "device"
     PATHS = "paths"
+    RELAY = "relay"
 
 
 class CurrentMessage(NamedTuple):

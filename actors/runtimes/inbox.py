@@ -23,7 +23,8 @@ _CONFIG_CHANGES = (m.Reconfigured, m.SelfConfigured, m.InterfaceConfigured, m.Ho
 _STORE_REQUESTS = (m.SaveOwn, m.SaveMesh, m.LoadMesh, m.ForgetMesh, m.SetStateAside)
 _STORE_REPLIES = (m.Loaded, m.Saved, m.SaveFailed, m.MeshLoaded, m.MeshForgotten, m.StateSetAside, m.DiskFailed)
 _REQUESTS_AND_REPLIES = (m.Publish, m.Published, m.CaughtUp, m.Reply, *_STORE_REQUESTS, *_STORE_REPLIES)
-NEVER_DROPPED = _ACTOR_EVENTS + _MESH_EVENTS + _CONFIG_CHANGES + _REQUESTS_AND_REPLIES
+_RELAYING = (m.PortOpened, m.EndpointsNeeded, m.EndpointsRead)
+NEVER_DROPPED = _ACTOR_EVENTS + _MESH_EVENTS + _CONFIG_CHANGES + _REQUESTS_AND_REPLIES + _RELAYING
 """These would not be sent again. A user's command may be dropped, because it then times out."""
 
 

@@ -15,7 +15,14 @@ from smeg.core import Message
 Slot = tuple[ActorKind, str]
 """An actor's identity across restarts: its kind, and its mesh id, which is empty for daemon-wide actors."""
 
-MESH_ACTORS = (ActorKind.WIREGUARD_DEVICE, ActorKind.PATHS, ActorKind.MEMBERSHIP, ActorKind.HEARTBEAT, ActorKind.MESH)
+MESH_ACTORS = (
+    ActorKind.WIREGUARD_DEVICE,
+    ActorKind.PATHS,
+    ActorKind.MEMBERSHIP,
+    ActorKind.HEARTBEAT,
+    ActorKind.MESH,
+    ActorKind.RELAY,
+)
 """The actors that every mesh has, in the order in which they are started."""
 
 _ZONE_LISTENERS = (ActorKind.DNS, ActorKind.ETC_HOSTS, ActorKind.EXIT_DNS, ActorKind.CONTAINER_DNS)
@@ -56,6 +63,8 @@ LISTENERS: Mapping[type[Message], tuple[ActorKind, ...]] = {
     m.DuplicateCheckContacts: (ActorKind.NODE,),
     m.DuplicatePaused: (ActorKind.MESH, ActorKind.WIREGUARD_DEVICE),
     m.DuplicateWasRestored: (ActorKind.MESH,),
+    m.EndpointsNeeded: (ActorKind.WIREGUARD_DEVICE,),
+    m.EndpointsRead: (ActorKind.RELAY,),
     m.EndpointsWorked: (ActorKind.STORE,),
     m.EpochSeen: (ActorKind.CONTROL,),  # A new round of liveness confirmations.
     m.ExitDegraded: (ActorKind.ROUTING,),
@@ -119,7 +128,13 @@ LISTENERS: Mapping[type[Message], tuple[ActorKind, ...]] = {
     m.Loaded: (ActorKind.NODE,),
     m.LoadMesh: (ActorKind.STORE,),
     m.MayAdmit: (ActorKind.MEMBERSHIP,),
-    m.MembersChanged: (ActorKind.HEARTBEAT, ActorKind.WIREGUARD_DEVICE, ActorKind.PATHS, ActorKind.GOSSIP),
+    m.MembersChanged: (
+        ActorKind.HEARTBEAT,
+        ActorKind.WIREGUARD_DEVICE,
+        ActorKind.PATHS,
+        ActorKind.GOSSIP,
+        ActorKind.RELAY,
+    ),
     m.MembersFoundAt: (ActorKind.GOSSIP, ActorKind.WIREGUARD_DEVICE, ActorKind.CONTROL),
     m.MeshAnnounced: (ActorKind.CONTROL,),
     m.MeshForgotten: (ActorKind.NODE,),
@@ -155,7 +170,7 @@ LISTENERS: Mapping[type[Message], tuple[ActorKind, ...]] = {
     m.NoteExport: (ActorKind.STORE,),
     m.OverloadChanged: (ActorKind.CONTROL, ActorKind.MEMBERSHIP),
     m.OwnCertificates: (ActorKind.ROUTING, ActorKind.CONTROL),
-    m.PairLeftRelay: (ActorKind.WIREGUARD_DEVICE,),
+    m.PairLeftRelay: (ActorKind.RELAY,),
     m.PathsChanged: (ActorKind.WIREGUARD_DEVICE, ActorKind.MESH, ActorKind.GOSSIP),
     m.PathsInherited: (ActorKind.PATHS,),
     m.PathsMeasured: (ActorKind.PATHS, ActorKind.CONTROL),
@@ -165,6 +180,7 @@ LISTENERS: Mapping[type[Message], tuple[ActorKind, ...]] = {
     m.PeersDialled: (ActorKind.CONTROL,),
     m.PeerStatsNeeded: (ActorKind.WIREGUARD_DEVICE,),
     m.PeerStatsRead: (ActorKind.PATHS, ActorKind.CONTROL),
+    m.PortOpened: (ActorKind.RELAY,),
     m.PortsMapped: (ActorKind.MESH,),
     m.PresharedApplied: (ActorKind.PATHS,),
     m.PresharedKeyStatuses: (ActorKind.CONTROL,),

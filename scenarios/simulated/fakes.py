@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from hashlib import shake_256
 from ipaddress import IPv6Address
@@ -24,7 +24,7 @@ from smeg.model.storage.manifest import Manifest
 from smeg.model.storage.stored_mesh import EndedMesh, StoredMesh
 from smeg.paths.agreements.ml_kem import CIPHERTEXT_BYTES, PUBLIC_BYTES, SHARED_BYTES
 from smeg.relaying.local_addresses import DEFAULT_SOURCE, LocalAddresses
-from smeg.relaying.port import OffloadResult, WireGuardPort
+from smeg.relaying.port import OffloadResult, Outgoing, WireGuardPort
 from smeg.relaying.table import Flow
 from smeg.replacing import replace
 from smeg.routing.problems import NO_TARGET_ANSWERS
@@ -213,6 +213,10 @@ class NullPort:
 
     def received(self) -> Iterator[tuple[Endpoint, bytes]]:
         return iter(())
+
+    def send_all(self, packets: Sequence[Outgoing]) -> None:
+        for packet in packets:
+            self.send(*packet)
 
     def send(self, payload: bytes, to: Endpoint, local: str = DEFAULT_SOURCE) -> None:
         pass

@@ -90,8 +90,11 @@ class WireGuard:
 
     def send_probe(self, host: str, port: int, initiation: bytes, to: Endpoint) -> list[tuple[Endpoint, bytes]]:
         """Send a handshake initiation that the daemon has built. Returns the response with its source, if any."""
-        if any(device._try_probe(port, initiation, to) for device in self.devices[host].values()):
-            return [(to, (table.RESPONSE + bytes(4) + initiation[4:8]).ljust(RESPONSE, b"\0"))]
+        for device in self.devices[host].values():
+            if device._try_probe(port, initiation, to):
+                signed = (table.RESPONSE + bytes(4) + initiation[4:8]).ljust(RESPONSE - 32, b"\0")
+                sender = self.devices[host].get(port, device)  # After a key rotation, two have the same tunnels.
+                return [(to, signed + table.mac1(signed, table.mac_key(sender.key)) + bytes(16))]
         return []
 
     def forget(self, host: str) -> None:

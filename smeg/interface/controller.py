@@ -126,7 +126,7 @@ class InterfaceController:
 
     def _on_readable(self, message: m.Readable, now: float) -> None:
         is_from_udp_port = bool(message.descriptors) and message.descriptors <= self._monitor.port.descriptors
-        port_needs_poll = self._monitor.port.receive(now)
+        port_needs_poll = self._monitor.port.receive()
         # A wake-up from neither WireGuard's UDP port nor netlink means a packet on the interface.
         if port_needs_poll or (not is_from_udp_port and not self._link_changes.read_notifications(now)):
             self._monitor.poll_soon(now)
@@ -159,7 +159,7 @@ class InterfaceController:
 
     def problems(self) -> list[Problem]:
         failure = [self._failure] if self._failure is not None else []
-        return [*failure, *self._former_interface.problems, *self._endpoint_problems, *self._monitor.port.problems]
+        return [*failure, *self._former_interface.problems, *self._endpoint_problems]
 
     def open(self, now: float) -> list[Message]:
         """Create the interface, or adopt the one that the previous daemon has left."""
@@ -177,7 +177,7 @@ class InterfaceController:
             self._awaits_firewall = False
         self._planner.adopt(state, interface.read_stats() if state.peers else {})
         self._link_changes.listen()
-        self._monitor.opened(now)
+        for_relay = self._monitor.opened(now)
         wanted_port = interface.ports[0]
         ready = m.InterfaceReady(
             self._mesh,
@@ -190,7 +190,7 @@ class InterfaceController:
             program_version=interface.program_version(),
             awaits_firewall=self._awaits_firewall,
         )
-        return [ready, *self._planner.take_inherited_paths()]
+        return [*for_relay, ready, *self._planner.take_inherited_paths()]
 
     def poll_reopen_due(self, schedule: Schedule) -> bool:
         """Whether to call `open` again, because it has failed or another process has removed the interface."""
@@ -222,7 +222,7 @@ class InterfaceController:
         if not key_is_published:
             # Get the interface ready with its new key, because members will send packets as soon as they know it.
             state = state_for_other_key(state, self._mesh, interface.public_key, state.listen_port, is_preferred=False)
-        self._monitor.handshakes.change_relays(relays_before, state.peers, now)
+        has_new_relays = self._monitor.handshakes.change_relays(relays_before, state.peers, now)
         try:
             operations, added = interface.apply(state)
         except LocalError as error:
@@ -232,6 +232,8 @@ class InterfaceController:
         if key_is_published:
             self._former_interface.mirror(planner.reported_state(), planner.view, now)
         self._monitor.plan_applied(added, now)
+        if has_new_relays and not planner.view.is_client:
+            self._monitor.relay_feed.request(now)
         out = self._check_endpoints_and_report_forwarding()
         # An adopted interface may need no operations, but it is still reported once.
         if operations or not self._has_applied:

@@ -65,14 +65,15 @@ class HandshakeStarter:
         self._interface.reset_peers(keys)
         self._keepalive_after_plan.update(keys)
 
-    def change_relays(self, before: Mapping[NodeKey, NodeKey], peers: Container[bytes], now: float) -> None:
-        """Prepare the tunnels whose relay the next plan, with these `peers`, changes. `before`: member → old relay."""
+    def change_relays(self, before: Mapping[NodeKey, NodeKey], peers: Container[bytes], now: float) -> bool:
+        """Prepare the tunnels whose relay the next plan, with these `peers`, changes, and return whether there are any.
+        `before`: member → old relay."""
         planner = self._planner
         changed = planner.wireguard_keys(sorted(changed_keys(before, planner.relayed)))
         # Reading the counters of thousands of peers is slow, and a tunnel that comes or goes has no session to save.
         tunnels = {member: key for member, key in changed.items() if key in peers and key in self._interface.planned}
         if not tunnels:
-            return
+            return False
         stats = self._interface.read_stats()
         after = {member: planner.relayed[member] for member in tunnels if member in planner.relayed}
         for key in sessions_unknown_to_relays(planner.view.members, before, after, stats):
@@ -81,6 +82,7 @@ class HandshakeStarter:
             if member not in after:
                 self._move_off_relay(key, stats.get(key), before[member], now)
         self._interface.reset_peers(self._moved)
+        return True
 
     def _move_to_relay(self, key: bytes, tunnel: PeerStats | None) -> None:
         """End a session that the new relay would not forward. An idle tunnel needs no new handshake yet."""

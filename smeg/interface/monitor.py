@@ -29,6 +29,7 @@ from smeg.interface.handshakes import HIGHER_KEY_WAIT, WAIT_AFTER_START, Handsha
 from smeg.interface.interface import Interface, Stats
 from smeg.interface.interface_planner import InterfacePlanner
 from smeg.interface.meter import PathMeter
+from smeg.interface.relay_feed import RelayFeed
 from smeg.interface.reports import TunnelReports
 from smeg.interface.udp_tester import UdpTester
 from smeg.interface.underlay import Underlay
@@ -77,7 +78,8 @@ class TunnelMonitor:
         self._searches = EndpointSearches(interface.public_key, self._rtt_margin)
         self._udp_tests = UdpTests(interface.private_key, entropy, wall, self._rtt_margin)
         self._probes = PathProbes(interface.private_key, entropy, lambda key, at: planner.may_use(key, at, clock()))
-        self.port = SharedPort(interface.public_key, self._probes, descriptors.part(), interface.read_stats, clock)
+        self.relay_feed = RelayFeed(interface, planner)
+        self.port = SharedPort(interface.public_key, self._probes, descriptors.part(), self.relay_feed.knows)
         self.handshakes = HandshakeStarter(interface, planner, self._searches, self._rtt_margin)
         self._udp_tester = UdpTester(self._udp_tests, interface, planner, underlay, self.port, self._searches)
         self._prober = DirectProber(self._probes, interface, planner, self.port, self._udp_tests)
@@ -103,13 +105,15 @@ class TunnelMonitor:
         """Until when a handshake is expected from a silent member whose daemon is back."""
         self._reports = TunnelReports(planner, self._searches, lambda: underlay.own_endpoints(planner.view.listen_port))
 
-    def opened(self, now: float) -> None:
+    def opened(self, now: float) -> list[Message]:
         """Start monitoring the new interface, and share its UDP port for relayed packets and probes."""
-        self.port.opened(self._underlay.open_port(self._planner.view.listen_port))
+        port = self._planner.view.listen_port
+        flows = self.port.opened(self._underlay.open_port(port))
         self._udp_tests.opened(now)
         self._meter.opened()
         if self._interval:
             self._poll_at = now + self._interval
+        return [*(self.relay_feed.read(now) if flows else ()), m.PortOpened(self._mesh, port, flows)]
 
     def handle(self, message: Message, now: float) -> None:
         # Earlier failures say nothing about a member once either end has a new address.
@@ -156,8 +160,8 @@ class TunnelMonitor:
                 stats = self._interface.read_stats()
                 self.handshakes.schedule_keepalives([key for key in stats if has_session(stats[key])], now)
                 self.poll_soon(now)
-            case m.PairLeftRelay() if len(ends := self._planner.wireguard_keys((message.one, message.other))) == 2:
-                self.port.end_sessions(ends[message.one], ends[message.other], now)
+            case m.EndpointsNeeded():
+                self.relay_feed.request(now)
             case m.HostProbeNeeded():
                 self._meter.ping_host(message.member, now)
             case m.TestStepReceived():  # A message from the other end of a test handshake.
@@ -185,7 +189,6 @@ class TunnelMonitor:
         relayed = planner.relayed_keys()
         interface_is_new = self._udp_tests.is_new(now)
         self._searches.set_peers(self._interface.planned, relayed)
-        self.port.set_relayed(relayed)
         self._prober.update(now)
         if interface_is_new or (not self._reports.has_reported_traffic and planner.view.is_client):
             # Members that want a tunnel with a client have to know its addresses. A new peer may have to find clients.
@@ -238,7 +241,6 @@ class TunnelMonitor:
 
     def act(self, schedule: Schedule) -> list[Message]:
         self._expect_handshakes(self.handshakes.act(schedule), schedule.now)
-        self.port.act(schedule)
         out: list[Message] = []
         if self._poll_at is not None:
             self._prober.act(schedule)
@@ -247,7 +249,7 @@ class TunnelMonitor:
             poll_at = min(self._poll_at, *(part.next_poll() for part in parts))
             if schedule.is_due(max(poll_at, self._retry_read_at)):
                 out = self._poll(schedule.now)
-        return out + self._meter.act(schedule)
+        return out + self.relay_feed.act(schedule) + self._meter.act(schedule)
 
     def _poll(self, now: float) -> list[Message]:
         interface, view = self._interface, self._planner.view
@@ -256,7 +258,7 @@ class TunnelMonitor:
         if stats is None:
             self._retry_read_at = now + FAST_POLL
             return []
-        self.port.receive(now)
+        self.port.receive()
         addresses = self._underlay.recent_addresses(interface.name)
         active = members_at(addresses, view)
         in_use = active | next_hops_to(addresses, view)
@@ -279,6 +281,7 @@ class TunnelMonitor:
         polled = replace(polled, udp_restored=self._udp_restored, udp_blocked=udp_blocked, diagnoses=diagnoses)
         out = [m.PeerStatsRead(self._mesh, stats), *self._reports.publish(polled), *test_steps, *devices]
         out += self._reports.publish_traffic(active)
+        out += self.relay_feed.report(stats, now)
         self._poll_fast_while_connecting(now)
         worked = self._planner.endpoints.note_working(answered, stats, view, now)
         return [*out, m.EndpointsWorked(self._mesh, worked)] if worked else out

@@ -17,5 +17,6 @@ from smeg.messages.liveness import *
 from smeg.messages.load import *
 from smeg.messages.membership import *
 from smeg.messages.paths import *
+from smeg.messages.relaying import *
 from smeg.messages.routing import *
 from smeg.messages.store import *

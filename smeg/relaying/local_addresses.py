@@ -15,13 +15,13 @@ from collections.abc import Callable, Iterable, Sequence
 from itertools import islice
 
 from smeg.documents.endpoints import Endpoint
+from smeg.model.tunnels.flow import DEFAULT_SOURCE as DEFAULT_SOURCE
+from smeg.model.tunnels.flow import Flow
 
 MAX_CANDIDATES = 8
 """The most addresses from which one packet is sent."""
 MAX_NON_MEMBERS = 4096
 """The most endpoints that are remembered besides those of members."""
-DEFAULT_SOURCE = ""
-"""Stands for the source address that the kernel's routes choose."""
 
 
 class LocalAddresses:
@@ -47,6 +47,12 @@ class LocalAddresses:
         earlier = () if in_session else (each for each in known if each != local)
         self._by_endpoint[key] = (local, *earlier)[:MAX_CANDIDATES]
         self._by_host[source.host] = (local,)
+
+    def resume(self, flows: Iterable[Flow]) -> None:
+        """Adopt the addresses that the previous daemon has given to the kernel."""
+        for flow in flows:
+            if flow.local != DEFAULT_SOURCE:
+                self.note_arrival(flow.to, flow.local, in_session=True)
 
     def latest(self, to: Endpoint) -> str:
         """The source address for data packets: where the receiver's last packet arrived."""

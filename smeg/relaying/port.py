@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Sequence
 from typing import NamedTuple, Protocol
 
 from smeg.documents.endpoints import Endpoint
 from smeg.errors import Problem
 from smeg.relaying.local_addresses import DEFAULT_SOURCE, LocalAddresses
 from smeg.relaying.table import Flow
+
+Outgoing = tuple[bytes, Endpoint, str]
+"""The arguments of `WireGuardPort.send`."""
 
 
 class OffloadResult(NamedTuple):
@@ -53,4 +56,12 @@ class WireGuardPort(Protocol):
     def send(self, payload: bytes, to: Endpoint, local: str = DEFAULT_SOURCE) -> None:
         """Send a packet from the address `local`, or from the default source address if this host has lost `local`."""
 
+    def send_all(self, packets: Sequence[Outgoing]) -> None:
+        """Like `send` for each, but with few system calls."""
+
     def close(self) -> None: ...
+
+
+def from_each_address(port: WireGuardPort, packet: bytes, to: Endpoint) -> list[Outgoing]:
+    """A copy from each local address that the receiver may expect, because a NAT on its side drops the others."""
+    return [(packet, to, address) for address in port.local_addresses.candidates(to)]

@@ -13,16 +13,18 @@ Source: the WireGuard paper (Donenfeld, 2017), section 5.4.
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Collection, Iterable, Mapping
 from hashlib import blake2s
 from math import inf
+from typing import NamedTuple
 
 from msgspec import Struct
 
 from smeg.documents.endpoints import Endpoint
+from smeg.model.tunnels.flow import Flow as Flow
 from smeg.model.tunnels.interface import INITIATION_BYTES, SESSION_LIFETIME, PeerStats
 from smeg.rate_limits import TokenBuckets
-from smeg.relaying.local_addresses import DEFAULT_SOURCE
 
 INITIATION, RESPONSE, COOKIE, DATA = (bytes((kind, 0, 0, 0)) for kind in (1, 2, 3, 4))
 """The first four octets of each kind of packet."""
@@ -58,19 +60,14 @@ RENEWAL_OFFLOAD_AFTER = 0.3
 """Seconds until a rekeyed session is offloaded if its predecessor was, so that it survives a stop of the daemon."""
 MAX_SENDERS = 4096
 """The most neighbours whose handshake rate is tracked."""
+MAX_HELD = 256
+"""The most packets that wait for newer endpoints. The oldest are dropped."""
 
 
-class Flow(Struct, frozen=True):
-    """The data packets of one session, in one direction."""
-
+class HeldPacket(NamedTuple):
     source: Endpoint
-    session: int
-    """The receiver index: `packet[4:8]`, little-endian."""
-    to: Endpoint
-    packet_bytes: int = 0
-    """The size of the packets in the last transfer of this source, if that went to the same endpoint. Otherwise 0."""
-    local: str = DEFAULT_SOURCE
-    """The address of this host from which the packets leave."""
+    packet: bytes
+    at: float
 
 
 class _PacketRun(Struct):
@@ -91,6 +88,8 @@ class _Initiation(Struct):
     at: float
     blocks_until: float
     """Until when an initiation in the opposite direction is dropped."""
+    packet: bytes
+    sent_to: Endpoint
 
 
 class _Session(Struct):
@@ -132,6 +131,8 @@ class RelayTable:
         self._last_sweep_at = -inf
         self.flow_changes = 0
         """Grows whenever data packets change `flows`."""
+        self.held: deque[HeldPacket] = deque(maxlen=MAX_HELD)
+        """The packets for which `route` has found no sender or no receiver, and that newer endpoints may explain."""
         self._rate_limits = TokenBuckets(HANDSHAKE_RATE, HANDSHAKE_BURST, total=None, most=MAX_SENDERS)
 
     def set_endpoints(self, tunnels: Mapping[bytes, PeerStats], relayed: Collection[bytes], now: float) -> None:
@@ -169,13 +170,14 @@ class RelayTable:
         return source in self._neighbours
 
     def is_for_this_host(self, handshake: bytes) -> bool:
-        """Whether an initiation or a response is addressed to this host. Both end with `mac1` and `mac2`."""
-        return mac1(handshake[:-32], self._own_mac1_key) == handshake[-32:-16]
+        return is_addressed_to(handshake, self._own_mac1_key)
 
     def route(self, packet: bytes, source: Endpoint, now: float) -> Endpoint | None:
         """Track a packet, and return where to forward it. None if it is for this host, or not between members."""
         sender, kind = self._neighbours.get(source), packet[:4]
         if sender is None:
+            if kind == DATA or not self.is_for_this_host(packet):
+                self.held.append(HeldPacket(source, packet, now))
             return None
         if kind == DATA and len(packet) >= MIN_DATA_BYTES:
             return self._route_data(packet, sender, now)
@@ -223,7 +225,8 @@ class RelayTable:
         if self.is_for_this_host(packet) or not self._rate_limits.take(sender, now):
             return None
         member = self._find_receiver(packet)
-        if member is None:
+        if member is None or self._next_hops[member] == sender:
+            self.held.append(HeldPacket(self._endpoints[sender], packet, now))
             return None
         self._mark_recent(sender)
         if now >= self._last_sweep_at + EXPIRE_EVERY:
@@ -233,10 +236,23 @@ class RelayTable:
         # A packet that comes again is in a loop of relays that disagree about the path. A copied index would end
         # the session or the initiation that has it.
         is_repeated = key in self._initiations or key in self._sessions
-        if neighbour == sender or is_repeated or self._crosses(member, sender, now):
+        if is_repeated or self._crosses(member, sender, now):
             return None
-        self._initiations[key] = _Initiation(sender, responder=member, at=now, blocks_until=now + CROSSING_WINDOW)
-        return self._endpoints.get(neighbour)
+        to = self._endpoints[neighbour]
+        self._initiations[key] = _Initiation(sender, member, now, now + CROSSING_WINDOW, packet, sent_to=to)
+        return to
+
+    def take_misdirected(self) -> list[HeldPacket]:
+        """After `set_endpoints`: the unanswered initiations whose receivers have moved. `route` takes them again."""
+        found = []
+        for key, each in list(self._initiations.items()):
+            hop, source = self._next_hops.get(each.responder), self._endpoints.get(each.from_neighbour)
+            if hop is not None and source is not None and self._endpoints[hop] != each.sent_to:
+                each.sent_to = self._endpoints[hop]
+                if hop == key[0]:  # Otherwise the response may still come from the former next hop.
+                    del self._initiations[key]
+                found.append(HeldPacket(source, each.packet, each.at))
+        return found
 
     def _find_receiver(self, packet: bytes) -> bytes | None:
         """The member to which an initiation or a response is addressed. This takes one hash for each member that is
@@ -325,6 +341,11 @@ class RelayTable:
 def mac_key(public: bytes) -> bytes:
     """The key of `mac1` in packets to the holder of this WireGuard key."""
     return blake2s(_LABEL_MAC1 + public).digest()
+
+
+def is_addressed_to(handshake: bytes, key: bytes) -> bool:
+    """Whether an initiation or a response is for the owner of this `mac_key`. Both end with `mac1` and `mac2`."""
+    return mac1(handshake[:-32], key) == handshake[-32:-16]
 
 
 def mac1(signed: bytes, key: bytes) -> bytes:

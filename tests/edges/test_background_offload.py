@@ -26,11 +26,11 @@ initiation, response, for_alice, for_bob = {initiate(BOB), answer(TWO, ONE), dat
 """
 RELAYING = """
 import os, select, socket
-from types import SimpleNamespace
+from smeg import messages as m
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.wireguard.port import WireGuardPort
 from smeg.model.tunnels.interface import PeerStats
-from smeg.relaying.shared_port import SharedPort
+from smeg.relaying.core import Relay
 from smeg.relaying.table import OFFLOAD_PACKETS
 from smeg.schedule import Schedule
 
@@ -41,8 +41,8 @@ def bound(host):
 
 def passes(packet, sender, receiver):
     sender.sendto(packet, wireguard.getsockname())
-    while receiver not in select.select([*port.descriptors, receiver], (), ())[0]:
-        relay.receive(1.0)
+    while receiver not in select.select([*relay.descriptors, receiver], (), ())[0]:
+        relay.handle(m.Readable(), 1.0)
         relay.act(Schedule(1.0))
     return receiver.recv(2000) == packet
 
@@ -51,9 +51,9 @@ os.mkfifo("go-on")
 wireguard, alice, bob = map(bound, ("127.0.0.2", "127.0.0.3", "127.0.0.4"))
 ends = {alice_key: alice, bob_key: bob}
 tunnels = {key: PeerStats(Endpoint(*end.getsockname()), 1.0, 0, 0) for key, end in ends.items()}
-probes = SimpleNamespace(answered={})
-port, relay = WireGuardPort(51820), SharedPort(own_key, probes, lambda _: None, lambda: tunnels, lambda: 0.0)
-relay.opened(port)
+relay = Relay("home", own_key, WireGuardPort)
+relay.handle(m.EndpointsRead("home", tunnels, frozenset(), 0.0), 0.0)
+relay.handle(m.PortOpened("home", 51820, frozenset()), 0.0)
 assert passes(initiation, alice, bob) and passes(response, bob, alice)
 assert all(passes(for_bob, alice, bob) for _ in range(OFFLOAD_PACKETS))
 

@@ -7,6 +7,7 @@ import socket
 import subprocess
 
 from smeg.documents.endpoints import Endpoint
+from smeg.edges.system.datagram_batches import BATCH
 from smeg.edges.wireguard.port import WireGuardPort
 from smeg.paths.evidence.path_probes import MAGIC
 from tests.helpers.local_routes import wait_for_local_route
@@ -83,6 +84,12 @@ def check_receiving_and_sending(here: str) -> None:
     assert sender.recvfrom(2000)[1][:2] == (second, PORT)
     port.send(b"x", source, second[:-1] + "4")
     assert sender.recvfrom(2000)[1][:2] == (here, PORT)
+
+    # More packets than one system call takes keep their order, also beside one that the kernel refuses.
+    many = [data(RELAYED, bytes(24) + bytes([number])) for number in range(2 * BATCH + 1)]
+    own = Endpoint(here, PORT)
+    port.send_all([(many[0], own, here), (b"x", own, second[:-1] + "4"), *((each, own, here) for each in many[1:])])
+    assert arrived(len(many)) == [(own, packet) for packet in many]
     port.close()
     assert port.descriptors == ()
     assert list(port.received()) == []

@@ -23,6 +23,7 @@ from smeg.paths.evidence.udp_tests import (
     STABLE_AFTER,
     TEST_ALL_ENDPOINTS_AFTER,
 )
+from smeg.relaying.table import mac1, mac_key
 from smeg.replacing import replace
 from tests.helpers.builders import QUICK
 from tests.paths.random_networks import started_stage
@@ -256,5 +257,6 @@ def test_udp_is_not_blocked_if_answers_arrive_that_wireguard_refuses(source: str
     stage.do(ResolvedAction(Start(Everyone()), ("home-1",)))
     for _ in range(30):
         stage.run(0.1)
-        stage.tunnels.arrived["home-1", 51820].append((sender, response(bytes(8))))
+        signed, own = response(bytes(8))[:-32], stage.tunnels.devices["home-1"][51820].key
+        stage.tunnels.arrived["home-1", 51820].append((sender, signed + mac1(signed, mac_key(own)) + bytes(16)))
     assert (stage.path("home-1", "open-1") == "tcp") is (source == "a stranger")

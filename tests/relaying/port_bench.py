@@ -2,18 +2,22 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Sequence
 from random import Random
 
+from smeg import messages as m
 from smeg.documents.endpoints import Endpoint
 from smeg.model.tunnels.interface import PeerStats
 from smeg.paths.evidence.path_probes import PathProbes
+from smeg.relaying.core import Relay
 from smeg.relaying.local_addresses import DEFAULT_SOURCE, LocalAddresses
-from smeg.relaying.port import OffloadResult
+from smeg.relaying.port import OffloadResult, Outgoing
 from smeg.relaying.shared_port import SharedPort
 from smeg.relaying.table import DATA, OFFLOAD_PACKETS, RESPONSE, Flow
 from smeg.schedule import Schedule
 from tests.relaying.packets import ALICE, BOB, ENDPOINTS, KEYS, ONE, RELAY, TWO, A, B, answer, data, initiate
+
+MESH = "home"
 
 
 class Port:
@@ -53,6 +57,10 @@ class Port:
                 self.local_addresses.note_arrival(source, self.dialled[source], packet.startswith((DATA, RESPONSE)))
         return iter(arrived)
 
+    def send_all(self, packets: Sequence[Outgoing]) -> None:
+        for packet in packets:
+            self.send(*packet)
+
     def send(self, payload: bytes, to: Endpoint, local: str = DEFAULT_SOURCE) -> None:
         self.left_from.append(local)
         self.sent.append((to, payload))
@@ -67,26 +75,40 @@ class Bench:
     def __init__(self, packets: int = OFFLOAD_PACKETS) -> None:
         self.endpoints = {KEYS[each]: ENDPOINTS[each] for each in (ALICE, BOB)}
         self.port = Port()
-        self.read_seconds = 0.0
-        """How long a read of WireGuard's endpoints takes."""
-        self._clock = 0.0
+        self.relayed: set[bytes] = set()
+        self.is_device_blocked = self._is_asked = False
+        self.reads = 0
         self.start_daemon()
         assert self.passed(0.0, (A, initiate(BOB)), (B, answer(TWO, ONE))) == [B, A]
         assert self.port.sessions == {ONE, TWO}
         assert self.passed(0.0, *[(A, data(TWO))] * packets) == [B] * packets
 
     def start_daemon(self) -> None:
-        probes = PathProbes(RELAY, Random(1).randbytes, lambda key, source: False)
-        self.relay = SharedPort(KEYS[RELAY], probes, lambda _: None, self._tunnels, lambda: self._clock)
-        self.relay.opened(self.port)
+        self.relay = Relay(MESH, KEYS[RELAY], lambda _: self.port)
+        self.read_endpoints(0.0)
+        self.open_port()
 
-    def _tunnels(self) -> dict[bytes, PeerStats]:
-        self._clock += self.read_seconds
-        return {key: PeerStats(endpoint, 1.0, 0, 0) for key, endpoint in self.endpoints.items()}
+    def open_port(self) -> None:
+        self.relay.handle(m.PortOpened(MESH, 51820, frozenset(self.port.flows)), 0.0)
+
+    def read_endpoints(self, now: float, began: float | None = None) -> None:
+        self.reads, self._is_asked = self.reads + 1, False
+        tunnels = {key: PeerStats(endpoint, 1.0, 0, 0) for key, endpoint in self.endpoints.items()}
+        self.relay.handle(m.EndpointsRead(MESH, tunnels, frozenset(self.relayed), began or now), now)
 
     def passed(self, now: float, *packets: tuple[Endpoint, bytes]) -> list[Endpoint]:
-        """The endpoints to which these packets were sent on."""
+        """The endpoints to which these packets, and any held ones, were forwarded."""
         self.port.arriving, self.port.sent, self.port.left_from = list(packets), [], []
-        self.relay.receive(now)
-        self.relay.act(Schedule(now))
+        self.relay.handle(m.Readable(), now)
+        self._is_asked |= bool(self.relay.act(Schedule(now)))
+        if self._is_asked and not self.is_device_blocked:
+            self.read_endpoints(now)
         return [to for to, _ in self.port.sent]
+
+
+def shared_port(port: Port) -> SharedPort:
+    """The WireGuard device actor's side of the port."""
+    probes = PathProbes(RELAY, Random(1).randbytes, lambda key, source: False)
+    shared = SharedPort(KEYS[RELAY], probes, lambda _: None, lambda _: True)
+    shared.opened(port)
+    return shared

@@ -5,10 +5,10 @@ from __future__ import annotations
 import pytest
 
 from smeg.documents.endpoints import Endpoint
+from smeg.relaying.endpoints import REFRESH_FOR_UNKNOWN_SOURCE
 from smeg.relaying.local_addresses import DEFAULT_SOURCE, MAX_NON_MEMBERS, LocalAddresses
-from smeg.relaying.shared_port import REFRESH_FOR_UNKNOWN_SOURCE
 from tests.relaying.packets import ALICE, BOB, KEYS, ONE, RELAY, TWO, A, B, answer, data, initiate
-from tests.relaying.port_bench import Bench
+from tests.relaying.port_bench import Bench, shared_port
 
 FIRST, SECOND = "192.0.2.2", "192.0.2.3"
 
@@ -68,7 +68,7 @@ def test_a_test_of_another_address_does_not_displace_the_one_in_use(bench: Bench
 def test_own_probes_also_leave_from_the_routed_address(bench: Bench) -> None:
     bench.passed(2.0)
     for to in (A, B, Endpoint("203.0.113.99", 1)):
-        bench.relay.send(b"probe", to)
+        shared_port(bench.port).send(b"probe", to)
     assert bench.port.left_from == [FIRST, SECOND, DEFAULT_SOURCE, DEFAULT_SOURCE]
 
 

@@ -2,18 +2,44 @@
 
 from __future__ import annotations
 
+import pytest
+
+from smeg import messages as m
 from smeg.documents.endpoints import Endpoint
+from smeg.documents.records import OwnRecord
+from smeg.model.membership.members import Members
+from smeg.relaying.core import OFFLOAD_PAUSE_FACTOR
+from smeg.relaying.endpoints import REFRESH_FOR_UNKNOWN_SOURCE
 from smeg.relaying.port import OffloadResult
-from smeg.relaying.shared_port import OFFLOAD_PAUSE_FACTOR, REFRESH_FOR_UNKNOWN_SOURCE, REFRESH_PAUSE_FACTOR
 from smeg.relaying.table import (
+    MAX_HELD,
     MOVE_GRACE,
     OFFLOAD_PACKETS,
     RENEWAL_OFFLOAD_AFTER,
+    RESPONSE_TIMEOUT,
     TRANSFER_PACKETS,
     Flow,
 )
-from tests.relaying.packets import ALICE, BOB, KEYS, ONE, RELAY, TWO, A, B, answer, data, initiate
-from tests.relaying.port_bench import Bench, Port
+from smeg.replacing import replace
+from tests.helpers.builders import MadeMesh, NodeStore
+from tests.relaying.packets import (
+    ALICE,
+    BOB,
+    CAROL,
+    KEYS,
+    ONE,
+    RELAY,
+    SECOND,
+    STRANGER,
+    TWO,
+    A,
+    B,
+    C,
+    answer,
+    data,
+    initiate,
+)
+from tests.relaying.port_bench import MESH, Bench, Port, shared_port
 
 MOVED = Endpoint("198.51.100.9", 1024)
 
@@ -23,17 +49,70 @@ def test_a_session_goes_on_when_a_nat_changes_the_port_of_one_end() -> None:
     bench.passed(1.0, (B, data(ONE)))
     assert bench.port.flows == {Flow(B, ONE, A), Flow(A, TWO, B)}
     bench.endpoints[KEYS[ALICE]] = MOVED
-    assert bench.passed(1.0 + REFRESH_FOR_UNKNOWN_SOURCE, (MOVED, data(TWO)), (B, data(ONE))) == [B, MOVED]
+    assert bench.passed(1.0 + REFRESH_FOR_UNKNOWN_SOURCE, (MOVED, data(TWO))) == [B]
+    assert bench.passed(1.0 + REFRESH_FOR_UNKNOWN_SOURCE, (B, data(ONE))) == [MOVED]
     assert bench.port.flows == {Flow(B, ONE, MOVED), Flow(MOVED, TWO, B)}
 
 
-def test_a_slow_read_of_the_endpoints_is_followed_by_a_pause() -> None:
+@pytest.mark.parametrize(("packet", "to"), [((C, initiate(BOB, 9, CAROL)), B), ((A, initiate(CAROL, 9)), C)])
+def test_a_packet_with_an_unknown_end_waits_for_the_endpoints_and_holds_up_no_other(packet, to) -> None:
     bench = Bench()
-    bench.read_seconds = 0.5
-    assert bench.passed(10.0, (MOVED, data(TWO))) == []
-    bench.endpoints[KEYS[ALICE]] = MOVED
-    assert bench.passed(11.0, (MOVED, data(TWO))) == []
-    assert bench.passed(10.0 + 0.5 * REFRESH_PAUSE_FACTOR, (MOVED, data(TWO))) == [B]
+    bench.is_device_blocked = True
+    assert bench.passed(10.0, packet, (A, initiate(BOB, 5))) == [B]
+    assert bench.passed(10.0, (B, answer(6, 5))) == [A]
+    bench.read_endpoints(11.0, began=9.0)
+    bench.endpoints[KEYS[CAROL]], bench.is_device_blocked = C, False
+    assert bench.passed(12.0) == [to]
+    assert bench.passed(14.0) == []
+
+
+@pytest.mark.parametrize("is_relayed", [False, True], ids=["new port", "new relay"])
+def test_an_initiation_follows_a_receiver_that_has_moved(is_relayed: bool) -> None:
+    bench = Bench()
+    bench.endpoints[KEYS[BOB]] = MOVED
+    if is_relayed:
+        bench.endpoints[KEYS[SECOND]], bench.relayed = MOVED, {KEYS[BOB]}
+    assert bench.passed(10.0, (A, initiate(BOB, 5))) == [B, MOVED]
+    bench.read_endpoints(10.1)
+    assert len(bench.port.sent) == 2
+    assert bench.passed(10.2, (MOVED, answer(6, 5))) == [A]
+
+
+def test_a_stranger_causes_one_read_and_a_handshake_for_this_host_none() -> None:
+    bench = Bench()
+    bench.passed(1.0, (STRANGER, initiate(RELAY)))
+    assert bench.reads == 1
+    bench.passed(2.0, *[(STRANGER, initiate(BOB))] * 10)
+    assert (bench.passed(3.0), bench.reads) == ([], 2)
+
+
+@pytest.mark.parametrize(("waited", "forwarded"), [(1.0, MAX_HELD), (RESPONSE_TIMEOUT, 0)])
+def test_held_packets_are_limited_in_number_and_age(waited: float, forwarded: int) -> None:
+    bench = Bench()
+    bench.endpoints[KEYS[ALICE]], bench.is_device_blocked = MOVED, True
+    bench.passed(1.0, *[(MOVED, data(TWO))] * (2 * MAX_HELD))
+    bench.is_device_blocked = False
+    assert bench.passed(1.0 + waited) == [B] * forwarded
+
+
+def only_member(wireguard: bytes) -> Members:
+    mesh = MadeMesh("home")
+    node, store = mesh.founder(), NodeStore(mesh.id)
+    store.take([*node.certificates, node.record(1, OwnRecord(node.label, (), (A,))).raw])
+    member = store.members[node.key]
+    return Members.of({node.key: replace(member, certified=replace(member.certified, wireguard=wireguard))})
+
+
+def test_an_eviction_ends_relaying_while_the_interface_still_has_the_member() -> None:
+    bench = Bench()
+    bench.endpoints[KEYS[CAROL]], bench.relayed = A, {KEYS[CAROL]}  # Alice is also a relay.
+    for members in (only_member(KEYS[ALICE]), Members()):
+        bench.relay.handle(m.MembersChanged(MESH, members), 1.0)
+    assert bench.port.flows == set()
+    for now in (2.0, 4.0):
+        assert bench.passed(now, (A, data(TWO)), (B, data(ONE)), (A, initiate(BOB, 5)), (B, initiate(ALICE, 7))) == []
+    bench.relay.handle(m.MembersChanged(MESH, only_member(KEYS[ALICE])), 5.0)
+    assert bench.passed(6.0, (A, initiate(BOB, 5))) == [B]
 
 
 def test_packets_are_passed_on_while_the_ends_move_to_a_direct_path_and_then_no_more() -> None:
@@ -70,9 +149,14 @@ def test_a_session_is_offloaded_by_its_packets_and_its_renewal_at_once() -> None
 
 def test_only_handshakes_for_the_relay_itself_ask_for_a_poll_of_wireguard() -> None:
     bench = Bench()
-    for packet, is_news in ((data(TWO), False), (initiate(BOB, 5), False), (initiate(RELAY, 6), True)):
+    for packet, is_news in (
+        (answer(6, 5), False),
+        (initiate(BOB), False),
+        (initiate(RELAY), True),
+        (answer(6, 5, RELAY), True),
+    ):
         bench.port.arriving = [(A, packet)]
-        assert bench.relay.receive(1.0) == is_news
+        assert shared_port(bench.port).receive() == is_news
 
 
 def test_ends_that_return_to_the_relay_just_after_their_move_keep_their_new_session() -> None:
@@ -86,7 +170,7 @@ def test_ends_that_return_to_the_relay_just_after_their_move_keep_their_new_sess
 def test_a_port_that_is_opened_again_receives_the_sessions_of_the_former_one() -> None:
     bench = Bench()
     bench.port = Port()
-    bench.relay.opened(bench.port)
+    bench.open_port()
     assert bench.port.sessions == {ONE, TWO}
     assert bench.passed(1.0, (A, data(TWO))) == [B]
 

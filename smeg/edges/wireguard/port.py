@@ -2,22 +2,32 @@
 
 A raw socket gets a copy of each arriving packet. A classic BPF filter keeps only handshakes, probes, and the data
 packets of sessions (receiver indices) that this host relays. WireGuard drops those that are not meant for it. Needs
-CAP_NET_RAW.
+CAP_NET_RAW. The WireGuard device actor and the Relay actor each have their own sockets.
 
 Relaying in userspace is slow, so established flows are offloaded to nftables in the kernel (`relay_offload.py`).
 """
 
 from __future__ import annotations
 
+import errno
 import re
 import socket
 import struct
 from collections.abc import Collection, Iterator, Sequence
-from contextlib import closing, suppress
+from contextlib import closing
 from functools import lru_cache
 from ipaddress import IPv4Address, IPv6Address, ip_address
 
 from smeg.documents.endpoints import Endpoint
+from smeg.edges.system.datagram_batches import (
+    BATCH,
+    BatchReceiver,
+    Datagram,
+    control_data,
+    control_message,
+    send_batch,
+    socket_address,
+)
 from smeg.edges.system.interfaces import MESH_PREFIX, is_internal
 from smeg.edges.system.shortages import suppress_unless_shortage
 from smeg.edges.system.sockets import IP_PKTINFO, JUMP_IF_EQUAL, attach_filter, closed_on_error, underlay_socket
@@ -31,7 +41,7 @@ from smeg.model.tunnels.interface import INITIATION_BYTES
 from smeg.paths.evidence.path_probes import MAGIC
 from smeg.public_addresses import is_public
 from smeg.relaying.local_addresses import DEFAULT_SOURCE, LocalAddresses
-from smeg.relaying.port import OffloadResult
+from smeg.relaying.port import OffloadResult, Outgoing
 from smeg.relaying.table import COOKIE, COOKIE_BYTES, DATA, INITIATION, MIN_DATA_BYTES, RESPONSE, RESPONSE_BYTES, Flow
 
 _HANDSHAKE_SIZES = {INITIATION: INITIATION_BYTES, RESPONSE: RESPONSE_BYTES, COOKIE: COOKIE_BYTES}
@@ -48,11 +58,11 @@ _UDP_HEADER = struct.Struct(">HHHH")
 _CHECKSUM_OFFSET = 6
 _SOL_RAW = 255
 _IPV6_CHECKSUM = 7
-_PACKET_INFO_BYTES = socket.CMSG_SPACE(20)
 _MAX_SESSIONS = 1900
 """A filter has at most 4,096 instructions, and each session needs two."""
 _BUFFER_BYTES = 1 << 20
 _MAX_PACKETS_PER_READ = 512
+_TRANSIENT_ERRORS = (errno.EAGAIN, errno.ENOBUFS)
 
 # Instructions of a socket filter (linux/bpf_common.h). Each is its code, two jumps (if true, if false) and an operand.
 _SKIP_IPV4_HEADER = (0xB1, 0, 0, 0)
@@ -65,11 +75,13 @@ _ACCEPT = (0x06, 0, 0, 0x40000)
 class WireGuardPort:
     """The raw sockets and the nftables offload of one port. `smeg/relaying/port.py` documents the methods."""
 
-    def __init__(self, port: int) -> None:
+    def __init__(self, port: int, receives_probes: bool = True) -> None:
         self._port = port
+        self._kinds = (*_HANDSHAKE_SIZES, MAGIC) if receives_probes else tuple(_HANDSHAKE_SIZES)
         self.local_addresses = LocalAddresses(_sources_for)
         self._offload = RelayOffload(port)
         self._background = BackgroundOffload(self._offload)
+        self._receiver = BatchReceiver()
         self._sockets: dict[int, socket.socket] = {}
         with suppress_unless_shortage():  # CAP_NET_RAW or IPv6 may be missing. IPv4 alone makes the port usable.
             for family in (socket.AF_INET, socket.AF_INET6):
@@ -87,7 +99,7 @@ class WireGuardPort:
                 raw.setsockopt(_SOL_RAW, _IPV6_CHECKSUM, _CHECKSUM_OFFSET)
                 raw.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_RECVPKTINFO, 1)
             raw.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, _BUFFER_BYTES)
-            _attach_filter(raw, self._port, ())
+            _attach_filter(raw, self._port, self._kinds, ())
         return raw
 
     def set_session_filter(self, sessions: Collection[int]) -> None:
@@ -96,10 +108,10 @@ class WireGuardPort:
         indices = [int.from_bytes(number.to_bytes(4, "little")) for number in sessions]
         for each in self._sockets.values():
             try:
-                _attach_filter(each, self._port, indices if len(indices) <= _MAX_SESSIONS else None)
+                _attach_filter(each, self._port, self._kinds, indices if len(indices) <= _MAX_SESSIONS else None)
             except OSError:
                 # The old filter and the new one need more memory than `net.core.optmem_max` allows.
-                _attach_filter(each, self._port, None)
+                _attach_filter(each, self._port, self._kinds, None)
 
     def offload(self, flows: Collection[Flow]) -> None:
         self._background.set(flows)
@@ -117,11 +129,7 @@ class WireGuardPort:
 
     def received(self) -> Iterator[tuple[Endpoint, bytes]]:
         for family, each in self._sockets.items():
-            for _ in range(_MAX_PACKETS_PER_READ):
-                try:
-                    host, local, datagram = _receive_datagram(each, family)
-                except OSError:
-                    break
+            for host, local, datagram in self._read(each, family):
                 if len(datagram) >= _UDP_HEADER.size:
                     source, address = _decode_addresses(host, datagram[:2], local)
                     batch = datagram[_UDP_HEADER.size :]
@@ -129,17 +137,38 @@ class WireGuardPort:
                     for payload in split_gro_batch(batch):
                         yield source, payload
 
+    def _read(self, raw: socket.socket, family: int) -> Iterator[tuple[bytes, bytes, bytes]]:
+        """The packed source and destination address, and the UDP datagram, of each waiting packet."""
+        for _ in range(_MAX_PACKETS_PER_READ // BATCH):
+            packets = self._receiver.receive(raw)
+            for source, info, packet in packets:
+                if family == socket.AF_INET:
+                    yield packet[12:16], packet[16:20], packet[(packet[0] & 0x0F) * 4 :]
+                else:  # IPv6 packets come without their IP header.
+                    yield source[8:24], control_data(info)[:16], packet
+            if len(packets) < BATCH:
+                return
+
     def send(self, payload: bytes, to: Endpoint, local: str = DEFAULT_SOURCE) -> None:
-        """Send a packet with WireGuard's port as its source. Errors are treated as packet loss."""
-        family = socket.AF_INET6 if ":" in to.host else socket.AF_INET
-        if family not in self._sockets:
-            return
+        self.send_all([(payload, to, local)])
+
+    def send_all(self, packets: Sequence[Outgoing]) -> None:
+        """Send packets with WireGuard's port as their source. Errors are treated as packet loss."""
+        for family, raw in self._sockets.items():
+            own = [each for each in packets if (":" in each[1].host) == (family == socket.AF_INET6)]
+            errors = send_batch(raw, [self._datagram(*each) for each in own])
+            # The kernel refuses an address that the host has lost. Testing that first would take five system calls.
+            refused = (own[index] for index, error in errors.items() if error not in _TRANSIENT_ERRORS)
+            send_batch(raw, [self._datagram(payload, to, DEFAULT_SOURCE) for payload, to, local in refused if local])
+
+    def _datagram(self, payload: bytes, to: Endpoint, local: str) -> Datagram:
         header = _UDP_HEADER.pack(self._port, to.port, _UDP_HEADER.size + len(payload), 0)
-        addresses, info = _send_parameters(to.host, to.port, local)
-        if family == socket.AF_INET:
+        destination, info, addresses = (
+            _send_parameters(to.host, local) if local else _routed_parameters(to.host, to.port)
+        )
+        if ":" not in to.host:
             header = header[:_CHECKSUM_OFFSET] + _checksum(addresses, header + payload)
-        with suppress(OSError):
-            self._sockets[family].sendmsg((header, payload), info, 0, (to.host, 0))
+        return destination, info, header + payload
 
     def close(self) -> None:
         self._background.close()
@@ -148,31 +177,19 @@ class WireGuardPort:
         self._sockets.clear()
 
 
-def _receive_datagram(raw: socket.socket, family: int) -> tuple[str, bytes, bytes]:
-    """The source address, the destination address and the UDP datagram of the next packet. Raises `OSError`."""
-    if family == socket.AF_INET:
-        packet, (source, _) = raw.recvfrom(65535)
-        header_bytes, destination = (packet[0] & 0x0F) * 4, packet[16:20]
-        return source, destination, packet[header_bytes:]
-    # IPv6 packets come without their IP header.
-    datagram, ancillary, _, (source, *_) = raw.recvmsg(65535, _PACKET_INFO_BYTES)
-    _, _, packet_info = ancillary[0]
-    return source, packet_info[:16], datagram
-
-
 @lru_cache(maxsize=1024)
-def _decode_addresses(host: str, port: bytes, local: bytes) -> tuple[Endpoint, str]:
+def _decode_addresses(host: bytes, port: bytes, local: bytes) -> tuple[Endpoint, str]:
     """The source endpoint and destination address of a packet. Cached, because parsing is slow."""
-    return Endpoint(host.partition("%")[0], int.from_bytes(port)), str(ip_address(local))
+    return Endpoint(str(ip_address(host)), int.from_bytes(port)), str(ip_address(local))
 
 
-def _attach_filter(raw: socket.socket, port: int, sessions: Sequence[int] | None) -> None:
-    """Install the BPF filter. `sessions` are the receiver indices to accept, or None for all."""
+def _attach_filter(raw: socket.socket, port: int, kinds: Sequence[bytes], sessions: Sequence[int] | None) -> None:
+    """Install the BPF filter, for these `kinds` of packets and the data with these receiver indices (None: all)."""
     instructions = [_SKIP_IPV4_HEADER] if raw.family == socket.AF_INET else []
     instructions += [(_LOAD_16_BITS, 0, 0, 2), (JUMP_IF_EQUAL, 1, 0, port), _DROP]  # The destination port.
     # The WireGuard message type, or the magic number of a probe.
     instructions += [(_LOAD_32_BITS, 0, 0, 8)]
-    for kind in (INITIATION, RESPONSE, COOKIE, MAGIC):
+    for kind in kinds:
         instructions += [(JUMP_IF_EQUAL, 0, 1, int.from_bytes(kind)), _ACCEPT]
     instructions += [(JUMP_IF_EQUAL, 1, 0, int.from_bytes(DATA)), _DROP]
     # The receiver index of a data packet.
@@ -203,23 +220,32 @@ def _checksum(addresses: bytes, datagram: bytes) -> bytes:
     return (0xFFFF - int.from_bytes(data) % 0xFFFF).to_bytes(2)
 
 
+@lru_cache(maxsize=1024)
+def _send_parameters(host: str, local: str) -> tuple[bytes, bytes, bytes]:
+    """The socket address, the control message that selects the source `local`, and the `addresses` for `_checksum`."""
+    source, to = ip_address(local).packed, ip_address(host).packed
+    if len(source) == 4:
+        info = control_message(socket.IPPROTO_IP, IP_PKTINFO, struct.pack("=I4s4x", 0, source))
+    else:
+        info = control_message(socket.IPPROTO_IPV6, socket.IPV6_PKTINFO, struct.pack("=16sI", source, 0))
+    return socket_address(to), info, source + to
+
+
 @cached_for_a_second
-def _send_parameters(host: str, port: int, local: str) -> tuple[bytes, list[tuple[int, int, bytes]]]:
-    """The `addresses` for `_checksum`, and the ancillary data that selects the source address `local`."""
-    to = Endpoint(host, port)
-    requested = source_address(to, local) if local else None
-    source = requested or source_address(to)
-    addresses = (source.packed if source is not None else bytes(4)) + ip_address(host).packed
-    if requested is None:
-        return addresses, []
-    if requested.version == 4:
-        return addresses, [(socket.IPPROTO_IP, IP_PKTINFO, struct.pack("=I4s4x", 0, requested.packed))]
-    return addresses, [(socket.IPPROTO_IPV6, socket.IPV6_PKTINFO, struct.pack("=16sI", requested.packed, 0))]
+def _routed_parameters(host: str, port: int) -> tuple[bytes, bytes, bytes]:
+    """The same for the source address that the kernel's routes choose."""
+    source, to = _routed_source(host, port), ip_address(host).packed
+    return socket_address(to), b"", (source.packed if source is not None else bytes(len(to))) + to
+
+
+@cached_for_a_second
+def _routed_source(host: str, port: int) -> IPv4Address | IPv6Address | None:
+    return source_address(Endpoint(host, port))
 
 
 def _sources_for(to: Endpoint) -> Iterator[str]:
     """The routed source address for an endpoint, then the other addresses of this host in that family."""
-    routed = source_address(to)
+    routed = _routed_source(to.host, to.port)
     if routed is None:
         return
     yield str(routed)

@@ -1,0 +1,47 @@
+"""Relays the packets of other members' tunnels in one mesh, with the logic of `smeg/relaying/core.py`.
+
+It has its own thread and raw sockets, so that a handshake never waits while the interface is reconfigured.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from actors.runtimes.address import ActorKind
+from actors.runtimes.base import Actor
+from actors.runtimes.runtime import Runtime
+from smeg import messages as m
+from smeg.core import Message
+from smeg.errors import Problem
+from smeg.relaying.core import Relay
+from smeg.schedule import Schedule
+
+
+class RelayActor(Actor):
+    kind = ActorKind.RELAY
+
+    def __init__(self, runtime: Runtime, mesh: str, relay: Relay) -> None:
+        super().__init__(runtime, mesh)
+        self._relay = relay
+        self._is_released = False
+
+    def handle(self, message: Message, now: float) -> Iterable[Message]:
+        if not self._is_released:
+            self._relay.handle(message, now)
+            if isinstance(message, m.PortOpened):
+                self.address.watch(self._relay.descriptors)
+        return ()
+
+    def act(self, schedule: Schedule) -> Iterable[Message]:
+        return self._relay.act(schedule)
+
+    def problems(self) -> Iterable[Problem]:
+        return self._relay.problems
+
+    def release(self) -> None:
+        self._is_released = True
+        self.address.watch(())
+        self._relay.stop_relaying()
+
+    def close(self) -> None:
+        self._relay.close()

@@ -1,0 +1,36 @@
+"""Declares the messages between the WireGuard device actor and the Relay actor of a mesh."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from msgspec import Struct
+
+from smeg.model.tunnels.flow import Flow
+from smeg.model.tunnels.interface import PeerStats
+
+
+class EndpointsRead(Struct, frozen=True):
+    """The peers of the interface with the endpoints that WireGuard uses, by WireGuard public key."""
+
+    mesh: str
+    tunnels: Mapping[bytes, PeerStats]
+    relayed: frozenset[bytes]
+    """The peers that this node itself reaches through other relays."""
+    at: float
+    """A time before the read began."""
+
+
+class EndpointsNeeded(Struct, frozen=True):
+    """Asks for an `EndpointsRead`, even if nothing has changed."""
+
+    mesh: str
+
+
+class PortOpened(Struct, frozen=True):
+    """The interface listens on this UDP port."""
+
+    mesh: str
+    port: int
+    flows: frozenset[Flow]
+    """What the kernel still forwards for the previous daemon. If there are any, an `EndpointsRead` comes first."""
