@@ -6,6 +6,7 @@ import sys
 from pathlib import Path
 from subprocess import DEVNULL, Popen
 
+from smeg.config.keys import DEFAULT_RESTART_GRACE
 from smeg.edges.system.root_helper import ask, here_or_in_helper
 from smeg.edges.system.root_requests import RemoveLater
 
@@ -13,8 +14,9 @@ MAX_SHUTDOWN_SECONDS = 50.0
 """The longest time that a stopping daemon, or `smeg-node --clean-up`, takes to exit."""
 GRACE_SECONDS = 10
 """The grace period after the daemon's exit, in seconds."""
-MAX_STARTUP_SECONDS = 20
-"""Extra time for a daemon that is already starting to take the state folder's lock, which is slow on a busy machine."""
+MAX_STARTUP_SECONDS = round(DEFAULT_RESTART_GRACE) - GRACE_SECONDS
+"""Extra time for a daemon that is already starting to take the state folder's lock, which is slow on a busy machine.
+The tunnels stay for as long as the other members keep them."""
 _DELAY_SCRIPT = """grace=$1 extra=$2 lock=$3 terminated=; shift 3
 # SIGTERM ends all waiting, so that a machine that shuts down cleans up at once.
 trap 'terminated=yes; kill $!' TERM
