@@ -19,7 +19,8 @@ def join_at_once(world: AddressedMesh) -> int:
     token, seconds = world.begin(), 0
     for host in world.newcomers:
         host.join(token)
-    while any(host.initial_sync is not InitialSync.COMPLETE for host in world.newcomers):
+    # A newcomer may lack documents after its initial sync. Anti-entropy brings these, at the same limited rate.
+    while {host.initial_sync for host in world.newcomers} != {InitialSync.COMPLETE} or not world.agree(world.hosts):
         assert seconds < 120
         world.run(1.0)
         seconds += 1
