@@ -112,6 +112,12 @@ class MonitoredMember(Struct, eq=False):
     def _first_ping_at(self) -> float:
         return self.last_seen + MISSED_AFTER * self.timeout - FIRST_PING_AHEAD
 
+    def awaits_daemon_down_until(self) -> float:
+        """If the silent member's host has answered: the time by which its observers will have declared that."""
+        if self.waiting_since is None or self.host_last_seen < self.last_seen:
+            return -inf
+        return self.waiting_since + 2 * self.timeout
+
     def silence(self, now: float) -> float:
         """In seconds; 0 while no heartbeat is expected."""
         return 0.0 if self.waiting_since is None else now - self.waiting_since

@@ -49,6 +49,11 @@ class Pruner:
         lag = max(own_lag, self._probes.longest_lag()) if due else 0.0
         for key, pending in due.items():
             is_silent = self._roll_call.is_silent_since(key, pending.first_missed)
+            member = self._probes.monitored.get(key)
+            if is_silent and member is not None and read_until < member.awaits_daemon_down_until():
+                # After this node's start, three epochs can end before the member's grace period and timeout.
+                pending.due_at = member.awaits_daemon_down_until()
+                continue
             if is_silent and lag:
                 if pending.deferred_at is None:
                     pending.deferred_at = now

@@ -99,10 +99,13 @@ def test_a_client_whose_daemon_is_killed_is_down_as_long_as_its_host_answers_by_
 
 
 @pytest.mark.parametrize("peers", [2, 3, 5, *long_cases(12)])
-def test_daemons_that_start_while_that_of_a_peer_is_down_keep_its_tunnel_until_its_host_fails(peers: int) -> None:
+@pytest.mark.parametrize("is_leader", [True, False])
+def test_daemons_that_start_while_that_of_a_peer_is_down_keep_its_tunnel_until_its_host_fails(
+    peers: int, is_leader: bool
+) -> None:
     bench = Bench(members(peers))
     bench.run(12.0)
-    slow, *others = bench.known
+    slow, *others = sorted(bench.known, reverse=not is_leader)
     bench.hosts = {slow}
     bench.kill(slow)
     for key in others:
