@@ -33,4 +33,4 @@ class PortOpened(Struct, frozen=True):
     mesh: str
     port: int
     flows: frozenset[Flow]
-    """What the kernel still forwards for the previous daemon. If there are any, an `EndpointsRead` comes first."""
+    """The flows that the previous daemon has offloaded. If there are any, an `EndpointsRead` comes first."""

@@ -42,7 +42,7 @@ _ShortForms = dict[tuple[Address | None, bytes], set[bytes]]
 
 
 class _OwnNames(NamedTuple):
-    """What identifies smeg-node's names in a line without its comment."""
+    """The data that identifies smeg-node's names in a line without its comment."""
 
     meshes: MeshZones
     published: Container[bytes]
@@ -118,7 +118,7 @@ def own_pairs(file: bytes) -> OwnPairs:
 
 
 def removed_from_unmarked_lines(before: bytes, after: bytes) -> list[str]:
-    """What `with_names` has taken out of lines without smeg-node's comment, each as `ADDRESS NAME`."""
+    """The names that `with_names` has removed from lines without smeg-node's comment, each as `ADDRESS NAME`."""
     return sorted(pair.decode("latin-1") for pair in _unmarked_pairs(before) - _unmarked_pairs(after))
 
 

@@ -64,7 +64,7 @@ class HostsFile:
         self._removals: list[str] = []
 
     def take_removals(self) -> list[str]:
-        """What was removed from lines without the daemon's comment since the last call, each as `ADDRESS NAME`."""
+        """The names removed from lines without the daemon's comment since the last call, each as `ADDRESS NAME`."""
         removals, self._removals = self._removals, []
         return removals
 
