@@ -3,8 +3,9 @@
 Pykka gives each actor a thread (`ActorThread`). The thread waits in one `epoll` for the actor's messages, sockets and
 deadline, and turns the last two into `Readable` and `Tick`.
 
-Waking a thread costs more than sending a heartbeat. So while the Gossip actor is idle, the actors in `INLINE_RUNNERS`
-run it inline, on their own thread, for a few messages. `_run_lock` keeps two threads from running one actor at once.
+The mailbox is not pykka's, which is an unbounded queue that cannot be polled together with sockets, and can be replaced
+only through a private method. Ours also coalesces states and sheds load (`inbox.py`). So no `ActorRef` leaves this
+module, and its `tell` and `stop` would have no effect. Use `Address.tell`, and the message `Stop`.
 """
 
 from __future__ import annotations
@@ -19,7 +20,7 @@ from math import inf
 
 import pykka
 
-from actors.runtimes.address import ActorKind, Address, Addressable, CurrentMessage
+from actors.runtimes.address import Address, Addressable, CurrentMessage
 from actors.runtimes.inbox import WaitingMessages
 from actors.runtimes.logs import log
 from smeg.core import Message
@@ -27,22 +28,6 @@ from smeg.errors import LocalError
 from smeg.messages import Readable, Tick
 
 MAX_WAIT = 3600.0  # seconds
-_AT_ONCE = 0.0
-"""A monotonic time that is always in the past."""
-INLINE_RUNNERS = frozenset({ActorKind.HEARTBEAT, ActorKind.PATHS})
-"""These actors never block, so they can defer waking the Gossip actor until they have handled their own messages. If
-Gossip hangs on their thread, nothing more is lost, because they cannot work without Gossip anyway."""
-MAX_INLINE_MESSAGES = 4
-"""If more messages wait for Gossip, its own thread handles them."""
-
-
-class _ThisThread(threading.local):
-    runs_gossip_inline = False
-    deferred_gossip: ThreadInbox | None = None
-    """The Gossip actor's inbox, if this thread has put a message into it without waking its thread."""
-
-
-_this_thread = _ThisThread()
 
 
 class ThreadInbox:
@@ -52,7 +37,6 @@ class ThreadInbox:
         self.actor_id = 0
         self.alive = True
         self._actor = actor
-        self._run_lock = threading.Lock()
         self._deadline = inf
         self._descriptors: tuple[int, ...] = ()
         self._epoll = select.epoll()
@@ -62,11 +46,10 @@ class ThreadInbox:
         self._lock = threading.Lock()
         """Guards the attributes below."""
         self._inbox = WaitingMessages()
-        self._sleeps_until: float | None = None
-        """When the actor's thread wakes up by itself. None while it is awake."""
+        self._is_asleep = False
         self._messages_taken = 0
         self._handling: tuple[str, int] | None = None
-        """The type of the message in progress, and the CPU clock id of the thread that handles it."""
+        """The type of the message in progress, and the CPU clock id of the actor's thread."""
 
     @property
     def waiting(self) -> int:
@@ -91,11 +74,12 @@ class ThreadInbox:
             return
         with self._lock:
             self._inbox.put(message)
-        may_defer = self._actor.kind is ActorKind.GOSSIP and _this_thread.runs_gossip_inline
-        if may_defer and _this_thread.deferred_gossip in (None, self):
-            _this_thread.deferred_gossip = self
-        else:
-            self.wake_by(_AT_ONCE)
+            was_asleep, self._is_asleep = self._is_asleep, False
+        if was_asleep:
+            # Write outside `_lock`, on which the woken thread would block at once.
+            with self._eventfd_lock:
+                if self._eventfd is not None:
+                    os.eventfd_write(self._eventfd, 1)
 
     def arm(self, deadline: float | None) -> None:
         self._deadline = inf if deadline is None else deadline
@@ -117,50 +101,24 @@ class ThreadInbox:
 
     def run(self) -> None:
         assert self._eventfd is not None, "the inbox is open"
-        _this_thread.runs_gossip_inline = self._actor.kind in INLINE_RUNNERS
         while self.alive:
-            ready = self._wait()
-            with self._run_lock:
-                self._add_events(ready)
-                self._handle_waiting()
-            if (gossip := _this_thread.deferred_gossip) is not None:
-                _this_thread.deferred_gossip = None
-                gossip.run_inline()
-        with self._run_lock, self._eventfd_lock:
+            self._add_events(self._wait())
+            self._handle_waiting()
+        with self._eventfd_lock:
             self._epoll.close()
             os.close(self._eventfd)
             self._eventfd = None
-
-    def run_inline(self) -> None:
-        """Run the actor on the calling thread if it is idle and has little to do. Leave the rest to its own thread."""
-        if self.waiting <= MAX_INLINE_MESSAGES and self._run_lock.acquire(blocking=False):
-            try:
-                self._handle_waiting()
-            finally:
-                self._run_lock.release()
-        self.wake_by(self._deadline if self.alive and not self.waiting else _AT_ONCE)
-
-    def wake_by(self, at: float) -> None:
-        """Wake the actor's thread, unless it will look at the inbox and the deadline by this time anyway."""
-        with self._lock:
-            if self._sleeps_until is None or self._sleeps_until <= at:
-                return
-            self._sleeps_until = None
-        # Write outside `_lock`, on which the woken thread would block at once.
-        with self._eventfd_lock:
-            if self._eventfd is not None:
-                os.eventfd_write(self._eventfd, 1)
 
     def _wait(self) -> list[tuple[int, int]]:
         """Wait for a message, a descriptor or the deadline. Returns the events of `epoll`."""
         timeout = 0.0
         with self._lock:
             if self.alive and not self._inbox:
-                self._sleeps_until = self._deadline
-                timeout = min(self._sleeps_until - time.monotonic(), MAX_WAIT)
+                self._is_asleep = True
+                timeout = min(self._deadline - time.monotonic(), MAX_WAIT)
         ready = self._epoll.poll(max(0.0, timeout)) if timeout > 0 or self._descriptors else []
         with self._lock:
-            self._sleeps_until = None
+            self._is_asleep = False
         return ready
 
     def _add_events(self, ready: list[tuple[int, int]]) -> None:
@@ -176,10 +134,6 @@ class ThreadInbox:
         """Handle only the messages that wait now, so that later ones cannot starve sockets and the timer."""
         clock = time.pthread_getcpuclockid(threading.get_ident())
         for _ in range(self.waiting):
-            if (gossip := _this_thread.deferred_gossip) is not None:
-                # This thread has more work of its own, so wake the Gossip actor's thread after all.
-                _this_thread.deferred_gossip = None
-                gossip.wake_by(_AT_ONCE)
             with self._lock:
                 if not self.alive or not self._inbox:
                     return

@@ -12,7 +12,7 @@ import pytest
 
 from actors.runtimes.address import ActorKind, Address
 from actors.runtimes.inbox import MAX_INBOX_MESSAGES
-from actors.runtimes.threads import MAX_INLINE_MESSAGES, ThreadedRuntime
+from actors.runtimes.threads import ThreadedRuntime
 from actors.runtimes.wiring import ActorRegistry
 from smeg import messages as m
 from smeg.core import Message
@@ -328,82 +328,15 @@ def test_an_actor_reports_its_end_after_it_has_closed(start: Start) -> None:
     assert probe.got == [m.HostnameResolved()], "what came before the end is handled first"
 
 
-def heartbeat_and_gossip(start: Start, copies: int = 1) -> tuple[Probe, Probe]:
-    """Two actors, of which the first passes each message on to the second."""
-    (heartbeat, _), (gossip, address) = start(kind=ActorKind.HEARTBEAT), start(kind=ActorKind.GOSSIP)
-    heartbeat.does = lambda message, now: [address.tell(message) for _ in range(copies)] and []
-    return heartbeat, gossip
-
-
-def until_helped(heartbeat: Probe, gossip: Probe) -> None:
-    """Only the first messages may find the thread of Gossip still awake."""
-    for number in range(len(gossip.got) + 1, 100):
-        gossip.threads.clear()
-        heartbeat.address.tell(m.HostnameResolved())
+@pytest.mark.parametrize("kind", [ActorKind.HEARTBEAT, ActorKind.PATHS])
+def test_an_actor_runs_only_on_its_own_thread(start: Start, kind: ActorKind) -> None:
+    (sender, _), (gossip, address) = start(kind=kind), start(kind=ActorKind.GOSSIP)
+    sender.does = lambda message, now: address.tell(message) or []
+    for number in range(1, 50):
+        sender.address.tell(m.HostnameResolved())
         assert gossip.wait(partial(has, gossip, number))
-        if gossip.threads == heartbeat.threads:
-            return
-    pytest.fail("the thread of Gossip has handled every message")
-
-
-def test_a_heartbeat_is_sent_on_the_thread_of_its_actor_and_the_timer_of_gossip_still_fires(start: Start) -> None:
-    heartbeat, gossip = heartbeat_and_gossip(start)
-    until_helped(heartbeat, gossip)
-
-    def does(message: Message, now: float) -> Iterable[Message]:
-        gossip.deadline = None if isinstance(message, m.Tick) else now + 0.01
-        return []
-
-    gossip.does = does
-    heartbeat.address.tell(m.HostnameResolved())
-    assert gossip.wait(lambda: gossip.count(m.Tick) == 1)
-
-
-def test_gossip_handles_a_burst_on_its_own_thread(start: Start) -> None:
-    heartbeat, gossip = heartbeat_and_gossip(start, copies=MAX_INLINE_MESSAGES + 1)
-    hold = threading.Event()
-    gossip.does = lambda message, now: [] if hold.wait(TIMEOUT) else [][0]
-    for number in (1, 2):
-        heartbeat.address.tell(m.HostnameResolved())
-        assert heartbeat.wait(partial(has, heartbeat, number))
-    hold.set()
-    assert gossip.wait(partial(has, gossip, 2 * MAX_INLINE_MESSAGES + 2))
-    assert not gossip.threads & heartbeat.threads
-
-
-def test_gossip_gets_the_messages_of_several_helpers_in_order_and_one_at_a_time(start: Start) -> None:
-    (gossip, address), alone = start(kind=ActorKind.GOSSIP), threading.Lock()
-    senders = [start(kind=kind)[0] for kind in (ActorKind.HEARTBEAT, ActorKind.PATHS, ActorKind.MESH)]
-
-    def does(message: Message, now: float) -> Iterable[Message]:
-        assert alone.acquire(blocking=False)
-        os.sched_yield()
-        alone.release()
-        return []
-
-    gossip.does = does
-    for sender in senders:
-        sender.does = lambda message, now: address.tell(message) or []
-    for request_id in range(200):
-        for sender in senders:
-            sender.address.tell(m.Saved(sender.kind, request_id))
-        assert gossip.wait(lambda request_id=request_id: len(gossip.got) >= 3 * request_id or gossip.closed.is_set())
-    assert gossip.wait(partial(has, gossip, 600))
-    for sender in senders:
-        assert [message.request_id for message in gossip.got if message.mesh == sender.kind] == list(range(200))
-
-
-def test_if_gossip_fails_on_the_thread_of_a_helper_only_gossip_ends(start: Start) -> None:
-    before = set(threading.enumerate())
-    heartbeat, gossip = heartbeat_and_gossip(start)
-    until_helped(heartbeat, gossip)
-    (thread,) = (each for each in set(threading.enumerate()) - before if each.ident not in heartbeat.threads)
-    gossip.does = lambda message, now: [][0]
-    heartbeat.address.tell(m.HostnameResolved())
-    thread.join(TIMEOUT)
-    assert not thread.is_alive()
-    heartbeat.address.tell(m.ForgetMesh(""))
-    assert heartbeat.wait(lambda: heartbeat.count(m.ForgetMesh) == 1)
+    assert len(gossip.threads) == 1
+    assert gossip.threads != sender.threads
 
 
 def test_each_random_generator_has_its_own_seed() -> None:
