@@ -15,6 +15,7 @@ from collections.abc import Iterable
 
 from actors.gossip.catch_ups import FlushBarriers
 from actors.gossip.heartbeats import UdpHeartbeats
+from actors.gossip.io import SYSTEM_IO, GossipIo
 from actors.gossip.link_monitor import LinkMonitor
 from actors.gossip.outbox import Outbox
 from actors.gossip.own_addresses import OwnAddresses
@@ -28,14 +29,10 @@ from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.keys import node_key, x25519_public
 from smeg.edges.gossip import events
+from smeg.edges.gossip.base_transport import BaseTransport, Inbound
 from smeg.edges.gossip.connections import TIMER_SLACK
-from smeg.edges.gossip.dial_back import DialBacks
-from smeg.edges.gossip.key_queries import KeyQueries
 from smeg.edges.gossip.limits import Limits
-from smeg.edges.gossip.transport import Inbound, Transport
-from smeg.edges.gossip.wireguard_over_tcp import TunnelSockets
-from smeg.edges.system.suspend_time import suspended_seconds
-from smeg.edges.underlay.resolver import Resolver
+from smeg.edges.gossip.udp_heartbeats import HeartbeatChannel
 from smeg.errors import LocalError, Problem, RemoteError
 from smeg.local.connectivity.suspend_and_roaming import SuspendAndRoamingDetector
 from smeg.local.startup import Keys
@@ -61,8 +58,10 @@ class GossipActor(Actor):
         port: int,
         limits: Limits = LIMITS,
         fast_keepalive: bool = False,
+        io: GossipIo = SYSTEM_IO,
     ) -> None:
         super().__init__(runtime)
+        self._io = io
         self._keys = keys
         self._bind_address, self._bind_port = address, port
         self._own = node_key(keys.identity)
@@ -73,23 +72,24 @@ class GossipActor(Actor):
         self._address_book = AddressBook()
         self._links = LinkMonitor(self._address_book, self._random)
         self._violations = Violations(self._address_book)
-        self._resolver = Resolver()
-        self._search = PeerSearch(self._own, self._address_book, self._resolver)
+        self._resolver = io.resolver()
+        self._search = PeerSearch(self._own, self._address_book, self._resolver, io.has_route)
         self._outbox: Outbox | None = None
-        self._dial_backs = DialBacks(keys.curve)
-        self._key_queries = KeyQueries(self._resolver, self._random)
-        self._tunnels = TunnelSockets(lambda mesh, key, data: self.outbox.send_packets(mesh, key, data, runtime.now()))
+        self._dial_backs = io.dial_backs(keys.curve)
+        self._key_queries = io.key_queries(self._resolver, self._random)
+        self._tunnels = io.tunnels(lambda mesh, key, data: self.outbox.send_packets(mesh, key, data, runtime.now()))
 
-        self._addresses = OwnAddresses(self._own, self._address_book, self._random, runtime.now())
+        self._addresses = OwnAddresses(self._own, self._address_book, self._random, io, runtime.now())
         self._address_book.is_on_link = self._addresses.is_on_link
-        self._interruptions = SuspendAndRoamingDetector(self._addresses.local, suspended_seconds())
+        self._interruptions = SuspendAndRoamingDetector(self._addresses.local, io.suspended_seconds())
 
         self._listen_problem: Problem | None = None
         self._unknown_senders = 0
         self._last_report_at = self._next_report_at = 0.0
         self._queue = SendQueue(self._address_book.is_peer)
         self._barriers = FlushBarriers(self._queue)
-        self._heartbeats = UdpHeartbeats(self._address_book, self._log_socket_error)
+        datagrams = HeartbeatChannel(io.heartbeat_sockets(self._log_socket_error), runtime.entropy)
+        self._heartbeats = UdpHeartbeats(self._address_book, datagrams)
         self._needs_act = True
 
     @property
@@ -98,12 +98,12 @@ class GossipActor(Actor):
         return self._outbox
 
     @property
-    def transport(self) -> Transport:
+    def transport(self) -> BaseTransport:
         return self.outbox.transport
 
     def begin(self, now: float) -> Iterable[Message]:
         limits = self._limits.with_fast_keepalive() if self._fast_keepalive else self._limits
-        transport = Transport(self._keys.curve, self._bind_address, self._bind_port, limits, self._random)
+        transport = self._io.transport(self._keys.curve, self._bind_address, self._bind_port, limits, self._random)
         transport.answer_key_queries(self._address_book.meshes)
         transport.dial_only(self._address_book.may_dial)
         self._outbox = Outbox(transport, self._address_book, self._resolver, self._heartbeats)
@@ -120,7 +120,7 @@ class GossipActor(Actor):
         self.address.watch(always if self._heartbeats.reads_after_sending else (*always, self._heartbeats.descriptor))
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:
-        interruption = self._interruptions.note_wake_up(now, self.next_deadline(), suspended_seconds())
+        interruption = self._interruptions.note_wake_up(now, self.next_deadline(), self._io.suspended_seconds())
         out = self._on_sleep_or_move(interruption, now)
         match message:
             case m.Readable(descriptors) if descriptors == {self._heartbeats.descriptor}:

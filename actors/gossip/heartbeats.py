@@ -2,15 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 
 from smeg import messages as m
 from smeg.documents.keys import NodeKey
+from smeg.edges.gossip.base_transport import BaseTransport
 from smeg.edges.gossip.dial_back import Resolve
 from smeg.edges.gossip.heartbeat_format import mesh_hash
-from smeg.edges.gossip.transport import Transport
 from smeg.edges.gossip.udp_heartbeats import Destination, HeartbeatChannel
 from smeg.errors import RemoteError
 from smeg.membership.address_book import AddressBook, ConnectionTarget
@@ -27,9 +26,9 @@ PAUSE_SECONDS = 0.1
 
 
 class UdpHeartbeats:
-    def __init__(self, address_book: AddressBook, on_socket_error: Callable[[OSError], None] | None = None) -> None:
+    def __init__(self, address_book: AddressBook, datagrams: HeartbeatChannel) -> None:
         self._address_book = address_book
-        self._datagrams = HeartbeatChannel(on_socket_error)
+        self._datagrams = datagrams
         self.descriptor = self._datagrams.descriptor
         self.counts = self._datagrams.counts
         self._read_limit = TokenBucket(MAX_READS_PER_SECOND, MAX_READS_PER_SECOND)
@@ -42,7 +41,7 @@ class UdpHeartbeats:
     def close(self) -> None:
         self._datagrams.close()
 
-    def intercept(self, message: m.Received, transport: Transport, address: str, now: float) -> bool:
+    def intercept(self, message: m.Received, transport: BaseTransport, address: str, now: float) -> bool:
         """Negotiate UDP in response to a TCP message. Returns whether it was consumed. `address`: the bind address."""
         kind = message.payload[:1]
         if kind == _BEAT:
@@ -56,11 +55,11 @@ class UdpHeartbeats:
             self._datagrams.pinged(message.curve, now)
         return False
 
-    def read(self, transport: Transport, now: float) -> list[m.HeartbeatsReceived]:
+    def read(self, transport: BaseTransport, now: float) -> list[m.HeartbeatsReceived]:
         """The heartbeats in all datagrams that have arrived. Empty during a pause."""
         return [] if self.paused_until is not None and now < self.paused_until else self.read_now(transport, now)
 
-    def read_now(self, transport: Transport, now: float) -> list[m.HeartbeatsReceived]:
+    def read_now(self, transport: BaseTransport, now: float) -> list[m.HeartbeatsReceived]:
         datagrams = self._datagrams.receive()
         meshes = {mesh_hash(mesh): mesh for mesh in self._address_book.meshes()} if datagrams else {}
         # Equal heartbeats become one message: the senders are grouped by mesh, payload and arrival time.
@@ -86,7 +85,7 @@ class UdpHeartbeats:
         return [m.HeartbeatsReceived(mesh, beat, tuple(keys), at) for (mesh, beat, at), keys in senders.items()]
 
     def send(
-        self, target: ConnectionTarget, message: m.Spread, transport: Transport, resolve: Resolve, now: float
+        self, target: ConnectionTarget, message: m.Spread, transport: BaseTransport, resolve: Resolve, now: float
     ) -> bool:
         """If this is a heartbeat, try to send it as a datagram, which costs less than TCP. Returns whether it did."""
         if message.payload[:1] != _BEAT:

@@ -9,8 +9,8 @@ from actors.gossip.outbox import Outbox
 from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.endpoints import Endpoint
+from smeg.edges.gossip.base_transport import BaseTransport
 from smeg.edges.gossip.events import ConnectFailed, Reason
-from smeg.edges.gossip.transport import Transport
 from smeg.liveness.member_rtts import MemberRtts
 from smeg.liveness.monitored_links import MonitoredLinks, Outcome
 from smeg.membership.address_book import AddressBook
@@ -56,7 +56,7 @@ class LinkMonitor:
         """Allow the next RTT sample. The kernel measures no RTT on idle connections."""
         self._has_traffic = True
 
-    def sample_rtts(self, transport: Transport, now: float) -> None:
+    def sample_rtts(self, transport: BaseTransport, now: float) -> None:
         if self._has_traffic and now >= self._measure_at:
             self._has_traffic, self._measure_at = False, now + MEASURE_EVERY
             for curve, rtt in transport.rtts().items():
@@ -72,7 +72,7 @@ class LinkMonitor:
                 out.append(m.HostsReached(mesh, self._reached_hosts[mesh]))
         return out
 
-    def connect_failed(self, event: ConnectFailed, transport: Transport, now: float) -> list[Message]:
+    def connect_failed(self, event: ConnectFailed, transport: BaseTransport, now: float) -> list[Message]:
         """Report a failed attempt to every mesh for which the key was dialled, and to the failure detector."""
         curve, endpoint, reason = event.curve, event.endpoint, event.reason
         is_silent, is_timeout = reason is Reason.UNREACHABLE, reason in _HANDSHAKE_TIMEOUTS

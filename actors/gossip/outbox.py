@@ -11,7 +11,7 @@ from actors.gossip.heartbeats import UdpHeartbeats
 from smeg import messages as m
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
-from smeg.edges.gossip.transport import Transport
+from smeg.edges.gossip.base_transport import BaseTransport
 from smeg.edges.underlay.resolver import Resolver
 from smeg.errors import RemoteError
 from smeg.membership.address_book import AddressBook, ConnectionTarget
@@ -45,7 +45,9 @@ class HeldMessages:
 
 
 class Outbox:
-    def __init__(self, transport: Transport, address_book: AddressBook, resolver: Resolver, udp: UdpHeartbeats) -> None:
+    def __init__(
+        self, transport: BaseTransport, address_book: AddressBook, resolver: Resolver, udp: UdpHeartbeats
+    ) -> None:
         self.transport = transport
         self._address_book = address_book
         self._resolver = resolver

@@ -5,13 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterable
 from random import Random
 
+from actors.gossip.io import GossipIo
 from actors.gossip.outbox import Outbox
 from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.keys import NodeKey
-from smeg.edges.netlink.host_watch import AddressWatch
-from smeg.edges.system.interfaces import read_local_networks
-from smeg.edges.underlay.addresses import local_addresses
 from smeg.local.connectivity.address_discovery import AddressDiscovery
 from smeg.membership.address_book import AddressBook
 
@@ -21,17 +19,18 @@ DEBOUNCE_SECONDS = 0.3
 
 
 class OwnAddresses:
-    def __init__(self, own: NodeKey, address_book: AddressBook, random: Random, now: float) -> None:
+    def __init__(self, own: NodeKey, address_book: AddressBook, random: Random, io: GossipIo, now: float) -> None:
         self._own = own
         self._address_book = address_book
         self._random = random
-        self._monitor = AddressWatch()
+        self._io = io
+        self._monitor = io.address_watch()
         self.descriptors = self._monitor.descriptors
         self.discovery = AddressDiscovery()
-        self.local = local_addresses()
+        self.local = self._io.local_addresses()
         self.refresh_at = now + REFRESH_INTERVAL_SECONDS
         self._reported = m.AddressesFound(self.local, seen=())
-        self._networks = read_local_networks()
+        self._networks = self._io.local_networks()
 
     def is_on_link(self, host: str) -> bool:
         return self._networks.is_on_link(host)
@@ -43,8 +42,8 @@ class OwnAddresses:
     def refresh(self, now: float) -> set[str]:
         """Read the local addresses again, and return those that are gone."""
         self.refresh_at = now + REFRESH_INTERVAL_SECONDS
-        before, found = self.local, local_addresses()
-        self._networks = read_local_networks()
+        before, found = self.local, self._io.local_addresses()
+        self._networks = self._io.local_networks()
         # Keep an address while it is assigned, even if another VPN has taken over the default route.
         self.local = (*filter(self._networks.is_own, before), *(each for each in found if each not in before))
         return set(before).difference(self.local)

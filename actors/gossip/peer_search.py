@@ -5,7 +5,7 @@ It reports the last result at each endpoint, from which `status` diagnoses the c
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 
 from msgspec import Struct, field
 
@@ -16,7 +16,6 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
 from smeg.edges.gossip.events import ConnectFailed, Reason
 from smeg.edges.gossip.targets import canonical_endpoint
-from smeg.edges.underlay.addresses import has_route
 from smeg.edges.underlay.resolver import Resolver
 from smeg.membership.address_book import AddressBook
 from smeg.messages import DialResult
@@ -64,10 +63,13 @@ class _Search(Struct):
 
 
 class PeerSearch:
-    def __init__(self, own: NodeKey, address_book: AddressBook, resolver: Resolver) -> None:
+    def __init__(
+        self, own: NodeKey, address_book: AddressBook, resolver: Resolver, has_route: Callable[[Endpoint], bool]
+    ) -> None:
         self._own = own
         self._address_book = address_book
         self._resolver = resolver
+        self._has_route = has_route
         self._search_by_mesh: dict[str, _Search] = {}
 
     def isolation_changed(self, message: m.IsolationChanged, now: float) -> list[m.PeersDialled]:
@@ -94,7 +96,7 @@ class PeerSearch:
         result, host = _RESULT_BY_REASON.get(event.reason), event.endpoint.host
         if result is not DialResult.NO_ANSWER:
             return result
-        if not has_route(event.endpoint):
+        if not self._has_route(event.endpoint):
             return DialResult.NO_ROUTE
         return DialResult.OTHER_NETWORK if is_private(host) and not self._address_book.is_on_link(host) else result
 

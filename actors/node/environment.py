@@ -96,7 +96,7 @@ class ActorEnvironment(Struct, frozen=True):
     remove_interfaces: Callable[[Collection[str], Collection[str]], frozenset[str]] = lambda meshes, keep: frozenset()
     """Removes the interfaces of these meshes, except those to keep, and returns their names. Raises `LocalError`."""
     open_relay_port: Callable[[int], WireGuardPort] | None = None
-    """Opens the Relay actor's sockets on a UDP port. None in the simulator, whose network does the relaying."""
+    """Opens the Relay actor's sockets on a UDP port. None in a simulation without WireGuard handshakes."""
 
     @property
     def is_simulated(self) -> bool:

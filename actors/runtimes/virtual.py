@@ -56,6 +56,7 @@ class VirtualInbox:
         "alive",
         "host",
         "peak",
+        "watched",
     )
 
     def __init__(self, host: VirtualHost, actor: Addressable) -> None:
@@ -64,6 +65,7 @@ class VirtualInbox:
         self.alive = True
         self.peak = 0
         """The largest number of messages that ever waited."""
+        self.watched: tuple[int, ...] = ()
         self.host = host
         self._deadline: float | None = None
         """When the actor wants a `Tick`, by the host's clock."""
@@ -150,6 +152,7 @@ class VirtualInbox:
 
     def watch(self, descriptors: tuple[int, ...]) -> None:
         """Nothing is polled in virtual time. The simulator sends `Readable` itself."""
+        self.watched = descriptors
 
     def step(self) -> bool:
         """Let the actor handle one message. If it returns False, the caller has to remove this inbox from `ready`."""

@@ -177,10 +177,12 @@ class Internet:
         receiver, inner = nat.reverse_ports[to.port]
         return self._deliver(site, receiver, inner, source)
 
+    def passes_udp(self, sender: str, receiver: str) -> bool:
+        is_blocked = frozenset((sender, receiver)) in self.blocked or (sender, receiver) in self.blocked_one_way
+        return self.sites[sender].udp and self.sites[receiver].udp and not is_blocked
+
     def _deliver(self, site: Site, other: Site, port: int, source: Endpoint) -> tuple[str, int, Endpoint] | None:
-        if other is site or not other.udp or frozenset((site.name, other.name)) in self.blocked:
-            return None
-        if (site.name, other.name) in self.blocked_one_way:
+        if other is site or not self.passes_udp(site.name, other.name):
             return None
         if other.firewall is not None and not other.firewall.try_inbound(port, source, self._clock()):
             return None

@@ -1,10 +1,8 @@
 """Simulates the network for gossip messages: reachability, latency and faults. All randomness comes from the run's
 seed.
 
-Each message is lost, duplicated or delayed independently. Connections behave like TCP where it matters:
-- A new connection needs both directions to be open, and its messages wait for the handshake.
-- A host that cannot be dialled is reachable only over connections that it has initiated.
-- If a host is up but its daemon is not, connections are reset and refused.
+Each message or datagram is lost, duplicated or delayed independently. Messages between two hosts keep their order,
+unless a script reorders them. `tcp.py` adds the connections.
 
 Hosts are identified by their ZeroMQ CURVE public keys (`curve`). A cloned host shares its key with the original.
 """
@@ -23,8 +21,6 @@ from typing import Any, Protocol
 from actors.runtimes.virtual import VirtualRuntime
 from scenarios.simulated.wireguard_over_tcp import TcpTunnelTable
 from smeg.documents.endpoints import Endpoint
-from smeg.edges.gossip.heartbeat_format import KEY_ID_BYTES, MAC_KEY_BYTES, mesh_hash, seal
-from smeg.liveness.heartbeat import BEAT_BYTES
 from smeg.liveness.member_rtts import MIN_REPORTED_RTT
 from smeg.messages import Channel
 from smeg.model.tunnels.round_trip import RoundTrip
@@ -37,10 +33,8 @@ SIGMA = 0.5
 OVERHEAD = 80
 """Bytes of TCP, IP, CURVE and ZMTP that a message needs in addition to its payload."""
 HEARTBEAT_KIND = PayloadKind.BEAT.value
-HEARTBEAT_BYTES = 28 + len(
-    seal(bytes(KEY_ID_BYTES), bytes(MAC_KEY_BYTES), 0, [(mesh_hash(""), HEARTBEAT_KIND + bytes(BEAT_BYTES - 1))])
-)
-"""The size of a heartbeat, including the IP and UDP headers."""
+DATAGRAM_OVERHEAD = 28
+"""Bytes of IP and UDP."""
 HANDSHAKE_TRIPS = 4.0
 """The one-way trips of the TCP and CURVE handshakes, before the first message is sent."""
 MAX_REORDER_FACTOR = 20.0
@@ -61,9 +55,6 @@ class Receiver(Protocol):
     """Gets everything that arrives at a station."""
 
     def arrive(self, curve: bytes, mesh: str, channel: Channel, payload: bytes) -> None: ...
-
-    def connection_measured(self, curve: bytes, rtt: RoundTrip) -> None:
-        """The round-trip time of a new connection with this key was measured."""
 
     def connection_reset(self, curve: bytes) -> None:
         """A connection with this key was reset by the other host."""
@@ -120,6 +111,12 @@ class Station:
     messages: int = 0
     volume: int = 0
     """The messages and bytes that were sent from here so far."""
+    rebinds: int = 0
+    """How often the host's address or its NAT mappings have changed."""
+    last_arrivals: dict[str, float] = field(default_factory=dict)
+    """By receiving host: when the last message from here arrives."""
+    on_datagram: Callable[[bytes, Station], None] | None = None
+    """Gets each datagram with its sender, while a daemon is up."""
 
     def is_connected(self, other: Station) -> bool:
         return self.connections.get(other.curve) == other.starts
@@ -141,7 +138,9 @@ class Network:
         self.apart: frozenset[tuple[str, str]] = frozenset()
         """Pairs without a common address family, which stay blocked after `heal`."""
         self.recorder: Callable[[str, str, bytes], None] | None = None
-        """Receives the sender, the receiver and the payload of every message."""
+        """Receives the sender, the receiver and the payload of every message. `HEARTBEAT_KIND` precedes a datagram."""
+        self.passes_udp: Callable[[str, str], bool] = lambda sender, receiver: True
+        self._median = median
         self._random = Random(f"{runtime.seed}/network").random
         self._latencies = _quantiles(median, sigma)
         self._by_key: dict[bytes, Station] = {}
@@ -151,7 +150,7 @@ class Network:
         """Keys that several hosts share."""
         self.tcp = TcpTunnelTable()
         self.endpoints_change = False
-        """Whether keys are shared or a host has moved, so that the result of `find` must not be cached."""
+        """Whether keys are shared or a host has moved."""
 
     @property
     def stations(self) -> Iterable[Station]:
@@ -186,37 +185,6 @@ class Network:
                 if other.is_connected(first):
                     other.linked[curve] = first, first.starts
 
-    def find(self, curve: bytes, endpoints: tuple[Endpoint, ...] = (), source: Station | None = None) -> Station | None:
-        """The host that a message to this key reaches. If several share the key, it is the one to which `source` is
-        connected, else the one at the endpoints, else the last sender. A choice with endpoints is remembered."""
-        first = self._by_key.get(curve)
-        if curve not in self.shared or source is None:
-            return first
-        linked, starts = source.linked.get(curve, (None, 0))
-        if linked is not None and linked.state is State.LISTENING and linked.starts == starts:
-            return linked
-        dialled = [
-            station for station in map(self._by_address.get, (one.host for one in endpoints)) if station is not None
-        ]
-        candidates = [
-            one for one in (*dialled, source.last_sender.get(curve), first) if one is not None and one.curve == curve
-        ]
-        found = next((one for one in candidates if one.state is State.LISTENING), None)
-        if found is not None and endpoints:
-            source.linked[curve] = found, found.starts
-        return found or first
-
-    def holders(self, curve: bytes, endpoints: tuple[Endpoint, ...], source: Station) -> list[Station]:
-        """All other hosts with this key that have a connection with `source`, or else the host at the endpoints."""
-        if curve in self.shared:
-            with_key = (one for one in self._by_name.values() if one.curve == curve)
-            connected = [one for one in with_key if one.is_connected(source)]
-        else:
-            connected = [one for one in (self._by_key.get(curve),) if one is not None and source.is_connected(one)]
-        dialled = (self._by_address.get(endpoint.host) for endpoint in endpoints)
-        found = connected or [one for one in dialled if one is not None and one.curve == curve][:1]
-        return [one for one in found if one is not source]
-
     def listen(self, station: Station, receiver: Receiver) -> None:
         station.state, station.receiver = State.LISTENING, receiver
         station.starts += 1
@@ -224,20 +192,22 @@ class Network:
 
     def refuse(self, station: Station) -> None:
         """The daemon is down and its host is up: the host resets connections, and refuses new ones."""
-        station.state, station.receiver = State.REFUSING, None
+        station.state, station.receiver, station.on_datagram = State.REFUSING, None, None
         for name in sorted(station.watchers):
             watcher = station.watchers[name]
             if (other := self._by_name.get(name)) is not None and not self._is_blocked(station, other):
-                self.runtime.call(self.runtime.time + self.latency(), watcher.connection_reset, station.curve)
+                self.runtime.call(self.next_arrival(station, other), watcher.connection_reset, station.curve)
+        station.watchers.clear()
         station.connections.clear()
 
     def power_off(self, station: Station) -> None:
         """Unlike `refuse`, this sends no resets."""
-        station.state, station.receiver = State.OFF, None
+        station.state, station.receiver, station.on_datagram = State.OFF, None, None
         station.connections.clear()
 
     def forget(self, station: Station) -> None:
-        """Drop a host's connections silently, as a NAT rebinding does. The next message reconnects if it can."""
+        """Drop a host's connections silently, as a NAT rebinding does."""
+        station.rebinds += 1
         for other in self._by_name.values():
             other.connections.pop(station.curve, None)
         station.connections.clear()
@@ -248,9 +218,12 @@ class Network:
         self.endpoints_change = True
         self.forget(station)
 
-    def leads(self, endpoints: tuple[Endpoint, ...], station: Station) -> bool:
-        """Whether dialling one of these endpoints reaches this host."""
-        return any(self._by_address.get(endpoint.host) is station for endpoint in endpoints)
+    def station_at(self, endpoint: Endpoint) -> Station | None:
+        return self._by_address.get(endpoint.host)
+
+    def station_with(self, curve: bytes) -> Station | None:
+        """Of several hosts with this key, the original."""
+        return self._by_key.get(curve)
 
     def host_at(self, endpoint: Endpoint) -> str | None:
         found = self._by_address.get(endpoint.host)
@@ -305,62 +278,62 @@ class Network:
         """Sample a one-way latency, in seconds."""
         return self._latencies[int(self._random() * _QUANTILES)]
 
-    def probe(self, source: Station, curve: bytes, endpoints: tuple[Endpoint, ...]) -> State:
-        """The result of dialling a host. A host that cannot be reached in both directions seems to be off."""
-        target = self.find(curve, endpoints, source)
-        stations = [self._by_address.get(endpoint.host) for endpoint in endpoints]
-        if target is None or not any(station is not None and station.curve == curve for station in stations):
-            return State.OFF
-        if self._is_blocked(source, target) or self._is_blocked(target, source):
-            return State.OFF
-        return target.state
+    def round_trip(self, one: Station, other: Station) -> RoundTrip:
+        return RoundTrip(2 * (self._median + _link_delay(one, other)))
+
+    def next_arrival(self, source: Station, target: Station) -> float:
+        """When a TCP segment arrives that is sent now. It cannot overtake earlier messages."""
+        return max(self.runtime.time + self._delay(source, target), source.last_arrivals.get(target.name, 0.0))
+
+    def mark_connected(self, one: Station, other: Station) -> None:
+        one.connections[other.curve], other.connections[one.curve] = other.starts, one.starts
 
     def send(self, source: Station, target: Station, mesh: str, channel: Channel, payload: bytes) -> None:
-        """Send one message, subject to the current faults."""
-        source.messages += 1
-        source.volume += HEARTBEAT_BYTES if payload[:1] == HEARTBEAT_KIND else len(payload) + OVERHEAD
-        if self.recorder is not None:
-            self.recorder(source.name, target.name, payload)
-        if self.shared and source.curve in self.shared:
+        """Send one message, subject to the current faults. Without `mark_connected`, it waits for a handshake."""
+        self._count(source, target, payload, len(payload) + OVERHEAD)
+        if source.curve in self.shared:
             target.last_sender[source.curve] = source
-            if source.is_connected(target):
-                # A connection from another host with the same key does not replace this one.
-                target.connections[source.curve] = source.starts
-        if target.receiver is None or self._is_blocked(source, target):
+        if self._is_lost(source, target):
             return
-        random = self._random
-        if self.loss and random() < self.loss:
-            return
-        delay = self._latencies[int(random() * _QUANTILES)]
-        for link in (source.link, target.link):
-            if link is not None:
-                if link.loss and random() < link.loss:
-                    return
-                delay += link.delay
-        time = self.runtime.time
+        time, delay = self.runtime.time, self._delay(source, target)
         if not source.is_connected(target):
             if self._is_blocked(target, source):
                 return
-            self._connect(source, target, delay)
-        if source.opening and (opened := source.opening.get(target.curve)) is not None:
-            if opened > time:
-                delay += opened - time
-            else:
-                del source.opening[target.curve]
-        if self.reordered and random() < self.reordered:
-            delay *= 1.0 + random() * MAX_REORDER_FACTOR
-        self.runtime.call(time + delay, _arrive, (target, source.curve, mesh, channel, payload))
-        if self.duplicate and random() < self.duplicate:
-            self.runtime.call(time + delay + self.latency(), _arrive, (target, source.curve, mesh, channel, payload))
+            self.mark_connected(source, target)
+            source.opening[target.curve] = target.opening[source.curve] = time + delay * HANDSHAKE_TRIPS
+        sent_at = max(time, source.opening.get(target.curve, 0.0))
+        at = source.last_arrivals[target.name] = max(sent_at + delay, source.last_arrivals.get(target.name, 0.0))
+        self._deliver(at, _arrive, (target, source.curve, mesh, channel, payload))
 
-    def _connect(self, source: Station, target: Station, delay: float) -> None:
-        source.connections[target.curve] = target.starts
-        target.connections[source.curve] = source.starts
-        source.opening[target.curve] = target.opening[source.curve] = self.runtime.time + delay * HANDSHAKE_TRIPS
-        if self.slow:
-            for one, other in ((source, target), (target, source)):
-                if one.receiver is not None:
-                    one.receiver.connection_measured(other.curve, RoundTrip(2 * delay))
+    def send_datagram(self, source: Station, target: Station, datagram: bytes) -> None:
+        self._count(source, target, HEARTBEAT_KIND + datagram, len(datagram) + DATAGRAM_OVERHEAD)
+        if not self._is_lost(source, target) and self.passes_udp(source.name, target.name):
+            self._deliver(self.runtime.time + self._delay(source, target), _arrive_by_udp, (target, datagram, source))
+
+    def _count(self, source: Station, target: Station, payload: bytes, size: int) -> None:
+        source.messages += 1
+        source.volume += size
+        if self.recorder is not None:
+            self.recorder(source.name, target.name, payload)
+
+    def _is_lost(self, source: Station, target: Station) -> bool:
+        if target.receiver is None or self._is_blocked(source, target) or (self.loss and self._random() < self.loss):
+            return True
+        return any(link is not None and self._random() < link.loss for link in (source.link, target.link))
+
+    def _delay(self, source: Station, target: Station) -> float:
+        return self.latency() + _link_delay(source, target)
+
+    def _deliver(self, at: float, arrive: Callable[[Any], None], arrival: object) -> None:
+        if self.reordered and self._random() < self.reordered:
+            at += (at - self.runtime.time) * self._random() * MAX_REORDER_FACTOR
+        self.runtime.call(at, arrive, arrival)
+        if self.duplicate and self._random() < self.duplicate:
+            self.runtime.call(at + self.latency(), arrive, arrival)
+
+
+def _link_delay(one: Station, other: Station) -> float:
+    return (one.link.delay if one.link else 0.0) + (other.link.delay if other.link else 0.0)
 
 
 @cache
@@ -374,3 +347,9 @@ def _arrive(arrival: tuple[Station, bytes, str, Channel, bytes]) -> None:
     target, curve, mesh, channel, payload = arrival
     if target.receiver is not None:
         target.receiver.arrive(curve, mesh, channel, payload)
+
+
+def _arrive_by_udp(arrival: tuple[Station, bytes, Station]) -> None:
+    target, datagram, source = arrival
+    if target.on_datagram is not None:
+        target.on_datagram(datagram, source)

@@ -9,19 +9,19 @@ from functools import partial
 from ipaddress import IPv6Address, IPv6Network
 from typing import Any
 
-from actors.gossip.own_addresses import DEBOUNCE_SECONDS
 from actors.node.environment import ActorEnvironment, OptionalActor
 from actors.rules import RulesActor
 from actors.runtimes.address import ActorKind, Addressable
 from actors.runtimes.base import Actor
 from scenarios.simulated.fakes import NullDevice, Prober, ProbeResult
-from scenarios.simulated.gossip import FutureVersionGossip, Moved, SimulatedGossip
+from scenarios.simulated.gossip import FutureVersionTransport, SimulatedGossip
 from scenarios.simulated.internet import Internet
+from scenarios.simulated.machine import ADDRESS_DESCRIPTOR, Machine
 from scenarios.simulated.processor import Processor
-from scenarios.simulated.queueing_gossip import FutureVersionQueueingGossip, QueueingGossip
 from scenarios.simulated.simulation import Host, World
+from scenarios.simulated.transport import SimulatedTransport
 from scenarios.simulated.tunnels import SimulatedInterface
-from scenarios.simulated.underlay import PORT_DESCRIPTOR, InternetUnderlay
+from scenarios.simulated.underlay import PORT_DESCRIPTOR, InternetUnderlay, RelayPort
 from scenarios.simulated.wireguard import WireGuard
 from smeg import messages as m
 from smeg.core import Message
@@ -34,9 +34,6 @@ from smeg.model.membership.members import Members
 from smeg.model.tunnels.interface import Backend, InterfaceSpec
 from smeg.replacing import replace
 from smeg.rules.services import ICMP
-
-RECONNECT_DELAY = 2.0
-"""Seconds that a client needs to detect a lost connection and to reconnect (`docs/internals/paths.md`)."""
 
 
 @dataclass(slots=True)
@@ -85,7 +82,7 @@ class SimulatedHost(Host):
         self.arguments: Mapping[str, Any] = {}
         """The settings with which the daemon is started each time."""
         self._observe = observe
-        self._underlay: Callable[[], InternetUnderlay] | None = None
+        self._wireguard: WireGuard | None = None
         self._make_interface = make_interface
         self._probe_succeeds = True
         self._tables: dict[str, DryRunRulesTable] = {}
@@ -100,8 +97,6 @@ class SimulatedHost(Host):
         self._address_changes = 0
         self._peak_inbox = 0
         """The most messages that waited for one actor of an earlier daemon."""
-        self._dialled: set[SimulatedHost] = set()
-        """The hosts to which a connection attempt may be in progress."""
         if make_interface is None:
             self._device = NullDevice
 
@@ -112,11 +107,14 @@ class SimulatedHost(Host):
         if self.has_rules:
             optional[ActorKind.RULES] = OptionalActor(self._rules)
         environment = replace(super()._environment(settings), document_store=self._document_store, optional=optional)
-        return environment if self._underlay is None else replace(environment, underlay=self._underlay)
+        if (wireguard := self._wireguard) is None:
+            return environment
+        underlay = partial(InternetUnderlay, wireguard.internet.sites[self.name], wireguard)
+        return replace(environment, underlay=underlay, open_relay_port=partial(RelayPort, self._runtime, wireguard))
 
     def attach(self, wireguard: WireGuard) -> None:
         self.internet, site = wireguard.internet, wireguard.internet.sites[self.name]
-        self._underlay = partial(InternetUnderlay, site, wireguard)
+        self._wireguard = wireguard
         wireguard.wake[self.name] = partial(self._wake_devices, m.Readable(frozenset({PORT_DESCRIPTOR})))
         self.address = site.addresses[0]
         self.world.network.set_addresses(self.station, () if site.nat is not None else site.addresses)
@@ -139,11 +137,9 @@ class SimulatedHost(Host):
         self.processor.set_share(share or self._usual_share)
 
     def _gossip(self, keys: Keys) -> Actor:
-        common_args = self._runtime, self.world.network, self.station
-        if self.processor is None:
-            return (FutureVersionGossip if self.is_later_version else SimulatedGossip)(*common_args, *self.addresses)
-        kind = FutureVersionQueueingGossip if self.is_later_version else QueueingGossip
-        return kind(*common_args, *self.addresses, processor=self.processor, size=self._usual_share)
+        machine = Machine(self.world.network, self.station, lambda: self.addresses, self.processor, self._usual_share)
+        transport = FutureVersionTransport if self.is_later_version else SimulatedTransport
+        return SimulatedGossip(self._runtime, keys, machine, transport)
 
     def _prober(self, keys: Keys) -> Actor:
         return Prober(self._runtime, self._probe_succeeds)
@@ -233,18 +229,8 @@ class SimulatedHost(Host):
             site = self.internet.sites[self.name]
             site.addresses = (self.address, *(one for one in site.addresses if ":" in one))
         self.world.network.move(self.station, *self.addresses)
-        at = self.world.runtime.time + self._runtime.random("moves").uniform(0.0, DEBOUNCE_SECONDS)
-        self.world.runtime.at(at, self._find_address)
-
-    def _find_address(self) -> None:
         for actor in self.actors(ActorKind.GOSSIP):
-            actor.address.tell(Moved(self.addresses))
-
-    def dial(self, other: SimulatedHost) -> None:
-        """Note a message from this client. If it opens a connection, tell the daemon to refresh its tunnels."""
-        if not self.station.is_connected(other.station) and other not in self._dialled:
-            self._dialled.add(other)
-            self.world.runtime.call(self.world.runtime.time + RECONNECT_DELAY, self._check_connection, other)
+            actor.address.tell(m.Readable(frozenset({ADDRESS_DESCRIPTOR})))
 
     def packet_passed(self, *addresses: IPv6Address) -> None:
         """Record a tunnelled packet's addresses. The first unread entry wakes the WireGuard device actor."""
@@ -257,12 +243,6 @@ class SimulatedHost(Host):
     def _wake_devices(self, message: m.Readable) -> None:
         for actor in self.actors(ActorKind.WIREGUARD_DEVICE):
             actor.address.tell(message)
-
-    def _check_connection(self, other: SimulatedHost) -> None:
-        self._dialled.discard(other)
-        if self.station.is_connected(other.station):
-            for actor in self.actors(ActorKind.WIREGUARD_DEVICE):
-                actor.address.tell(m.LinkRestored(actor.mesh, other.key))
 
     def actors(self, kind: ActorKind) -> list[Addressable]:
         return [actor for actor in self.runtime.actors if actor.kind is kind]

@@ -18,7 +18,8 @@ from actors.runtimes.base import Actor
 from actors.runtimes.virtual import WALL_START, VirtualHost, VirtualRuntime
 from actors.wireguard_device import WireGuardDeviceActor
 from scenarios.simulated.fakes import Console, LiteralUnderlay, MemoryDisk, SimulatedMlKem
-from scenarios.simulated.gossip import Continued, SimulatedGossip
+from scenarios.simulated.gossip import SimulatedGossip
+from scenarios.simulated.machine import Machine
 from scenarios.simulated.network import Network, Station
 from smeg import messages as m
 from smeg.answers.status_cache import StatusCache
@@ -112,7 +113,7 @@ class Host:
     _device: type[WireGuardDeviceActor] = WireGuardDeviceActor
 
     def _gossip(self, keys: Keys) -> Actor:
-        return SimulatedGossip(self._runtime, self.world.network, self.station, self.address)
+        return SimulatedGossip(self._runtime, keys, Machine(self.world.network, self.station, lambda: (self.address,)))
 
     def _console(self, keys: Keys) -> Actor:
         console = Console(self._runtime, self)
@@ -148,9 +149,6 @@ class Host:
     def pause(self) -> None:
         """Stop the daemon like SIGSTOP."""
         self._runtime.stop()
-        for actor in self._runtime.actors:
-            if isinstance(actor, SimulatedGossip):
-                actor.address.tell(Continued(self._runtime.now()))
 
     def stall(self, seconds: float) -> None:
         """Pause the daemon, and resume it after this time."""

@@ -59,8 +59,6 @@ class SimulatedTestbed:
         self.limits = list(limits(script))
         with_nats = script.uses(a.Block, e.ByPath) or any(group.has_special_network for group in script.hosts)
         with_interfaces = with_nats or script.uses(*NEEDS_INTERFACES)
-        clients = (name for name, group in self._groups.items() if group.role == "client")
-        self._tunnel_clients = frozenset(clients if with_interfaces else ())
         self._checks_loops = script.uses(e.NoLoop)
         self.world = World(seed, 0, handshake_interval=HANDSHAKE_INTERVAL if with_nats else 0.0)
         runtime, network = self.world.runtime, self.world.network
@@ -88,6 +86,7 @@ class SimulatedTestbed:
     def _build_networks(self) -> WireGuard:
         runtime, network, sites = self.world.runtime, self.world.network, make_sites(self._groups)
         internet = Internet(lambda: runtime.time, network.connects, sites, network.tcp)
+        network.passes_udp = internet.passes_udp
         wireguard = WireGuard(runtime, internet, lambda name: runtime.time + self.hosts[name].runtime.wall_error)
         for host in self.hosts.values():
             host.attach(wireguard)
@@ -201,8 +200,6 @@ class SimulatedTestbed:
 
     def _on_sent(self, source: str, target: str, payload: bytes) -> None:
         self._trace.update(f"{self.world.runtime.time:.9f} {source} {target} {len(payload)} ".encode() + payload)
-        if source in self._tunnel_clients:
-            self.hosts[source].dial(self.hosts[target])
 
     def _add_to_trace(self, *words: str) -> None:
         self._trace.update(f"{self.world.runtime.time:.9f} {' '.join(words)}\n".encode())

@@ -1,19 +1,22 @@
 """Gives a simulated daemon access to the simulated internet: its own addresses, and the UDP packets that the daemon
-sends and receives itself, such as handshake probes."""
+sends and receives itself, such as handshake probes and relayed packets."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from ipaddress import IPv6Address
 
+from actors.runtimes.address import ActorKind
+from actors.runtimes.virtual import VirtualHost
 from scenarios.simulated.fakes import LiteralUnderlay, NullPort
 from scenarios.simulated.internet import Site
 from scenarios.simulated.wireguard import WireGuard
 from smeg.documents.endpoints import Endpoint
 from smeg.interface.meter import HOST_PING
+from smeg.messages import Readable
 from smeg.relaying.local_addresses import DEFAULT_SOURCE
 from smeg.relaying.port import WireGuardPort
-from smeg.relaying.table import INITIATION
+from smeg.relaying.table import DATA, INITIATION, Flow
 
 UDP_TEST_PORT = 61000
 """The source port of UDP reachability probes that are not sent from WireGuard's port."""
@@ -22,7 +25,7 @@ PORT_DESCRIPTOR, TRAFFIC_DESCRIPTOR = 1, 2
 
 
 class SimulatedPort(NullPort):
-    """The packets that a daemon sends and reads at its WireGuard port. `wireguard.py` simulates relays."""
+    """The packets that the WireGuard device actor sends and reads at its port."""
 
     descriptors = (PORT_DESCRIPTOR,)
 
@@ -40,22 +43,85 @@ class SimulatedPort(NullPort):
 
     def send(self, payload: bytes, to: Endpoint, local: str = DEFAULT_SOURCE) -> None:
         if payload[:4] == INITIATION:
-            self._arrived += self._wireguard.send_probe(self._name, self._port, payload, to)
-        elif (found := self._wireguard.internet.send(self._name, self._port, to)) is not None:
-            host, port, source = found
-            self._wireguard.arrived.get((host, port), []).append((source, payload))
-            self._wireguard.wake[host]()
+            self._wireguard.send_probe(self._name, self._port, payload, to)
+        else:
+            self._wireguard.transmit(self._name, self._port, payload, to)
+
+    def offloaded_flows(self) -> Collection[Flow]:
+        return _offloaded_flows(self._wireguard, self._name, self._port)
 
     def close(self) -> None:
         if self._wireguard.arrived.get((self._name, self._port)) is self._arrived:
             del self._wireguard.arrived[self._name, self._port]
 
 
+class RelayPort(NullPort):
+    """The Relay actor's sockets, and the kernel's offloaded flows, which outlive the daemon. Implements `Forwarder`."""
+
+    def __init__(self, host: VirtualHost, wireguard: WireGuard, port: int) -> None:
+        super().__init__()
+        self._host, self._wireguard, self._port = host, wireguard, port
+        self._actors = [actor for actor in host.actors if actor.kind is ActorKind.RELAY]
+        self._sessions: Collection[int] = ()
+        self._unread: list[tuple[Endpoint, bytes]] = []
+        self._sent: list[tuple[bytes, Endpoint]] | None = None
+        """Collects the actor's packets during `forward`."""
+        self.offload(_offloaded_flows(wireguard, host.name, port))
+        wireguard.forwarders[host.name, port] = self
+
+    def forward(self, source: Endpoint, packet: bytes) -> list[tuple[bytes, Endpoint]]:
+        if packet[:4] == DATA:
+            session = int.from_bytes(packet[4:8], "little")
+            if (flow := self._flows.get((source, session))) is not None:
+                return [(packet, flow.to)]
+            if session not in self._sessions:
+                return []
+        self._unread.append((source, packet))
+        sent = self._sent = []
+        for actor in self._actors:
+            if self._host.stopped:
+                actor.address.tell(Readable())
+            elif actor.address.alive:
+                actor.receive(Readable())  # A packet takes no time, so it cannot wait for the actor's turn.
+        self._sent = None
+        return sent
+
+    def received(self) -> Iterator[tuple[Endpoint, bytes]]:
+        unread, self._unread = self._unread, []
+        return iter(unread)
+
+    def send(self, payload: bytes, to: Endpoint, local: str = DEFAULT_SOURCE) -> None:
+        if self._sent is not None:
+            self._sent.append((payload, to))
+        else:  # The actor has held the packet. The answer must not reach it while it is still running.
+            self._host.runtime.call(self._host.runtime.time, self._transmit, (payload, to))
+
+    def _transmit(self, packet: tuple[bytes, Endpoint]) -> None:
+        self._wireguard.transmit(self._host.name, self._port, *packet)
+
+    def set_session_filter(self, sessions: Collection[int]) -> None:
+        self._sessions = sessions
+
+    def offload(self, flows: Collection[Flow]) -> None:
+        self._flows = {(flow.source, flow.session): flow for flow in flows}
+
+    def offloaded_flows(self) -> Collection[Flow]:
+        return self._flows.values()
+
+    def flush_flows(self) -> None:
+        self.offload(())
+
+
+def _offloaded_flows(wireguard: WireGuard, host: str, port: int) -> Collection[Flow]:
+    relay = wireguard.forwarders.get((host, port))
+    return relay.offloaded_flows() if isinstance(relay, RelayPort) else ()
+
+
 class InternetUnderlay(LiteralUnderlay):
     def __init__(self, site: Site, wireguard: WireGuard) -> None:
         self._site = site
         self._wireguard = wireguard
-        self._answers: list[tuple[Endpoint, bytes]] = []
+        self._answers = wireguard.arrived[site.name, UDP_TEST_PORT] = []
 
     def candidates(self, endpoints: tuple[Endpoint, ...], now: float) -> tuple[Endpoint, ...]:
         """Sort endpoints like the real resolver: first those on the host's LAN, then those with a route."""
@@ -75,13 +141,14 @@ class InternetUnderlay(LiteralUnderlay):
 
     def send_from_other_port(self, packet: bytes, endpoints: tuple[Endpoint, ...]) -> None:
         for endpoint in endpoints:
-            self._answers += self._wireguard.send_probe(self._site.name, UDP_TEST_PORT, packet, endpoint)
+            self._wireguard.send_probe(self._site.name, UDP_TEST_PORT, packet, endpoint)
 
     def open_port(self, port: int) -> WireGuardPort:
         return SimulatedPort(self._site.name, port, self._wireguard)
 
     def take_other_port_replies(self) -> list[tuple[Endpoint, bytes]]:
-        found, self._answers = self._answers, []
+        found = self._answers.copy()
+        self._answers.clear()
         return found
 
     def traffic_descriptor(self) -> int | None:

@@ -3,15 +3,19 @@
 The timers are WireGuard's: at most one initiation every 5 s, a rekey after two minutes, and a new handshake after 15 s
 without a reply. An initiation with an older timestamp than the previous one is rejected as a replay. Packets arrive at
 once, so a round trip takes no time.
+
+Packets have WireGuard's sizes, indexes and `mac1`, which relays and daemons read. Nothing is encrypted.
 """
 
 from __future__ import annotations
 
+import struct
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from ipaddress import IPv6Address
 from itertools import count
 from math import inf
+from typing import Protocol
 
 from actors.runtimes.virtual import VirtualRuntime
 from scenarios.simulated.internet import Internet
@@ -37,6 +41,24 @@ KEEPALIVE_TIMEOUT = 10.0
 """In seconds, as in the WireGuard paper."""
 INITIATION, RESPONSE, KEEPALIVE_BYTES, PING_BYTES = 148, 92, 32, 128
 """Packet sizes in bytes."""
+_INITIATION = struct.Struct("<4s4s32sd")
+"""The type, the sender's index, its key, and the timestamp."""
+_RESPONSE = struct.Struct("<4s4s4s32s")
+"""The type, the sender's index, the receiver's index, and the sender's key."""
+_KEY_PREFIX_BYTES = 16
+"""A data packet has the type, the receiver's index, and this much of the sender's key."""
+_MACS_BYTES = 32
+
+
+class Forwarder(Protocol):
+    def forward(self, source: Endpoint, packet: bytes) -> list[tuple[bytes, Endpoint]]:
+        """Take a packet for another member. Returns the packets that leave at once, with their destinations."""
+
+
+@dataclass(frozen=True, slots=True)
+class Session:
+    own_index: bytes
+    remote_index: bytes
 
 
 @dataclass(slots=True)
@@ -47,8 +69,10 @@ class Tunnel:
     keepalive: int = 0
     keepalive_number: int = 0
     """The generation of the keepalive timer, by which stale timers are ignored."""
-    session: int = 0
-    """The number of the session that both ends have since their last handshake. 0 if there is none."""
+    session: Session | None = None
+    next_session: Session | None = None
+    """A session to which this end has responded. It begins with the initiator's first data packet."""
+    initiation_index: bytes = b""
     handshake_at: float = -inf
     initiated_at: float = -inf
     newest_stamp: float = -inf
@@ -74,6 +98,8 @@ class WireGuard:
         """By host: tells its daemon that such a packet has arrived."""
         self.devices: dict[str, dict[int, HandshakingInterface]] = {name: {} for name in internet.sites}
         """By host and port."""
+        self.forwarders: dict[tuple[str, int], Forwarder] = {}
+        """By host and port."""
         self.session_ids = count(1)
         self.relays: tuple[str, ...] = ()
         """The hosts that relayed the last packet that arrived."""
@@ -88,17 +114,34 @@ class WireGuard:
                 return device.send(peer.public_key, PING_BYTES)
         return None
 
-    def send_probe(self, host: str, port: int, initiation: bytes, to: Endpoint) -> list[tuple[Endpoint, bytes]]:
-        """Send a handshake initiation that the daemon has built. Returns the response with its source, if any."""
-        for device in self.devices[host].values():
-            if device._try_probe(port, initiation, to):
-                signed = (table.RESPONSE + bytes(4) + initiation[4:8]).ljust(RESPONSE - 32, b"\0")
-                sender = self.devices[host].get(port, device)  # After a key rotation, two have the same tunnels.
-                return [(to, signed + table.mac1(signed, table.mac_key(sender.key)) + bytes(16))]
-        return []
+    def send_probe(self, host: str, port: int, initiation: bytes, to: Endpoint) -> None:
+        """Send a handshake initiation that the daemon has built and encrypted, in the form that interfaces read."""
+        devices = self.devices[host]
+        for device in [devices[port]] if port in devices else devices.values():
+            for key in [key for key in device.tunnels if table.is_addressed_to(initiation, table.mac_key(key))]:
+                self.transmit(host, port, device.initiation(key, initiation[4:8]), to)
+
+    def transmit(self, host: str, port: int, packet: bytes, to: Endpoint, via: tuple[str, ...] = ()) -> str | None:
+        """Deliver a packet, through any relays. Returns the host whose interface accepts it."""
+        if (arrival := self.internet.send(host, port, to)) is None:
+            return None
+        host, port, source = arrival
+        if packet[:4] != table.DATA and (host, port) in self.arrived:
+            self.arrived[host, port].append((source, packet))
+            self.wake[host]()
+        if (device := self.devices[host].get(port)) is not None and device.up and device.receive(packet, source):
+            self.relays = via
+            return host
+        is_wireguard = packet[:4] in (table.INITIATION, table.RESPONSE, table.DATA)
+        if (forwarder := self.forwarders.get((host, port))) is None or not is_wireguard or host in via:
+            return None
+        receivers = [self.transmit(host, port, *each, (*via, host)) for each in forwarder.forward(source, packet)]
+        return next(filter(None, receivers), None)
 
     def forget(self, host: str) -> None:
         """Remove the interfaces of a host that has lost power."""
+        for port in self.devices[host]:
+            self.forwarders.pop((host, port), None)
         self.devices[host].clear()
 
     def moved(self, host: str) -> None:
@@ -115,6 +158,7 @@ class HandshakingInterface(SimulatedInterface):
         self._wireguard = wireguard
         self._runtime = wireguard.runtime
         self.tunnels: dict[bytes, Tunnel] = {}
+        self._keys_by_prefix: dict[bytes, bytes] = {}
         self.key = b""
         self._port = 0
 
@@ -154,6 +198,7 @@ class HandshakingInterface(SimulatedInterface):
 
     def _set(self, peer: WgPeer) -> None:
         tunnel = self.tunnels.setdefault(peer.public_key, Tunnel())
+        self._keys_by_prefix[peer.public_key[:_KEY_PREFIX_BYTES]] = peer.public_key
         tunnel.endpoint = peer.endpoint or tunnel.endpoint
         is_enabled = peer.keepalive and not tunnel.keepalive
         tunnel.keepalive = peer.keepalive
@@ -173,15 +218,9 @@ class HandshakingInterface(SimulatedInterface):
         tunnel.sent_at = now
         if size > KEEPALIVE_BYTES:
             tunnel.unanswered = min(tunnel.unanswered, now)
-        found = self._deliver_to_peer(key, tunnel.endpoint)
-        if found is None or found[1].session != tunnel.session:
-            return None
-        other, peer_tunnel, source_seen = found
-        peer_tunnel.received += size
-        peer_tunnel.endpoint, peer_tunnel.unanswered = source_seen, inf
-        if size > KEEPALIVE_BYTES:
-            self._runtime.call(now + KEEPALIVE_TIMEOUT, other._passive_keepalive, (self.key, peer_tunnel, now))
-        return other.host
+        assert tunnel.session is not None, "a tunnel without a session is stale"
+        packet = table.DATA + tunnel.session.remote_index + self.key[:_KEY_PREFIX_BYTES]
+        return self._transmit(key, packet.ljust(size, b"\0"))
 
     def ping(self, to: IPv6Address) -> None:
         """Send an echo request to the address of a peer, which answers it."""
@@ -191,57 +230,64 @@ class HandshakingInterface(SimulatedInterface):
             for other in self._wireguard.devices[host].values():
                 other.send(self.key, PING_BYTES)
 
-    def _try_probe(self, port: int, initiation: bytes, to: Endpoint) -> bool:
-        """Send an initiation that the daemon has built as a probe. Returns whether the response arrives."""
-        signed, mac = initiation[:-32], initiation[-32:-16]
-        key = next((key for key in self.tunnels if table.mac1(signed, table.mac_key(key)) == mac), None)
-        found = self._deliver(key, port, to) if key is not None else None
-        if found is None:
-            return False
-        other, source_seen = found
-        self._wireguard.arrived.get((other.host, other._port), []).append((source_seen, initiation))
-        if not other._receive_initiation(self, source_seen):
-            return False
-        if self._wireguard.relays:
-            return other._deliver(self.key, other._port, source_seen) is not None
-        return self._wireguard.internet.send(other.host, other._port, source_seen) is not None
+    def initiation(self, to: bytes, index: bytes) -> bytes:
+        fields = _INITIATION.pack(table.INITIATION, index, self.key, self._wireguard.wall(self.host))
+        return _with_macs(fields, INITIATION, to)
 
-    def _deliver_to_peer(self, key: bytes, to: Endpoint | None) -> tuple[HandshakingInterface, Tunnel, Endpoint] | None:
-        """Deliver a packet to a peer. Returns the peer's interface, its tunnel to this one, and the source endpoint
-        after NAT. None if the packet is lost or the peer does not know this interface."""
-        found = self._deliver(key, self._port, to)
-        if found is None or self.key not in found[0].tunnels:
-            return None
-        return found[0], found[0].tunnels[self.key], found[1]
-
-    def _deliver(self, key: bytes, port: int, to: Endpoint | None) -> tuple[HandshakingInterface, Endpoint] | None:
-        """Deliver a packet to the interface with this key, through any relays. Returns that interface and the source
-        endpoint that it sees, or None if the packet is lost."""
-        at, via = self, list[HandshakingInterface]()
-        while to is not None and at not in via:
-            via.append(at)
-            arrived = self._wireguard.internet.send(at.host, port, to)
-            other = self._wireguard.devices[arrived[0]].get(arrived[1]) if arrived is not None else None
-            if arrived is None or other is None or not other.up:
-                return None
-            if other.key == key:
-                self._wireguard.relays = tuple(each.host for each in via[1:])
-                return other, arrived[2]
-            # A relay forwards only between its own peers, and identifies the previous hop by its tunnel's endpoint.
-            if not {key, self.key, at.key} <= other.tunnels.keys() or other.tunnels[at.key].endpoint != arrived[2]:
-                return None
-            at, port, to = other, other._port, other.tunnels[key].endpoint
-        return None
-
-    def _receive_initiation(self, sender: HandshakingInterface, source: Endpoint) -> bool:
-        """Process an initiation, and return whether it was accepted."""
-        tunnel, stamp = self.tunnels.get(sender.key), self._wireguard.wall(sender.host)
-        if tunnel is None or stamp < tunnel.newest_stamp:
+    def receive(self, packet: bytes, source: Endpoint) -> bool:
+        """Returns whether the packet is for this interface."""
+        if packet[:4] == table.DATA:
+            return self._receive_data(packet, source)
+        if not table.is_addressed_to(packet, table.mac_key(self.key)):
             return False
+        if packet[:4] == table.INITIATION:
+            self._receive_initiation(packet, source)
+        else:
+            self._receive_response(packet, source)
+        return True
+
+    def _receive_initiation(self, packet: bytes, source: Endpoint) -> None:
+        _, index, key, stamp = _INITIATION.unpack_from(packet)
+        if (tunnel := self.tunnels.get(key)) is None or stamp < tunnel.newest_stamp:
+            return
         tunnel.endpoint, tunnel.newest_stamp = source, stamp
         tunnel.received += INITIATION
         tunnel.sent += RESPONSE
+        tunnel.next_session = Session(self._new_index(), index)
+        fields = _RESPONSE.pack(table.RESPONSE, tunnel.next_session.own_index, index, self.key)
+        self._transmit(key, _with_macs(fields, RESPONSE, key))
+
+    def _receive_response(self, packet: bytes, source: Endpoint) -> None:
+        _, remote_index, own_index, key = _RESPONSE.unpack_from(packet)
+        if (tunnel := self.tunnels.get(key)) is None or tunnel.initiation_index != own_index:
+            return
+        tunnel.received += RESPONSE
+        tunnel.endpoint, tunnel.initiation_index = source, b""
+        tunnel.session, tunnel.handshake_at = Session(own_index, remote_index), self._runtime.time
+        tunnel.unanswered, tunnel.gives_up_at = inf, -inf
+        # The responder needs a packet before it uses the session. If no data waits, that is a keepalive.
+        self._runtime.call(self._runtime.time, self._passive_keepalive, (key, tunnel, self._runtime.time))
+
+    def _receive_data(self, packet: bytes, source: Endpoint) -> bool:
+        index, key, now = packet[4:8], self._keys_by_prefix.get(packet[8:][:_KEY_PREFIX_BYTES], b""), self._runtime.time
+        if (tunnel := self.tunnels.get(key)) is None:
+            return False
+        if tunnel.next_session is not None and tunnel.next_session.own_index == index:
+            tunnel.session, tunnel.next_session, tunnel.handshake_at = tunnel.next_session, None, now
+        if tunnel.session is None or tunnel.session.own_index != index:
+            return False
+        tunnel.received += len(packet)
+        tunnel.endpoint, tunnel.unanswered = source, inf
+        if len(packet) > KEEPALIVE_BYTES:
+            self._runtime.call(now + KEEPALIVE_TIMEOUT, self._passive_keepalive, (key, tunnel, now))
         return True
+
+    def _transmit(self, key: bytes, packet: bytes) -> str | None:
+        to = self.tunnels[key].endpoint
+        return self._wireguard.transmit(self.host, self._port, packet, to) if to is not None else None
+
+    def _new_index(self) -> bytes:
+        return next(self._wireguard.session_ids).to_bytes(4, "little")
 
     def _initiate(self, key: bytes, tunnel: Tunnel) -> bool:
         """Ask for a handshake. Returns whether the peer has answered."""
@@ -252,18 +298,10 @@ class HandshakingInterface(SimulatedInterface):
             tunnel.gives_up_at = now + REKEY_ATTEMPT
         tunnel.initiated_at = now
         tunnel.sent += INITIATION
-        found = self._deliver_to_peer(key, tunnel.endpoint)
-        if found is not None and found[0]._receive_initiation(self, found[2]):
-            other, peer_tunnel, source_seen = found
-            answer = other._deliver_to_peer(self.key, source_seen)
-            if answer is not None and answer[0] is self:
-                tunnel.received += RESPONSE
-                tunnel.endpoint = answer[2]
-                tunnel.session = peer_tunnel.session = next(self._wireguard.session_ids)
-                tunnel.handshake_at = peer_tunnel.handshake_at = now
-                tunnel.unanswered = peer_tunnel.unanswered = inf
-                tunnel.gives_up_at = -inf
-                return True
+        tunnel.initiation_index = self._new_index()
+        self._transmit(key, self.initiation(key, tunnel.initiation_index))
+        if tunnel.handshake_at == now:
+            return True
         if now + REKEY_TIMEOUT < tunnel.gives_up_at:
             self._runtime.call(now + REKEY_TIMEOUT, self._retransmit, (key, tunnel, now))
         return False
@@ -285,3 +323,8 @@ class HandshakingInterface(SimulatedInterface):
         if self.up and is_current and tunnel.keepalive:
             self.send(key, KEEPALIVE_BYTES)
             self._runtime.call(self._runtime.time + tunnel.keepalive, self._keep_alive, keepalive)
+
+
+def _with_macs(fields: bytes, size: int, to: bytes) -> bytes:
+    signed = fields.ljust(size - _MACS_BYTES, b"\0")
+    return (signed + table.mac1(signed, table.mac_key(to))).ljust(size, b"\0")

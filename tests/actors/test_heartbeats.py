@@ -12,6 +12,7 @@ from types import SimpleNamespace
 from actors.gossip.heartbeats import HEARTBEAT, MAX_READS_PER_SECOND, PAUSE_SECONDS, UdpHeartbeats
 from smeg import messages as m
 from smeg.edges.gossip.heartbeat_format import mesh_hash, seal
+from smeg.edges.gossip.udp_heartbeats import HeartbeatChannel
 from smeg.liveness.heartbeat import HeartbeatMessage
 from smeg.membership.address_book import AddressBook
 from smeg.wire import PayloadKind, unpack
@@ -44,7 +45,10 @@ def test_frequent_datagrams_wait_for_a_moment_and_none_is_lost() -> None:
     address_book, sent, curve = AddressBook(), [], EVERYBODY[CLIENT].certified.curve
     address_book.members_changed(changed(EVERYBODY))
     transport = SimpleNamespace(port=free_port(), send=lambda *parts: sent.append(parts[-1]), mark_used=lambda *_: None)
-    with closing(UdpHeartbeats(address_book)) as beats, socket.socket(type=socket.SOCK_DGRAM) as client:
+    with (
+        closing(UdpHeartbeats(address_book, HeartbeatChannel())) as beats,
+        socket.socket(type=socket.SOCK_DGRAM) as client,
+    ):
         beats.intercept(m.Received(MESH.id, HEARTBEAT, CLIENT, curve, BEAT), transport, HOST, 0.0)
         number, key = unpack(sent[0])[1]
 

@@ -16,8 +16,10 @@ from actors.rules import RulesActor
 from actors.runtimes.address import ActorKind
 from actors.runtimes.virtual import WALL_START
 from scenarios.simulated.gossip import SimulatedGossip
+from scenarios.simulated.machine import Machine
 from scenarios.simulated.population import populate
 from scenarios.simulated.simulation import Host, World
+from scenarios.simulated.transport import SimulatedTransport
 from smeg import messages as m
 from smeg.answers.metrics.families import ProcessUsage
 from smeg.answers.queries import QUERIES, Query
@@ -69,7 +71,7 @@ def odd_bodies(example: bytes) -> Iterator[bytes]:
             yield example[:at] + b"\xff" + example[at + 1 :]
 
 
-class _DeafGossip(SimulatedGossip):
+class _DeafTransport(SimulatedTransport):
     """Its node learns of no documents. Otherwise the node would withdraw what a test has signed in its name."""
 
     def arrive(self, curve: bytes, mesh: str, channel: m.Channel, payload: bytes) -> None:
@@ -89,8 +91,9 @@ class _Host(Host):
         return replace(super()._environment(settings), optional={ActorKind.RULES: rules})
 
     def _gossip(self, keys: Any) -> SimulatedGossip:
-        kind = _DeafGossip if self.number == 1 else SimulatedGossip
-        self.gossip = kind(self.runtime, self.world.network, self.station, self.address)
+        kind = _DeafTransport if self.number == 1 else SimulatedTransport
+        machine = Machine(self.world.network, self.station, lambda: (self.address,))
+        self.gossip = SimulatedGossip(self.runtime, keys, machine, kind)
         return self.gossip
 
     def on_message(self, message: Message) -> None:
@@ -124,7 +127,7 @@ class MeshWithLiar(World):
 
     def send(self, channel: m.Channel, payload: bytes, seconds: float = 0.3) -> None:
         """The victim gets a message from the liar, and has so much time for it."""
-        self.victim.gossip.arrive(self.liar.station.curve, self.mesh, channel, payload)
+        self.victim.gossip.transport.arrive(self.liar.station.curve, self.mesh, channel, payload)
         self.run(seconds)
 
     def send_documents(self, *documents: bytes) -> None:

@@ -3,7 +3,7 @@
 import pytest
 
 from actors.runtimes.address import ActorKind
-from scenarios.simulated.gossip import Moved
+from smeg.messages import Readable
 from tests.helpers.established_mesh import EstablishedMesh
 from tests.local.worlds import codes
 
@@ -43,7 +43,7 @@ def move(world, host, address):
     world.network.move(host.station, address)
     for actor in host.runtime.actors:
         if actor.kind is ActorKind.GOSSIP:
-            actor.address.tell(Moved((address,)))
+            actor.address.tell(Readable())
 
 
 def test_a_client_that_starts_without_any_peer_says_so_within_12_seconds():

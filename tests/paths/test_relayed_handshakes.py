@@ -18,15 +18,15 @@ class LossyRelay:
         self.pairs = [tuple(sorted(keys, key=keys.get, reverse=not sender_has_lower_key))]
         self.is_lossy = True
         self.lost = 0
-        arrive = HandshakingInterface._deliver
+        arrive = HandshakingInterface._transmit
 
-        def arrive_unless_lost(device, key, port, to):
+        def arrive_unless_lost(device, key, packet):
             if self.is_lossy and device.host in keys and key in keys.values():
                 self.lost += 1
                 return None
-            return arrive(device, key, port, to)
+            return arrive(device, key, packet)
 
-        monkeypatch.setattr(HandshakingInterface, "_deliver", arrive_unless_lost)
+        monkeypatch.setattr(HandshakingInterface, "_transmit", arrive_unless_lost)
 
     def _devices(self, name: str):
         return self.stage.tunnels.devices[name].values()

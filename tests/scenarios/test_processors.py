@@ -11,11 +11,11 @@ from actors.runtimes.wiring import ActorRegistry
 from scenarios.real.limits import KernelFeatures, limits
 from scenarios.script.reading import parse
 from scenarios.simulated import costs
-from scenarios.simulated.network import HEARTBEAT_KIND
 from scenarios.simulated.processor import LONGEST_WAIT, Processor
-from scenarios.simulated.queueing_gossip import MESSAGES_IN_CONNECTION, UnreadMessages
+from scenarios.simulated.transport import MESSAGES_IN_CONNECTION, UnreadMessages
+from smeg.edges.gossip.base_transport import Inbound
 from smeg.errors import LocalError
-from smeg.messages import Channel, Tick
+from smeg.messages import Tick
 from tests.scenarios.running import run_on_stage
 
 
@@ -104,14 +104,12 @@ def test_a_deadline_that_passes_while_messages_wait_brings_one_tick(host):
 
 
 def test_connections_are_read_in_turn_and_full_queues_drop_what_arrives():
-    unread = UnreadMessages(most_datagrams=2)
+    unread = UnreadMessages()
     for number in range(MESSAGES_IN_CONNECTION + 5):
-        unread.add((b"loud", "", Channel.MEMBERSHIP, b"%d" % number))
-        unread.add((b"loud", "", Channel.HEARTBEAT, HEARTBEAT_KIND + b"%d" % number))
-    unread.add((b"quiet", "", Channel.MEMBERSHIP, b"only"))
-    assert [payload for *_, payload in unread.take_messages(3)] == [b"0", b"only", b"1"]
-    assert len(unread.take_messages(10_000)) == MESSAGES_IN_CONNECTION - 2
-    assert [payload for *_, payload in unread.take_datagrams()] == [HEARTBEAT_KIND + b"0", HEARTBEAT_KIND + b"1"]
+        unread.add(Inbound(b"loud", "", b"M", b"%d" % number))
+    unread.add(Inbound(b"quiet", "", b"M", b"only"))
+    assert [each.payload for each in unread.take(3)] == [b"0", b"only", b"1"]
+    assert len(unread.take(10_000)) == MESSAGES_IN_CONNECTION - 2
     assert not unread
 
 

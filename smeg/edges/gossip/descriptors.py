@@ -33,7 +33,7 @@ _LAST_DATA = struct.Struct("=52xI")
 _FULL_WINDOW_BYTES = 16 * 1024
 """With this many unread bytes, the receive window may be closed."""
 _MICROSECOND = 1e-6
-_LONG_RTO_SECONDS = 0.75
+LONG_RTO_SECONDS = 0.75
 """From this retransmission timeout on, reconnecting is faster than waiting."""
 
 
@@ -79,7 +79,7 @@ def is_backing_off(descriptor: int) -> bool:
     if (info := _read_tcp_info(descriptor, _RETRANSMISSION.size)) is None:
         return False
     retransmits, rto = _RETRANSMISSION.unpack(info)
-    return bool(retransmits and rto * _MICROSECOND >= _LONG_RTO_SECONDS)
+    return bool(retransmits and rto * _MICROSECOND >= LONG_RTO_SECONDS)
 
 
 def local_address(descriptor: int) -> str:

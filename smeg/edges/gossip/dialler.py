@@ -1,19 +1,15 @@
 """Maintains outbound gossip connections, with exponential backoff and failover between a node's endpoints.
 
 Each attempt is one `Link`. After the handshake it sends a hello, and the connection is *established* once the hello is
-answered. A *target* is a node that is dialled, and `curve` is its public CURVE key (ZeroMQ's transport key). Only the
-constructor's `curve` is this node's own secret key.
+answered. A *target* is a node that is dialled, and `curve` is its public CURVE key (ZeroMQ's transport key).
 """
 
 from __future__ import annotations
 
-import select
 from collections.abc import Callable, Collection, Iterable, Iterator
 from random import Random
 
 from smeg.documents.endpoints import Endpoint, is_private
-from smeg.documents.keys import Secret
-from smeg.edges.gossip.descriptors import is_backing_off, local_address, round_trip
 from smeg.edges.gossip.events import (
     ClosedIdle,
     Connected,
@@ -26,7 +22,7 @@ from smeg.edges.gossip.events import (
 )
 from smeg.edges.gossip.frames import HELLO_FRAMES
 from smeg.edges.gossip.limits import Limits
-from smeg.edges.gossip.link import Link, LinkError
+from smeg.edges.gossip.link import Connector, LinkError, OutboundLink
 from smeg.edges.gossip.targets import Attempt, Target, canonical_endpoint
 from smeg.edges.system.sockets import parse_address
 from smeg.model.tunnels.round_trip import RoundTrip
@@ -36,8 +32,8 @@ from smeg.schedule import Schedule
 class Dialler:
     """Owns the outbound connections, and appends their events to `events`. Times are monotonic seconds."""
 
-    def __init__(self, curve: Secret, limits: Limits, rng: Random, events: list[Event]) -> None:
-        self._curve = curve
+    def __init__(self, connector: Connector, limits: Limits, rng: Random, events: list[Event]) -> None:
+        self._connector = connector
         self._limits = limits
         self._keepalive_limits = limits
         self._rng = rng
@@ -47,14 +43,8 @@ class Dialler:
         self._events = events
         self.may_dial: Callable[[bytes], bool] = lambda curve: True
         """Called before each attempt. A key that it rejects is no longer dialled."""
-        self._poller = select.epoll()
         self.has_more = False
         """Whether the last `read` may have left input behind."""
-
-    @property
-    def descriptor(self) -> int:
-        """Readable while `read` has something to do."""
-        return self._poller.fileno()
 
     def __len__(self) -> int:
         return len(self._targets)
@@ -71,7 +61,7 @@ class Dialler:
     def rtts(self) -> Iterator[tuple[bytes, RoundTrip]]:
         for target in self._targets.values():
             if attempt := target.established:
-                yield target.curve, round_trip(attempt.link.descriptor)
+                yield target.curve, attempt.link.round_trip()
 
     def dial(self, curve: bytes, endpoints: tuple[Endpoint, ...], now: float) -> None:
         """Keep a connection to `curve`. If it is already dialled, the new endpoints apply from the next attempt on."""
@@ -103,7 +93,7 @@ class Dialler:
         """Redial the connections from local addresses that this host has lost."""
         for target in self._targets.values():
             attempt = target.attempt
-            if attempt and attempt.is_connected and local_address(attempt.link.descriptor) in addresses:
+            if attempt and attempt.is_connected and attempt.link.local_address() in addresses:
                 self._handle_error(target, attempt, Reason.CLOSED, now)
 
     def reset_backoff(self, now: float) -> None:
@@ -119,7 +109,7 @@ class Dialler:
         """Replace the connections to these keys that are in TCP retransmission backoff."""
         for target in filter(None, map(self._targets.get, curves)):
             attempt = target.established
-            if attempt and is_backing_off(attempt.link.descriptor):
+            if attempt and attempt.link.is_backing_off():
                 self._close_and_retry(target, attempt, now)
 
     def connected_from(self, curve: bytes, address: str, now: float) -> None:
@@ -141,7 +131,7 @@ class Dialler:
             if attempt := target.established:
                 self._apply_keepalive(target, attempt.link)
 
-    def _apply_keepalive(self, target: Target, link: Link) -> None:
+    def _apply_keepalive(self, target: Target, link: OutboundLink) -> None:
         limits = self._keepalive_limits
         user_timeout = max(limits.user_timeout, target.rtt.time_for(2))
         link.set_keepalive(limits.keepalive, limits.keepalive_interval, user_timeout)
@@ -171,7 +161,7 @@ class Dialler:
                 self._events.append(ConnectFailed(curve, endpoint, Reason.BAD_ENDPOINT))
         return tuple(dict.fromkeys(usable))
 
-    def link(self, curve: bytes) -> Link | None:
+    def link(self, curve: bytes) -> OutboundLink | None:
         """The established connection to this key."""
         target = self._targets.get(curve)
         return attempt.link if target is not None and (attempt := target.established) else None
@@ -181,7 +171,7 @@ class Dialler:
         target = self._targets[curve]
         if (attempt := target.attempt) and attempt.answered_at is None:
             target.mark_answered(attempt, now)
-            target.rtt = round_trip(attempt.link.descriptor)  # By now the kernel has measured several round trips.
+            target.rtt = attempt.link.round_trip()  # By now the kernel has measured several round trips.
             self._apply_keepalive(target, attempt.link)
             self._events.append(Connected(curve, attempt.endpoint))
 
@@ -194,7 +184,7 @@ class Dialler:
         """Read once from each connection that has input. Yields the key, the descriptor and the parts of each message,
         while its connection is still open."""
         self.has_more = False
-        for descriptor, _ in self._poller.poll(0):
+        for descriptor in self._connector.ready():
             target, attempt = self._attempts[descriptor]
             messages: list[list[bytes]] = []
             error = self._advance(target, attempt, messages, now)
@@ -215,7 +205,7 @@ class Dialler:
         if link.stage is not stage:
             attempt.progress_at = now
             if stage is None:
-                attempt.rtt = target.rtt = round_trip(link.descriptor)
+                attempt.rtt = target.rtt = link.round_trip()
                 target.was_accepted = True
                 self._events.append(TcpConnected(target.curve, attempt.rtt))
             elif attempt.handshake_done:
@@ -230,7 +220,6 @@ class Dialler:
     def close(self) -> None:
         for target in self._targets.values():
             self._disconnect(target)
-        self._poller.close()
 
     def _handle_deadline(self, target: Target, now: float) -> None:
         attempt = target.attempt
@@ -255,7 +244,7 @@ class Dialler:
             return
         timeout = target.connect_timeout(self._limits)
         try:
-            link = Link(self._curve, target.curve, endpoint, self._keepalive_limits, self._poller)
+            link = self._connector.connect(target.curve, endpoint, self._keepalive_limits)
         except LinkError as error:
             self._fail(target, endpoint, is_redial, error.reason, now)
             if not is_redial and target.failures % len(target.endpoints) == 0:

@@ -14,6 +14,7 @@ import struct
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
+from typing import Protocol
 
 from msgspec import Struct
 
@@ -52,6 +53,20 @@ class Origin(Struct, frozen=True):
             for level, kind, data in self.packet_info
         ]
         return Origin(self.source, info)
+
+
+class DatagramSockets(Protocol):
+    """The interface of `HeartbeatSockets`, which the simulator implements too."""
+
+    @property
+    def descriptor(self) -> int: ...
+    def set_polling_enabled(self, enabled: bool) -> None: ...
+    def listen(self, address_and_port: tuple[str, int]) -> bool: ...
+    def read(self) -> Iterator[tuple[bytes, Origin | None, float]]: ...
+    def send(self, datagram: bytes, endpoint: Endpoint) -> None: ...
+    def send_from_return_socket(self, datagram: bytes, endpoint: Endpoint) -> None: ...
+    def send_back(self, datagram: bytes, origin: Origin) -> None: ...
+    def close(self) -> None: ...
 
 
 class HeartbeatSockets:

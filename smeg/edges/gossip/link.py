@@ -6,18 +6,21 @@ import errno
 import select
 import socket
 from collections import deque
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from contextlib import suppress
+from typing import Protocol
 
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import Secret
 from smeg.edges.gossip.curve import CurveClient, RejectedError, Stage
+from smeg.edges.gossip.descriptors import is_backing_off, local_address, round_trip
 from smeg.edges.gossip.events import Reason
 from smeg.edges.gossip.limits import Limits
 from smeg.edges.gossip.zmtp import ProtocolError
 from smeg.edges.system.shortages import SHORTAGES
 from smeg.edges.system.sockets import closed_on_error, family_of
 from smeg.model.host_setup.kernel_routing import GOSSIP_DSCP
+from smeg.model.tunnels.round_trip import RoundTrip
 
 _READ_BYTES_PER_MESSAGE = 256
 """One read takes this many bytes for each message of `Limits.batch`."""
@@ -30,6 +33,48 @@ class LinkError(Exception):
         super().__init__(reason)
         self.reason = reason
         self.violation = violation
+
+
+class OutboundLink(Protocol):
+    """The interface of `Link`, which the simulator implements too."""
+
+    descriptor: int
+    has_more: bool
+
+    @property
+    def stage(self) -> Stage | None: ...
+    def set_keepalive(self, idle: float, interval: float, user_timeout: float) -> None: ...
+    def round_trip(self) -> RoundTrip: ...
+    def local_address(self) -> str: ...
+    def is_backing_off(self) -> bool: ...
+    def advance(self, messages: list[list[bytes]]) -> None: ...
+    def send(self, parts: Sequence[bytes]) -> bool: ...
+    def close(self) -> None: ...
+
+
+class Connector(Protocol):
+    def connect(self, server: bytes, endpoint: Endpoint, limits: Limits) -> OutboundLink:
+        """Begin to connect to the holder of the key `server`, or raise `LinkError`."""
+
+    def ready(self) -> Iterable[int]:
+        """The descriptors of the links that can advance."""
+
+
+class TcpConnector:
+    def __init__(self, own: Secret) -> None:
+        self._own = own
+        self._poller = select.epoll()
+        self.descriptor = self._poller.fileno()
+        """Readable while a link is ready."""
+
+    def connect(self, server: bytes, endpoint: Endpoint, limits: Limits) -> Link:
+        return Link(self._own, server, endpoint, limits, self._poller)
+
+    def ready(self) -> Iterable[int]:
+        return [descriptor for descriptor, _ in self._poller.poll(0)]
+
+    def close(self) -> None:
+        self._poller.close()
 
 
 class Link:
@@ -77,6 +122,15 @@ class Link:
     def stage(self) -> Stage | None:
         """None until TCP is connected."""
         return self._session.stage if self._session is not None else None
+
+    def round_trip(self) -> RoundTrip:
+        return round_trip(self.descriptor)
+
+    def local_address(self) -> str:
+        return local_address(self.descriptor)
+
+    def is_backing_off(self) -> bool:
+        return is_backing_off(self.descriptor)
 
     def advance(self, messages: list[list[bytes]]) -> None:
         """Finish connecting or read once, and write. Appends complete messages, even if it raises `LinkError`."""

@@ -14,7 +14,7 @@ from smeg.edges.gossip.connections import Connection, Connections
 from smeg.edges.gossip.dialler import Dialler
 from smeg.edges.gossip.frames import count_traffic, pack
 from smeg.edges.gossip.limits import Limits
-from smeg.edges.gossip.link import Link
+from smeg.edges.gossip.link import OutboundLink
 from smeg.edges.gossip.rate_limiter import MemberRateLimiter
 from smeg.edges.gossip.server import Server
 from smeg.errors import RemoteError
@@ -57,20 +57,23 @@ class Sender:
         """Send a message over every connection with `curve`. Raises `RemoteError` if the message is malformed, which
         would be a bug: callers send payloads of a fixed size."""
         parts, link = pack(mesh, channel, payload), self._dialler.link(curve)
-        connections: list[Link | Connection] = [*self._inbound.of_key(curve), *([link] if link is not None else [])]
+        connections: list[OutboundLink | Connection] = [
+            *self._inbound.of_key(curve),
+            *([link] if link is not None else []),
+        ]
         sent = sum(self._send(curve, connection, parts, now) for connection in connections)
         count_traffic(self._counts, "out", channel, len(payload), sent)
 
-    def _best_connection(self, curve: bytes) -> Link | Connection | None:
+    def _best_connection(self, curve: bytes) -> OutboundLink | Connection | None:
         return self._dialler.link(curve) or next(reversed(self._inbound.of_key(curve)), None)
 
-    def _send(self, curve: bytes, connection: Link | Connection | None, parts: list[bytes], now: float) -> bool:
+    def _send(self, curve: bytes, connection: OutboundLink | Connection | None, parts: list[bytes], now: float) -> bool:
         _, channel, payload = parts
         if connection is None:
             return self._drop(_DropReason.NO_CONNECTION)
         if not self._rate_limiter.take(curve, channel, len(payload), now):
             return self._drop(_DropReason.RECEIVER_RATE)
-        if isinstance(connection, Link):
+        if not isinstance(connection, Connection):
             self._dialler.mark_used(curve, now)
             return connection.send(parts) or self._drop(_DropReason.QUEUE_FULL)
         return self._server.send(connection, parts) or self._drop(_DropReason.QUEUE_FULL)

@@ -10,7 +10,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.edges.gossip.curve import Stage
 from smeg.edges.gossip.events import Reason
 from smeg.edges.gossip.limits import Limits
-from smeg.edges.gossip.link import Link
+from smeg.edges.gossip.link import OutboundLink
 from smeg.model.timeouts import handshake_factor
 from smeg.model.tunnels.round_trip import UNKNOWN_RTT, RoundTrip
 
@@ -18,7 +18,7 @@ from smeg.model.tunnels.round_trip import UNKNOWN_RTT, RoundTrip
 class Attempt(Struct):
     """One `Link`, until it fails or is closed. Times are monotonic seconds."""
 
-    link: Link
+    link: OutboundLink
     endpoint: Endpoint
     progress_at: float
     """When the attempt began, or last advanced by a step. So this node's own delays do not count against the server."""

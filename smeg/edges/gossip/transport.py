@@ -15,70 +15,40 @@ from collections import Counter
 from collections.abc import Callable, Collection, Container, Iterable, Iterator
 
 import zmq
-from msgspec import Struct
 
-from smeg.documents.endpoints import Endpoint
-from smeg.documents.keys import KEY_BYTES, Secret, x25519_public
+from smeg.documents.keys import Secret, x25519_public
 from smeg.edges.gossip.access_policy import AccessPolicy
+from smeg.edges.gossip.base_transport import BACKLOG_SECONDS, BaseTransport, Batch, Inbound
 from smeg.edges.gossip.descriptors import receive_idle_time, remote_address, round_trip
 from smeg.edges.gossip.dialler import Dialler
-from smeg.edges.gossip.events import AddressReported, Event, InboundOpened
+from smeg.edges.gossip.events import AddressReported, Event
 from smeg.edges.gossip.frames import DIAL_BACK, HELLO, HELLO_ANSWER, Frames, count_traffic, hello_answer, parse
 from smeg.edges.gossip.key_queries import seal_answer
 from smeg.edges.gossip.limits import Limits
+from smeg.edges.gossip.link import TcpConnector
 from smeg.edges.gossip.listener import Listener
 from smeg.edges.gossip.message_filter import MessageFilter
 from smeg.edges.gossip.sender import Sender
 from smeg.edges.gossip.server import Received, Server
 from smeg.edges.gossip.socket_poller import SocketPoller
-from smeg.errors import LocalError, Problem, RemoteError
-from smeg.model.tunnels.round_trip import UNKNOWN_RTT, RoundTrip
+from smeg.errors import Problem, RemoteError
+from smeg.model.tunnels.round_trip import RoundTrip
 from smeg.rate_limits import TokenBucket
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 
 _COMMAND_POLL_INTERVAL = 100
 """A busy libzmq socket delivers this many chunks before it notices input on a previously idle connection."""
-BACKLOG_SECONDS = 1.0
-"""Once the sockets have been non-empty for this long, arrival times are taken from TCP_INFO."""
 
 
-class Inbound(Struct, frozen=True):
-    curve: bytes
-    """The sender's authenticated CURVE key."""
-    mesh: str
-    channel: bytes
-    payload: bytes
-    address: str = ""
-    """The source address. Like `rtt`, it is set only for `DIAL_BACK`, a request to test if the sender is reachable."""
-    rtt: RoundTrip = UNKNOWN_RTT
-    arrived_at: float | None = None
-    """Set only during a backlog: when the connection last received data or, if closed, when the backlog began."""
-
-
-class Batch(Struct, frozen=True):
-    messages: tuple[Inbound, ...]
-    events: tuple[Event, ...]
-    more: bool
-    """Whether more can be read at once."""
-    turns: int = 0
-    """How many connections had their turn, if `more`. See `Transport.fair_queue_round`."""
-
-
-class Transport:
-    """Sends and receives gossip. First `admit` the members. Then call `receive` when the descriptor is readable, and
-    `act` after any change.
-
-    Nodes are identified by their public CURVE key, `curve`. Times are monotonic seconds.
-    """
-
+class Transport(BaseTransport):
     def __init__(self, curve: Secret, address: str, port: int, limits: Limits, rng: random.Random) -> None:
         """Bind to `address` (an IP address or `*`), or raise `LocalError`. Only here, `curve` is this node's secret
         key. Port 0 picks a free one, which is stored in `self.port`."""
         self._limits = limits
         self._public_key = x25519_public(curve)
         self._counts: Counter[str] = Counter()
-        self._events: list[Event] = []
+        events: list[Event] = []
         non_member_handshakes = TokenBucket(limits.non_member_handshakes_rate, limits.non_member_handshakes_burst)
         self._policy = AccessPolicy(non_member_handshakes, limits.max_inbound, limits.max_non_member_connections)
         self._now = 0.0
@@ -87,71 +57,37 @@ class Transport:
         """Since when every `receive` has left messages unread."""
         self._context: zmq.Context[zmq.Socket[bytes]] = zmq.Context()
         try:
-            self._listener = Listener(self._context, address, port, limits, self._events)
-            self._dialler = Dialler(curve, limits, rng, self._events)
+            self._listener = Listener(self._context, address, port, limits, events)
+            self._connector = TcpConnector(curve)
         except BaseException:
             self._context.destroy(linger=0)
             raise
+        super().__init__(self._listener.port, Dialler(self._connector, limits, rng, events), events)
         self._server = Server(curve, self._listener, self._policy, self._dialler, limits, self._events)
-        self._poller = SocketPoller((self._listener.monitor, self._listener.socket), (self._dialler.descriptor,))
+        self._poller = SocketPoller((self._listener.monitor, self._listener.socket), (self._connector.descriptor,))
         self._filter = MessageFilter(self._policy, self._dialler, limits)
         self._sender = Sender(self._server, self._listener.connections, self._dialler, limits, self._counts)
-        self.port = self._listener.port
 
     def descriptor(self) -> int:
-        """The descriptor to poll for reading. It is edge-triggered: check `pending` before each wait."""
         return self._poller.descriptor
 
     def pending(self) -> bool:
-        """Whether `receive` would find something now that the descriptor may not report."""
         return self._dialler.has_more or bool(self._listener.connections.handshakes) or self._poller.pending()
 
     def admit(self, members: Container[bytes]) -> None:
-        """Set the CURVE keys of the members of all meshes. `members` may be a live view; call again when it changes."""
         self._policy.members = members
         self._listener.connections.set_members(members)
 
     def answer_key_queries(self, meshes: Callable[[], list[str]]) -> None:
-        """Tell this node's CURVE key to callers that know the id of one of these meshes."""
         self._server.key_answer = lambda: seal_answer(self._public_key, meshes())
 
-    def dial_only(self, may_dial: Callable[[bytes], bool]) -> None:
-        """Set a predicate that must allow a key before each connection attempt. Open connections stay."""
-        self._dialler.may_dial = may_dial
-
-    def dial(self, curve: bytes, endpoints: tuple[Endpoint, ...], now: float) -> None:
-        """Keep a connection to `curve` at one of `endpoints` until it is idle. Raises `LocalError` for a bad key."""
-        if len(curve) != KEY_BYTES:
-            raise LocalError("bad-key", f"a CURVE key has {KEY_BYTES} bytes, this has {len(curve)}")
-        self._dialler.dial(curve, endpoints, now)
-
-    def redial(
-        self, curve: bytes, endpoints: tuple[Endpoint, ...], first: Endpoint | None, now: float
-    ) -> tuple[Endpoint, ...]:
-        """Like `dial`, but ignore the backoff, and begin at `first` if given. A running attempt continues. Returns the
-        usable endpoints, in the canonical form that events use."""
-        return self._dialler.redial(curve, endpoints, first, now)
-
-    def dialled(self) -> tuple[bytes, ...]:
-        """The keys that this node is connected to or dialling."""
-        return tuple(self._dialler)
-
-    def update_endpoints(self, curve: bytes, endpoints: tuple[Endpoint, ...], now: float) -> None:
-        self._dialler.update_endpoints(curve, endpoints, now)
-
     def addresses_lost(self, addresses: Collection[str], now: float) -> None:
-        """Redial outbound and close inbound connections on lost local addresses. TCP would take long to notice."""
         self._dialler.addresses_lost(addresses, now)
         self._listener.read_monitor(now)
         self._listener.connections.addresses_lost(addresses)
         self._poller.recheck(self._listener.monitor)
 
-    def reset_backoff(self, now: float) -> None:
-        self._dialler.reset_backoff(now)
-
     def close_stalled(self, curves: Collection[bytes], now: float) -> None:
-        """Close the connections with these keys that are in TCP retransmission backoff, and redial the outbound ones.
-        They would otherwise stay silent for seconds after the link recovers."""
         if not curves:
             return
         self._dialler.redial_stalled(curves, now)
@@ -160,40 +96,23 @@ class Transport:
         self._poller.recheck(self._listener.monitor)
 
     def listen(self, address: str, port: int) -> None:
-        """Rebind to another address and port. On failure, raises `LocalError` and changes nothing."""
         self._listener.move(address, port)
         self.port = self._listener.port
         self._poller.recheck(self._listener.socket)
 
-    def set_keepalive(self, limits: Limits) -> None:
-        """Apply these TCP keepalive times to outbound connections."""
-        self._dialler.set_keepalive(limits)
-
     def reaches(self, curve: bytes) -> bool:
-        """Whether there is a connection in either direction over which to send to `curve`."""
         return self._sender.reaches(curve)
 
-    def mark_used(self, curve: bytes, now: float) -> None:
-        """Restart the idle timer of the outbound connection to `curve`."""
-        self._dialler.mark_used(curve, now)
-
-    def send(self, curve: bytes, mesh: str, channel: bytes, payload: bytes) -> bool:
-        """Queue a message for `curve`. Returns False if it was dropped. True does not guarantee delivery."""
-        return self.send_to_many((curve,), mesh, channel, payload) == 1
-
     def send_to_many(self, curves: Iterable[bytes], mesh: str, channel: bytes, payload: bytes) -> int:
-        """Send one message to several keys. Returns for how many it was queued."""
         sent = self._sender.send_to_many(curves, mesh, channel, payload, self._now)
         self._poller.recheck(self._listener.socket)
         return sent
 
     def send_on_all_connections(self, curve: bytes, mesh: str, channel: bytes, payload: bytes) -> None:
-        """Like `send`, but over every connection with this key. Cloned daemons may share a key."""
         self._sender.send_over_each(curve, mesh, channel, payload, self._now)
         self._poller.recheck(self._listener.socket)
 
     def receive(self, now: float) -> Batch:
-        """Read a limited number of messages, and advance a limited number of handshakes. Never waits."""
         self._now = now
         messages: list[Inbound] = []
         listener, server, turns = self._listener, self._server, self._limits.batch
@@ -209,7 +128,7 @@ class Transport:
             messages += self._handle_inbound(server.advance_handshakes(now))
             turns = min(turns, self._limits.handshakes_per_turn) if listener.connections.handshakes else turns
             self._poller.recheck(listener.socket, listener.monitor)
-        if self._dialler.descriptor in ready or self._dialler.has_more:
+        if self._connector.descriptor in ready or self._dialler.has_more:
             messages += self._read_outbound(now)
         has_more = self.pending()
         if not has_more:
@@ -219,14 +138,12 @@ class Transport:
         return Batch(tuple(messages), self._take_events(), has_more, turns)
 
     def fair_queue_round(self) -> int:
-        """The turns (`Batch.turns`) after which fair queueing has served every connection and waiting handshake."""
         return len(self._listener.connections) + _COMMAND_POLL_INTERVAL
 
     def problems(self) -> list[Problem]:
         return self._listener.problems()
 
     def act(self, schedule: Schedule) -> tuple[Event, ...]:
-        """Do everything that is due: dial again, give up attempts, close connections, accept connections again."""
         self._now = schedule.now
         self._listener.act(schedule, self._backlog_since)
         self._dialler.act(schedule)
@@ -235,13 +152,10 @@ class Transport:
         return self._take_events()
 
     def rtts(self) -> dict[bytes, RoundTrip]:
-        """Sample the RTT by key (see `Connections.rtts`). Of two connections with one key, the larger RTT counts: the
-        other connection may have been idle since the link became slow."""
         rtts = (*self._listener.connections.rtts(), *self._dialler.rtts())
         return dict(sorted(rtts, key=lambda item: item[1].smoothed))
 
     def counters(self) -> dict[str, int]:
-        """Totals of messages, payload bytes, drops and handshakes, and the current numbers of connections."""
         counts = Counter(self._counts)
         counts.update(self._listener.counts)
         counts.update(self._server.counts)
@@ -252,20 +166,15 @@ class Transport:
         return dict(sorted(counts.items()))
 
     def close(self) -> None:
-        """Close everything at once. Messages that were not sent are lost. May be called again."""
         self._dialler.close()
+        self._connector.close()
         self._poller.close()
         self._context.destroy(linger=0)
-
-    def _take_events(self) -> tuple[Event, ...]:
-        events = tuple(self._events)
-        self._events.clear()
-        return events
 
     def _handle_inbound(self, received: Iterable[Received]) -> Iterator[Inbound]:
         for connection, curve, parts in received:
             if self._listener.connections.record_message(connection, curve, self._policy.members):
-                self._handle_new_sender(curve, connection.descriptor, connection.address, self._now)
+                self._handle_new_sender(curve, round_trip(connection.descriptor), connection.address, self._now)
             try:
                 frames = parse(parts)
                 self._filter.check_from_inbound(curve, frames.channel, len(frames.payload), self._now)
@@ -276,12 +185,6 @@ class Transport:
                 self._server.send(connection, hello_answer(connection.address))
             else:
                 yield self._to_inbound(curve, frames, connection.descriptor, connection.address)
-
-    def _handle_new_sender(self, curve: bytes, descriptor: int, address: str, now: float) -> None:
-        self._events.append(InboundOpened(curve, round_trip(descriptor)))
-        # The link works again, so do not leave messages on an outbound connection that is stale.
-        self._dialler.redial_stalled((curve,), now)
-        self._dialler.connected_from(curve, address, now)
 
     def _read_outbound(self, now: float) -> Iterator[Inbound]:
         for curve, descriptor, parts in self._dialler.read(now):

@@ -25,6 +25,7 @@ from collections.abc import Callable, Iterable
 from msgspec import Struct, field
 
 from smeg.documents.endpoints import Endpoint
+from smeg.documents.keys import Entropy
 from smeg.edges.gossip import heartbeat_format
 from smeg.edges.gossip.frames import count_traffic
 from smeg.edges.gossip.heartbeat_format import (
@@ -35,7 +36,7 @@ from smeg.edges.gossip.heartbeat_format import (
     mesh_hash,
 )
 from smeg.edges.gossip.heartbeat_loss import LossDetector
-from smeg.edges.gossip.heartbeat_sockets import HeartbeatSockets, Origin
+from smeg.edges.gossip.heartbeat_sockets import DatagramSockets, HeartbeatSockets, Origin
 from smeg.errors import RemoteError
 from smeg.liveness.heartbeat import HEARTBEAT_INTERVAL, HeartbeatMessage
 from smeg.messages import Channel
@@ -127,8 +128,9 @@ class _Outbound(Struct):
 class HeartbeatChannel:
     """Exchanges UDP heartbeats. Not thread-safe. Times are monotonic seconds. `curve` is a member's ZeroMQ key."""
 
-    def __init__(self, on_socket_error: Callable[[OSError], None] | None = None) -> None:
-        self._sockets = HeartbeatSockets(on_socket_error)
+    def __init__(self, sockets: DatagramSockets | None = None, entropy: Entropy = os.urandom) -> None:
+        self._sockets = sockets or HeartbeatSockets()
+        self._entropy = entropy
         self._inbound: OrderedDict[bytes, _Inbound] = OrderedDict()
         """By key id, oldest offer first."""
         self._key_ids: dict[bytes, bytes] = {}
@@ -161,8 +163,8 @@ class HeartbeatChannel:
             del self._inbound[old_key_id]
             if not previous.highest_counter:  # No datagram has arrived since the last offer.
                 backoff = min(OFFER_MAX_WAIT, 2 * previous.backoff)
-        key_id = os.urandom(KEY_ID_BYTES)
-        inbound = self._inbound[key_id] = _Inbound(curve, os.urandom(MAC_KEY_BYTES), now, backoff)
+        key_id = self._entropy(KEY_ID_BYTES)
+        inbound = self._inbound[key_id] = _Inbound(curve, self._entropy(MAC_KEY_BYTES), now, backoff)
         self._key_ids[curve] = key_id
         if len(self._inbound) > MAX_SENDERS:
             _, oldest = self._inbound.popitem(last=False)

@@ -1,0 +1,84 @@
+"""Lists all I/O of the Gossip actor, which gets it as an argument. So the simulator can run the actor."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Container
+from random import Random
+from typing import Protocol
+
+from msgspec import Struct
+
+from smeg import messages as m
+from smeg.documents.endpoints import Endpoint
+from smeg.documents.keys import NodeKey, Secret
+from smeg.edges.gossip.base_transport import BaseTransport
+from smeg.edges.gossip.dial_back import DialBacks
+from smeg.edges.gossip.heartbeat_sockets import DatagramSockets, HeartbeatSockets
+from smeg.edges.gossip.key_queries import KeyQueries
+from smeg.edges.gossip.limits import Limits
+from smeg.edges.gossip.transport import Transport
+from smeg.edges.gossip.wireguard_over_tcp import Send, TunnelSockets
+from smeg.edges.netlink.host_watch import AddressWatch
+from smeg.edges.system.interfaces import LocalNetworks, read_local_networks
+from smeg.edges.system.suspend_time import suspended_seconds
+from smeg.edges.underlay.addresses import has_route, local_addresses
+from smeg.edges.underlay.resolver import Resolver
+from smeg.schedule import Schedule
+
+
+class Watch(Protocol):
+    """The interface of `AddressWatch`."""
+
+    @property
+    def descriptors(self) -> tuple[int, ...]: ...
+    def take_changed(self) -> bool: ...
+    def close(self) -> None: ...
+
+
+class TunnelProxies(Protocol):
+    """The interface of `TunnelSockets`."""
+
+    dropped: int
+
+    @property
+    def descriptor(self) -> int: ...
+    def set_port(self, mesh: str, port: int) -> None: ...
+    def set_members(
+        self, mesh: str, members: Collection[NodeKey], now: float, requesters: Container[NodeKey] | None
+    ) -> None: ...
+    def stop(self, mesh: str) -> None: ...
+    def forward_packets(self, now: float) -> None: ...
+    def receive(self, mesh: str, key: NodeKey, payload: bytes, now: float) -> None: ...
+    def poll(self, schedule: Schedule) -> list[m.TcpTunnels]: ...
+    def close(self) -> None: ...
+
+
+class GossipIo(Struct, frozen=True):
+    """No field has a default, so that a simulated daemon cannot reach the real network by omission."""
+
+    transport: Callable[[Secret, str, int, Limits, Random], BaseTransport]
+    heartbeat_sockets: Callable[[Callable[[OSError], None]], DatagramSockets]
+    tunnels: Callable[[Send], TunnelProxies]
+    resolver: Callable[[], Resolver]
+    dial_backs: Callable[[Secret], DialBacks]
+    key_queries: Callable[[Resolver, Random], KeyQueries]
+    address_watch: Callable[[], Watch]
+    local_addresses: Callable[[], tuple[str, ...]]
+    local_networks: Callable[[], LocalNetworks]
+    has_route: Callable[[Endpoint], bool]
+    suspended_seconds: Callable[[], float]
+
+
+SYSTEM_IO = GossipIo(
+    transport=Transport,
+    heartbeat_sockets=HeartbeatSockets,
+    tunnels=TunnelSockets,
+    resolver=Resolver,
+    dial_backs=DialBacks,
+    key_queries=KeyQueries,
+    address_watch=AddressWatch,
+    local_addresses=local_addresses,
+    local_networks=read_local_networks,
+    has_route=has_route,
+    suspended_seconds=suspended_seconds,
+)

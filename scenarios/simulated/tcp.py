@@ -1,0 +1,159 @@
+"""Simulates TCP connections where their behaviour matters to gossip.
+
+- A connect needs both directions to be open. A host without a daemon refuses it.
+- While the path is down, data is retransmitted with exponential backoff, until the user timeout aborts the connection.
+- A connection does not survive a new address or NAT mapping, but neither end is told.
+- Data for an end that no longer exists is answered with a reset.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import Protocol
+
+from scenarios.simulated.network import Network, Station
+from smeg.edges.gossip.curve import Stage
+from smeg.edges.gossip.descriptors import LONG_RTO_SECONDS
+from smeg.edges.gossip.events import Reason
+from smeg.edges.gossip.frames import hello_answer
+from smeg.edges.gossip.limits import Limits
+from smeg.edges.gossip.link import LinkError
+from smeg.messages import Channel
+from smeg.model.tunnels.round_trip import MIN_RTO, RoundTrip
+
+SYN_RETRY = 1.0
+"""Seconds after which an unanswered connect is repeated."""
+_CHANNELS = {channel.value: channel for channel in Channel}
+
+
+class Owner(Protocol):
+    """The daemon that has a socket."""
+
+    network: Network
+    station: Station
+
+    def socket_ready(self, socket: Socket) -> None:
+        """The handshake has advanced, or the connection has failed."""
+
+
+class Socket:
+    """One end of a connection. Implements `smeg.edges.gossip.link.OutboundLink`. The handshake takes two round trips:
+    one for TCP, and one for CURVE and the hello."""
+
+    has_more = False
+
+    def __init__(self, owner: Owner, descriptor: int, address: str, limits: Limits) -> None:
+        self.descriptor = descriptor
+        self.station = owner.station
+        self.stage: Stage | None = None
+        self.error: Reason | None = None
+        self.remote: Socket | None = None
+        """The other end, once a host has accepted the connection."""
+        self._owner = owner
+        self._network = owner.network
+        self._address = address
+        self._starts, self._rebinds = self.station.starts, self.station.rebinds
+        self.is_closed = False
+        self._user_timeout = limits.first_user_timeout
+        self._max_unsent = limits.send_queue
+        self._unsent: list[Sequence[bytes]] = []
+        self._rto = 0.0
+
+    @property
+    def is_open(self) -> bool:
+        is_daemon_up = self.station.receiver is not None and self.station.starts == self._starts
+        return is_daemon_up and not self.is_closed and self.error is None
+
+    def connect(self, target: Station, accept: Callable[[], Socket | Reason]) -> None:
+        """`accept` returns the target's end, or why there is none."""
+        network, runtime = self._network, self._network.runtime
+        if not self.is_open:
+            return
+        if not network.connects(self.station.name, target.name):
+            runtime.at(runtime.time + SYN_RETRY, lambda: self.connect(target, accept))
+            return
+        at = network.next_arrival(self.station, target) + network.next_arrival(target, self.station) - runtime.time
+        if isinstance(result := accept(), Reason):
+            runtime.call(at, self.fail, result)
+        else:
+            self.remote, result.remote = result, self
+            runtime.call(at, self._owner.socket_ready, self)
+
+    def advance(self, messages: list[list[bytes]]) -> None:
+        if self.error is not None:
+            raise LinkError(self.error)
+        if self.stage is None:
+            self.stage = Stage.GREETING
+            self._owner.socket_ready(self)
+        elif self.stage is Stage.GREETING:
+            self.stage = Stage.READY
+        else:
+            messages.append(hello_answer(""))
+
+    def send(self, parts: Sequence[bytes]) -> bool:
+        if not self._unsent and self._is_path_up():
+            self._transmit(parts)
+            return True
+        if not self._unsent:
+            self._rto = MIN_RTO + self.round_trip().smoothed
+            self._set_retransmission_timer(abort_at=self._network.runtime.time + self._user_timeout)
+        has_room = len(self._unsent) < self._max_unsent
+        if has_room:
+            self._unsent.append(parts)
+        return has_room
+
+    def _is_path_up(self) -> bool:
+        remote = self.remote
+        if remote is None or (self._rebinds, remote._rebinds) != (self.station.rebinds, remote.station.rebinds):
+            return False
+        return self._network.connects(self.station.name, remote.station.name)
+
+    def _transmit(self, parts: Sequence[bytes]) -> None:
+        network, remote, (mesh, channel, payload) = self._network, self.remote, parts
+        assert remote is not None, "the path is up"
+        if not remote.is_open:
+            network.runtime.call(network.runtime.time + self.round_trip().smoothed, self.fail, Reason.CLOSED)
+        elif mesh:
+            network.mark_connected(self.station, remote.station)
+            network.send(self.station, remote.station, mesh.decode(), _CHANNELS[channel], payload)
+        else:  # The hello or its answer.
+            at = self.station.last_arrivals[remote.station.name] = network.next_arrival(self.station, remote.station)
+            network.runtime.call(at, remote._owner.socket_ready, remote)
+
+    def _set_retransmission_timer(self, abort_at: float) -> None:
+        runtime = self._network.runtime
+        runtime.call(min(runtime.time + self._rto, abort_at), self._retransmit, abort_at)
+
+    def _retransmit(self, abort_at: float) -> None:
+        if not self.is_open or self._network.runtime.time >= abort_at:
+            self.fail(Reason.CLOSED)
+        elif self._is_path_up():
+            unsent, self._unsent, self._rto = self._unsent, [], 0.0
+            for parts in unsent:
+                self._transmit(parts)
+        else:
+            self._rto *= 2
+            self._set_retransmission_timer(abort_at)
+
+    def fail(self, reason: Reason) -> None:
+        if self.is_open:
+            self.error = reason
+            self._owner.socket_ready(self)
+
+    def close(self) -> None:
+        if self.is_open and (remote := self.remote) is not None and self._is_path_up():
+            at = self._network.next_arrival(self.station, remote.station)
+            self._network.runtime.call(at, remote.fail, Reason.CLOSED)
+        self.is_closed, self.remote = True, None
+
+    def set_keepalive(self, idle: float, interval: float, user_timeout: float) -> None:
+        self._user_timeout = user_timeout
+
+    def round_trip(self) -> RoundTrip:
+        return self._network.round_trip(self.station, (self.remote or self).station)
+
+    def local_address(self) -> str:
+        return self._address
+
+    def is_backing_off(self) -> bool:
+        return self._rto >= LONG_RTO_SECONDS
