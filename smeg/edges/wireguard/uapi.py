@@ -21,6 +21,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import KEY_BYTES, Secret, x25519_public
 from smeg.edges.system import root_helper
 from smeg.edges.system.listeners import connect_to, listener_of
+from smeg.edges.system.other_process import is_busy
 from smeg.edges.system.root_requests import ConnectToWireGuard, RemoveWireGuardSocket
 from smeg.edges.wireguard.errors import error_for_errno, interface_gone
 from smeg.edges.wireguard.preshared import NO_KEY, decode_preshared_key
@@ -32,6 +33,9 @@ from smeg.problems.interfaces import UAPI_GARBLED
 
 MAX_RESPONSE_BYTES = 64 << 20
 """A device with 100,000 peers responds with about 30 MB."""
+
+MAX_EXTENSIONS = 5
+"""How often a request's timeout starts again. A process in an endless loop is busy too."""
 
 _MAX_CACHED = 1024
 """Parsed prefixes and endpoints. A busy peer's counters change in each response, but its addresses do not."""
@@ -137,7 +141,8 @@ class UapiTimeoutError(LocalError):
 
 
 class UapiSocket:
-    """The control socket of one userspace device. Every request ends after at most `timeout` seconds."""
+    """The control socket of one userspace device. A request gets `timeout` seconds, or several times that while
+    the process is busy. Otherwise a loaded host would lose its tunnels, because a hung process is replaced."""
 
     def __init__(self, name: str, timeout: float = 10.0) -> None:
         self._name = name
@@ -186,7 +191,7 @@ class UapiSocket:
 
     def _request(self, request: bytes) -> tuple[bytes, int]:
         """Returns the response, and the PID of the listening process."""
-        deadline = monotonic() + self._timeout
+        deadline, extensions = monotonic() + self._timeout, 0
         with self._translate_socket_errors(), self._connect() as connection:
             listener = listener_of(connection)
             connection.sendall(request)
@@ -194,7 +199,13 @@ class UapiSocket:
             # An empty line ends the response.
             while not response.endswith(b"\n\n"):
                 connection.settimeout(max(deadline - monotonic(), 0.001))
-                chunk = connection.recv(1 << 20)
+                try:
+                    chunk = connection.recv(1 << 20)
+                except TimeoutError:
+                    if extensions == MAX_EXTENSIONS or not is_busy(listener.pid):
+                        raise
+                    deadline, extensions = monotonic() + self._timeout, extensions + 1
+                    continue
                 if not chunk or len(response) + len(chunk) > MAX_RESPONSE_BYTES:
                     raise UAPI_GARBLED.error(f"the control socket of {self._name} broke off its answer")
                 response += chunk
