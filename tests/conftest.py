@@ -35,10 +35,10 @@ LONGEST = (
     "exit_daemons", "offices", "nobody_answers", "pasted_pages", "first_machines", "doctor_on_hosts", "port_mapping",
     "ring_of_meshes", "nat64", "clients", "at_home", "exits_on_hosts", "api", "api_schema",
     "watched_links", "preshared_keys", "short_names", "recovery", "bad_hosts", "names_on_hosts",
-    "killed_commands", "full_disks", "tcp_fallback", "relay_offload", "static_clients", "hooks", "scenarios",
+    "killed_commands", "full_disks", "tcp_fallback", "relay_offload", "hooks", "scenarios",
     "true_verdicts", "report", "links", "broken_hosts", "two_exits", "workstation_upgrade", "demo", "detection",
 )  # fmt: skip
-"""The test files that take longest. They run first, so that no worker is idle at the end. `--quick` leaves them out."""
+"""The test files that take longest. They run first, so that no worker is idle at the end."""
 _BROWSERS = ("chromium-headless-shell", "chromium", "chromium-browser", "google-chrome")
 """The headless shell opens a page with a third of the CPU time of a whole browser."""
 CHROMIUM = next(filter(None, map(shutil.which, _BROWSERS)), None)
@@ -106,14 +106,6 @@ def world() -> Iterator[World]:
         yield made
 
 
-def pytest_addoption(parser: pytest.Parser) -> None:
-    parser.addoption("--quick", action="store_true", help="Leave out the files that take longest.")
-
-
-def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     ranks = {f"test_{name}": rank for rank, name in enumerate(LONGEST)}
     items.sort(key=lambda item: (ranks.get(item.path.stem, len(LONGEST)), item.path.parent.name != "daemons"))
-    if config.getoption("--quick"):
-        quick = [item for item in items if item.path.stem not in ranks]
-        config.hook.pytest_deselected(items=[item for item in items if item.path.stem in ranks])
-        items[:] = quick
