@@ -78,7 +78,7 @@ test-arm: .venv/installed-dev | machine-packages
 
 # TESTS=... names other tests. uv can choose the lowest versions, and pip cannot.
 versions := $(BUILD)/versions
-TESTS ?= --quick --ignore tests/daemons --ignore tests/machines --ignore tests/scenarios
+TESTS ?= -m 'not slow and not long and not kernel' --ignore tests/daemons --ignore tests/machines --ignore tests/scenarios
 ## Run the quick tests with another PYTHON=..., or with the oldest supported packages (LOWEST=1).
 test-versions: | test-packages
 	@$(need_python)
@@ -123,21 +123,18 @@ week: .venv/installed-dev | test-packages $(if $(CLOCK),kernel-packages)
 fuzz: .venv/installed-fuzz
 	$(bin)/python -m tests.fuzzing.suite $(addprefix --minutes=,$(MINUTES)) $(ONLY)
 
-# Tests the folders with uncommitted changes. If there are none, it tests those that the last commit has changed.
-## Run `lint`, and the quick tests of the folders that have changed.
+# Without uncommitted changes, it takes those of the last commit.
+## Run `lint`, and the quick tests that are nearest to the changed files.
 check: lint
-	@changed=$$(git diff --name-only HEAD; git ls-files --others --exclude-standard); \
-	folders=$$(echo "$${changed:-$$(git diff --name-only HEAD~1)}" | sed -nE \
-	  -e 's#^(smeg|tests)/([a-z]+)/.*#tests/\2#p' -e 's#^(actors|scenarios)/.*#tests/\1#p' | sort -u); \
-	for folder in $$folders; do [ -d $$folder ] && there="$$there $$folder"; done; \
-	echo "tests of:$$there"; \
-	$(bin)/python -m pytest --quick -m 'not kernel and not machines' $(PYTEST_FLAGS) $$there tests/test_*.py
+	@paths=$$($(bin)/python -m tests.nearest_tests) && echo "tests:" $$paths && $(quick_tests) $$paths
 
 ## Check style, types and the direction of imports.
 lint: .venv/installed-dev
 	$(bin)/ruff check
 	$(bin)/ruff format --check --quiet
 	$(bin)/mypy
+	@$(bin)/python -m tests.released.examples
+	$(bin)/mypy build/examples
 	$(bin)/lint-imports
 
 # Otherwise each worker would compile all tests and sources for itself. Errors are shown when the tests run.

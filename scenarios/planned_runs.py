@@ -7,12 +7,13 @@ from pathlib import Path
 
 from scenarios.real.testbed import DEFAULT_HOSTS, MAX_HOSTS
 from scenarios.runner.exit_status import report_error
-from scenarios.runner.run_record import Run as Run
-from scenarios.runner.run_record import check_writable
+from scenarios.runner.run_record import Run, check_writable
 from scenarios.script.files import find
 from scenarios.script.names import check_hosts
 from scenarios.script.reading import read
 from smeg.errors import LocalError
+
+__all__ = ["Run", "check_size", "plan_runs"]
 
 
 def check_size(run: Run) -> None:

@@ -10,6 +10,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 
+__all__ = ["LocalError", "Problem", "RemoteError", "SmegError", "set_in_configuration_error", "suppress_codes"]
+
 
 @dataclass(frozen=True, slots=True)
 class Problem:

@@ -3,6 +3,8 @@
 A moved module is aliased in `sys.modules`. A module from which names have moved gets a `__getattr__` (PEP 562). A class
 with renamed attributes gets forwarding descriptors. `docs/guides/upgrade.md` has the compatibility promise, and
 `tests/released/` tests it. Plain re-exports would take some 800 stub modules, and would cause import cycles.
+
+Only the documented modules are such re-exports, for type checkers. A line `module:*` forwards their other names.
 """
 
 from __future__ import annotations
@@ -45,10 +47,11 @@ def present_names() -> dict[str, str]:
 
 
 def _find_old_name(module: str, name: str) -> object:
-    present = _present_name(_NAMES, f"{module}:{name}")
-    if present is None:
-        raise AttributeError(f"module {module!r} has no attribute {name!r}")
-    return _find(present)
+    if present := _present_name(_NAMES, f"{module}:{name}"):
+        return _find(present)
+    if source := _present_name(_NAMES, f"{module}:*"):
+        return _find(f"{source}:{name}")
+    raise AttributeError(f"module {module!r} has no attribute {name!r}")
 
 
 def _find(present: str) -> Any:
@@ -95,12 +98,22 @@ class _MovedModuleLoader(SourceFileLoader):
         sys.modules[self.name] = import_module(_present_name(_MODULES, self.name) or self.name)
 
 
+def _refuse_to_shadow(name: str, path: Sequence[str] | None) -> None:
+    is_in_moved_package = _present_name(_MODULES, name.rpartition(".")[0])  # Then `path` is another package's.
+    if not is_in_moved_package and (real := PathFinder.find_spec(name, path)) and real.origin:
+        remedy = "rename the file, or delete it if an earlier version has left it"
+        raise ImportError(f"{real.origin} has the name of a module that has moved (smeg/moved.txt): {remedy}")
+
+
 class _Finder:
     @staticmethod
     def find_spec(fullname: str, path: Sequence[str] | None, target: ModuleType | None = None) -> ModuleSpec | None:
         if not fullname.startswith(("smeg", "actors", "scenarios")):
             return None
-        if (moved_to := _present_name(_MODULES, fullname)) and (present := find_spec(moved_to)) and present.origin:
+        moved_to = _present_name(_MODULES, fullname)
+        if moved_to or fullname in _REMOVED_PACKAGES:
+            _refuse_to_shadow(fullname, path)
+        if moved_to and (present := find_spec(moved_to)) and present.origin:
             return ModuleSpec(fullname, _MovedModuleLoader(fullname, present.origin), origin=present.origin)
         if fullname in _REMOVED_PACKAGES:
             return ModuleSpec(fullname, None, is_package=True)

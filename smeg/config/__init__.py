@@ -10,3 +10,11 @@ For example, a user changes `mtu` and `backend`, and runs `smeg-cli reload`:
 
 `keys.py` explains how to add a key. Access rules (ACL) and scenarios are read with the same `yaml_reader.py`.
 """
+
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    # At run time the import hook loads these on first use, so that importing one module here does not load them all.
+    from smeg.config.configuration import Config, defaults, parse
+
+__all__ = ["Config", "defaults", "parse"]

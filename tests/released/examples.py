@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ast
 import re
+import shutil
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -26,3 +27,15 @@ def promised() -> Iterator[tuple[str, str]]:
         for line in ast.parse(text).body:
             if isinstance(line, ast.ImportFrom) and line.module and line.module.startswith(("smeg", "scenarios")):
                 yield from ((line.module, alias.name) for alias in line.names)
+
+
+def write_examples(folder: Path) -> None:
+    """Write each example as a module, which `make lint` gives to mypy."""
+    shutil.rmtree(folder, ignore_errors=True)
+    folder.mkdir(parents=True)
+    for title, code in EXAMPLES.items():
+        (folder / f"{title.lower().replace(' ', '_')}.py").write_text(code)
+
+
+if __name__ == "__main__":
+    write_examples(_PAGE.parents[2] / "build/examples")

@@ -16,10 +16,9 @@ from importlib import import_module
 from inspect import getsource, isclass, isfunction, isroutine
 from typing import Any
 
-from smeg.tokens import read_token
-
 from smeg.config import defaults, parse
 from smeg.errors import LocalError
+from smeg.tokens import read_token
 from tests.released.describing import arguments, defined
 from tests.released.examples import EXAMPLES, promised
 
@@ -45,6 +44,7 @@ def of_modules() -> Entries:
     for module in sorted({module for module, _ in shown}):
         lines = ast.parse(getsource(import_module(module))).body
         own = {name for line in lines for name in defined(line)} | {name for place, name in shown if place == module}
+        own |= set(getattr(import_module(module), "__all__", ()))
         imports = [line for line in lines if isinstance(line, ast.ImportFrom) and is_ours(str(line.module))]
         for name in sorted(own | {alias.asname or alias.name for line in imports for alias in line.names}):
             if not name.startswith("_"):

@@ -235,7 +235,24 @@ def test_a_moved_module_can_be_the_first_import_of_a_program(package: str) -> No
 
 def test_each_old_name_leads_to_the_same_object_as_its_present_one() -> None:
     names = {old: present for old, present in present_names().items() if "." not in old.partition(":")[2]}
+    for old in [name for name in names if name.endswith(":*")]:
+        source = names.pop(old)
+        earlier = (name.partition(":")[2] for name in names if name.startswith(f"{source}:"))
+        names |= {
+            old[:-1] + name: f"{source}:{name}" for name in (*dir(import_module(source)), *earlier) if name[0] != "_"
+        }
     assert [old for old, present in names.items() if resolve_name(old) is not resolve_name(present)] == []
+
+
+@pytest.mark.parametrize("file", ["ledger.py", "ledger/__init__.py", "former/__init__.py"])
+def test_a_file_with_the_name_of_a_moved_module_is_reported(file: str, tmp_path: Path, monkeypatch) -> None:
+    name = f"smeg.{file.split('/')[0].removesuffix('.py')}"
+    (tmp_path / file).parent.mkdir(exist_ok=True)
+    (tmp_path / file).touch()
+    monkeypatch.setattr("smeg.__path__", [*import_module("smeg").__path__, str(tmp_path)])
+    monkeypatch.delitem(sys.modules, name, raising=False)
+    with pytest.raises(ImportError, match=f"{file} has the name of a module that has moved"):
+        import_module(name)
 
 
 @cache

@@ -5,13 +5,14 @@ from __future__ import annotations
 
 import subprocess
 import sys
+from importlib import import_module
 from pathlib import Path
 
 import pytest
 
 from tests.helpers.nodes import Node, make_world, why_no_world
 from tests.released.comparing import accepts_all_calls, lost_in_python
-from tests.released.examples import EXAMPLES, NEEDS_DAEMON, NEEDS_HOSTS
+from tests.released.examples import EXAMPLES, NEEDS_DAEMON, NEEDS_HOSTS, promised
 from tests.released.kept import RELEASES
 from tests.released.network import PATIENT
 from tests.released.reachable import of_name, of_results
@@ -26,6 +27,13 @@ def title(request: pytest.FixtureRequest) -> str:
 
 def test_an_example_works(title: str) -> None:
     exec(EXAMPLES[title], {})
+
+
+def test_each_documented_module_is_a_file_that_exports_the_documented_names() -> None:
+    for place, name in promised():
+        module = import_module(place)
+        assert module.__name__ == place
+        assert name in module.__all__, place
 
 
 @pytest.mark.long
