@@ -133,7 +133,7 @@ class Heartbeat(Scheduled):
                 # The alarm warns of false reports that this node is dead. Those about this absence are not false.
                 self._dissemination.alarm.suppress(now)
                 if message.has_slept:
-                    self._reports.woke_up()
+                    self._reports.woke_up(now)
             case m.LinkRefused() if self._has_heartbeats:
                 return self._detector.connection_refused(message.member, now)
             case m.LinkSilent() if self._has_heartbeats:
@@ -216,6 +216,10 @@ class Heartbeat(Scheduled):
             # A client on a metered link gets no roll call, so only these answers tell it that a member is back.
             out.append(self._epochs.send_recent_answers(sender))
         is_stray = self._recipients.is_stray_client(sender)
+        is_behind = is_outdated or beat.epoch < self._roll_call.epoch
+        if is_stray and is_behind and self._recipients.try_reserve_reply(sender, now):
+            # Its own peers may be alive but undiallable. With epochs and no answers, it would prune them.
+            out.append(self._epochs.send_recent_answers(sender))
         if is_metered or (is_stray and self._recipients.try_spend_on(sender, Cost.PING, now)):
             # Metered clients and those of other peers (strays) get no regular heartbeats. This tells them the epoch.
             out.append(self._recipients.send(sender, self._own_beat(self._lag_monitor.lag(now))))

@@ -20,6 +20,8 @@ from smeg.liveness.roll_call import RollCall
 from smeg.model.timeouts import MAX_LAG, decode_announced_lag
 from smeg.schedule import Schedule
 
+BACKLOG_AFTER_WAKE_UP = 1.0
+"""Seconds in which a daemon that was stopped reads old messages, which do not show that their senders are up."""
 SILENCE_SECONDS = 10.0
 """A node that hears nobody for this long is isolated. Meanwhile it pings other peers, and a reachable one answers."""
 
@@ -39,6 +41,7 @@ class LivenessReports:
         self._states = states
         self._roll_call = roll_call
         self._epoch_at_wakeup = 0
+        self._backlog_until = -inf
         self._pruned: frozenset[NodeKey] = frozenset()
         self._down: frozenset[NodeKey] = frozenset()
         self._unseen: frozenset[NodeKey] = frozenset()
@@ -53,6 +56,8 @@ class LivenessReports:
     def member_heard(self, now: float) -> list[Message]:
         """Note a message from any member. Reports the first one, and the first after this node's address changes."""
         self._heard_at = now
+        if now < self._backlog_until:
+            self._epoch_at_wakeup = self._roll_call.epoch
         if self._first_contact is not None and self._first_contact.endpoints == self.own_endpoints:
             return []
         self._first_contact = m.FirstContact(self._mesh, self.own_endpoints)
@@ -63,7 +68,8 @@ class LivenessReports:
         if not self._is_isolated:
             self._heard_at = min(now, self._heard_at + seconds)
 
-    def woke_up(self) -> None:
+    def woke_up(self, now: float) -> None:
+        self._backlog_until = now + BACKLOG_AFTER_WAKE_UP
         self._epoch_at_wakeup, self._down = self._roll_call.epoch, frozenset()
 
     def report_isolation(self, others: Reachability, schedule: Schedule) -> list[Message]:

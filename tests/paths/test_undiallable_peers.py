@@ -52,6 +52,14 @@ def test_all_paths_become_direct_and_do_so_again_when_the_nat_has_forgotten_them
     assert paths_after(stage, pairs, 40.0) == {"direct"}
 
 
+def test_a_client_whose_monitored_peers_are_both_gates_prunes_nobody() -> None:
+    stage = started(seed=2, gates=2)
+    laptop = stage.hosts["laptop-1"]
+    (view,) = laptop.mesh_views.values()
+    assert stage.hosts["hub-1"].key not in view.members.rings.upstream(laptop.key)
+    assert not stage.world.run(300.0, lambda: bool(view.pruned))
+
+
 @pytest.mark.parametrize("seed", [0, 3])
 def test_an_idle_gate_is_reached_at_once_and_soon_after_its_nat_has_forgotten_the_tunnel(seed: int) -> None:
     stage, pairs = started(seed), [("hub-1", "gate-1")]
