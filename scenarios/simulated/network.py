@@ -195,7 +195,7 @@ class Network:
         station.state, station.receiver, station.on_datagram = State.REFUSING, None, None
         for name in sorted(station.watchers):
             watcher = station.watchers[name]
-            if (other := self._by_name.get(name)) is not None and not self._is_blocked(station, other):
+            if (other := self._by_name.get(name)) is not None and not self.is_blocked(station, other):
                 self.runtime.call(self.next_arrival(station, other), watcher.connection_reset, station.curve)
         station.watchers.clear()
         station.connections.clear()
@@ -256,7 +256,7 @@ class Network:
         self.partition()
         self.blocked = set(self.apart)
 
-    def _is_blocked(self, source: Station, target: Station) -> bool:
+    def is_blocked(self, source: Station, target: Station) -> bool:
         if source.link is not None and (source.link.cut or source.link.mute):
             return True
         if target.link is not None and (target.link.cut or target.link.deaf):
@@ -272,7 +272,7 @@ class Network:
             return False
         if (source.link and source.link.loss >= 1) or (target.link and target.link.loss >= 1):
             return False
-        return not self._is_blocked(source, target) and not self._is_blocked(target, source)
+        return not self.is_blocked(source, target) and not self.is_blocked(target, source)
 
     def latency(self) -> float:
         """Sample a one-way latency, in seconds."""
@@ -297,7 +297,7 @@ class Network:
             return
         time, delay = self.runtime.time, self._delay(source, target)
         if not source.is_connected(target):
-            if self._is_blocked(target, source):
+            if self.is_blocked(target, source):
                 return
             self.mark_connected(source, target)
             source.opening[target.curve] = target.opening[source.curve] = time + delay * HANDSHAKE_TRIPS
@@ -317,7 +317,7 @@ class Network:
             self.recorder(source.name, target.name, payload)
 
     def _is_lost(self, source: Station, target: Station) -> bool:
-        if target.receiver is None or self._is_blocked(source, target) or (self.loss and self._random() < self.loss):
+        if target.receiver is None or self.is_blocked(source, target) or (self.loss and self._random() < self.loss):
             return True
         return any(link is not None and self._random() < link.loss for link in (source.link, target.link))
 

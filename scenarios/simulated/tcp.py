@@ -58,6 +58,9 @@ class Socket:
         self._max_unsent = limits.send_queue
         self._unsent: list[Sequence[bytes]] = []
         self._rto = 0.0
+        """The retransmission timeout, or 0 while all data is acknowledged."""
+        self.active_at = self._network.runtime.time
+        """When the other end has last sent a message."""
 
     @property
     def is_open(self) -> bool:
@@ -91,22 +94,29 @@ class Socket:
             messages.append(hello_answer(""))
 
     def send(self, parts: Sequence[bytes]) -> bool:
-        if not self._unsent and self._is_path_up():
-            self._transmit(parts)
-            return True
-        if not self._unsent:
+        if not self._rto and not self._is_path_up():
             self._rto = MIN_RTO + self.round_trip().smoothed
             self._set_retransmission_timer(abort_at=self._network.runtime.time + self._user_timeout)
+        if not self._rto or (not self._unsent and self._loses_only_acks()):
+            self._transmit(parts)
+            return True
         has_room = len(self._unsent) < self._max_unsent
         if has_room:
             self._unsent.append(parts)
         return has_room
 
-    def _is_path_up(self) -> bool:
+    def _addressable_remote(self) -> Socket | None:
         remote = self.remote
-        if remote is None or (self._rebinds, remote._rebinds) != (self.station.rebinds, remote.station.rebinds):
-            return False
-        return self._network.connects(self.station.name, remote.station.name)
+        is_current = remote and (self._rebinds, remote._rebinds) == (self.station.rebinds, remote.station.rebinds)
+        return remote if is_current else None
+
+    def _is_path_up(self) -> bool:
+        remote = self._addressable_remote()
+        return remote is not None and self._network.connects(self.station.name, remote.station.name)
+
+    def _loses_only_acks(self) -> bool:
+        remote = self._addressable_remote()
+        return remote is not None and remote.is_open and not self._network.is_blocked(self.station, remote.station)
 
     def _transmit(self, parts: Sequence[bytes]) -> None:
         network, remote, (mesh, channel, payload) = self._network, self.remote, parts
@@ -114,6 +124,7 @@ class Socket:
         if not remote.is_open:
             network.runtime.call(network.runtime.time + self.round_trip().smoothed, self.fail, Reason.CLOSED)
         elif mesh:
+            remote.active_at = network.runtime.time
             network.mark_connected(self.station, remote.station)
             network.send(self.station, remote.station, mesh.decode(), _CHANNELS[channel], payload)
         else:  # The hello or its answer.

@@ -59,6 +59,8 @@ class SimulatedTestbed:
         self.limits = list(limits(script))
         with_nats = script.uses(a.Block, e.ByPath) or any(group.has_special_network for group in script.hosts)
         with_interfaces = with_nats or script.uses(*NEEDS_INTERFACES)
+        running = {name: group for name, group in self._groups.items() if group.begins is not Begins.OFF}
+        self._peers_behind_nat = [name for name, group in running.items() if group.nat and group.role == "peer"]
         self._checks_loops = script.uses(e.NoLoop)
         self.world = World(seed, 0, handshake_interval=HANDSHAKE_INTERVAL if with_nats else 0.0)
         runtime, network = self.world.runtime, self.world.network
@@ -155,14 +157,14 @@ class SimulatedTestbed:
                 continue
             for mesh in self._script.meshes_of(self._groups[name]):
                 view = self._reports(name, mesh)
-                if view.leader is None or view.silent - self._without_common_family(host) != off & view.members.keys():
+                if view.leader is None or view.silent - self._undiallable(host) != off & view.members.keys():
                     return False
         return True
 
-    def _without_common_family(self, host: SimulatedHost) -> frozenset[NodeKey]:
-        """The hosts that share no address family with this one. A client considers their daemons down."""
-        apart = self.world.network.apart
-        return frozenset(self.hosts[other].key for one, other in apart if one == host.name)
+    def _undiallable(self, host: SimulatedHost) -> frozenset[NodeKey]:
+        """The running peers behind NAT, and the hosts without a common address family. To a client, they are silent."""
+        apart = (other for one, other in self.world.network.apart if one == host.name)
+        return frozenset(self.hosts[other].key for other in (*apart, *self._peers_behind_nat))
 
     def run(self, seconds: float) -> None:
         """Advance virtual time. Raises `LocalError` if an actor crashes."""

@@ -178,7 +178,7 @@ class SimulatedTransport(BaseTransport):
                 self._dialler.mark_used(curve, self._clock())
                 sent += self._send(link, parts)
             elif curve in self._inbound:
-                sent += self._send(self._inbound[curve][-1], parts)
+                sent += self._send(max(self._inbound[curve], key=lambda each: each.active_at), parts)
         return sent
 
     def send_on_all_connections(self, curve: bytes, mesh: str, channel: bytes, payload: bytes) -> None:

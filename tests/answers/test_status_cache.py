@@ -19,6 +19,7 @@ def world() -> World:
     world.start()
     world.form()
     assert world.run(30.0, lambda: all(set(host.members("demo").values()) == {"alive"} for host in world.hosts))
+    world.run(2.0)  # Only the end of a connection shows that a daemon is down.
     world.hosts[1].kill()
     world.hosts[2].crash()
     expected = {"host1": "alive", "host2": "daemon-down", "host3": "pruned", "host4": "alive"}

@@ -60,13 +60,13 @@ def idle_hour(world: World, hosts: list[Host]) -> dict[str, dict[str, Counter[st
 
 
 def deliveries(world: World, hosts: list[Host], event: Callable[[], object]) -> Counter[str]:
-    """The messages that the actors of these hosts get after an event, by their kind. Timers and heartbeats do not
+    """The messages that the actors of these hosts get after an event, by their kind. Wake-ups and heartbeats do not
     count, because they also come without an event. The smaller idle traffic, such as refreshes, does count."""
     names, counts = {host.name for host in hosts}, Counter()
 
     def count(host: str, actor: str, message: Message) -> None:
         kind = PayloadKind(message.payload[:1]).name if isinstance(message, Received) else type(message).__name__
-        if host in names and kind not in ("Tick", "BEAT"):
+        if host in names and kind not in ("Tick", "BEAT", "HeartbeatsReceived", "Readable"):
             counts[kind] += 1
 
     world.runtime.recorder = count

@@ -20,7 +20,8 @@ class MeshWithPhone:
     def add_phone(self, **options) -> None:
         key = wireguard_text(KEY)
         self.first.ask("add-device", mesh="demo", name="phone", wireguard=key, spare=self.spare.name, **options)
-        assert self.world.run(20, lambda: has_tunnel(self.first) and has_tunnel(self.spare) and knows(self.founder))
+        assert self.world.run(20, lambda: has_tunnel(self.first) and has_tunnel(self.spare))
+        assert self.world.run(20, lambda: knows(self.founder) and knows(self.admin))
 
     def restart(self, host, clock_error=0) -> None:
         host.crash()

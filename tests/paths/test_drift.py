@@ -6,6 +6,7 @@ from actors.runtimes.address import ActorKind
 from smeg import messages as m
 from smeg.documents.endpoints import Endpoint
 from smeg.interface.monitor import FAST_POLL
+from smeg.messages import EndpointsNeeded
 from smeg.model.tunnels.path_state import LOCALHOST, is_by_tcp
 from smeg.relaying.table import MOVE_GRACE
 from tests.paths.random_networks import started_stage
@@ -32,6 +33,8 @@ def test_a_relayed_tunnel_follows_the_tunnel_with_its_relay_to_the_other_address
     if not is_crossed:
         there.endpoint = other_family(stage, relay, there.endpoint)
     pairs = [(sender, "hotel-1")]
+    stage.hosts[relay].actors(ActorKind.WIREGUARD_DEVICE)[0].address.tell(EndpointsNeeded(stage.ids["demo"]))
+    stage.run(0.0)
     assert talk(stage, pairs, 0.0) == pairs
     assert talk(stage, pairs, 5.0) == []
 

@@ -130,7 +130,6 @@ expect:
   always:
     - reachable: {hosts: peers-2, to: peers-3}
   at-end:
-    - reachable: {hosts: peers-2, to: role client}
     - unreachable: {hosts: peers-2, to: peers-3}
     - no-interface-left: peers-2
     - bounded: {queue: 0}

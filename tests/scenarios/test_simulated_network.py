@@ -78,13 +78,17 @@ def curves(*ends: Inbox) -> Iterable[bytes]:
     return [end.station.curve for end in ends]
 
 
-def test_one_way_takes_a_lognormal_time_and_later_messages_may_overtake() -> None:
+def test_one_way_takes_a_lognormal_time_and_only_datagrams_overtake_each_other() -> None:
     line = Line("a", "b")
     a, b = line.ends
     line.acquaint()
     payloads = [str(number).encode() for number in range(MANY)]
-    line.send(a, b, *payloads)
+    line.send(b, a, *payloads)
+    b.station.on_datagram = lambda datagram, source: b.arrive(source.curve, "", Channel.HEARTBEAT, datagram)
+    for payload in payloads:
+        line.network.send_datagram(a.station, b.station, payload)
     line.run()
+    assert a.payloads == payloads
     assert sorted(b.payloads) == sorted(payloads)
     assert b.payloads != payloads
     assert b.at[MANY // 2] == pytest.approx(MEDIAN_LATENCY, rel=0.1)

@@ -346,7 +346,7 @@ expect: {eventually: [{shares-within: {factor: 2, hosts: left, to: right, over: 
 def test_the_highest_rate_of_the_run_counts_at_the_end() -> None:
     done = run_script("""
 timeline: [{at: 15 s, kill: 4 of peers}, {wait: 15 s, start: of kill}, {wait: 1 min, resume: everyone}]
-expect: {always: [{bounded: {rate: 10}}], at-end: [{bounded: {rate: 10}}, {bounded: {rate: 100}}]}
+expect: {always: [{bounded: {rate: 7}}], at-end: [{bounded: {rate: 7}}, {bounded: {rate: 100}}]}
 """, hosts="hosts: {peers: {count: 6}}\n", nodes=6)  # fmt: skip
     assert [one.held for one in done.verdicts] == [False, False, True]
 

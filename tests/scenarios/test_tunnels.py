@@ -12,7 +12,6 @@ from scenarios.runner.results import RunResult
 from scenarios.runner.run_record import Run
 from scenarios.script.reading import parse
 from scenarios.searching.attempt import attempt
-from scenarios.simulated.simulated_host import SimulatedHost
 from smeg import messages as m
 from tests.scenarios.running import run_on_stage
 
@@ -74,8 +73,8 @@ def test_a_peer_that_moves_is_found_once_its_record_says_where() -> None:
 
 
 def silent(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Hosts that move do not notice it."""
-    monkeypatch.setattr(SimulatedHost, "_find_address", lambda self: None)
+    """Hosts that move do not publish their new addresses."""
+    monkeypatch.setattr("actors.gossip.own_addresses.OwnAddresses.take_changes", lambda self: [])
 
 
 def test_a_peer_that_moves_and_does_not_say_so_is_not_found(monkeypatch: pytest.MonkeyPatch) -> None:
