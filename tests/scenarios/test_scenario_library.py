@@ -17,7 +17,6 @@ from scenarios.script.files import library
 from scenarios.script.reading import read
 from scenarios.searching.attempt import Outcome, attempt
 from scenarios.searching.shrinking import Shrinker, ShrinkResult
-from scenarios.simulated.simulated_host import SimulatedHost
 from smeg.liveness import failure_detector
 from smeg.liveness.core import Heartbeat
 from smeg.liveness.local_health import LocalHealth
@@ -52,6 +51,22 @@ def test_there_are_twenty_and_they_use_nearly_all_verbs() -> None:
 # Bugs that are put in on purpose. The library finds each of them, and the run is shrunk to a few hosts.
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("broken", "result", "name", "nodes"),
+    [
+        ("smeg.relaying.table.RelayTable.route", None, "peers-lose-each-other", 5),
+        ("actors.gossip.link_monitor.LinkMonitor.redial", None, "killed-after-its-return", 3),
+        ("actors.gossip.peer_search.PeerSearch.act", [], "server-starts-last", 5),
+    ],
+)
+def test_a_scenario_fails_without_the_daemons_own_code(monkeypatch, broken, result, name, nodes) -> None:
+    script, _ = read(next(path for path in library() if path.stem == name))
+    assert not attempt(Run(script, nodes, 1, "simulated")).failures
+    monkeypatch.setattr(broken, lambda *arguments: result)
+    assert attempt(Run(script, nodes, 1, "simulated")).failures.keys() & {"by-path", "known-by-all", "converged"}
+
+
 def shrunk(name: str, nodes: int, check: str) -> ShrinkResult:
     """The smallest run that fails this check. It is shrunk from the first seed with which the scenario fails it."""
     path = next(path for path in library() if path.stem == name)
@@ -78,7 +93,7 @@ def test_one_observer_that_is_believed_though_it_hears_nobody_is_found(monkeypat
 @pytest.mark.long
 def test_a_peer_that_moves_and_does_not_say_where_it_is_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
     """With this bug, the daemon ignores the kernel's report of a new address."""
-    monkeypatch.setattr(SimulatedHost, "_find_address", lambda self: None)
+    monkeypatch.setattr("actors.gossip.own_addresses.OwnAddresses.take_changes", lambda self: [])
     small = shrunk("roaming-peer", SMALL, "reachable").run
     assert small.nodes < 10
     assert len(small.script.timeline) < 3
