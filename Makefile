@@ -11,7 +11,11 @@ PYTEST_FLAGS ?= -n $(WORKERS) --dist loadfile --no-loadscope-reorder
 LIST ?= $(BUILD)/left-out
 
 bin := .venv/bin
-quick_tests = $(bin)/python -m pytest -m '(not slow or also_quick) and not long and not kernel' $(PYTEST_FLAGS)
+quick = -m '(not slow or also_quick) and not long and not kernel'
+quick_tests = $(bin)/python -m pytest $(quick) $(PYTEST_FLAGS)
+unused_files = $(BUILD)/files-without-quick-tests
+# Each worker imports all tests, and the quick ones seldom wait.
+test check: WORKERS = $(shell echo $$(($$(nproc) < 6 ? $$(nproc) + 1 : 6)))
 metadata := setup.cfg setup.py pyproject.toml
 
 # The tests start the programs hundreds of times, so Python has to keep their compiled code.
@@ -27,7 +31,7 @@ need = sh $(packaging)/needs.sh programs $(1) || exit
 need_python = sh $(packaging)/needs.sh python $(PYTHON)
 kernel_wireguard = sh $(packaging)/needs.sh kernel-wireguard
 
-.PHONY: help docs demo test test-left-out test-slow test-long test-hosts test-kernel kernel-packages test-machines machine-packages test-arm test-versions test-all soak soak-day week fuzz check lint compiled-tests bench scenarios bench-names bench-pairs clean image manual install uninstall deb release renew-locks wireguard-go python-packages demo-packages test-packages
+.PHONY: help docs demo test test-left-out test-slow test-long test-hosts test-kernel kernel-packages test-machines machine-packages test-arm test-versions test-all soak soak-day week fuzz mutants check lint compiled-tests bench scenarios bench-names bench-pairs clean image manual install uninstall deb release renew-locks wireguard-go python-packages demo-packages test-packages
 
 ## Run three nodes on this machine, kill one, and let it recover. KEEP=1 ends in a shell on a node.
 ## Where tunnels are forbidden it runs without them, or fails with REAL=1.
@@ -37,7 +41,7 @@ demo: .venv/installed | demo-packages
 ## Check style and types, and run the quick tests. The last lines say which this machine has left out.
 test: .venv/installed-dev | test-packages
 	@$(MAKE) --no-print-directory --jobs=2 lint compiled-tests
-	$(quick_tests) --ignore tests/machines --list-left-out='$(LIST)'
+	$(quick_tests) --ignore tests/machines '@$(unused_files)' --list-left-out='$(LIST)'
 
 ## Run the tests that `make test` left out, for example as root. LIST=FILE names another clone's list.
 test-left-out: .venv/installed-dev | test-packages
@@ -78,7 +82,7 @@ test-arm: .venv/installed-dev | machine-packages
 
 # TESTS=... names other tests. uv can choose the lowest versions, and pip cannot.
 versions := $(BUILD)/versions
-TESTS ?= -m 'not slow and not long and not kernel' --ignore tests/daemons --ignore tests/machines --ignore tests/scenarios
+TESTS ?= $(quick) --ignore tests/daemons --ignore tests/machines --ignore tests/scenarios
 ## Run the quick tests with another PYTHON=..., or with the oldest supported packages (LOWEST=1).
 test-versions: | test-packages
 	@$(need_python)
@@ -123,6 +127,10 @@ week: .venv/installed-dev | test-packages $(if $(CLOCK),kernel-packages)
 fuzz: .venv/installed-fuzz
 	$(bin)/python -m tests.fuzzing.suite $(addprefix --minutes=,$(MINUTES)) $(ONLY)
 
+## Show which of COUNT=200 mutants the nearest quick tests miss. SEED=2 draws others.
+mutants: .venv/installed-mutants
+	$(bin)/python -m tests.helpers.mutation $(addprefix --count=,$(COUNT)) $(addprefix --seed=,$(SEED))
+
 # Without uncommitted changes, it takes those of the last commit.
 ## Run `lint`, and the quick tests that are nearest to the changed files.
 check: lint
@@ -139,7 +147,8 @@ lint: .venv/installed-dev
 
 # Otherwise each worker would compile all tests and sources for itself. Errors are shown when the tests run.
 compiled-tests: .venv/installed-dev
-	@$(bin)/python -m pytest --collect-only --ignore tests/machines >/dev/null || true
+	@$(bin)/python -m pytest --collect-only -qq $(quick) --ignore tests/machines --list-unused='$(unused_files)' >/dev/null \
+	  || { mkdir -p '$(BUILD)' && : >'$(unused_files)'; }
 
 ## Measure the figures of docs/reference/performance.md. QUICK=1 uses small meshes, and
 ## ARGS='--part failures' measures one part.
@@ -248,8 +257,8 @@ help:
 	$(bin)/pip install --quiet --disable-pip-version-check --editable '.[docs]'
 	@touch $@
 
-.venv/installed-fuzz: .venv/installed-dev
-	$(bin)/pip install --quiet --disable-pip-version-check --editable '.[fuzz]'
+.venv/installed-fuzz .venv/installed-mutants: .venv/installed-%: .venv/installed-dev
+	$(bin)/pip install --quiet --disable-pip-version-check --editable '.[$*]'
 	@touch $@
 
 .venv/bin/pip: | python-packages

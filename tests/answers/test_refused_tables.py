@@ -15,6 +15,7 @@ from smeg.problems.host import TABLES_NOT_OWNED
 from smeg.problems.nftables import owned_table_remedy
 from smeg.relaying.port import OffloadResult
 from smeg.relaying.table import MOVE_GRACE, OFFLOAD_PACKETS, Flow
+from tests.local.worlds import UntracedWorld
 from tests.relaying.packets import ALICE, BOB, KEYS, ONE, B, data
 from tests.relaying.port_bench import Bench
 
@@ -23,7 +24,7 @@ SLOW = Problem("slow-relay", "this host relays in userspace")
 
 @pytest.fixture
 def world() -> World:
-    world = World(5, 1)
+    world = UntracedWorld(5, 1)
     world.start()
     world.form()
     world.run(5.0, lambda: False)

@@ -6,13 +6,14 @@ import re
 
 import pytest
 
-from scenarios.simulated.simulation import Host, World
+from scenarios.simulated.simulation import Host
 from smeg import messages as m
 from smeg.documents.tokens import read_token
 from smeg.errors import LocalError
 from smeg.membership.core import Membership
 from tests.daemons.refusals import refuse
 from tests.daemons.simulated import core, cut, world
+from tests.local.worlds import UntracedWorld
 
 
 def test_a_token_that_was_used_up_is_refused() -> None:
@@ -121,7 +122,7 @@ def test_a_contact_that_refuses_at_once_is_not_asked_again_without_a_pause() -> 
 
 
 def test_a_request_that_comes_while_the_daemon_starts_is_answered_once_it_works() -> None:
-    world = World(1, 1)
+    world = UntracedWorld(1, 1)
     (host,) = world.hosts
     host.start()
     host._node.tell(m.Request(77, "new-mesh", {"name": "early"}))

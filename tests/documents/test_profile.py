@@ -147,7 +147,7 @@ ANY_SCRIPT = {
 @pytest.fixture(scope="module")
 def ask() -> Ask:
     """Sends a command to a daemon that is alone in its mesh."""
-    world = World(seed=1, hosts=1)
+    world = UntracedWorld(seed=1, hosts=1)
     world.start()
     world.form(MESH)
     return partial(world.hosts[0].ask, mesh=MESH)

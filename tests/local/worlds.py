@@ -21,7 +21,7 @@ DAY = 24 * 3600
 
 
 class UntracedWorld(World):
-    """Keeps no trace of messages. No test here reads it, and it takes a third of the time."""
+    """Keeps no trace of messages. It takes a third of the time."""
 
     def __init__(self, seed: int, hosts: int, **settings: Any) -> None:
         super().__init__(seed, hosts, **settings)

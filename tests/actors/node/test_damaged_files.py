@@ -24,6 +24,7 @@ from smeg.model.routes.exit_choice import ExitOverride
 from smeg.replacing import replace
 from tests.actors.failing import actor_of, actors, fail
 from tests.edges.damages import damage, without_root_access
+from tests.local.worlds import UntracedWorld
 
 TABLE = "table inet smegmesh {\n}\n"
 
@@ -59,7 +60,7 @@ class HostWithFolder(Host):
 
 @pytest.fixture
 def host(tmp_path: Path) -> Iterator[HostWithFolder]:
-    world = World(1, 0)
+    world = UntracedWorld(1, 0)
     made = HostWithFolder(world, tmp_path / "state")
     world.hosts = [made]
     made.start()

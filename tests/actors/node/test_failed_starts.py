@@ -9,10 +9,11 @@ import pytest
 from actors.node.environment import OptionalActor
 from actors.runtimes.address import ActorKind
 from actors.runtimes.base import Actor
-from scenarios.simulated.simulation import Host, World
+from scenarios.simulated.simulation import Host
 from smeg.errors import LocalError
 from smeg.replacing import replace
 from tests.actors.failing import actors, codes, row_of
+from tests.local.worlds import UntracedWorld
 
 
 class Reader(Actor):
@@ -49,7 +50,7 @@ def test_a_failed_read_at_the_start_does_not_end_the_daemon(step: str, error: Ex
             reader = OptionalActor(lambda _: Reader(self, step, errors))
             return replace(super()._environment(settings), optional={Reader.kind: reader})
 
-    world = World(1, 0)
+    world = UntracedWorld(1, 0)
     world.runtime.tolerant = True
     host = ShortHost(world, 1)
     host.start()

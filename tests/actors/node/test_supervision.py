@@ -41,6 +41,7 @@ from tests.actors.failing import (
     two_meshes,
 )
 from tests.helpers.variations import long_cases
+from tests.local.worlds import UntracedWorld
 
 MESH_ACTOR_CASES = [
     ActorKind.MEMBERSHIP,
@@ -372,7 +373,7 @@ def test_a_mesh_that_ends_while_it_is_being_restarted_leaves_no_interface(world:
 
 
 def test_a_mesh_for_which_no_configured_port_is_left_takes_any() -> None:
-    world = World(1, 1, wireguard_port=65535)
+    world = UntracedWorld(1, 1, wireguard_port=65535)
     world.start()
     (host,) = world.hosts
     for name in ("one", "two"):
@@ -406,7 +407,7 @@ class ConfirmingHost(Actor):
 
 
 def host_with_exit(state_dir: Path, ready: bool = True) -> Host:
-    world = World(1, 1)
+    world = UntracedWorld(1, 1)
     (host,) = world.hosts
     host.start()
     if ready:
@@ -460,7 +461,7 @@ def test_a_command_in_the_inbox_of_a_host_actor_that_fails_is_answered(tmp_path:
 
 
 def test_the_last_error_of_an_actor_is_shown_for_a_day() -> None:
-    world = World(1, 1)
+    world = UntracedWorld(1, 1)
     world.start()
     world.runtime.tolerant = True
     (host,) = world.hosts
