@@ -58,6 +58,7 @@ def test_a_client_of_one_mesh_is_dialled_to_join_another(processes: Processes, l
     assert dials(observer)
 
 
+@pytest.mark.slow
 def test_a_peer_that_has_lost_its_role_keeps_its_connection_but_is_not_dialled_again(processes: Processes) -> None:
     port = free_port()
     observer, daemon = processes.observer({PEER: at(port)}), processes.daemon(PEER, port)

@@ -120,6 +120,7 @@ def test_a_connection_that_sends_no_query_is_closed(bench: Bench, data: bytes) -
         assert one.recv(1) == b""
 
 
+@pytest.mark.slow
 def test_a_user_with_too_many_waiting_queries_does_not_keep_out_the_others(bench: Bench) -> None:
     bench.listen()
     bench.resolver.behaviour = lambda query, tcp: (

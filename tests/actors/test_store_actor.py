@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from actors.runtimes.address import ActorKind
 from actors.runtimes.virtual import VirtualRuntime
 from actors.store import RETRY_INTERVAL, StoreActor
@@ -57,6 +59,7 @@ def test_the_actor_sleeps_when_the_mesh_of_a_failed_write_is_gone() -> None:
     assert actor.next_deadline() is None
 
 
+@pytest.mark.slow
 def test_a_database_that_breaks_while_the_daemon_runs_is_filled_again() -> None:
     world = two_meshes(2)
     world.run(5.0)

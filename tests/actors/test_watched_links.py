@@ -46,6 +46,7 @@ def reached(processes: Processes, port: int) -> tuple[Observer, subprocess.Popen
     return observer, daemon
 
 
+@pytest.mark.slow
 def test_a_stopped_process_is_no_evidence_and_one_that_goes_on_is_reached_again(
     processes: Processes, port: int
 ) -> None:
@@ -61,6 +62,7 @@ def test_a_stopped_process_is_no_evidence_and_one_that_goes_on_is_reached_again(
     assert observer.evidence == []
 
 
+@pytest.mark.slow
 def test_a_killed_daemon_is_refused_by_its_host_until_it_is_back(processes: Processes, port: int) -> None:
     observer, daemon = reached(processes, port)
     processes.kill(daemon)
@@ -71,6 +73,7 @@ def test_a_killed_daemon_is_refused_by_its_host_until_it_is_back(processes: Proc
     assert observer.until(lambda: observer.reaches(PEER))
 
 
+@pytest.mark.slow
 def test_an_inbound_connection_is_watched_as_well(processes: Processes, port: int) -> None:
     observer = processes.observer({PEER: at(port)})
     observer.watch(PEER)
@@ -83,6 +86,7 @@ def test_an_inbound_connection_is_watched_as_well(processes: Processes, port: in
     assert set(observer.evidence) == {REFUSED}
 
 
+@pytest.mark.slow
 def test_one_that_ends_while_its_daemon_lives_is_dialled_and_no_evidence(processes: Processes, port: int) -> None:
     observer = processes.observer({PEER: at(port)})
     observer.watch(PEER)
@@ -101,6 +105,7 @@ def listens(port: int) -> bool:
         return probe.connect_ex((HOST, port)) == 0
 
 
+@pytest.mark.slow
 def test_a_connection_that_this_node_closes_is_no_evidence(processes: Processes, port: int) -> None:
     observer = processes.observer({PEER: at(port)}, Limits(idle_timeout=0.3))
     daemon = processes.daemon(PEER, port)
@@ -112,6 +117,7 @@ def test_a_connection_that_this_node_closes_is_no_evidence(processes: Processes,
     assert not observer.until(lambda: observer.evidence or observer.count("dialled"), seconds=0.3)
 
 
+@pytest.mark.slow
 def test_a_host_that_falls_silent_after_its_daemon_went_down_is_reported(processes: Processes, port: int) -> None:
     observer, daemon = reached(processes, port)
     processes.kill(daemon)
@@ -122,6 +128,7 @@ def test_a_host_that_falls_silent_after_its_daemon_went_down_is_reported(process
     assert observer.until(lambda: SILENT in observer.evidence)
 
 
+@pytest.mark.slow
 def test_a_held_message_is_sent_over_a_new_inbound_connection(processes: Processes, port: int) -> None:
     observer = processes.observer({PEER: at(port)})
     observer.stop_clock()
@@ -134,6 +141,7 @@ def test_a_held_message_is_sent_over_a_new_inbound_connection(processes: Process
     assert observer.count("messages-out") == 2
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("channel", "late_messages"), [(m.Channel.JOIN, 0), (m.Channel.MEMBERSHIP, 1)])
 def test_a_held_request_to_join_ends_with_its_mesh_but_a_farewell_is_still_sent(
     processes: Processes, port: int, channel: m.Channel, late_messages: int
@@ -150,6 +158,7 @@ def test_a_held_request_to_join_ends_with_its_mesh_but_a_farewell_is_still_sent(
     assert observer.count("messages-out") == late_messages + 1
 
 
+@pytest.mark.slow
 def test_a_single_report_of_this_hosts_address_makes_it_dial_another_peer(processes: Processes, port: int) -> None:
     other = HOME.founder("other")
     observer = processes.observer({PEER: at(port), other: at(free_port())})

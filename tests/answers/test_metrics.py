@@ -157,6 +157,7 @@ def test_every_reason_to_drop_a_message_is_counted_from_the_start() -> None:
     assert reasons <= set(DROP_REASONS)
 
 
+@pytest.mark.slow
 def test_a_page_does_not_grow_with_the_mesh() -> None:
     def size(hosts: int) -> int:
         world = World(3, hosts, heartbeat_interval=1.0)
@@ -169,6 +170,7 @@ def test_a_page_does_not_grow_with_the_mesh() -> None:
     assert size(2) == size(5)
 
 
+@pytest.mark.slow
 def test_whole_daemons_serve_what_the_command_prints(tmp_path: Path) -> None:
     with socket.create_server(("127.0.0.1", 0)) as other, daemon_factory() as make:
         one = make(tmp_path / "one", metricsListen=0, dnsAddress="::1", dnsPort=0)

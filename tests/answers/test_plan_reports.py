@@ -32,6 +32,7 @@ def test_an_applied_plan_has_no_changes(world: World) -> None:
     assert plan(world.hosts[0].dashboard)["changes"] == []
 
 
+@pytest.mark.slow
 def test_devices_and_ipv4_addresses_are_not_pending_removals() -> None:
     world = World(7, 3, heartbeat_interval=1.0)
     world.runtime.tracing = False

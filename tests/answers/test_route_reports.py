@@ -84,12 +84,14 @@ def test_a_dead_member_is_not_reached() -> None:
     assert "does not answer" in answer["problem"]
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize("text", ["", "nobody", "2001:db8::g", "192.0.2.300"])
 def test_an_unknown_destination_is_refused(text: str) -> None:
     with pytest.raises(LocalError):
         why(chain(), "one", text)
 
 
+@pytest.mark.slow
 def test_an_ipv4_address_is_reached_through_the_member_that_shares_its_network() -> None:
     world = chain()
     office = IPv4Network("192.168.1.0/24")
@@ -157,6 +159,7 @@ def test_a_name_stands_for_both_addresses_of_a_member() -> None:
         )
 
 
+@pytest.mark.slow
 def test_a_prefix_behind_a_node_ends_at_that_node() -> None:
     world = chain()
     world.add("gateway", "b", RoutePolicy(behind=frozenset({LAN})))
@@ -205,6 +208,7 @@ def test_a_public_ipv4_address_is_reached_through_the_exit_and_a_private_one_is_
         assert "exit does not answer" in why(world, "keen", destination, keen)["problem"]
 
 
+@pytest.mark.slow
 def test_routes_lists_each_route_and_marks_the_chosen_ones() -> None:
     world = chain()
     world.add("ab2", "ab", BRIDGE)

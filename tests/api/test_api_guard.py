@@ -173,6 +173,7 @@ def test_a_request_whose_sender_hangs_up_before_its_end_never_reaches_the_daemon
     assert daemon.asked[before:] == []
 
 
+@pytest.mark.slow
 def test_a_client_that_hangs_up_before_its_stream_begins_frees_its_slot(tmp_path: Path) -> None:
     with canned_daemon(tmp_path / "run" / "control.sock") as daemon, api_service(daemon.path) as api:
 

@@ -65,6 +65,7 @@ def test_it_listens_only_where_the_token_is_safe(tmp_path: Path) -> None:
     assert not (tmp_path / "token").exists()
 
 
+@pytest.mark.slow
 def test_a_query_that_asks_for_too_much_is_stopped(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(query, "TIMEOUT_SECONDS", 1)
     with pytest.raises(LocalError, match=r"took longer|too large") as caught:

@@ -55,6 +55,7 @@ def ids(rows):
     return [row["id"] for row in rows]
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize("name", ["laptop", "ada", "Stolen"])
 def test_any_name_of_a_machine_ends_its_sign_ins_in_all_meshes(server, name):
     first, others = server.sign_in("a"), (server.sign_in("b"), server.sign_in("phone"))

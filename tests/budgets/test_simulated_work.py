@@ -75,6 +75,7 @@ def deliveries(world: World, hosts: list[Host], event: Callable[[], object]) -> 
     return counts
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("size", [3, *long_cases(9)])
 def test_an_idle_hour(size: int) -> None:
     world = settled_mesh(size)
@@ -89,6 +90,7 @@ def test_an_idle_hour(size: int) -> None:
     check(for_budgets, HEADROOM)
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize("size", [6, 18])
 def test_a_join_and_a_death(size: int) -> None:
     world = settled_mesh(size)

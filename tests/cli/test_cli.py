@@ -292,6 +292,7 @@ def test_every_error_says_what_to_do_next(daemon: CannedDaemon, typed: str) -> N
     assert re.search(r"^hint: \S", result.stderr, re.MULTILINE)
 
 
+@pytest.mark.slow
 def test_a_daemon_that_is_down_is_reported_without_a_traceback(path: Path) -> None:
     with process(path, "status", "--json") as asking:
         out, err = asking.communicate(timeout=LONG)
@@ -306,6 +307,7 @@ def test_the_option_timeout_limits_the_wait(daemon: CannedDaemon) -> None:
     assert (result.exit_code, orjson.loads(result.stdout)["error"]["code"]) == (1, "timeout")
 
 
+@pytest.mark.slow
 def test_an_interrupt_ends_quietly(daemon: CannedDaemon) -> None:
     daemon.answers["status"] = None
     with process(daemon.path, "status") as asking:
@@ -315,6 +317,7 @@ def test_an_interrupt_ends_quietly(daemon: CannedDaemon) -> None:
     assert (asking.returncode, out, err.strip()) == (130, b"", b"")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("typed", ["status", "status --json", *long_cases("members paris --json")])
 def test_a_pipe_that_nobody_reads_ends_quietly(daemon: CannedDaemon, typed: str) -> None:
     daemon.answers = {"status": STATUS}
@@ -328,6 +331,7 @@ def test_a_pipe_that_nobody_reads_ends_quietly(daemon: CannedDaemon, typed: str)
     assert b"BrokenPipe" not in err
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize("typed", ["status", "members paris", "--help", "service --help"])
 def test_the_most_frequent_commands_import_nothing_slow(daemon: CannedDaemon, typed: str) -> None:
     daemon.answers = {"status": STATUS, "members": {"members": [MEMBER]}}

@@ -29,6 +29,7 @@ def words(output: str) -> list[str]:
     return [" ".join(line.split()) for line in click.unstyle(output).splitlines()]
 
 
+@pytest.mark.slow
 def test_status_on_a_terminal_begins_with_the_everyday_facts(daemon: CannedDaemon) -> None:
     daemon.answers["status"] = FULL_STATUS
     assert words(on_terminal(daemon, "status"))[:10] == [
@@ -38,6 +39,7 @@ def test_status_on_a_terminal_begins_with_the_everyday_facts(daemon: CannedDaemo
     ]
 
 
+@pytest.mark.slow
 def test_status_names_an_admin_only_on_a_terminal(daemon: CannedDaemon) -> None:
     daemon.answers["status"] = {**STATUS, "meshes": [{**MESH, "admins": ["lyon"]}]}
     assert "admin: lyon (`smeg-cli admin list paris` lists all)" in words(on_terminal(daemon, "status"))
@@ -65,6 +67,7 @@ def test_status_names_an_exit_only_while_it_is_used(daemon: CannedDaemon, exit_:
     assert f"exit:    {shown}" in run(daemon, "status").stdout
 
 
+@pytest.mark.slow
 def test_members_on_a_terminal_says_who_is_online(daemon: CannedDaemon) -> None:
     cut_off = {**ONLINE, "name": "nas", "condition": "unreachable", "path": "none", "tags": []}
     rows = [ONLINE, offline("laptop", 7300), offline("old", None), cut_off]

@@ -97,6 +97,7 @@ def test_there_is_no_pause_without_an_exit_in_use(daemon: CannedDaemon) -> None:
     assert "uses no exit" in done.stderr
 
 
+@pytest.mark.slow
 def test_there_is_no_pause_without_a_daemon(daemon: CannedDaemon) -> None:
     with process(daemon.path.with_name("none.sock"), "exit", "off", "--for", "5m") as command:
         assert b"nothing would end the pause" in command.communicate()[1]

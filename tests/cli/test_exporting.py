@@ -114,6 +114,7 @@ def test_a_key_that_is_not_the_interfaces_or_not_there_is_refused(daemon: Canned
         assert (result.exit_code, result.stdout) == (1, "")
 
 
+@pytest.mark.slow
 def test_a_device_is_removed_if_its_file_cannot_be_written(daemon: CannedDaemon, tmp_path: Path) -> None:
     daemon.answers["add-static"] = {"name": "phone", "address": "fd00::9", "prefix": "fd00::/64", "expires": 1}
     daemon.answers["delete-static"] = {"name": "phone"}

@@ -55,6 +55,7 @@ def parse_error(line: str) -> str | None:
     return None
 
 
+@pytest.mark.slow
 def test_every_suggested_command_is_shown_and_parses(daemon: CannedDaemon) -> None:
     errors = {typed: run(daemon, *typed.split()).stderr.splitlines()[0] for typed in ALL_TRIED}
     without_advice = {

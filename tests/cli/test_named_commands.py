@@ -49,6 +49,7 @@ def text_of(node: ast.AST) -> str:
     return ""
 
 
+@pytest.mark.slow
 def test_commands_and_pages_in_messages_and_help_texts_exist() -> None:
     wrong, pages = [], set()
     for file in [path for top in ("smeg", "actors", "scenarios") for path in (ROOT / top).rglob("*.py")]:

@@ -78,6 +78,7 @@ def test_a_new_configuration_is_on_the_disk_before_it_replaces_the_old_one(
     assert file.stat().st_mode & 0o777 == 0o640
 
 
+@pytest.mark.slow
 def test_settings_that_are_written_at_the_same_time_are_all_kept(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -160,7 +160,7 @@ REAL_TOKEN = vectors("internals/formats.md", "token")["text"]
 QUOTED_MAIL = "".join(f"> {REAL_TOKEN[at : at + 76]}\n" for at in range(0, len(REAL_TOKEN), 76)) + "-- \nJo\n"
 
 
-@pytest.mark.slow_variations
+@pytest.mark.slow
 @pytest.mark.parametrize(("pasted", "token"), [(f"{TOKEN}\n", TOKEN), (QUOTED_MAIL, REAL_TOKEN)], ids=["line", "mail"])
 def test_a_pasted_token_is_not_shown_and_nothing_is_left_for_the_shell(
     daemon: CannedDaemon, pasted: str, token: str

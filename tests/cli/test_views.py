@@ -97,6 +97,7 @@ def test_a_table_on_a_terminal_is_drawn(daemon: CannedDaemon) -> None:
     assert "\x1b[2J" not in shown
 
 
+@pytest.mark.slow
 def test_colours_are_for_a_terminal_whose_owner_wants_them(
     daemon: CannedDaemon, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -110,6 +111,7 @@ def test_colours_are_for_a_terminal_whose_owner_wants_them(
     assert on_terminal(daemon, "rules diff paris /dev/null").strip() == "+ ada gains ssh on web"
 
 
+@pytest.mark.slow
 def test_a_narrow_terminal_gets_fewer_columns_and_whole_addresses(daemon: CannedDaemon) -> None:
     address = "fdd1:92bd:6c54:ce20:87c0:1bac:60b7:1234"
     daemon.answers["routes"] = {"routes": [{**ROUTE, "prefix": address, "rule": "some words " * 9}]}
@@ -124,6 +126,7 @@ def test_wide_members_has_all_columns_on_any_terminal(daemon: CannedDaemon) -> N
     assert "PRESHARED KEY" in on_terminal(daemon, "members paris --wide", 60)
 
 
+@pytest.mark.slow
 def test_a_terminal_that_lacks_a_letter_shows_its_code(daemon: CannedDaemon) -> None:
     daemon.answers["status"] = {**STATUS, "name": "東京-münchen"}
     environment = {**os.environ, "PYTHONIOENCODING": "latin-1", "PYTHONUTF8": "0"}

@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Any
 
 import msgspec
+import pytest
 
 from smeg.commands.catalogue import COMMANDS, find
 from smeg.commands.declaration import Command
@@ -40,6 +41,7 @@ def check(daemon: Daemon, name: str, arguments: Mapping[str, Any]) -> Command[An
     return command
 
 
+@pytest.mark.slow
 def test_every_command_answers_as_declared_and_changes_nothing_when_it_is_run_again(tmp_path: Path) -> None:
     with daemon_factory() as make:
         one, two = make(tmp_path / "one", restartGrace=0), make(tmp_path / "two")

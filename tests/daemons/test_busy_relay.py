@@ -36,6 +36,7 @@ def world() -> Iterator[World]:
 
 
 @pytest.mark.parametrize("family", [4, pytest.param(6, marks=pytest.mark.slow)])
+@pytest.mark.slow
 def test_two_clients_connect_while_the_interface_of_their_relay_is_reconfigured(world: World, family: int) -> None:
     relay = Node(world.host("relay"), world.wireguard(), family)
     one, two = clients = [Node(world.host(name), world.wireguard(), family, role="client") for name in ("one", "two")]

@@ -20,6 +20,7 @@ def relay_of(client: Host, seen_by: Host) -> str:
     return str(via[0]["name"]) if via else ""
 
 
+@pytest.mark.slow
 def test_a_client_uses_its_spare_relay_while_the_daemon_of_its_relay_is_down_and_returns_at_once() -> None:
     world = World(7, PEERS + 4, heartbeat_interval=1.0)
     world.runtime.tracing = False

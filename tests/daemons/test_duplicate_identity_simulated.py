@@ -66,7 +66,7 @@ def published(observer: Host, member: Host) -> set[str]:
     return {endpoint.host for endpoint in members.members[member.key].record.gossip}
 
 
-@pytest.mark.slow_variations
+@pytest.mark.slow
 @ROLES
 @pytest.mark.parametrize("seed", [1, 2])
 def test_a_clone_pauses_says_so_and_the_original_goes_on(role: str, seed: int) -> None:
@@ -82,6 +82,7 @@ def test_a_clone_pauses_says_so_and_the_original_goes_on(role: str, seed: int) -
     assert set(admin.members("demo").values()) == {"alive"}
 
 
+@pytest.mark.slow
 @ROLES
 def test_a_clone_returns_when_the_original_is_gone_and_then_keeps_its_place(role: str) -> None:
     world = mesh_of({}, {"role": role})
@@ -100,6 +101,7 @@ def test_a_clone_returns_when_the_original_is_gone_and_then_keeps_its_place(role
     assert stay_active([copy], 60.0)
 
 
+@pytest.mark.slow
 def test_a_clone_waits_through_a_restart_of_the_original() -> None:
     world = mesh_of({}, {})
     original = world.hosts[1]
@@ -112,6 +114,7 @@ def test_a_clone_waits_through_a_restart_of_the_original() -> None:
     assert not world.run(100.0, lambda: states(copy) != {"paused"} or "paused" in states(original))
 
 
+@pytest.mark.slow
 def test_a_clone_of_the_only_peer_finds_the_original_at_its_address() -> None:
     world = mesh_of({}, {"role": "client"})
     copy = clone(world.hosts[0])
@@ -119,6 +122,7 @@ def test_a_clone_of_the_only_peer_finds_the_original_at_its_address() -> None:
     assert not world.run(200.0, lambda: states(copy) != {"paused"})
 
 
+@pytest.mark.slow
 def test_a_clone_pauses_in_all_its_meshes_and_cannot_leave_them_for_the_original() -> None:
     world = mesh_of({}, {})
     enter(world.hosts[:2], "second")
@@ -132,7 +136,7 @@ def test_a_clone_pauses_in_all_its_meshes_and_cannot_leave_them_for_the_original
         assert refusal.value.problem.code == "second-daemon"
 
 
-@pytest.mark.slow_variations
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(1, 7))
 def test_of_two_that_start_together_exactly_one_stays(seed: int) -> None:
     world = mesh_of({}, {}, seed=seed)
@@ -144,6 +148,7 @@ def test_of_two_that_start_together_exactly_one_stays(seed: int) -> None:
     assert sorted([*states(original), *states(copy)]) == ["active", "paused"]
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize("offset", [-3600.0, 3600.0])
 def test_the_clock_of_the_clone_does_not_matter(offset: float) -> None:
     world = mesh_of({}, {})
@@ -152,6 +157,7 @@ def test_the_clock_of_the_clone_does_not_matter(offset: float) -> None:
     assert stay_active([world.hosts[1]], 30.0)
 
 
+@pytest.mark.slow
 @ROLES
 def test_a_machine_that_was_moved_or_restarted_never_pauses(role: str) -> None:
     world = mesh_of({}, {"role": role})
@@ -164,6 +170,7 @@ def test_a_machine_that_was_moved_or_restarted_never_pauses(role: str) -> None:
     assert states(moved) == {"active"}
 
 
+@pytest.mark.slow
 def test_a_restored_backup_takes_the_place_of_the_original() -> None:
     world = mesh_of({}, {})
     original, restored = world.hosts[1:]
@@ -178,6 +185,7 @@ def test_a_restored_backup_takes_the_place_of_the_original() -> None:
     assert [problem and problem.code for problem in original.ended] == ["replaced"]
 
 
+@pytest.mark.slow
 def test_a_member_of_release_4_is_sent_no_greeting_and_another_member_is_enough() -> None:
     world = mesh_of({"protocol": Since.DUPLICATE_CHECK - 1}, {}, {"role": "client"})
     receivers: set[str] = set()
@@ -201,6 +209,7 @@ def token_of(world: World) -> Secret:
     return Secret(str(world.hosts[0].ask("invite", mesh="demo")["token"]).encode())
 
 
+@pytest.mark.slow
 def test_after_a_minute_a_clone_with_a_token_sets_its_state_aside() -> None:
     world = mesh_of({}, {})
     copy = clone(world.hosts[1], token=token_of(world))
@@ -211,6 +220,7 @@ def test_after_a_minute_a_clone_with_a_token_sets_its_state_aside() -> None:
     assert set(world.hosts[0].members("demo").values()) == {"alive"}
 
 
+@pytest.mark.slow
 def test_a_clone_with_a_token_keeps_its_state_if_the_original_goes_within_the_minute() -> None:
     world = mesh_of({}, {})
     copy = clone(world.hosts[1], token=token_of(world))
@@ -220,6 +230,7 @@ def test_a_clone_with_a_token_keeps_its_state_if_the_original_goes_within_the_mi
     assert (copy.ended, states(copy)) == ([], {"active"})
 
 
+@pytest.mark.slow
 def test_a_clone_of_an_admin_keeps_its_keys() -> None:
     world = mesh_of({}, {})
     copy = clone(world.hosts[0], token=token_of(world))

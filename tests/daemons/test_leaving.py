@@ -13,6 +13,7 @@ from tests.daemons.simulated import HB, core, problems, world
 from tests.helpers.established_mesh import EstablishedMesh
 
 
+@pytest.mark.slow
 def test_a_node_that_was_evicted_while_it_was_down_ends_its_mesh_when_it_hears_of_it() -> None:
     made = world(6)
     evicted = made.hosts[3]
@@ -36,6 +37,7 @@ def test_an_evicted_node_says_why_at_once_although_its_actors_end_slowly(monkeyp
     assert "evicted" in problems(evicted)
 
 
+@pytest.mark.slow
 def test_an_evicted_node_says_why_it_is_in_no_mesh_until_it_enters_one() -> None:
     made = world(3)
     admin, evicted = made.hosts[0], made.hosts[2]
@@ -61,6 +63,7 @@ def test_an_evicted_node_says_why_it_is_in_no_mesh_until_it_enters_one() -> None
         made.run(5.0)
 
 
+@pytest.mark.slow
 def test_an_evicted_node_comes_back_with_each_new_token_although_its_clock_is_set_back() -> None:
     made = world(3)
     admin, evicted = made.hosts[0], made.hosts[2]
@@ -114,6 +117,7 @@ def test_two_leaves_at_once_are_both_answered() -> None:
     assert leaver.dashboard.list_meshes() == {"meshes": []}
 
 
+@pytest.mark.slow
 def test_two_meshes_on_one_node_know_nothing_of_each_other() -> None:
     made = world(5, form=False)
     bridge, left, right, also_left, also_right = made.hosts

@@ -16,6 +16,7 @@ from tests.helpers.variations import long_cases
 WIDE = IPv6Network("fd00::/16")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("seed", "loss"), [*long_cases((11, 0.0)), (12, 0.05)])
 def test_random_topologies_are_routed_as_an_oracle_says(seed: int, loss: float) -> None:
     verdict = try_topology(random_topology(seed, 30, 40), seed, loss)

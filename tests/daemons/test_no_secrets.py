@@ -69,6 +69,7 @@ def answer(daemon: Daemon, *argv: str, input: str = "") -> bytes:
     return f"{status} {stdout} {stderr}".encode()
 
 
+@pytest.mark.slow
 def test_no_secret_is_seen_anywhere(seen: tuple[dict[str, bytes], set[bytes]]) -> None:
     outputs, secrets = seen
     assert len(secrets) > 100
@@ -76,6 +77,7 @@ def test_no_secret_is_seen_anywhere(seen: tuple[dict[str, bytes], set[bytes]]) -
     assert {where: pieces for where, pieces in found.items() if pieces} == {}
 
 
+@pytest.mark.slow
 def test_the_searched_logs_and_files_are_not_empty(seen: tuple[dict[str, bytes], set[bytes]]) -> None:
     outputs, _ = seen
     assert len(outputs["log one"]) > 200

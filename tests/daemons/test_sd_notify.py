@@ -31,6 +31,7 @@ with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
 """Starts the daemon like systemd does for `Type=notify`. When it is ready, it is frozen while a command runs."""
 
 
+@pytest.mark.slow
 def test_a_ready_daemon_has_set_up_addresses_routes_and_names_without_any_other_member(world: World) -> None:
     router = Node(world.host("router"), world.wireguard())
     node = Node(world.host("one"), world.wireguard(), hostsFile="/run/home/hosts")

@@ -25,6 +25,7 @@ local=/#/
 """
 
 
+@pytest.mark.slow
 def test_a_short_name_keeps_its_meaning_in_another_network_and_after_a_restart() -> None:
     if shutil.which("dnsmasq") is None:
         pytest.skip("there is no dnsmasq here")

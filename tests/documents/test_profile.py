@@ -236,6 +236,7 @@ def problems(host: Host) -> list[str]:
     return [problem["code"] for problem in host.dashboard.status(None, 0.0)["problems"]]
 
 
+@pytest.mark.slow
 def test_a_profile_reaches_all_members_at_once_and_survives_a_crash_and_a_lost_database() -> None:
     world = make(3)
     one, two, _ = world.hosts

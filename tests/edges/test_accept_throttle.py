@@ -15,6 +15,7 @@ IPV4 = "127.0.0.1", "127.0.0.2", "127.0.0.2", "127.0.0.3", "127.0.0.4", "127.0.0
 IPV6 = "::1", "2001:db8:0:1::1", "2001:db8:0:1::2", "2001:db8:0:2::1", "2001:db9:0:1::1", "2001:db8:0:3::1"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("addresses", [IPV4, IPV6], ids=["ipv4", "ipv6"])
 def test_a_source_is_ignored_before_all_are_and_only_for_a_period(addresses: tuple[str, ...]) -> None:
     server, one, same_source, two, three, four = addresses

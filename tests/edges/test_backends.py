@@ -112,11 +112,17 @@ def in_a_namespace(*command: str) -> str:
     return done.stdout
 
 
+def marks_of(kind: str, check: str) -> list[pytest.MarkDecorator]:
+    if kind == "kernel":
+        return [pytest.mark.kernel]
+    return [pytest.mark.slow] if "thousands" in check else []
+
+
 @pytest.mark.timeout(SECONDS)
 @pytest.mark.parametrize(
     ("kind", "check"),
     [
-        pytest.param(kind, check.__name__, marks=[pytest.mark.kernel] if kind == "kernel" else [])
+        pytest.param(kind, check.__name__, marks=marks_of(kind, check.__name__))
         for kind, checks in CHECKS.items()
         for check in checks
     ],

@@ -62,7 +62,7 @@ class Host:
         return set(re.findall(rf"(?m)^{key}=(.*)", done.stdout))
 
 
-@pytest.mark.slow_variations
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("machine", "multiarch", "glibc", "expected"),
     [

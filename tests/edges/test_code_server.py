@@ -69,6 +69,7 @@ def test_the_control_group_can_offer_tokens_at_the_same_port() -> None:
     assert offer_as(group + 1) == 1
 
 
+@pytest.mark.slow
 def test_a_joiner_behind_the_same_router_uses_the_inner_address() -> None:
     port, closed = free_port(), free_port()
     code = Code(*offer_token("the token", SECONDS, port), Endpoint("127.0.0.1", closed), Endpoint("127.0.0.2", port))
@@ -93,6 +94,7 @@ def test_a_port_where_something_else_answers_is_not_taken_for_a_closed_one() -> 
     assert "open that port" not in failed.value.problem.hint
 
 
+@pytest.mark.slow
 def test_three_wrong_guesses_make_a_code_void() -> None:
     port = free_port()
     endpoint = Endpoint("127.0.0.1", port)
@@ -114,6 +116,7 @@ def test_three_wrong_guesses_make_a_code_void() -> None:
     wait_for("the right code is refused", is_over, 5)
 
 
+@pytest.mark.slow
 def test_a_stranger_who_connects_before_the_first_token_does_not_end_the_process() -> None:
     endpoint = Endpoint("127.0.0.1", free_port())
     command = [sys.executable, "-m", "smeg.edges.serving.code_server", str(endpoint.port)]
@@ -126,6 +129,7 @@ def test_a_stranger_who_connects_before_the_first_token_does_not_end_the_process
         assert fetch_token(code) == ("the token", endpoint)
 
 
+@pytest.mark.slow
 def test_odd_requests_do_not_end_the_process() -> None:
     port = free_port()
     code = Code(*offer_token("the token", SECONDS, port), Endpoint("127.0.0.1", port))
@@ -145,6 +149,7 @@ as_real_root = pytest.mark.skipif(
 )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("launcher", "user"),
     [
@@ -170,6 +175,7 @@ def test_root_serves_codes_without_capabilities(launcher: list[str], user: str) 
     assert status["NoNewPrivs:"] == ["1"]
 
 
+@pytest.mark.slow
 @as_real_root
 @pytest.mark.parametrize("call", ["setgroups", "setresgid", "setresuid"])
 def test_nothing_is_served_after_a_failed_privilege_drop(call: str) -> None:

@@ -180,6 +180,7 @@ def test_a_file_that_is_no_socket_is_no_daemon(path: Path) -> None:
     assert refused(path / "below").code == "daemon-not-running"
 
 
+@pytest.mark.slow
 def test_a_killed_daemon_is_noticed_at_once_and_its_files_hinder_nobody(path: Path) -> None:
     with daemon(path) as process:
         assert call(path, "status", {}, LONG) == {"pid": process.pid}

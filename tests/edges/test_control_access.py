@@ -89,6 +89,7 @@ def ask(path: Path, *groups: int, user: int = NOBODY, primary_group: int = NOBOD
     return run_as(user, ASK, path, command, primary_group, *groups)
 
 
+@pytest.mark.slow
 @as_root
 def test_another_user_cannot_enter_the_folder_and_gets_an_error_at_once(open_path: Path) -> None:
     with daemon(open_path):
@@ -107,6 +108,7 @@ def test_another_user_is_shut_out_even_where_the_files_let_everybody_in(open_pat
         server.close()
 
 
+@pytest.mark.slow
 @as_root
 def test_root_may_ask_the_daemon_of_another_user(open_path: Path) -> None:
     os.chown(open_path.parent.parent, NOBODY, -1)
@@ -115,6 +117,7 @@ def test_root_may_ask_the_daemon_of_another_user(open_path: Path) -> None:
         assert ask(open_path) == f"answered {{'pid': {process.pid}}}"
 
 
+@pytest.mark.slow
 @as_root
 def test_a_socket_that_somebody_else_made_gets_no_token(open_path: Path) -> None:
     os.chown(open_path.parent.parent, NOBODY, -1)
@@ -124,6 +127,7 @@ def test_a_socket_that_somebody_else_made_gets_no_token(open_path: Path) -> None
         assert ask(open_path, user=NOBODY - 1) == "no-permission"
 
 
+@pytest.mark.slow
 @as_root
 def test_members_of_the_control_group_may_ask_and_others_still_not(open_path: Path) -> None:
     group = grp.getgrnam("games")
@@ -140,7 +144,7 @@ def test_members_of_the_control_group_may_ask_and_others_still_not(open_path: Pa
         assert ask(open_path) == "no-permission", "even where the files let everybody in"
 
 
-@pytest.mark.slow_variations
+@pytest.mark.slow
 @as_root
 @pytest.mark.parametrize("control_group", ["", "games"])
 def test_viewers_have_read_only_access(open_path: Path, control_group: str) -> None:
@@ -162,6 +166,7 @@ def test_viewers_have_read_only_access(open_path: Path, control_group: str) -> N
         assert ask(open_path, viewers.gr_gid) == "no-permission", "the group was removed since"
 
 
+@pytest.mark.slow
 @as_root
 def test_members_of_the_control_group_may_ask_the_daemon_of_another_user(open_path: Path) -> None:
     os.chown(open_path.parent.parent, NOBODY, -1)
@@ -170,6 +175,7 @@ def test_members_of_the_control_group_may_ask_the_daemon_of_another_user(open_pa
         assert ask(open_path, group.gr_gid, user=NOBODY - 1) == f"answered {{'pid': {process.pid}}}"
 
 
+@pytest.mark.slow
 @as_root
 @pytest.mark.skipif(shutil.which("setpriv") is None, reason="needs setpriv")
 def test_a_daemon_without_capabilities_lets_in_a_group_that_it_is_not_in(open_path: Path) -> None:

@@ -32,6 +32,7 @@ def node(world: World) -> Node:
     return node_with_full_state(world)
 
 
+@pytest.mark.slow
 def test_the_table_has_exactly_the_files_that_the_features_write(node: Node) -> None:
     state = node.host.folder / "state"
     rows = {(name := str(path.relative_to(state))): files.find(name) for path in state.rglob("*") if path.is_file()}
@@ -39,6 +40,7 @@ def test_the_table_has_exactly_the_files_that_the_features_write(node: Node) -> 
     assert {row for row in (*files.NODE_FILES, *files.MESH_FILES) if row.policy is not None} == set(rows.values())
 
 
+@pytest.mark.slow
 def test_no_damage_is_silent_or_weakens_a_guard(node: Node) -> None:
     found = call_on(node.host, faults_by_cell, timeout=3 * GENEROUS)
     differing = (cell for cell in sorted({*found, *EXCEPTIONS}) if found.get(cell) != EXCEPTIONS.get(cell))

@@ -52,6 +52,7 @@ def cleans_up(folder: Path, ending: str = "daemon") -> bool:
     return (folder / "cleaned").exists()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("ending", ENDINGS)
 def test_python_starts_only_if_no_daemon_holds_the_lock(tmp_path: Path, ending: str) -> None:
     with closing(StateLock(tmp_path)):
@@ -59,6 +60,7 @@ def test_python_starts_only_if_no_daemon_holds_the_lock(tmp_path: Path, ending: 
     assert cleans_up(tmp_path, ending)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("text", ["", "\n", "4194305\n"])
 def test_the_lock_file_of_a_crashed_daemon_does_not_prevent_the_clean_up(tmp_path: Path, text: str) -> None:
     (tmp_path / "lock").write_text(text)
@@ -95,18 +97,21 @@ PATH=${{PATH#*:}} exec sleep 0.02
             daemon.wait(GENEROUS)
 
 
+@pytest.mark.slow
 def test_python_does_not_start_if_a_slow_successor_takes_the_lock(tmp_path: Path) -> None:
     with waiting_for_successor(tmp_path, FOR_EVER) as (_, successor):
         (tmp_path / "lock").write_text(f"{successor.pid}\n")
     assert not (tmp_path / "cleaned").exists()
 
 
+@pytest.mark.slow
 def test_the_clean_up_follows_a_successor_that_fails(tmp_path: Path) -> None:
     with waiting_for_successor(tmp_path, FOR_EVER) as (_, successor):
         successor.kill()
     assert (tmp_path / "cleaned").exists()
 
 
+@pytest.mark.slow
 def test_sigterm_ends_the_wait_for_a_successor(tmp_path: Path) -> None:
     with waiting_for_successor(tmp_path, FOR_EVER) as (shell, _):
         os.kill(shell, signal.SIGTERM)
@@ -128,6 +133,7 @@ def adopt_with_a_lower_pid(folder: Path) -> None:
         (folder / "lock").write_text(f"{successor.pid}\n")
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(os.geteuid() != 0, reason="needs root, for a PID namespace")
 def test_a_successor_is_awaited_after_the_pids_have_wrapped(tmp_path: Path) -> None:
     call_in_child(adopt_with_a_lower_pid, tmp_path, wrapper=["unshare", "--pid", "--kill-child", "--mount-proc"])

@@ -7,6 +7,8 @@ import socket
 import sys
 from pathlib import Path
 
+import pytest
+
 from smeg.edges.system.sockets import is_readable
 from tests.edges.crowded import SELECT_LIMIT, crowded
 from tests.helpers.nodes import make_world
@@ -32,12 +34,14 @@ def test_a_socket_with_a_high_descriptor_is_waited_for() -> None:
         assert is_readable(receiver, 60.0)
 
 
+@pytest.mark.slow
 def test_a_ping_is_answered_at_a_high_descriptor() -> None:
     with make_world() as world:
         done = world.host("a").run([sys.executable, "-c", PING], check=False, timeout=120)
     assert done.returncode == 0, done.stderr
 
 
+@pytest.mark.slow
 def test_no_code_of_the_daemon_uses_select() -> None:
     files = [*(ROOT / "actors").rglob("*.py"), *(ROOT / "smeg").rglob("*.py")]
     # The command line waits only for its terminal.

@@ -28,6 +28,7 @@ QUICK = (
     "check",
     [pytest.param(each, id=each.__name__, marks=() if each in QUICK else pytest.mark.slow) for each in ALL_CHECKS],
 )
+@pytest.mark.slow
 def test_the_keeper(world: World, check) -> None:
     need("nft")
     script = f"""

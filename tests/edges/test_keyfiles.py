@@ -157,6 +157,7 @@ def test_a_failed_write_raises_and_leaves_nothing(tmp_path: Path) -> None:
     assert os.listdir(tmp_path) == ["folder"]
 
 
+@pytest.mark.slow
 def test_an_fsync_error_means_not_saved_and_the_old_file_stays(tmp_path: Path) -> None:
     write_secret(tmp_path / "key", Secret(KEY))
     is_written = call_in_child(is_secret_written_without_fsync, tmp_path / "key")
@@ -167,6 +168,7 @@ def test_an_fsync_error_means_not_saved_and_the_old_file_stays(tmp_path: Path) -
     assert os.listdir(tmp_path) == ["key"]
 
 
+@pytest.mark.slow
 def test_kill_minus_nine_leaves_the_old_or_the_new_file(tmp_path: Path) -> None:
     script = """
 import sys

@@ -142,6 +142,7 @@ def test_a_link_in_place_of_the_lock_is_not_followed(tmp_path: Path) -> None:
     assert (tmp_path / "victim").read_text() == "precious"
 
 
+@pytest.mark.slow
 def test_never_do_two_hold_it_however_they_race_to_take_and_remove_it(tmp_path: Path) -> None:
     contenders = [start(CONTEND, tmp_path) for _ in range(3)]
     try:
@@ -177,6 +178,7 @@ def test_only_a_holder_that_removes_what_was_left_is_waited_for_to_its_end(tmp_p
         StateLock(tmp_path).close()
 
 
+@pytest.mark.slow
 def test_a_daemon_opens_its_folder_after_a_clean_up_that_took_the_lock_during_the_start(tmp_path: Path) -> None:
     config = parse(f"{{backend: dry-run, stateDir: {tmp_path}}}", "node.yaml", defaults("node", True, {}))
     environment = production_environment(config, VirtualRuntime(1).host("node"))

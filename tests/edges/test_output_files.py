@@ -86,6 +86,7 @@ def test_where_the_file_is_emptied_the_next_line_is_its_first(writer: Writer, fi
     assert file.read_text() == "two\nalso two\n"
 
 
+@pytest.mark.slow
 def test_a_daemon_writes_to_the_new_file_after_sighup_and_to_the_old_one_where_it_cannot(tmp_path: Path) -> None:
     with daemon_factory() as make:
         daemon = make(tmp_path / "n1")

@@ -6,6 +6,8 @@ import errno
 import sys
 from functools import partial
 
+import pytest
+
 from smeg.edges.netlink.host_watch import AddressWatch, HostWatch, Ipv4RouteWatch, RouteWatch
 from smeg.edges.system.sysctls import read_kernel_file
 from smeg.edges.wireguard.port import WireGuardPort
@@ -36,6 +38,7 @@ def errors_during_a_shortage() -> dict[str, int | None]:
     return errors
 
 
+@pytest.mark.slow
 def test_a_shortage_is_an_error() -> None:
     """Without a namespace, an ordinary user is refused a raw socket before the kernel looks for a descriptor."""
     errors = call_in_child(errors_during_a_shortage, wrapper=in_namespace("true"))

@@ -142,6 +142,7 @@ SEGMENT = (
 )
 
 
+@pytest.mark.slow
 def test_a_host_that_nobody_finds_on_the_segment_is_unreachable_and_one_that_refuses_is_not() -> None:
     """The kernel gives up after three requests for the hardware address. Here this happens soon, elsewhere it takes
     seconds."""
@@ -227,6 +228,7 @@ def test_no_more_keys_are_dialled_than_the_limit(outside: Outside) -> None:
         client.transport.dial(b"short", (one,), time.monotonic())
 
 
+@pytest.mark.slow
 def test_an_idle_connection_is_closed_and_one_that_is_used_is_not(outside: Outside) -> None:
     limits = Limits(idle_timeout=0.5)
     server, client = outside.pair(limits)
@@ -390,6 +392,7 @@ def test_a_node_that_is_late_with_its_own_steps_does_not_blame_the_server(outsid
     assert not client.reasons()
 
 
+@pytest.mark.slow
 def test_without_a_route_the_next_endpoint_is_tried_at_once_and_a_round_is_not_hurried() -> None:
     waits = call_in_child(waits_without_routes, wrapper=in_namespace("true"))
     assert waits[0] <= Limits().min_backoff
@@ -402,6 +405,7 @@ ICMP_ERRORS = {
 }
 
 
+@pytest.mark.slow
 def test_every_icmp_error_of_a_dialled_host_only_fails_that_attempt() -> None:
     """The codes are those of "destination unreachable", in RFC 1812 and RFC 4443. Code 4 only lowers the MTU."""
     need("nft")

@@ -23,6 +23,7 @@ from tests.edges.transports import HOST, MESH, QUICK, Node, Outside, drained, re
 from tests.helpers.nodes import GENEROUS
 
 
+@pytest.mark.slow
 def test_random_bytes_and_silent_connections_are_shed_and_cost_little(outside: Outside) -> None:
     server, member = outside.pair(Limits(min_first_message_wait=0.5, non_member_lifetime=600))
     before, files = resident(), len(os.listdir("/proc/self/fd"))

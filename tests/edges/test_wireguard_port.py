@@ -9,7 +9,7 @@ from tests.helpers.child_calls import call_on
 from tests.helpers.nodes import make_world
 
 
-@pytest.mark.slow_variations
+@pytest.mark.slow
 @pytest.mark.parametrize("family", [4, 6])
 def test_only_packets_for_others_are_received_and_answers_arrive(family: int) -> None:
     with make_world() as world:

@@ -94,10 +94,12 @@ def prunings_with_one_other_list() -> set[tuple[bool, bool]]:
     return {(observer == odd, subject == odd) for observer, subject in bench.thought_dead}
 
 
+@pytest.mark.slow
 def test_a_node_with_another_member_list_prunes_nobody_and_is_not_pruned() -> None:
     assert prunings_with_one_other_list() == set()
 
 
+@pytest.mark.slow
 def test_a_certificate_that_has_expired_by_some_clocks_prunes_nobody_else() -> None:
     known = members(12)
     bench = Bench(known, SLOW)

@@ -98,6 +98,7 @@ def test_a_client_whose_daemon_is_killed_is_down_as_long_as_its_host_answers_by_
     assert bench.run(3.0, bench.agree)
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize("peers", [2, 3, 5, *long_cases(12)])
 @pytest.mark.parametrize("is_leader", [True, False])
 def test_daemons_that_start_while_that_of_a_peer_is_down_keep_its_tunnel_until_its_host_fails(
@@ -172,6 +173,7 @@ def test_the_refresh_does_not_prune_a_member_whose_daemon_is_down() -> None:
     assert (LAST in node.down, LAST in node.pruned) == (True, False)
 
 
+@pytest.mark.slow
 def test_a_daemon_that_is_down_is_pruned_after_the_grace_or_when_its_host_falls_silent() -> None:
     """Until then its routes lead nowhere."""
     bench = Bench(members(12), DetectionConfig(HB, restart_grace=20.0))
@@ -213,6 +215,7 @@ def pruned_by(bench: Bench, victim: NodeKey, seconds: float) -> set[bool]:
 STOPPED = [("clients", 1), ("clients", 3), ("peers", 2), ("peers", 4), *long_cases(("peers", 12))]
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize(("role", "peers"), STOPPED)
 @pytest.mark.parametrize(("answers_for", "kept_for", "pruned_after"), [(0, 29, 32), (60, 62, 67), (118, 119, 122)])
 def test_a_member_stays_beyond_30_s_only_while_it_answers_through_its_tunnel(

@@ -68,6 +68,7 @@ def seconds_until_back(seed: int) -> float:
     return bench.now - began
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", [2, *long_cases(4)])
 def test_a_member_that_is_thought_dead_refutes_that_after_its_next_heartbeat(seed: int) -> None:
     assert seconds_until_back(seed) < HEARTBEAT_INTERVAL + 0.3

@@ -39,6 +39,7 @@ def finds_the_dead(detection: DetectionConfig) -> bool:
     return bench.run(8 * detection.interval, partial(bench.agree, victim))
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize(("kept", "quick", "slow"), [(6, True, True), (4, False, True), (2, False, False)])
 def test_so_many_epochs_are_kept_that_three_are_there_when_the_first_of_them_is_judged(
     kept: int, quick: bool, slow: bool, monkeypatch: pytest.MonkeyPatch
@@ -95,6 +96,7 @@ def messages_an_epoch() -> float:
     return (bench.sent[PayloadKind.REFRESH.value] - before) / (30 * 4)
 
 
+@pytest.mark.slow
 def test_an_epoch_costs_each_member_few_messages() -> None:
     usual = messages_an_epoch()
     assert usual < 14
@@ -137,6 +139,7 @@ def tries(number: int) -> float:
     return bench.sent_to[gone] / 5
 
 
+@pytest.mark.slow
 def test_about_eight_nodes_dial_a_dead_peer_in_a_mesh_of_any_size() -> None:
     assert 5 <= tries(8) <= 7, "all of them"
     assert 4 <= tries(30) <= 12

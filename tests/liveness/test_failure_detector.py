@@ -166,6 +166,7 @@ def test_a_bad_link_between_two_members_prunes_nobody(size: int) -> None:
     assert bench.thought_dead == {}
 
 
+@pytest.mark.slow
 def test_a_loss_of_one_message_in_five_prunes_nobody() -> None:
     bench = Bench(members(12), loss=0.2)
     bench.run(20.0)

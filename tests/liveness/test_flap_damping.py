@@ -55,6 +55,7 @@ class Lies:
         return wrong / samples
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("peers", "every"), [(5, SAMPLE_EVERY), *long_cases((10, 0.5))])
 def test_repeated_false_reports_soon_prune_nobody(peers: int, every: float) -> None:
     lies = Lies(peers)

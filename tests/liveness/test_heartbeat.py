@@ -387,6 +387,7 @@ def remembered(thing: object) -> int:
     return found
 
 
+@pytest.mark.slow
 def test_members_that_came_and_went_leave_nothing_behind() -> None:
     node = OneCore(SECOND, detection=DetectionConfig(HB))
     sizes = []

@@ -175,6 +175,7 @@ def test_an_isolated_peer_starts_an_epoch_a_little_after_the_interval() -> None:
     assert node.leader == FIRST, "it is not given up"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("seed", "size", "small"), [(0, 10, 2), *long_cases((1, 24, 4))])
 def test_the_smaller_side_of_a_partition_sees_it_and_keeps_together(seed: int, size: int, small: int) -> None:
     known = members(size)

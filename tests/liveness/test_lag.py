@@ -315,6 +315,7 @@ def test_repairs_for_all_clients_together_stay_within_the_budget() -> None:
     assert 0 < repairs <= BURST / 2 / Cost.REPAIR < len(peer.clients)
 
 
+@pytest.mark.slow
 def test_deaths_reach_the_clients_of_a_crowded_peer_in_few_floods() -> None:
     peer = Peer(250)
     peer.run(1.0)

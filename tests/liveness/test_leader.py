@@ -66,6 +66,7 @@ def test_the_next_leader_gets_the_full_time_when_the_former_is_reported_dead_dur
     assert (node.pruned, node.leader) == ({FIRST, LAST}, SECOND)
 
 
+@pytest.mark.slow
 def test_calm_times_space_the_epochs_out_until_a_member_dies() -> None:
     bench = Bench(members(4))
     leader, *_, victim = bench.known
@@ -110,6 +111,7 @@ def test_a_new_leader_waits_a_random_part_of_the_interval() -> None:
     assert all(0 <= at - SILENT_EPOCHS * HB - ANSWER_WINDOW <= HB + 0.2 for at in waited)
 
 
+@pytest.mark.slow
 def test_a_leader_that_a_partition_leaves_with_one_peer_is_given_up_there() -> None:
     """The clients of that peer give the leader up too, although they hear nobody else."""
     everybody = members(3, 12)

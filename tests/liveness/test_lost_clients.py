@@ -29,6 +29,7 @@ def upstream(client: NodeKey, depth: int) -> list[NodeKey]:
     return found
 
 
+@pytest.mark.slow
 def test_a_client_whose_peers_and_their_successors_die_stays_alive_and_learns_of_the_deaths(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

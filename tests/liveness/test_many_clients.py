@@ -33,6 +33,7 @@ def count_calls(monkeypatch: pytest.MonkeyPatch, method: str) -> list[object]:
     return calls
 
 
+@pytest.mark.slow
 def test_the_timers_of_all_clients_are_not_checked_after_each_heartbeat(monkeypatch: pytest.MonkeyPatch) -> None:
     peer, clients = peer_with_clients()
     checks = count_calls(monkeypatch, "next_check_at")

@@ -45,6 +45,7 @@ class Line(Bench):
         super()._take(key, messages)
 
 
+@pytest.mark.slow
 def test_a_metered_client_sends_and_receives_a_few_bytes_a_second_and_stays_alive() -> None:
     metered, usual = CLIENTS[:2]
     bench = Line(with_metered(metered), loss=0.05)
@@ -56,6 +57,7 @@ def test_a_metered_client_sends_and_receives_a_few_bytes_a_second_and_stays_aliv
     assert bench.bytes[usual] / 300 > 200
 
 
+@pytest.mark.slow
 def test_a_metered_client_hears_of_deaths_at_once_and_of_those_that_are_over() -> None:
     metered = CLIENTS[0]
     bench = Bench(with_metered(metered), FAST)

@@ -8,6 +8,7 @@ from tests.helpers.established_mesh import EstablishedMesh
 from tests.local.worlds import codes
 
 
+@pytest.mark.slow
 def test_a_client_that_hears_nobody_says_so_within_20_seconds():
     world = EstablishedMesh(peers=6, clients=1)
     world.begin()
@@ -81,6 +82,7 @@ def test_a_server_without_its_laptop_is_healthy_until_it_has_a_new_address(resta
     assert codes(server) == {"no-peer"}, "a restart does not tell the laptop where the server is"
 
 
+@pytest.mark.slow
 def test_a_peer_that_was_heard_at_its_new_address_stays_healthy_when_the_others_are_off():
     world = EstablishedMesh(peers=2)
     world.begin()

@@ -33,11 +33,13 @@ def quiet(seed: int = 1, loss: float = 0.0, known: Members = KNOWN) -> Bench:
     return bench
 
 
+@pytest.mark.slow
 def test_in_a_quiet_mesh_only_the_primary_observers_get_heartbeats() -> None:
     bench = quiet()
     assert beats_of_each(bench, 10.0) == pytest.approx(PRIMARY_OBSERVERS, abs=0.1)
 
 
+@pytest.mark.slow
 def test_all_observers_get_a_heartbeat_before_idle_connections_are_closed() -> None:
     known = members(6)
     bench = quiet(known=known)
@@ -57,12 +59,14 @@ def test_all_observers_get_a_heartbeat_before_idle_connections_are_closed() -> N
     assert observers <= heard.keys()
 
 
+@pytest.mark.slow
 def test_as_long_as_a_member_runs_release_1_all_observers_get_every_beat() -> None:
     key, member = next(iter(KNOWN.items()))
     old = KNOWN.change({key: replace(member, record=replace(member.record, protocol=1))})
     assert beats_of_each(quiet(known=old), 10.0) > RINGS - 2
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", [0, *long_cases(1)])
 def test_a_crash_is_known_to_all_within_the_timeout(seed: int) -> None:
     """This holds even if the peer dies right after a heartbeat to the first primary observer, when the second one has
@@ -76,6 +80,7 @@ def test_a_crash_is_known_to_all_within_the_timeout(seed: int) -> None:
     assert bench.run(TIMEOUT, lambda: bench.agree(victim))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", [0, *long_cases(1)])
 def test_a_peer_that_dies_with_its_primary_observers_is_found_too(seed: int) -> None:
     bench = quiet(seed)
@@ -86,6 +91,7 @@ def test_a_peer_that_dies_with_its_primary_observers_is_found_too(seed: int) -> 
     assert not bench.false_deaths()
 
 
+@pytest.mark.slow
 def test_a_bad_link_to_a_primary_observer_prunes_nobody_and_costs_little() -> None:
     bench = quiet()
     subject = bench.living[5]
@@ -97,6 +103,7 @@ def test_a_bad_link_to_a_primary_observer_prunes_nobody_and_costs_little() -> No
     assert (sum(bench.sent.values()) - before) / 10.0 < 1.5 * len(KNOWN) * 6
 
 
+@pytest.mark.slow
 def test_a_primary_observer_whose_ping_is_answered_alerts_nobody() -> None:
     bench = quiet()
     subject = bench.living[5]

@@ -24,7 +24,7 @@ def test_a_client_gets_one_message_from_each_peer_in_an_epoch_and_sends_none() -
     assert bench.thought_dead == {}
 
 
-@pytest.mark.slow_variations
+@pytest.mark.slow
 @pytest.mark.parametrize(("has_heartbeats", "seed"), [(True, 1), (False, 1), (True, 2), (True, 3), (False, 2)])
 def test_clients_join_two_peers_that_cannot_reach_each_other(has_heartbeats: bool, seed: int) -> None:
     known = members(2, 3)

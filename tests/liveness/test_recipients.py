@@ -28,6 +28,7 @@ def suspicions() -> float:
     return bench.sent[PayloadKind.SUSPECT.value] / len(bench.living)
 
 
+@pytest.mark.slow
 def test_many_deaths_cost_each_member_few_suspicions() -> None:
     usual = suspicions()
     assert usual < 18

@@ -131,6 +131,7 @@ def test_a_member_that_answers_again_is_excused_for_the_epochs_of_its_absence() 
 # Clients, and missing answers.
 
 
+@pytest.mark.slow
 def test_missing_answers_are_fetched_before_anybody_is_pruned(monkeypatch: pytest.MonkeyPatch) -> None:
     """Answers may not reach every node, because gossip can die out and messages are lost."""
     lacking: list[int] = []
@@ -146,6 +147,7 @@ def test_missing_answers_are_fetched_before_anybody_is_pruned(monkeypatch: pytes
     assert sum(lacking) == 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("detection", [SLOW, DetectionConfig(0.5, fast=False)])
 def test_a_client_gets_all_answers_in_time(detection: DetectionConfig) -> None:
     bench = Bench(members(10, 15), detection)

@@ -41,6 +41,7 @@ def test_a_bug_is_not_hidden() -> None:
         BackgroundTasks("demo").run(lambda schedule: [][0], Schedule(0.0))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("leaving", "is_ended"), [(2, True), (0, False)])
 def test_a_token_expires_that_has_had_more_users_than_a_list_can_hold(
     leaving: int, is_ended: bool, monkeypatch: pytest.MonkeyPatch

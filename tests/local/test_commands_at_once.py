@@ -60,6 +60,7 @@ def test_two_requests_at_once_end_as_one_of_their_two_orders(first: str) -> None
             assert outcome == expected, names
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("draw", [0, *long_cases(*range(1, 10))])
 def test_many_requests_at_once_end_as_in_the_order_of_their_arrival(draw: int) -> None:
     """An eviction comes last, because the requests after it would find no member."""
@@ -90,6 +91,7 @@ def test_commands_that_a_full_disk_refuses_leave_no_trace_and_hold_up_no_others(
     assert world.member.tags_of(world.member) == {"prod", "test"}
 
 
+@pytest.mark.slow
 def test_an_admin_that_leaves_hands_over_changed_rights_first_or_warns_of_their_loss() -> None:
     world = RequestWorld(1, ["grant-exit"])
     assert world.send(["grant-exit", "leave-mesh"]) == [True, True]

@@ -28,7 +28,7 @@ def signed_names(admin: Host) -> dict[str, tuple[str, ...]]:
     )
 
 
-@pytest.mark.slow_variations
+@pytest.mark.slow
 @pytest.mark.parametrize(("how", "length"), [("alias", 12), ("alias", 52), ("device", 20)])
 def test_an_id_means_its_owner_in_every_command(how: str, length: int) -> None:
     world = quick_mesh(1, 3)
@@ -69,6 +69,7 @@ def test_a_text_that_fits_a_name_and_something_else_is_refused_with_both() -> No
     assert admin.ask("evict", mesh="demo", node=f"phone.{node_id(good.key)[:12]}")["peer"] == node_id(good.key)
 
 
+@pytest.mark.slow
 def test_rules_stay_valid_whatever_names_a_member_takes() -> None:
     world = quick_mesh(3, 3)
     admin, good, bad = world.hosts

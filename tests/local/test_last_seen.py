@@ -13,6 +13,7 @@ def presence(host: Host, other: Host) -> tuple[str, int | None]:
     return row["presence"], row["last_seen"]
 
 
+@pytest.mark.slow
 def test_the_time_outlasts_a_restart_and_ends_when_the_member_is_back() -> None:
     world = formed_mesh(3)
     observer, _, laptop = world.hosts

@@ -27,6 +27,7 @@ def invited(*names: str) -> tuple[World, str]:
     return world, world.hosts[0].ask("invite", mesh="demo", uses=len(names))["token"]
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize("seconds", [0.5, 2.0, 4.5])
 def test_the_machine_that_joined_first_keeps_the_name(seconds: float) -> None:
     world, token = invited("web", "web")
@@ -36,6 +37,7 @@ def test_the_machine_that_joined_first_keeps_the_name(seconds: float) -> None:
     assert keepers(world, "web") == ["host2"]
 
 
+@pytest.mark.slow
 def test_a_machine_that_starts_with_a_new_name_yields_to_a_member_that_joined_while_it_was_off() -> None:
     world, token = invited("db", "web")
     _, renamed, first = world.hosts

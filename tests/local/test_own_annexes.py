@@ -261,6 +261,7 @@ def test_an_annex_that_cannot_be_published_is_reported() -> None:
     assert problem_codes(made) == []
 
 
+@pytest.mark.slow
 def test_more_than_there_is_room_for_is_reported_and_the_rest_is_published() -> None:
     made, _ = advertisements()
     behind = list(IPv6Network("2001:db8::/32").subnets(new_prefix=43))[: MAX_LIVE_ANNEXES + 5]

@@ -12,7 +12,7 @@ from smeg.errors import LocalError
 from tests.local.worlds import DAY, UntracedWorld, codes, started_world
 
 
-@pytest.mark.slow_variations
+@pytest.mark.slow
 @pytest.mark.parametrize("ahead", [-20_000 * DAY, -400 * DAY, 400 * DAY, 90_000 * DAY])
 def test_a_host_joins_and_comes_back_whatever_its_clock_shows(ahead: int) -> None:
     world = started_world(3, 4)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -54,6 +55,7 @@ def test_a_time_that_has_waited_during_a_sleep_is_no_wrong_clock() -> None:
     assert membership.core.problems() == []
 
 
+@pytest.mark.slow
 def test_a_clock_that_is_a_day_off_raises_an_alarm_there_and_changes_nothing_else() -> None:
     world = UntracedWorld(19, 4, heartbeat_interval=1.0, repair_interval=2.0)
     world.start()

@@ -170,6 +170,7 @@ def test_repairs_reach_a_member_that_is_thought_dead_and_still_reach_the_living(
     assert not is_repaired_beside_the_dead(1.0, monkeypatch)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("apart_for", [0, 60])
 def test_documents_cross_through_a_client_between_two_peers_that_cannot_reach_each_other(apart_for: int) -> None:
     world = World(1, 3)

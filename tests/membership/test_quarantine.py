@@ -11,6 +11,7 @@ from tests.local.worlds import UntracedWorld, only_via
 HB = 1.0
 
 
+@pytest.mark.slow
 def test_of_two_who_used_a_token_on_both_sides_of_a_partition_the_one_stays_that_an_admin_had_seen() -> None:
     world = UntracedWorld(3, 4, heartbeat_interval=HB, repair_interval=2.0)
     world.start()

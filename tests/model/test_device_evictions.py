@@ -144,6 +144,7 @@ def test_a_member_goes_before_a_device_of_its_name() -> None:
 # Whole daemons, in virtual time.
 
 
+@pytest.mark.slow
 def test_an_admin_evicts_a_device_of_another_peer_for_ever() -> None:
     made = world(3)
     admin, peer, other = made.hosts

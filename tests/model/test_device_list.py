@@ -317,6 +317,7 @@ def test_export_refuses_the_options_of_a_device_without_one(daemon: CannedDaemon
 # Real WireGuard, and a device that has nothing else.
 
 
+@pytest.mark.slow
 def test_a_device_with_nothing_but_the_file_reaches_all_and_is_reached(world: World) -> None:
     backend = world.wireguard()
     # Before Linux 6.17, a peer forwards for its device only with this setting.

@@ -136,6 +136,7 @@ def test_a_port_is_named_while_packets_do_not_arrive_there_but_reach_another_mem
     assert said(stage, "open-1", "open-2")[0] == ""
 
 
+@pytest.mark.slow
 def test_a_host_that_reaches_nobody_by_udp_names_the_direction_and_no_port():
     stage = started_stage({"open": 2, "hotel": 1}, seed=0)
     talk(stage, [("hotel-1", "open-1")], 10.0)
@@ -145,12 +146,14 @@ def test_a_host_that_reaches_nobody_by_udp_names_the_direction_and_no_port():
     assert "port" not in hints + said(stage, "open-1", "hotel-1")[1]
 
 
+@pytest.mark.slow
 def test_no_port_is_named_for_a_peer_in_another_address_family():
     stage = started_stage({"open": 1, "old": 1, "new": 1}, seed=0)
     assert talk(stage, [("new-1", "old-1")], 20.0) == []
     assert "old-1 has no known endpoint in an address family" in said(stage, "new-1", "old-1")[0]
 
 
+@pytest.mark.slow
 def test_nothing_is_claimed_about_an_older_member(monkeypatch: pytest.MonkeyPatch):
     made = MeshSettings.own_record
     older = Since.TUNNEL_TESTS - 1

@@ -176,6 +176,7 @@ def test_a_member_with_a_new_key_is_relayed_until_there_is_a_new_direct_path(key
     assert mesh.hops() == (TWO, ONE)
 
 
+@pytest.mark.slow
 def test_nats_that_let_nothing_through_are_tried_less_and_less_often() -> None:
     mesh = Mesh(passable=False)
     mesh.talk(3600.0)

@@ -22,7 +22,7 @@ def other_family(stage, host, endpoint):
     return next(Endpoint(at, endpoint.port) for at in stage.internet.sites[host].addresses if at != endpoint.host)
 
 
-@pytest.mark.slow_variations
+@pytest.mark.slow
 @pytest.mark.parametrize("is_crossed", [False, True], ids=["both ends have roamed", "the ends have crossed"])
 def test_a_relayed_tunnel_follows_the_tunnel_with_its_relay_to_the_other_address_family(is_crossed):
     stage = started_stage({"open": 4, "hotel": 1}, seed=1)
@@ -39,7 +39,7 @@ def test_a_relayed_tunnel_follows_the_tunnel_with_its_relay_to_the_other_address
     assert talk(stage, pairs, 5.0) == []
 
 
-@pytest.mark.slow_variations
+@pytest.mark.slow
 @pytest.mark.parametrize("ends", [("home-1", "home-2"), ("open-1", "open-2")], ids=["clients", "peers after a detour"])
 def test_tunnels_that_late_packets_draw_back_to_their_relay_return_to_the_direct_path_at_once(ends):
     stage = started_stage({"open": 3, "home": 2}, seed=0)
@@ -61,6 +61,7 @@ def test_tunnels_that_late_packets_draw_back_to_their_relay_return_to_the_direct
     assert [each.endpoint for each in both] == direct
 
 
+@pytest.mark.slow
 def test_a_tunnel_that_has_chosen_tcp_returns_there_after_a_late_packet_by_udp():
     stage = started_stage({"open": 1, "hotel": 1}, seed=0)
     pairs = [("hotel-1", "open-1")]

@@ -44,6 +44,7 @@ def until(world: World, seconds: float, holds: Callable[[], bool]) -> bool:
     return False
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("by", [5, pytest.param(0, marks=pytest.mark.long)])
 def test_all_that_live_say_when_they_have_no_tunnel_to_the_evicted_any_more(by: int) -> None:
     """The admin is a peer, or a client that asks through its relay."""
@@ -66,6 +67,7 @@ def test_all_that_live_say_when_they_have_no_tunnel_to_the_evicted_any_more(by: 
     assert until(world, 60.0, lambda: asked(admin, tunnel)["applied"] == everybody)
 
 
+@pytest.mark.slow
 def test_a_member_that_has_a_tunnel_does_not_say_that_it_has_none() -> None:
     world = mesh_of(3, 0)
     first, second, _ = world.hosts
@@ -89,6 +91,7 @@ def test_the_requests_about_two_evictions_are_both_repeated() -> None:
         assert queried(mesh, b"a", now) == set()
 
 
+@pytest.mark.slow
 def test_many_silent_members_do_not_keep_the_others_from_being_asked() -> None:
     others = [MESH.founder(f"other-{number}") for number in range(MAX_ASKED + 2)]
     mesh = Cores(NODES[:1], store_of([NODES[0], *others]), seed=1)

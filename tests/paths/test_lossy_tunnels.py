@@ -74,6 +74,7 @@ class LossyTunnel:
                 self.shaken_at, self._answers, self._handshake_at = None, [], self._answer_at(now)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("loss", "round_trip"), [(0.1, 0.02), (0.2, 0.02), (0.1, 0.7)])
 def test_a_lossy_tunnel_is_left_alone_even_before_its_round_trip_time_is_known(loss: float, round_trip: float) -> None:
     tunnel = LossyTunnel(loss, round_trip)
@@ -81,6 +82,7 @@ def test_a_lossy_tunnel_is_left_alone_even_before_its_round_trip_time_is_known(l
     assert tunnel.restarts == 0
 
 
+@pytest.mark.slow
 def test_a_slow_lossy_tunnel_does_not_count_as_silent_although_a_firewall_drops_pings() -> None:
     tunnel = LossyTunnel(0.1, 0.6, RoundTrip(0.6, 0.1))
     tunnel.answers_pings = False

@@ -15,6 +15,7 @@ SOON = 15.0
 """Seconds within which two members that exchange packets have agreed on a key."""
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("client", [False, *long_cases(True)])
 def test_a_tunnel_in_use_has_a_key_within_seconds_and_another_after_an_hour(client: bool) -> None:
     couple = Couple(client=client)
@@ -175,7 +176,7 @@ def test_a_host_that_has_lost_its_key_is_reached_again_through_a_relay(which: in
     assert couple.common() is not None
 
 
-@pytest.mark.slow_variations
+@pytest.mark.slow
 @pytest.mark.parametrize("off", [0, 1])
 def test_a_pair_goes_on_without_a_key_where_one_end_wants_none_and_both_know_why(off: int) -> None:
     couple = Couple(able=(off != 0, off != 1))

@@ -42,7 +42,7 @@ def test_a_tunnel_works_a_second_after_a_short_outage(monkeypatch, sender_has_lo
     assert talk(relay.stage, relay.pairs, 1.0 + STEP) == []
 
 
-@pytest.mark.slow_variations
+@pytest.mark.slow
 @pytest.mark.parametrize("sender_has_lower_key", [True, False])
 def test_retries_end_when_nobody_uses_the_tunnel_and_resume_with_a_packet(monkeypatch, sender_has_lower_key) -> None:
     relay = LossyRelay(monkeypatch, sender_has_lower_key)

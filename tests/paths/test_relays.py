@@ -8,6 +8,7 @@ from collections.abc import Container, Mapping
 from ipaddress import IPv6Address, IPv6Network
 from itertools import permutations
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -186,6 +187,7 @@ def test_when_a_relay_dies_the_standby_takes_over_and_no_other_client_moves(
         assert was.relay == before.relay or (now is not None and now.relay == was.relay)
 
 
+@pytest.mark.slow
 def test_clients_spread_evenly_over_their_relays() -> None:
     ten = tuple(sorted(NodeKey(secret(f"even {number}").reveal()) for number in range(10)))
     rings = Rings.of(ten)

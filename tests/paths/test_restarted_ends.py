@@ -24,7 +24,7 @@ def with_direct_path(has_lower_key: bool) -> tuple[SimulatedTestbed, str, str]:
     return stage, own, other
 
 
-@pytest.mark.slow_variations
+@pytest.mark.slow
 @pytest.mark.parametrize("has_lower_key", [True, False])
 def test_a_direct_path_loses_no_packet_in_a_restart_while_the_only_peer_is_down(has_lower_key: bool) -> None:
     stage, own, other = with_direct_path(has_lower_key)
@@ -35,7 +35,7 @@ def test_a_direct_path_loses_no_packet_in_a_restart_while_the_only_peer_is_down(
     assert stage.path(own, other) == "direct"
 
 
-@pytest.mark.slow_variations
+@pytest.mark.slow
 @pytest.mark.parametrize("has_lower_key", [True, False])
 @pytest.mark.parametrize("restarted_end_is_idle", [True, False])
 @pytest.mark.parametrize("decrypts", [True, False])

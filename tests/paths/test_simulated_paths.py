@@ -25,7 +25,7 @@ from tests.paths.random_networks import started_stage
 from tests.paths.talking import STEP, talk
 
 
-@pytest.mark.slow_variations
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("seed", "talked_for"), [(0, 0.0), (3, 0.6), *long_cases((1, 0.0), (2, 0.2), (4, 1.0), (5, 5.0))]
 )
@@ -77,7 +77,7 @@ def test_an_idle_client_is_reached_again_when_one_of_its_relays_loses_udp(
     assert talk(stage, pairs, 12.0) == []
 
 
-@pytest.mark.slow_variations
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(3))
 def test_a_client_is_reached_five_seconds_after_its_nat_has_got_another_address(seed: int) -> None:
     stage = started_stage({"open": 2, "home": 2}, seed)
@@ -99,7 +99,7 @@ def test_neighbours_lose_no_packet_while_their_only_peer_is_gone() -> None:
         assert [step for step in range(150) if talk(stage, pairs, STEP)] == []
 
 
-@pytest.mark.slow_variations
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(4))
 def test_a_peer_with_only_ipv6_reaches_a_new_client_with_only_ipv4_without_a_timeout(seed: int) -> None:
     """With two peers, the one with IPv6 is chosen as the client's relay or as its standby."""

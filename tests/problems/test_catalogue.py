@@ -6,6 +6,8 @@ import ast
 import re
 from pathlib import Path
 
+import pytest
+
 from smeg.errors import Problem
 from smeg.problems.catalogue import _SUBJECTS, BY_SUBJECT, KINDS, problems_and_notes
 from smeg.problems.kind import DEFAULT_REMEDY, ProblemKind, Severity
@@ -48,6 +50,7 @@ def test_no_code_is_declared_twice():
     assert len(KINDS) == sum(map(len, BY_SUBJECT.values()))
 
 
+@pytest.mark.slow
 def test_every_kind_is_used_and_gets_the_facts_of_its_remedy():
     """A missing fact would raise an exception just when something else has gone wrong."""
     files = (file for top in ("smeg", "actors") for file in (ROOT / top).rglob("*.py"))

@@ -10,8 +10,8 @@ from operator import attrgetter
 from pathlib import Path
 
 import pytest
-from scenarios.simulation import SimulatedConfig, World
 
+from scenarios.simulation import SimulatedConfig, World
 from smeg.cli.monitoring.status import show_status
 from smeg.config import Config, parse
 from smeg.documents.addresses import overlay_prefix
@@ -89,6 +89,7 @@ def test_a_simulated_world_is_watched_and_disturbed_by_former_names() -> None:
     assert network.unsteady
 
 
+@pytest.mark.slow
 def test_a_played_script_has_its_former_fields() -> None:
     example = {}
     exec(EXAMPLES["Scenario scripts"], example)
@@ -108,10 +109,10 @@ def test_runs_are_planned_with_the_arguments_of_each_release(tmp_path: Path) -> 
 
 def test_names_that_the_examples_do_not_show_work_as_in_release_2(tmp_path: Path) -> None:
     from scenarios.playing.run_record import Origin
-    from scenarios.script_reading import Reading
-    from smeg.keys import FROM_URL
 
     from scenarios.planned_runs import plan
+    from scenarios.script_reading import Reading
+    from smeg.keys import FROM_URL
 
     assert b"a-b_".translate(FROM_URL) == b"a+b/"
     assert [line for line, _ in Reading("", "empty", "empty.yaml").mistakes] == [1]

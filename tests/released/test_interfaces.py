@@ -227,6 +227,7 @@ def test_each_module_of_a_release_can_be_imported_unless_it_is_listed_as_removed
     assert {module for module in modules if not can_be_imported(module)} == REMOVED & modules
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize("package", ["smeg", "actors", "scenarios"])
 def test_a_moved_module_can_be_the_first_import_of_a_program(package: str) -> None:
     old = next(name for name in present_names() if name.startswith(f"{package}.") and ":" not in name)
@@ -286,6 +287,7 @@ def with_subclasses(cls: type) -> list[type]:
     return [cls, *(found for subclass in cls.__subclasses__() for found in with_subclasses(subclass))]
 
 
+@pytest.mark.slow
 def test_each_old_attribute_leads_to_a_present_one_and_hides_none() -> None:
     modules_today()  # Imports all subclasses.
     lines, wrong = present_names(), []

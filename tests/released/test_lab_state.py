@@ -34,6 +34,7 @@ def losses(host: Host) -> list[str]:
     return [each["message"] for each in problems if each["code"] == "documents-lost"]
 
 
+@pytest.mark.slow
 def test_nothing_counts_as_lost_and_a_chosen_address_stays_without_its_key(recorded: Record, tmp_path: Path) -> None:
     with reopened(recorded["states"], tmp_path, recorded["wall"]) as hosts:
         for host in hosts.values():

@@ -25,6 +25,7 @@ def state_folders(record: object) -> Iterator[Mapping[str, str]]:
         )
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize("release", RELEASES)
 def test_every_state_folder_opens_without_a_report(release: int, tmp_path: Path) -> None:
     (tmp_path / "node.yaml").write_text("backend: dry-run\n")

@@ -32,6 +32,7 @@ def settings(host: Reopened) -> dict[str, Any]:
     }
 
 
+@pytest.mark.slow
 def test_all_settings_are_as_before(release: int, tmp_path: Path) -> None:
     recorded = RELEASES[release]["office"]
     with reopened(recorded["states"], tmp_path) as hosts:
@@ -39,6 +40,7 @@ def test_all_settings_are_as_before(release: int, tmp_path: Path) -> None:
             assert office.lasting(settings(host)) == office.lasting(recorded["settings"][name]), name
 
 
+@pytest.mark.slow
 def test_the_rules_allow_what_they_allowed(release: int, tmp_path: Path) -> None:
     """A file of rules has tests, and a check finds a mistake if one of them does not hold."""
     with reopened(RELEASES[release]["office"]["states"], tmp_path) as hosts:

@@ -63,6 +63,7 @@ def test_a_kept_token_is_found_by_its_code(recorded: Record, tmp_path: Path, mon
     assert read_token(arguments["token"], arguments["given_at"]).name == "home"
 
 
+@pytest.mark.slow
 def test_a_forwarded_domain_keeps_its_port_and_its_second_server(recorded: Record, tmp_path: Path) -> None:
     states = {"server": recorded["server"], "laptop": recorded["down"]["--direct"][workstation.STATE]}
     assert [row["servers"] for row in recorded["names"]] == [["server:5353", "laptop"]]

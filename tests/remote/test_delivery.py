@@ -83,6 +83,7 @@ def test_compiling_is_announced_and_each_step_is_shown_while_it_lasts(prepare, t
     assert steps[-1] == "waiting for apt"
 
 
+@pytest.mark.slow
 def test_only_compiling_gets_the_long_deadline_and_a_build_ends_at_its_deadline(prepare, monkeypatch):
     monkeypatch.setattr(delivery, "_BUILD_MINUTES", 0.003)
     with pytest.raises(LocalError, match=r"timed out after 0\.003 minutes"):

@@ -229,6 +229,7 @@ def test_a_creator_killed_by_9_leaves_nothing(world: World) -> None:
     until(lambda: all(map(ended, helpers)))
 
 
+@pytest.mark.slow
 def test_a_user_who_is_not_root_has_hosts_too(world: World) -> None:
     if os.geteuid() != 0:
         pytest.skip("all the other tests are this one, as this is not root")

@@ -23,6 +23,7 @@ def test_deaths_are_known_in_time_although_work_takes_time(part: str) -> None:
     assert len(re.findall(r"known-by-all.* \| after [0-9.]+ s \|", shown.stdout)) == 5
 
 
+@pytest.mark.slow
 def test_a_simulated_mesh_is_measured() -> None:
     shown = CliRunner().invoke(main, ["--part", "idle", "--size", "6"], catch_exceptions=False)
     assert shown.exit_code == 0

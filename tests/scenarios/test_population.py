@@ -35,6 +35,7 @@ def populated(count: int) -> tuple[World, str]:
     return world, mesh
 
 
+@pytest.mark.slow
 def test_a_mesh_that_was_made_at_once_shows_the_same_members_and_devices_as_one_that_was_joined() -> None:
     one, (other, mesh) = formed(8), populated(8)
     shown = ("name", "node", "role", "state", "endpoints", "self", "leader")

@@ -113,6 +113,7 @@ def test_connections_are_read_in_turn_and_full_queues_drop_what_arrives():
     assert not unread
 
 
+@pytest.mark.slow
 def test_a_throttled_host_does_no_more_work_than_its_share_allows():
     script = "timeline: [{throttle: {hosts: peers-1, to: 0.01 %}}]\nlasts: 1 s\n"
     _, stage = run_on_stage(script, 4)

@@ -41,6 +41,7 @@ def test_each_is_short_and_has_a_description_a_timeline_and_expectations(name: s
     assert script.counts(50)
 
 
+@pytest.mark.slow
 def test_there_are_twenty_and_they_use_nearly_all_verbs() -> None:
     used = {type(event.action) for path in library() for event in read(path)[0].timeline}
     assert len(NAMES) >= 20

@@ -31,6 +31,7 @@ def made(text: str, hosts: str = HOSTS) -> Script:
 # The times of events.
 
 
+@pytest.mark.slow
 def test_events_happen_at_their_times_after_each_other_and_after_what_they_wait_for() -> None:
     done = run_script("""
 timeline:
@@ -53,6 +54,7 @@ timeline:
     assert done.held
 
 
+@pytest.mark.slow
 def test_one_host_after_another_and_the_end_of_a_fault() -> None:
     done = run_script("""
 timeline:
@@ -71,6 +73,7 @@ lasts: 5 s
     assert ends == pytest.approx([1.2, 5.2, 9.2], abs=1.0)
 
 
+@pytest.mark.slow
 def test_a_condition_that_never_holds_fails_the_run_and_ends_its_timeline(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("scenarios.runner.scenario_runner.CONDITION_TIMEOUT", 5.0)
     done = run_script("""
@@ -94,6 +97,7 @@ expect:
 # Verdicts are true.
 
 
+@pytest.mark.slow
 def test_an_expectation_that_is_met_too_late_fails() -> None:
     text = "timeline: [{power-off: peers-1}]\nexpect: {eventually: [{known-by-all: , within: %s}]}\n"
     late, early = run_script(text % "5 s"), run_script(text % "500 ms")
@@ -122,6 +126,7 @@ expect:
     assert failed(done) == []
 
 
+@pytest.mark.slow
 def test_each_kind_of_check_can_fail() -> None:
     done = run_script("""
 timeline:
@@ -160,6 +165,7 @@ expect: {at-end: [{outage: %s}]}
     assert "clients-1 had no answer from clients-2 for" in verdict(broken, "outage").what
 
 
+@pytest.mark.slow
 def test_a_leave_an_eviction_and_a_new_join_become_known_to_all() -> None:
     done = run_script("""
 timeline:
@@ -186,6 +192,7 @@ expect:
     assert set(done.observations.note_counts) == {"evicted"}
 
 
+@pytest.mark.slow
 def test_a_host_whose_certificate_expired_is_no_member_and_is_told_so() -> None:
     hosts = "hosts: {peers: {count: rest}, guests: {count: 2, certified: 3 d}}\n"
     done = run_script("""
@@ -215,6 +222,7 @@ expect:
     assert {host for host, what in reports if what == "membership-expired"} == {"guests-1", "guests-2"}
 
 
+@pytest.mark.slow
 def test_fields_of_a_later_version_are_kept_and_its_messages_do_no_harm() -> None:
     hosts = "hosts: {peers: {count: 4}, upgraded: {count: 3, speaks: later}}\n"
     script = made("timeline: [{at: 20 s, restart: peers-2}]\nexpect: {at-end: [converged, one-leader]}\n", hosts)
@@ -230,6 +238,7 @@ def test_fields_of_a_later_version_are_kept_and_its_messages_do_no_harm() -> Non
     assert sum(b'"later":"what nobody knows"' in raw for raw in raws) == 3
 
 
+@pytest.mark.slow
 def test_a_peer_that_moves_is_reached_where_it_is_once_all_know_it() -> None:
     script = made("timeline: [{at: 2 s, roam: peers-2}, {wait: 32 s, restart: peers-3}]\n"
                   "expect: {eventually: [{converged: , within: 10 s}], always: [no-live-node-pruned]}\n")  # fmt: skip
@@ -242,6 +251,7 @@ def test_a_peer_that_moves_is_reached_where_it_is_once_all_know_it() -> None:
         assert [endpoint.host for endpoint in members[moved.key].record.gossip] == [moved.address]
 
 
+@pytest.mark.slow
 def test_an_exit_that_withdraws_is_left_for_the_other() -> None:
     hosts = 'hosts: {peers: {count: rest}, exits: {count: 2, advertises: "2001:db8:1::/48"}}\n'
     done = run_script("""
@@ -275,6 +285,7 @@ def file(tmp_path: Path) -> Path:
     return path
 
 
+@pytest.mark.slow
 def test_a_run_says_by_its_status_whether_all_held(file: Path) -> None:
     held = scenario("run", str(file), "--nodes", "6")
     assert held.exit_code == PASSED, held.output
@@ -287,6 +298,7 @@ def test_a_run_says_by_its_status_whether_all_held(file: Path) -> None:
     assert f"again: smeg-scenario run {file} --nodes 6 --seed 1" in failing.stderr
 
 
+@pytest.mark.slow
 def test_a_script_that_cannot_be_run_is_refused_before_the_run(file: Path) -> None:
     real = scenario("run", str(file), "--world", "real", "--nodes", "65")
     assert real.exit_code == INVALID
@@ -302,6 +314,7 @@ def test_a_script_that_cannot_be_run_is_refused_before_the_run(file: Path) -> No
     assert "not in the simulated world: bounded: memory" in blind.stderr
 
 
+@pytest.mark.slow
 def test_a_verdict_names_the_checks_that_this_world_cannot_make(file: Path) -> None:
     file.write_text(HOSTS + "expect: {at-end: [bounded, one-leader]}\n")
     output = scenario("run", str(file), "--nodes", "6").stdout
@@ -321,6 +334,7 @@ def test_a_number_of_hosts_that_a_script_cannot_have_is_refused_with_its_line(fi
     assert f"error: {file}:2: there is no peers-99 among 50 peers of 50 hosts" in checked.stderr
 
 
+@pytest.mark.slow
 def test_an_actor_that_fails_is_a_failure_of_the_run(file: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     break_heartbeat_actor(monkeypatch)
     failing = scenario("run", str(file), "--nodes", "6", "--seeds", "2", "--quiet")
@@ -356,6 +370,7 @@ def test_equal_seeds_give_equal_runs_in_two_processes(name: str, nodes: str, tmp
         assert one == two
 
 
+@pytest.mark.slow
 def test_another_seed_gives_another_run(file: Path) -> None:
     traces = re.findall(r"trace (\w+)", scenario("run", file, "--nodes", "4", "--seeds", "2", "--quiet").stdout)
     assert len(set(traces)) == 2

@@ -44,6 +44,7 @@ def test_no_namespace_forwards_or_filters_by_itself() -> None:
         assert set(values.values()) == {"0"}, (place, values)
 
 
+@pytest.mark.slow
 def test_the_sysctls_of_the_machine_make_no_difference(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     usual = sysctls_in_new_world()
     (tmp_path / "unshare").write_text(

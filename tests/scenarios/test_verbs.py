@@ -36,6 +36,7 @@ def test_added_delay_and_loss_combine_with_those_of_the_link() -> None:
     assert link.loss == pytest.approx(1 - 0.8 * 0.5)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("end", ["{at: 2 s, delay: 0, as: a}, {loss: 0 %, as: b}", "{at: 8 s, heal: }"])
 def test_a_link_keeps_its_own_delay_and_loss_when_a_fault_ends(end: str) -> None:
     lasts = ", lasts: 2 s" if "heal" in end else ""
@@ -45,6 +46,7 @@ def test_a_link_keeps_its_own_delay_and_loss_when_a_fault_ends(end: str) -> None
     assert links == {"far-1": Link(own_delay=0.1, own_loss=0.2)}
 
 
+@pytest.mark.slow
 def test_a_host_that_is_isolated_in_one_direction_and_then_in_the_other_is_cut_off() -> None:
     isolated = "timeline: [{isolate: peers-2}, {at: 1 s, isolate: {hosts: peers-2, receiving: yes}, as: deaf}]\n"
     _, stage = run(isolated + "lasts: 40 s\n")
@@ -55,6 +57,7 @@ def test_a_host_that_is_isolated_in_one_direction_and_then_in_the_other_is_cut_o
     assert all(thought[name] == {"peers-2"} for name in others)
 
 
+@pytest.mark.slow
 def test_a_link_that_flaps_is_down_and_up_in_turn_and_up_in_the_end() -> None:
     done, stage = run("timeline: [{at: 1 s, flap: {hosts: peers-2, lasts: 4 s, down: 2 s, up: 1 s}}]\nlasts: 0\n")
     assert [(round(at), is_up) for at, _, is_up in done.series.acts] == [(1, False), (3, True), (4, False), (5, True)]
@@ -64,6 +67,7 @@ def test_a_link_that_flaps_is_down_and_up_in_turn_and_up_in_the_end() -> None:
 # Clocks.
 
 
+@pytest.mark.slow
 def test_short_jumps_of_a_clock_add_up() -> None:
     _, stage = run("timeline: [{clock: {hosts: peers-2, jump: 400 ms}}, {clock: {hosts: peers-2, jump: 400 ms}}]\n")
     runtime = stage.world.runtime
@@ -104,6 +108,7 @@ expect: {at-end: [{outage: 2 s}]}
 # Joining.
 
 
+@pytest.mark.slow
 def test_a_join_right_after_an_invite_uses_that_invitation() -> None:
     done, stage = run("timeline: [{invite: 1}, {join: new}]\nexpect: {at-end: [converged]}\nlasts: 5 s\n", NEW)
     assert len(failed(done)) == 1
@@ -142,6 +147,7 @@ def test_after_a_refused_invitation_the_previous_one_is_used() -> None:
 # Copies.
 
 
+@pytest.mark.slow
 def test_a_host_is_no_copy_of_itself_nor_of_nobody() -> None:
     done, _ = run("""
 timeline:
@@ -160,6 +166,7 @@ lasts: 0
 # NATs.
 
 
+@pytest.mark.slow
 def test_nat_rebind_needs_hosts_behind_a_nat() -> None:
     hosts = (
         "hosts: {peers: {count: rest}, clients: {count: 1, role: client}, phones: {count: 1, role: client, nat: yes}}\n"

@@ -79,6 +79,7 @@ def boot_with(host: HostWithFolder, name: str, how: str) -> Path:
     return path
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize("name", ["mesh.json", "wireguard.key", "manifest.json", "state.db", "admin.key"])
 def test_a_failed_read_at_the_start_heals_by_itself(host: HostWithFolder, name: str) -> None:
     token = host.ask("invite", mesh="home")["token"]

@@ -163,6 +163,7 @@ def test_systemd_and_the_commands_wait_for_the_longest_orderly_end() -> None:
     )
 
 
+@pytest.mark.slow
 def test_everybody_stuck_takes_the_sum_of_the_limits_and_no_more(world: World) -> None:
     host = world.hosts[1]
     for name, actor in actors(host).items():
@@ -174,6 +175,7 @@ def test_everybody_stuck_takes_the_sum_of_the_limits_and_no_more(world: World) -
     assert world.runtime.time - began == pytest.approx(sum(limit for _, limit in STAGES), abs=0.5)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", [MESH_ACTORS[0], *long_cases(*MESH_ACTORS[1:]), ActorKind.GOSSIP, ActorKind.STORE])
 def test_an_actor_that_fails_during_the_end_neither_delays_it_nor_comes_back(world: World, kind: ActorKind) -> None:
     host = world.hosts[1]
@@ -198,6 +200,7 @@ def test_interfaces_stay_for_the_next_daemon_even_if_a_device_actor_fails(world:
     assert devices_of(host).existing == ["smeg-one", "smeg-two"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seconds", [0.05, *long_cases(0.0, 0.2, 1.0)])
 def test_an_end_while_a_mesh_is_being_restarted_removes_its_device_too(world: World, seconds: float) -> None:
     host = world.hosts[1]

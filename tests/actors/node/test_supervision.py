@@ -60,7 +60,7 @@ def peers_of_device(host: Host, mesh: str) -> int:
     return len(interface.backend.read().peers)
 
 
-@pytest.mark.slow_variations
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", MESH_ACTORS)
 def test_an_actor_that_fails_is_started_again_with_its_mesh_and_no_other_mesh_is_touched(
     world: World, kind: ActorKind
@@ -96,6 +96,7 @@ def test_an_actor_that_fails_is_started_again_with_its_mesh_and_no_other_mesh_is
     assert world.run(3.0, lambda: peers_of_device(host, "one") == 3)
 
 
+@pytest.mark.slow
 def test_the_mesh_of_the_founder_invites_again_after_a_restart(world: World) -> None:
     host = world.hosts[0]
     fail(actor_of(host, ActorKind.MESH, "one"))
@@ -127,6 +128,7 @@ def test_each_failure_waits_longer_than_the_one_before(world: World) -> None:
     assert row_of(host, ActorKind.HEARTBEAT, "one")["restarts"] == 7
 
 
+@pytest.mark.slow
 def test_actors_of_one_mesh_that_fail_together_are_started_once(world: World) -> None:
     host = world.hosts[1]
     fail(*(actor_of(host, kind, "one") for kind in MESH_ACTORS))
@@ -139,6 +141,7 @@ def test_actors_of_one_mesh_that_fail_together_are_started_once(world: World) ->
     assert is_working(host, "one")
 
 
+@pytest.mark.slow
 def test_an_actor_that_fails_while_its_mesh_is_being_restarted_makes_no_second_mesh(world: World) -> None:
     host = world.hosts[1]
     stuck = actor_of(host, ActorKind.MEMBERSHIP, "one")
@@ -152,6 +155,7 @@ def test_an_actor_that_fails_while_its_mesh_is_being_restarted_makes_no_second_m
     assert actors(host) == fresh
 
 
+@pytest.mark.slow
 def test_a_mesh_that_is_loaded_twice_is_started_once(world: World) -> None:
     host = world.hosts[1]
     mesh = host.dashboard.find("one").id
@@ -186,7 +190,7 @@ def test_a_problem_is_shown_until_it_expires_or_is_cleared() -> None:
     assert problems.all() == ()
 
 
-@pytest.mark.slow_variations
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", [ActorKind.ROUTING, ActorKind.STORE, ActorKind.GOSSIP, ActorKind.CONTROL])
 def test_an_actor_of_the_daemon_is_replaced_alone_and_everything_goes_on(world: World, kind: ActorKind) -> None:
     host = world.hosts[0]
@@ -212,6 +216,7 @@ def test_an_actor_of_the_daemon_is_replaced_alone_and_everything_goes_on(world: 
     assert is_working(host, "three")
 
 
+@pytest.mark.slow
 def test_a_replaced_control_actor_gets_every_snapshot_again(world: World) -> None:
     host = world.hosts[1]
     before = host.dashboard
@@ -227,6 +232,7 @@ def test_a_replaced_control_actor_gets_every_snapshot_again(world: World) -> Non
     }
 
 
+@pytest.mark.slow
 def test_a_mesh_is_read_again_although_the_store_failed_meanwhile(world: World) -> None:
     host = world.hosts[1]
     fail(actor_of(host, ActorKind.HEARTBEAT, "one"))
@@ -239,6 +245,7 @@ def test_a_mesh_is_read_again_although_the_store_failed_meanwhile(world: World) 
     assert world.run(30.0, lambda: is_working(host, "one"))
 
 
+@pytest.mark.slow
 def test_a_join_is_finished_although_the_store_failed_in_its_middle(world: World) -> None:
     host = Host(world, 30)
     host.start()
@@ -253,6 +260,7 @@ def test_a_join_is_finished_although_the_store_failed_in_its_middle(world: World
     assert world.run(5.0, lambda: len(host.members("one")) == 4)
 
 
+@pytest.mark.slow
 def test_a_leave_is_finished_although_the_store_failed_in_its_middle(world: World) -> None:
     host = world.hosts[2]
     assert host.console is not None
@@ -265,6 +273,7 @@ def test_a_leave_is_finished_although_the_store_failed_in_its_middle(world: Worl
     assert not host.disk._meshes
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", MESH_ACTOR_CASES)
 def test_a_failure_while_joining_fails_the_join_clearly_and_leaves_nothing(world: World, kind: ActorKind) -> None:
     host = Host(world, 30)
@@ -289,6 +298,7 @@ def test_a_failure_while_joining_fails_the_join_clearly_and_leaves_nothing(world
     assert not [row for row in host.dashboard.status(None, 0.0)["actors"] if "@" in row["name"]]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", MESH_ACTOR_CASES)
 def test_a_failure_while_leaving_neither_stops_the_leave_nor_restarts_the_mesh(world: World, kind: ActorKind) -> None:
     host = world.hosts[1]
@@ -318,7 +328,7 @@ def test_a_failure_while_leaving_neither_stops_the_leave_nor_restarts_the_mesh(w
     assert "actor-down" not in codes(host)
 
 
-@pytest.mark.slow_variations
+@pytest.mark.slow
 @pytest.mark.parametrize("command", ["leave-mesh", "invite", "evict"])
 def test_a_request_that_a_failing_mesh_lost_is_answered_and_can_be_made_again(world: World, command: str) -> None:
     host = world.hosts[0]
@@ -332,6 +342,7 @@ def test_a_request_that_a_failing_mesh_lost_is_answered_and_can_be_made_again(wo
     assert host.ask(command, **arguments)
 
 
+@pytest.mark.slow
 def test_a_mesh_that_never_ends_its_actors_is_left_within_the_limit(world: World) -> None:
     host = world.hosts[1]
     freeze(actor_of(host, ActorKind.MEMBERSHIP, "one"))
@@ -340,6 +351,7 @@ def test_a_mesh_that_never_ends_its_actors_is_left_within_the_limit(world: World
     assert world.runtime.time - began < STOP_TIMEOUT + 3.0
 
 
+@pytest.mark.slow
 def test_a_request_is_answered_if_an_actor_of_the_daemon_fails_with_it_or_is_down(world: World) -> None:
     host = world.hosts[0]
     vars(actor_of(host, ActorKind.STORE))["handle"] = raising
@@ -351,6 +363,7 @@ def test_a_request_is_answered_if_an_actor_of_the_daemon_fails_with_it_or_is_dow
     assert host.ask("backup-written") == {"changed": False}
 
 
+@pytest.mark.slow
 def test_an_eviction_is_shown_although_a_leave_has_failed_before(world: World) -> None:
     host = world.hosts[1]
     host.disk.is_full = True
@@ -362,6 +375,7 @@ def test_an_eviction_is_shown_although_a_leave_has_failed_before(world: World) -
     assert "evicted" in codes(host)
 
 
+@pytest.mark.slow
 def test_a_mesh_that_ends_while_it_is_being_restarted_leaves_no_interface(world: World) -> None:
     host = world.hosts[1]
     mesh = host.dashboard.find("one").id
@@ -381,6 +395,7 @@ def test_a_mesh_for_which_no_configured_port_is_left_takes_any() -> None:
     assert world.run(1.0, lambda: is_working(host, "one") and is_working(host, "two"))
 
 
+@pytest.mark.slow
 def test_a_mesh_that_cannot_be_read_is_read_again_later(world: World) -> None:
     host = world.hosts[1]
 
@@ -460,6 +475,7 @@ def test_a_command_in_the_inbox_of_a_host_actor_that_fails_is_answered(tmp_path:
     assert host.ask("ipv4", within=0.1, on=False), "a new setting does not wait for the time of the restart"
 
 
+@pytest.mark.slow
 def test_the_last_error_of_an_actor_is_shown_for_a_day() -> None:
     world = UntracedWorld(1, 1)
     world.start()

@@ -71,6 +71,7 @@ def knowledge(messages: list[Message]) -> list[tuple[Message, dict[StateKey, Mes
     return found
 
 
+@pytest.mark.slow
 def test_messages_arrive_in_the_order_in_which_they_were_sent() -> None:
     for seed in SEEDS:
         sent, got = map(without_gone, played(seed))
@@ -78,6 +79,7 @@ def test_messages_arrive_in_the_order_in_which_they_were_sent() -> None:
         assert all(message in remaining for message in got), seed
 
 
+@pytest.mark.slow
 def test_each_other_message_finds_the_actor_knowing_what_it_would_have_known_from_all_states() -> None:
     replaced = 0
     for seed in SEEDS:

@@ -69,6 +69,7 @@ def test_a_reply_does_not_overtake_the_problem_that_its_command_has_caused() -> 
     assert passed_on(m.Reply(1)) == [m.ProblemsChanged("", sender.kind.value, (BROKEN,)), m.Reply(1)]
 
 
+@pytest.mark.slow_variations
 @pytest.mark.parametrize(
     ("kind", "mesh"),
     [

@@ -5,6 +5,8 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
+import pytest
+
 from actors.runtimes.address import ActorKind
 from actors.runtimes.wiring import ALWAYS_SENT_STATES, LISTENERS, STATES, ActorRegistry
 from smeg import messages as m
@@ -12,6 +14,7 @@ from smeg import messages as m
 ROOT = Path(__file__).parents[3]
 
 
+@pytest.mark.slow
 def test_every_message_with_listeners_is_made_somewhere() -> None:
     files = [file for folder in ("smeg", "actors") for file in (ROOT / folder).rglob("*.py")]
     lines = (line for file in files for line in file.read_text().splitlines())

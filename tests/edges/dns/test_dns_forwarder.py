@@ -162,6 +162,7 @@ def test_queries_get_ids_and_ports_of_their_own(bench: Bench) -> None:
     assert len({query.id for query, _ in resolver.asked}) > 5
 
 
+@pytest.mark.slow
 def test_a_long_answer_is_truncated_by_udp_and_whole_by_tcp(bench: Bench) -> None:
     bench.add(giving(*(f"198.18.{number // 200}.{number % 200}" for number in range(1000))))
     bench.ask()

@@ -3,12 +3,15 @@ else."""
 
 from __future__ import annotations
 
+import pytest
+
 from tests.edges.netlink.watch_checks import check_address_watch, check_host_watch
 from tests.helpers.child_calls import call_on
 from tests.helpers.left_out import need
 from tests.helpers.nodes import make_world
 
 
+@pytest.mark.slow
 def test_changes_by_other_programs_are_reported() -> None:
     need("nft")
     with make_world() as world:

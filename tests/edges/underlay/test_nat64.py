@@ -60,6 +60,7 @@ def test_a_prefix_of_any_length_is_found(bits: int, length: int, known: str) -> 
     assert not prefixes([*answers[:2], "2001:db8::1", "localhost"])
 
 
+@pytest.mark.slow
 def test_a_host_without_ipv4_follows_the_translator() -> None:
     with make_world() as world:
         host = world.host("phone")
@@ -69,6 +70,7 @@ def test_a_host_without_ipv4_follows_the_translator() -> None:
     assert orders == [[f"[2001:db8:{prefix}::c633:6401]:51800"] for prefix in (64, 65)]
 
 
+@pytest.mark.slow
 def test_a_connection_tries_each_translator() -> None:
     with make_world() as world:
         host = world.host("phone")
@@ -81,6 +83,7 @@ def test_a_connection_tries_each_translator() -> None:
             assert call_on(host, connects_when_only_one_address_listens, address, Endpoint("198.51.100.1", 51800))
 
 
+@pytest.mark.slow
 def test_a_host_with_ipv4_needs_no_translator() -> None:
     with make_world() as world:
         host = world.host("phone")
@@ -90,6 +93,7 @@ def test_a_host_with_ipv4_needs_no_translator() -> None:
     assert orders == [["198.51.100.1:51800"]] * 2
 
 
+@pytest.mark.slow
 def test_a_router_tells_what_the_dns_server_does_not() -> None:
     with make_world() as world:
         host, router = world.host("phone"), world.host("router")

@@ -9,6 +9,8 @@ from contextlib import closing
 from pathlib import Path
 from unittest.mock import patch
 
+import pytest
+
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.underlay.resolver import CACHE_TIME, MIN_REFRESH_INTERVAL, RETRY_AFTER, Resolver
 from tests.edges.underlay.lookups import dialling_order, endpoints_after_a_refresh
@@ -16,6 +18,7 @@ from tests.helpers.child_calls import call_on
 from tests.helpers.nodes import make_world, wait_for
 
 
+@pytest.mark.slow
 def test_addresses_with_a_route_come_first() -> None:
     with make_world() as world:
         host = world.host("phone")
@@ -24,6 +27,7 @@ def test_addresses_with_a_route_come_first() -> None:
     assert order == ["[fd77::9]:51800", "198.51.100.1:51800", "198.51.100.2:51800"]
 
 
+@pytest.mark.slow
 def test_behind_a_nat_for_ipv4_a_public_ipv6_address_comes_first() -> None:
     four, six = "192.88.99.1:51800", "[2002:c000:201::1]:51800"
     with make_world() as world:
@@ -36,6 +40,7 @@ def test_behind_a_nat_for_ipv4_a_public_ipv6_address_comes_first() -> None:
     assert (before, after) == ([four, six], [six, four])
 
 
+@pytest.mark.slow
 def test_after_a_move_names_are_looked_up_before_they_are_needed() -> None:
     with make_world() as world:
         host = world.host("laptop")
@@ -53,6 +58,7 @@ def endpoints_after_resolving_again() -> list[str]:
     return [str(each) for each in resolver.endpoints(name, time.monotonic())]
 
 
+@pytest.mark.slow
 def test_the_name_of_a_member_that_does_not_respond_is_looked_up_at_once() -> None:
     with make_world() as world:
         host = world.host("laptop")
@@ -77,6 +83,7 @@ def endpoints_after_a_failed_refresh() -> list[str]:
     return stale + look_up(RETRY_AFTER + 1)
 
 
+@pytest.mark.slow
 def test_a_failed_refresh_keeps_the_old_address_and_is_retried_soon() -> None:
     with make_world() as world:
         host = world.host("laptop")

@@ -26,6 +26,7 @@ def admins(host: Host) -> list[str]:
     return [row["name"] for row in host.ask("admin-list", mesh="demo")["admins"]]
 
 
+@pytest.mark.slow
 def test_an_admin_invites_and_evicts_until_another_removes_it() -> None:
     world, (first, second, _, late) = mesh_of(4)
     token = second.ask("invite", mesh="demo", uses=1)["token"]
@@ -47,6 +48,7 @@ def test_an_admin_invites_and_evicts_until_another_removes_it() -> None:
     assert world.run(30.0, lambda: "host4" in first.members("demo"))
 
 
+@pytest.mark.slow
 def test_undo_removes_the_members_that_a_removed_admin_admitted_recently() -> None:
     world, (first, second, early, late) = mesh_of(4)
     world.run(100.0)
@@ -75,6 +77,7 @@ def test_the_first_admin_is_still_known_after_another_has_changed_what_it_may_do
     assert world.run(30.0, lambda: admins(third) == ["host2"]), "its key went with it"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("by", [0, 1])
 def test_the_first_admin_hands_over_and_leaves(by: int) -> None:
     world, (first, second, third, late) = mesh_of(4)
@@ -122,6 +125,7 @@ def test_the_error_for_a_former_member_says_what_became_of_it() -> None:
         first.dashboard.why("host7", 0)
 
 
+@pytest.mark.slow
 def test_an_admin_can_be_added_and_removed_twice_without_ending_any_membership() -> None:
     world, (first, second, third, late) = mesh_of(4)
     late.ask("join-mesh", token=second.ask("invite", mesh="demo")["token"])
@@ -134,6 +138,7 @@ def test_an_admin_can_be_added_and_removed_twice_without_ending_any_membership()
     assert all(len(host.members("demo")) == 4 for host in (first, second, third, late))
 
 
+@pytest.mark.slow
 def test_a_node_admitted_by_a_removed_admin_learns_that_it_is_no_member() -> None:
     world, (first, second, third, late) = mesh_of(4)
     network = world.network

@@ -17,6 +17,7 @@ def forget(admin: Host, **arguments: Any) -> list[str]:
     return [row["name"] for row in admin.ask("forget", mesh="demo", **arguments)["forgotten"]]
 
 
+@pytest.mark.slow
 def test_a_dead_member_is_forgotten_by_all_and_its_token_and_its_guests_stay() -> None:
     world, token = workers(2, spare=2)
     admin, dead, other, guest, late = world.hosts
@@ -33,6 +34,7 @@ def test_a_dead_member_is_forgotten_by_all_and_its_token_and_its_guests_stay() -
     assert agree(world, (admin, other, guest, late))
 
 
+@pytest.mark.slow
 def test_forget_refuses_the_living_admins_and_those_who_are_no_admins() -> None:
     world, _ = workers(3)
     admin, deputy, dead, living, _ = world.hosts
@@ -50,6 +52,7 @@ def test_forget_refuses_the_living_admins_and_those_who_are_no_admins() -> None:
     assert dead.name in admin.members("demo")
 
 
+@pytest.mark.slow
 def test_the_time_of_a_death_survives_a_restart_and_begins_again_after_a_return() -> None:
     world, _ = workers(4)
     admin, early, returned, late, living, _ = world.hosts
@@ -70,6 +73,7 @@ def test_the_time_of_a_death_survives_a_restart_and_begins_again_after_a_return(
     assert agree(world, (admin, living))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("role", ["peer", pytest.param("client", marks=pytest.mark.long)])
 def test_a_forgotten_machine_that_starts_again_is_back(role: str) -> None:
     world, _ = workers(2, spare=0, role=role)
@@ -96,6 +100,7 @@ def test_members_that_were_only_cut_off_are_back_after_the_partition() -> None:
     assert agree(world, world.hosts, 120)
 
 
+@pytest.mark.slow
 def test_a_forgotten_machine_can_still_be_evicted_and_evict_says_that_it_ends_the_token() -> None:
     world, _ = workers(2)
     admin, stolen, other, late = world.hosts

@@ -105,6 +105,7 @@ def test_forward_names_the_members_that_the_rules_keep_from_the_server(world: Ad
     assert admin.do("remove-name", name="lan")["name"] == "lan"
 
 
+@pytest.mark.slow
 def test_changes_merge_name_by_name_and_a_removal_wins_before_the_later_change() -> None:
     world = AdminsWorld(2, hosts=3)
     away, home, member = world.hosts

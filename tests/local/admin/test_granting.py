@@ -60,6 +60,7 @@ def may(host: Host, node: str) -> tuple[str, list[str], bool]:
     return member.role.value, [str(prefix) for prefix in allowed.prefixes], allowed.exit
 
 
+@pytest.mark.slow
 def test_a_member_gets_and_loses_rights_with_its_address_unchanged() -> None:
     world = quick_mesh(13, 3)
     admin, peer, other = world.hosts
@@ -85,6 +86,7 @@ def test_a_grant_that_is_refused_for_a_tag_changes_no_rights() -> None:
     assert not world.run(5.0, lambda: may(admin, "host2")[2])
 
 
+@pytest.mark.slow
 def test_a_node_that_was_off_takes_its_new_rights_when_it_is_back_even_if_the_admin_was_off_in_between() -> None:
     world = quick_mesh(13, 3)
     admin, peer, other = world.hosts
@@ -149,6 +151,7 @@ def test_a_pending_certificate_survives_a_restart_before_the_members_are_known()
         assert offered(renewing, 1.0) == newer
 
 
+@pytest.mark.slow
 def test_an_eviction_spares_the_members_that_a_changed_member_had_admitted() -> None:
     world = started_world(5, 4)
     # The changed member has the highest key, so it is looked at last.

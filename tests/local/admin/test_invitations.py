@@ -60,6 +60,7 @@ def test_a_cancelonly_viaken_spares_the_members_that_a_former_user_had_admitted(
     assert admin.members("demo") == {"host1": "alive", "host3": "alive"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("by_release_1", [False, True])
 def test_the_token_of_an_evicted_node_stays_void_after_a_second_eviction(by_release_1: bool) -> None:
     """This also holds for a node that joins later, and does not know how the evicted one had first joined."""

@@ -55,7 +55,7 @@ def test_members_stay_for_years_without_an_admin_and_the_forgotten_end() -> None
     assert all(set(host.members("demo")) == {"host1", *names} for host in (admin, *living))
 
 
-@pytest.mark.slow_variations
+@pytest.mark.slow
 @pytest.mark.parametrize("admin_is_back", [False, True])
 def test_all_come_back_one_after_another_who_were_off_together_for_more_than_a_year(admin_is_back: bool) -> None:
     world = formed_mesh(4, repair_interval=10.0)

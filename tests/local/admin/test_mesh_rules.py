@@ -30,6 +30,7 @@ def agree(world: World, text: str | None, *hosts: Host) -> bool:
     return world.run(30.0, lambda: all(text_on(host) == text for host in hosts or world.hosts))
 
 
+@pytest.mark.slow
 def test_only_an_admin_signs_rules_and_nobody_overwrites_newer_ones_unnoticed() -> None:
     world = quick_mesh(38, 3)
     admin, second, _ = world.hosts
@@ -73,6 +74,7 @@ def test_one_admin_does_not_overwrite_its_own_newer_rules_unnoticed() -> None:
     assert apply(admin, second, version=0) == present + 4, "programs for release 5 may send an old version"
 
 
+@pytest.mark.slow
 def test_rules_on_trial_give_way_to_the_former_ones_unless_they_are_confirmed() -> None:
     world = quick_mesh(39, 2)
     admin, _ = world.hosts
@@ -124,6 +126,7 @@ def test_another_admin_ends_a_trial_if_the_first_one_is_off() -> None:
     assert admin.dashboard.rules("demo", admin.runtime.wall()).show()["version"] == version
 
 
+@pytest.mark.slow
 def test_both_parts_of_a_divided_mesh_end_with_the_same_rules() -> None:
     world = quick_mesh(40, 4)
     admin, second, *others = world.hosts
@@ -141,6 +144,7 @@ def test_both_parts_of_a_divided_mesh_end_with_the_same_rules() -> None:
     assert {found["by"], *found["lost_by"]} == {"host1", "host2"}
 
 
+@pytest.mark.slow
 def test_a_newcomer_has_the_rules_before_it_knows_any_member() -> None:
     world = quick_mesh(44, 3)
     admin, second, newcomer = world.hosts
@@ -155,6 +159,7 @@ def test_a_newcomer_has_the_rules_before_it_knows_any_member() -> None:
     assert text_on(newcomer) == "allow: []"
 
 
+@pytest.mark.slow
 def test_tags_are_given_and_taken_away_at_once() -> None:
     world = quick_mesh(42, 3)
     admin, other, late = world.hosts

@@ -20,6 +20,7 @@ def lasting(host: Host) -> list[tuple[object, ...]]:
     return [(row["name"], row["address"], row["role"], row["admitted_by"]) for row in members]
 
 
+@pytest.mark.slow
 def test_members_stay_for_years_with_the_addresses_that_they_had() -> None:
     world = formed_mesh(3)
     before = lasting(world.hosts[2])
@@ -30,6 +31,7 @@ def test_members_stay_for_years_with_the_addresses_that_they_had() -> None:
     assert [row["name"] for row in world.hosts[1].ask("admin-list", mesh="demo")["admins"]] == ["host1"]
 
 
+@pytest.mark.slow
 def test_a_node_warns_a_month_before_its_end_until_an_admin_is_back() -> None:
     world = formed_mesh(3)
     admin, peer, _ = world.hosts

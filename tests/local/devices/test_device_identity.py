@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import pytest
+
 from tests.local.added_devices import KEY, add, seen
 from tests.local.worlds import formed_mesh, refusal
 
 
+@pytest.mark.slow
 def test_a_device_has_its_address_and_its_tags_on_all_members() -> None:
     world = formed_mesh(3)
     admin, plain, _ = world.hosts

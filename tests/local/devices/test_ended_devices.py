@@ -11,6 +11,7 @@ from tests.local.mesh_with_phone import KEY, MeshWithPhone, has_tunnel, knows
 from tests.local.worlds import DAY, refusal
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("end", ["leaves", "is evicted"])
 def test_an_eviction_outlives_its_admin(end):
     mesh = MeshWithPhone()
@@ -42,7 +43,7 @@ def test_an_eviction_that_is_only_in_an_annex_lasts_once_its_admin_is_upgraded(m
     assert not has_tunnel(mesh.spare)
 
 
-@pytest.mark.slow_variations
+@pytest.mark.slow
 @pytest.mark.parametrize(("awake", "off"), [("first", "spare"), ("spare", "first")])
 def test_an_expired_device_stays_out_when_a_clock_goes_back(awake, off):
     mesh = MeshWithPhone(expires=30)

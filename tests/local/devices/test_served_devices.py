@@ -53,6 +53,7 @@ def with_spare(world: World) -> tuple[Host, Host, Host]:
     return admin, first, spare
 
 
+@pytest.mark.slow
 def test_members_follow_within_a_second_and_the_turns_outlast_restarts() -> None:
     world = quick_mesh(1, 3)
     admin, first, spare = with_spare(world)
@@ -77,6 +78,7 @@ def test_members_follow_within_a_second_and_the_turns_outlast_restarts() -> None
     assert [(row["via"], row["spare"]) for row in rows(admin)] == [(first.name, None)]
 
 
+@pytest.mark.slow
 def test_a_device_that_calls_both_peers_all_the_time_causes_few_turns() -> None:
     world = formed_mesh(3)
     admin, first, spare = with_spare(world)
@@ -88,6 +90,7 @@ def test_a_device_that_calls_both_peers_all_the_time_causes_few_turns() -> None:
     assert 2 * TAKEOVER_BURST <= turns <= 2 * (TAKEOVER_BURST + 40 / TAKEOVER_INTERVAL_SECONDS)
 
 
+@pytest.mark.slow
 def test_a_device_that_stays_connected_causes_no_gossip_until_it_is_gone() -> None:
     world = formed_mesh(2)
     member, peer = world.hosts
@@ -114,6 +117,7 @@ def test_a_device_that_stays_connected_causes_no_gossip_until_it_is_gone() -> No
     assert presence(member) == presence(peer) == ("disabled", last)
 
 
+@pytest.mark.slow
 def test_a_connected_device_goes_offline_together_with_its_peer() -> None:
     world = formed_mesh(2)
     member, peer = world.hosts

@@ -55,6 +55,7 @@ def test_an_eviction_is_refused_if_peers_still_have_all_that_fill_the_list() -> 
     assert caught.value.problem.code == "too-many-evicted"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name_length", [6, 63])
 def test_a_static_client_that_does_not_fit_the_annex_is_refused_and_the_others_stay(name_length: int) -> None:
     world = formed_mesh(2)
@@ -73,6 +74,7 @@ def test_a_static_client_that_does_not_fit_the_annex_is_refused_and_the_others_s
     assert len(read_body(annex.body)) == added > MAX_DEVICES_PER_PEER / 2
 
 
+@pytest.mark.slow
 def test_a_peer_that_has_become_a_client_can_remove_its_device() -> None:
     world = formed_mesh(2)
     host = world.hosts[1]

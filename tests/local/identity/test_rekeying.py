@@ -107,7 +107,7 @@ def kept(row: dict[str, Any]) -> tuple[object, ...]:
     return tuple(row[key] for key in ("node", "name", "alias", "role", "admitted_by", "expires", "services"))
 
 
-@pytest.mark.slow_variations
+@pytest.mark.slow
 @pytest.mark.parametrize("number", [0, 2])
 def test_both_addresses_work_until_the_overlap_is_over_and_nothing_else_changes(number: int) -> None:
     """The first host is the only admin, and the third one is a client."""
@@ -140,7 +140,7 @@ def mesh_id(host: Host) -> str:
     return str(host.dashboard.list_meshes()["meshes"][0]["id"])
 
 
-@pytest.mark.slow_variations
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", [0, 1, 2, *long_cases(3, 4)])
 def test_a_rotation_completes_although_the_daemon_is_killed_meanwhile(seed: int) -> None:
     world, chance = mesh_of(3), Random(seed)
@@ -167,6 +167,7 @@ def test_all_members_may_do_it_at_once() -> None:
         assert world.run(30.0, lambda host=host: own_addresses(host) | reached(host).keys() == everywhere)
 
 
+@pytest.mark.slow
 def test_an_eviction_ends_both_keys_and_nobody_escapes_it_by_another() -> None:
     world = mesh_of(4)
     admin, host, late, other = world.hosts
@@ -189,7 +190,7 @@ def test_without_an_overlap_the_former_key_ends_at_once() -> None:
     assert old not in reached(other)
 
 
-@pytest.mark.slow_variations
+@pytest.mark.slow
 @pytest.mark.parametrize("number", [0, 1])
 def test_a_former_key_can_be_ended_before_its_time_and_the_key_be_replaced_again(number: int) -> None:
     world = mesh_of(4)
@@ -210,6 +211,7 @@ def test_a_former_key_can_be_ended_before_its_time_and_the_key_be_replaced_again
     assert world.run(10.0, lambda: own_addresses(host) == {*again})
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", [0, *long_cases(1)])
 def test_a_former_key_ends_though_its_node_is_killed_meanwhile_and_no_admin_is_up_for_long(seed: int) -> None:
     world, chance = mesh_of(3), Random(seed)
@@ -229,6 +231,7 @@ def test_a_former_key_ends_though_its_node_is_killed_meanwhile_and_no_admin_is_u
     assert old not in reached(other)
 
 
+@pytest.mark.slow
 def test_an_impossible_rotation_is_refused_at_once() -> None:
     world = mesh_of(3)
     admin, host, _ = world.hosts
@@ -246,6 +249,7 @@ def test_an_impossible_rotation_is_refused_at_once() -> None:
     assert refusal(host, "rotate-key").code == "key-changing"
 
 
+@pytest.mark.slow
 def test_a_key_that_nobody_signs_now_is_signed_later() -> None:
     world = mesh_of(3)
     admin, host, _ = world.hosts
