@@ -11,14 +11,14 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from smeg import messages as m
-from smeg.documents.admin_documents import confirmation_part
+from smeg.documents.admin_documents import confirmation_part, seal_confirmation, seal_expired_tokens
 from smeg.documents.verifier import Verifier
 from smeg.membership import chain
 from smeg.membership.chain import EXTRA_CREDENTIALS
 from smeg.membership.document_store import RECORDS_BURST
 from smeg.membership.roster import Verdict
 from smeg.wire import PayloadKind, pack, unpack
-from tests.helpers.builders import WALL, MadeMesh, Node, NodeStore
+from tests.helpers.builders import DAY, WALL, MadeMesh, Node, NodeStore
 from tests.membership import cores
 
 MESH = MadeMesh("flood")
@@ -168,3 +168,33 @@ def test_a_node_that_signs_records_without_pause_is_slowed_down_and_others_are_n
     assert len(taken) == RECORDS_BURST
     assert store.store.accept_documents([victim.record(61).raw], WALL, 0.0).changed, "others are not slowed down"
     assert store.store.accept_documents([FOUNDER.record(100).raw], WALL, 1.0).changed, "it may go on later"
+
+
+def test_users_beyond_the_limit_are_dropped_when_their_confirmation_ends(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(chain, "EXTRA_CREDENTIALS", 0)
+    invite, store = MESH.invite("confirmed"), NodeStore(MESH.id)
+    nodes = [MESH.joined(f"user {serial}", invite, FOUNDER, serial, proven=False) for serial in (1, 2, 3)]
+    store.take([*FOUNDER.documents(), *(each.raw for each in MESH.confirm(nodes[2:]))])
+    for node in nodes:
+        store.take(node.documents())
+    assert all(node.key in store.replica.records for node in nodes)
+    store.take([seal_confirmation(MESH.id, MESH.admin, MESH.admin_seed, confirmation_part(nodes[2].key), 2, []).raw])
+    assert [node.key in store.replica.records for node in nodes] == [True, True, False]
+
+
+def test_a_member_gets_the_users_of_an_overused_token_only_now_and_then(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(chain, "EXTRA_CREDENTIALS", 0)
+    invite = cores.MESH.invite("overused")
+    *kept, excess = (cores.MESH.joined(f"user {serial}", invite, cores.OWN, serial) for serial in (1, 2, 3))
+    made = cores.core(known=(cores.OWN, cores.TALKER, *kept))
+    offer = cores.received(cores.TALKER, pack(PayloadKind.DOCUMENTS, excess.documents()))
+    answers = [made.handle(offer, now) for now in (1.0, 2.0, 3600.0)]
+    assert [any(isinstance(each, m.SendMember) for each in answer) for answer in answers] == [True, False, True]
+
+
+def test_an_unused_invitation_is_dropped_once_its_admin_has_retired_it() -> None:
+    old, new = (MESH.invite(str(days), deadline=WALL + days * DAY).document for days in (1, 3))
+    store, cutoff = NodeStore(MESH.id), WALL + 2 * DAY
+    retirement = seal_expired_tokens(MESH.id, MESH.admin, MESH.admin_seed, cutoff, cutoff, (), cutoff)
+    store.take([*FOUNDER.documents(), old.raw, new.raw, retirement.raw])
+    assert store.store.drop_retired_tokens(cutoff).obsolete == [old.hash]

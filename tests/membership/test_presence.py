@@ -122,3 +122,9 @@ def test_members_that_were_forgotten_while_an_admin_was_there_cannot_vouch_for_e
         store.take(documents, today * DAY)
     store.roster.expire(today * DAY)
     assert set(store.members) == {node.key for node in (*honest, admin)}
+
+
+def test_a_member_that_nobody_saw_ends_on_the_day_on_which_its_certificate_expires() -> None:
+    away = MESH.founder("away", 3, grant(expires=WALL - 1))
+    others = [reporting(node, TODAY, dict.fromkeys([*ALL - {node.key}, node.key], TODAY)) for node in MEMBERS]
+    assert staying([*others, reporting(away, TODAY - 900, {})]) == ALL

@@ -168,3 +168,8 @@ def test_a_change_that_is_too_large_to_compare_is_listed_rule_by_rule(monkeypatc
         (False, "cy"),
         (True, "bo"),
     ]
+
+
+def test_an_older_member_is_named_if_the_rules_allow_only_some_of_those_ports() -> None:
+    allow = [{"from": "site:office", "to": "web", "ports": [22, 80]}, {"from": "all", "to": "web", "ports": 22}]
+    assert wrongly_allowed(checked(allow, entities=ENTITIES).signed.access(ENTITIES), {key("web")})

@@ -24,6 +24,9 @@ def mistakes(text: str) -> list[tuple[int, str]]:
     ("text", "line", "words"),
     [
         ("", 1, "is empty"),
+        ("allow:\n  - {from: ada, ports: tcp udp}", 2, "did you mean [tcp, udp]?"),
+        ("allow:\n  - {from: internet}", 2, "from: is internet"),
+        ("allow: []\ntests:\n  - {from: ada, to: bo, port: 22/tcp, reach: yes}", 3, "ada to bo, ssh:"),
         ("groups: {a: ada}", 1, "allow: is missing"),
         ("allow:\n  - {from: ada, port: 22}", 2, "did you mean ports?"),
         ("allow:\n  - {from: ada, ports: htttp}", 2, "did you mean http?"),

@@ -146,3 +146,13 @@ def test_the_time_of_a_check_grows_in_proportion_to_the_addresses() -> None:
         return process_time() - began
 
     assert seconds(1000) < 25 * seconds(100)
+
+
+@pytest.mark.parametrize(
+    ("source", "port", "is_allowed", "reason"),
+    [("phone", "53/udp", True, "may always send DNS queries"), ("192.168.1.5", "22", False, "cannot open connections")],
+)
+def test_a_verdict_that_no_rule_decides_has_a_reason(source: str, port: str, is_allowed: bool, reason: str) -> None:
+    answer = why(checked([], entities=ENTITIES).signed, source, "web" if is_allowed else "bo", port)
+    assert answer["allowed"] == is_allowed
+    assert reason in answer["reason"]
