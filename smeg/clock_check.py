@@ -19,6 +19,10 @@ def utc_time(seconds: float) -> datetime:
     return datetime(1970, 1, 1, tzinfo=UTC) + timedelta(seconds=seconds)
 
 
+def utc_text(seconds: float) -> str:
+    return f"{utc_time(seconds):%Y-%m-%d %H:%M} UTC"
+
+
 def check_clock(wall: int) -> None:
     """Raise `LocalError` (`clock-wrong`) if the clock is certainly behind, for example before NTP has set it."""
     if wall < EARLIEST_PLAUSIBLE_TIME:

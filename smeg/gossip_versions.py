@@ -24,7 +24,7 @@ from __future__ import annotations
 
 from typing import Final
 
-VERSION = 9
+VERSION = 10
 """The version that this release speaks. It is raised for every new payload kind on which others may rely.
 
 Nodes drop unknown kinds, so a sender must not depend on a kind that the receiver's version lacks.
@@ -127,3 +127,9 @@ class Since:
     SPLIT_DNS_SERVERS: Final = 9
     """Older members ask only the first server of a split DNS domain, at port 53. If that server is a member, they
     ignore the domain's `site` (the location of a shared subnet). `smeg/names/record_warnings.py` warns of that."""
+
+    # Release 1.7 speaks version 10.
+
+    LIMITS: Final = 10
+    """Older members replicate limits, but enforce neither revocations nor ends. The commands that sign limits name
+    these members: `smeg/local/admin/limiting.py`."""

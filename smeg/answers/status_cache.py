@@ -15,7 +15,7 @@ from smeg import __version__
 from smeg import messages as m
 from smeg.answers.access.rules import RulesReport
 from smeg.answers.events.journal import MAX_EVENTS, Event, Journal, affects_paths
-from smeg.answers.members.rows import device_rows, member_rows, mesh_row, own_advertisements
+from smeg.answers.members.rows import device_rows, expired_rows, member_rows, mesh_row, own_advertisements
 from smeg.answers.metrics.families import EventCounters, ProcessUsage, QueueStats, Scrape, metrics_page
 from smeg.answers.names.dns_names import DnsNames, refresh_dns_names
 from smeg.answers.names.dns_records import NamesReport
@@ -176,7 +176,8 @@ class StatusCache:
             if not row["tags"]:
                 # Released daemons omit empty tags on the control socket. The client restores the default.
                 del cast("dict[str, object]", row)["tags"]
-        return {"mesh": view.reference, "members": members, "statics": device_list}
+        result: MemberList = {"mesh": view.reference, "members": members, "statics": device_list}
+        return {**result, "expired": expired_rows(view)} if view.past_end and not states else result
 
     def events(self, text: str | None, run: str | None, since: int | None, last: int | None) -> Events:
         """The events of one mesh or all: from the number `since` in this `run`, or else the `last` ones."""

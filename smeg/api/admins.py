@@ -2,23 +2,26 @@
 
 from __future__ import annotations
 
+from typing import cast
+
 from fastapi import APIRouter
 
 from smeg.api.daemon import Daemon
 from smeg.api.operations import operation
-from smeg.commands.admins import GRANT, GrantArguments, NodePermissions, PermissionArguments
+from smeg.commands.admins import GRANT, GrantArguments, GrantRequest, NodePermissions, PermissionArguments
 from smeg.commands.declaration import Http
+from smeg.steps.granting import change_permissions
 
 router = APIRouter()
 
 
 @operation(router, Http("POST /meshes/{mesh}/grants"))
 def grant(daemon: Daemon, arguments: GrantArguments) -> NodePermissions:
-    """Give a member tags, or the permission to advertise routes or to be an exit node."""
-    return daemon.ask(GRANT({**arguments, "revoke": False}))
+    """Give a member tags, the permission to advertise routes or to be an exit node, or an end of its access."""
+    return change_permissions(daemon.ask, {**arguments, "revoke": False})
 
 
 @operation(router, Http("POST /meshes/{mesh}/revocations"))
 def revoke(daemon: Daemon, arguments: PermissionArguments) -> NodePermissions:
     """Revoke tags or permissions of a member."""
-    return daemon.ask(GRANT({**arguments, "role": None, "revoke": True}))
+    return daemon.ask(GRANT(cast("GrantRequest", {**arguments, "role": None, "revoke": True})))

@@ -8,9 +8,9 @@ from typing import Annotated, NotRequired, TypedDict
 
 from smeg.argument_limits import ADMIN_CERTIFICATE_LIFETIME
 from smeg.commands.declaration import Command, Http
-from smeg.commands.invitations import Prefixes, Tags
+from smeg.commands.invitations import Lasts, Prefixes, Tags
 from smeg.commands.members import MemberPermissions, RoleName
-from smeg.commands.values import Changed, Constraints, InMesh, NodeName, NodeRef
+from smeg.commands.values import Changed, Constraints, InMesh, NodeName, NodeRef, ProblemRow
 
 
 class AdminRow(NodeName):
@@ -72,6 +72,8 @@ class RemovedAdmin(Changed):
     key: str
     left_out: NotRequired[int]
     """How many documents of the former admin are no longer valid, because the removal had no room to list them."""
+    valid_tokens: list[str]
+    """The ids of the former admin's tokens that still work, because members have joined with them."""
 
 
 ADMIN_REMOVE = Command(
@@ -116,6 +118,10 @@ class PermissionArguments(MemberArguments):
 class GrantArguments(PermissionArguments):
     role: NotRequired[RoleName | None]
     """With `client`, the member can only be a client."""
+    lasts: NotRequired[Lasts]
+    """How long the member or device has access, counted from now. This replaces any other end."""
+    never_expires: NotRequired[bool]
+    """Remove the end, so that the access is permanent."""
 
 
 class GrantRequest(GrantArguments):
@@ -128,6 +134,10 @@ class NodePermissions(NodeName, MemberPermissions, Changed):
     device: bool
     """True for a device without a daemon. Then `node` is the id of its peer."""
     already: bool  # The member's permissions and tags were already as requested.
+    ends: int | None
+    """When the access ends, in seconds since 1970. It is null if the access is permanent."""
+    warnings: list[ProblemRow]
+    """The reasons why the change may not bind everywhere, such as members with an older release."""
 
 
 GRANT = Command(

@@ -5,12 +5,13 @@ from typing import Annotated, Literal, NotRequired, TypedDict
 from smeg.argument_limits import ADMIN_CERTIFICATE_LIFETIME, MAX_USES
 from smeg.commands.declaration import Command, Http
 from smeg.commands.members import MemberPermissions, RoleName
-from smeg.commands.values import Changed, Constraints, InMesh
+from smeg.commands.values import Changed, Constraints, InMesh, ProblemRow
 
 TOKEN_HOURS = 24
 """How long a token is valid by default."""
 Prefixes = Annotated[list[str], Constraints("prefixes", example=["2001:db8:1::/48"])]
 Tags = Annotated[list[str], Constraints("tags", example=["server"])]
+Lasts = Annotated[int, Constraints("duration", low=1, high=ADMIN_CERTIFICATE_LIFETIME, example=2592000)]
 
 
 class AdmissionArguments(InMesh):
@@ -27,6 +28,8 @@ class AdmissionArguments(InMesh):
     minutes."""
     via: NotRequired[Annotated[list[str], Constraints(example=["mesh.example.org"])]]
     """Up to four names or addresses, with or without a port, at which any peer may admit the new node."""
+    lasts: NotRequired[Lasts]
+    """How long the new node has access, counted from now. Default: permanently."""
 
 
 class InviteRequest(AdmissionArguments):
@@ -41,6 +44,10 @@ class NewToken(Changed):
     """The token. Keep it secret, because anyone who has it can join."""
     id: NotRequired[str]
     """The id that `list-tokens` shows. It is not secret."""
+    ends: NotRequired[int]
+    """With `lasts`: when the access of the token's users ends, in seconds since 1970."""
+    warnings: NotRequired[list[ProblemRow]]
+    """With `lasts`: the members that do not enforce the end."""
 
 
 INVITE = Command(
@@ -66,6 +73,8 @@ class TokenRow(MemberPermissions):
     used_by: list[str]
     """The names of the members that have joined with the token."""
     ephemeral: bool
+    ends: int | None
+    """When the access of the token's users ends, in seconds since 1970. It is null if the access is permanent."""
 
 
 class Tokens(TypedDict):

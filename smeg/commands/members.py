@@ -138,7 +138,9 @@ class MemberRow(NodeName, DnsName, MemberProfile, Traffic, PathFields, Advertise
     expires: int
     """When the member's certificate expires unless an admin renews it, in seconds since 1970."""
     rights: MemberPermissions
-    """The permissions that the member's certificate gives it."""
+    """The permissions that the member's certificate gives it, without those that an admin has revoked."""
+    ends: int | None
+    """When the member's access ends unless an admin extends it, in seconds since 1970. It is null if none is set."""
 
 
 class ChosenOptions(TypedDict):  # What the user specified for a device's file.
@@ -197,9 +199,11 @@ class DeviceRow(DnsName, Traffic):
     uses_exit: bool
     """Whether the device's file sends all traffic to its peer."""
     disabled: bool
-    """Whether `device disable` has suspended the device."""
+    """Whether `device disable` has suspended the device, or `ends` has passed."""
     outdated: list[str]
     """The reasons why the device needs a new file."""
+    ends: int | None
+    """When the device's access ends unless an admin extends it, in seconds since 1970. It is null if none is set."""
 
 
 class MembersRequest(InMesh):
@@ -207,11 +211,18 @@ class MembersRequest(InMesh):
     """List only the members in these states."""
 
 
+class ExpiredMember(NodeName):
+    ends: int
+    """When the node's access ended, in seconds since 1970."""
+
+
 class MemberList(TypedDict):
     mesh: MeshName
     members: list[MemberRow]
     statics: list[DeviceRow]
     """The devices without a daemon, such as phones."""
+    expired: NotRequired[list[ExpiredMember]]
+    """The nodes whose access has ended, and which an admin can extend. The field is left out if there are none."""
 
 
 def _add_empty_tags(answer: MemberList) -> None:
@@ -270,6 +281,8 @@ class Evicted(Changed):
     """The WireGuard keys of all evicted nodes."""
     ended_tokens: list[str]
     """The ids of the tokens that still had uses, and that this eviction has revoked."""
+    valid_tokens: list[str]
+    """The ids of the tokens that an evicted admin has created, and that still work."""
     warnings: list[ProblemRow]
     """The access rules, tags and DNS records that refer to a removed member, with the commands that update them."""
 

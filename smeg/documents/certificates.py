@@ -22,6 +22,8 @@ from smeg.errors import RemoteError
 MAX_SERIAL = 2**53 - 1
 MAX_TIME = 2**40
 """The upper bound for timestamps in input, in seconds since 1970."""
+MAX_END = 2**37
+"""The latest end of a membership. Unlike `MAX_TIME`, it can be shown as a date."""
 CERTIFICATE_LIFETIME = 365 * 24 * 3600
 """The lifetime of a node certificate, in seconds. An admin's daemon renews it at half-life."""
 ALL_PREFIXES = (IPv6Network("::/0"),)
@@ -108,6 +110,8 @@ class InviteCertificate:
     grant: Grant
     term: int = 0
     """The lifetime of the node certificates issued under this invite, in seconds. 0 if from release 0.1."""
+    ends: int | None = None
+    """When the memberships of its users end, unless a limit says otherwise (`limits.py`)."""
 
 
 class FormerKey(Struct, frozen=True):
@@ -186,9 +190,11 @@ def new_invite(
     deadline: int,
     grant: Grant,
     term: int = 0,
+    ends: int | None = None,
 ) -> Document:
     fields = {"issuer": encode(admin.hash), "key": encode(key), "serial": serial, "uses": uses, "deadline": deadline}
     fields |= {"term": term} if term else {}
+    fields |= {"ends": ends} if ends is not None else {}
     return seal(Kind.INVITE, admin.mesh, {**fields, **_grant_fields(grant)}, admin_seed)
 
 
@@ -243,6 +249,11 @@ def _read_renewal(fields: Fields) -> Renewal | None:
         return None
 
 
+def _read_end(value: object) -> int | None:
+    """None if absent or malformed: release 1.6 accepts such an invitation, and members must agree."""
+    return value if type(value) is int and 0 <= value <= MAX_END else None
+
+
 def _read_former(fields: Fields) -> FormerKey | None:
     if "former" not in fields:
         return None
@@ -272,6 +283,7 @@ def read_certificate(document: Document, fields: Fields | None = None) -> Certif
                 uses=fields.integer("uses", 1, MAX_USES),
                 grant=_read_grant(fields),
                 term=fields.integer("term", 0, MAX_TIME, default=0),
+                ends=_read_end(fields.unchecked("ends")),
             )
         case Kind.NODE:
             return NodeCertificate(

@@ -101,9 +101,12 @@ class Authority:
         assert isinstance(certificate, AdminCertificate)
         return certificate, seed
 
-    def invite(self, arguments: InviteRequest, contacts: tuple[Contact, ...]) -> tuple[Secret, tuple[bytes, ...]]:
+    def invite(
+        self, arguments: InviteRequest, contacts: tuple[Contact, ...], ends: int | None = None
+    ) -> tuple[Secret, tuple[bytes, ...]]:
         """Create a token with `contacts` as bootstrap peers, and with the permissions, uses and lifetime in
-        `arguments`. Returns it, and the admin's certificate and the invitation to publish. Raises `LocalError`."""
+        `arguments`. Returns it, and the admin's certificate and the invitation to publish. `ends` is the end of its
+        users' memberships, after which nobody can join. Raises `LocalError`."""
         admin, seed = self.admin()
         check_clock(self._wall())
         role = Role(arguments.get("role", "peer"))
@@ -116,9 +119,9 @@ class Authority:
         grant = Grant(role, prefixes, exit=arguments.get("exit", False), expires=grant_ends, ephemeral=is_ephemeral)
         token_key = new_secret(self._entropy)
         uses = arguments.get("uses", 1)
-        deadline = min(self._wall() + arguments.get("expires", TOKEN_HOURS * 3600), grant_ends)
+        deadline = min(self._wall() + arguments.get("expires", TOKEN_HOURS * 3600), grant_ends, ends or grant_ends)
         key = node_key(token_key)
-        invite = new_invite(admin.document, seed, key, self._wall(), uses, deadline, grant, term=CERTIFICATE_LIFETIME)
+        invite = new_invite(admin.document, seed, key, self._wall(), uses, deadline, grant, CERTIFICATE_LIFETIME, ends)
         token = write_token(self._stored.name, admin.document, invite, token_key, contacts, via)
         return token, (admin.document.raw, invite.raw)
 

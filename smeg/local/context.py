@@ -50,6 +50,8 @@ class MeshContext:
         self.setting_signer.continue_above(RULES, stored.manifest.rules_version)
         self.committer = Committer(stored)
         self.publisher = Publisher(self.directory, keys.identity, self.committer)
+        self.expired_devices: dict[str, int] = {}
+        """The names of this node's devices that have expired since the start, with their expiry times."""
         self.backup_devices: tuple[Device, ...] = ()
         """The devices of other peers for which this node is the backup peer. `devices/served_devices.py` sets it."""
         self.waiting_requests: deque[m.Request] = deque()

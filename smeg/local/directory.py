@@ -51,12 +51,15 @@ class MemberDirectory:
         self._pruned: frozenset[NodeKey] = frozenset()
         self.quarantined: Mapping[NodeKey, Member] = {}
         self.forgotten: Mapping[NodeKey, Member] = {}
+        self.past_end: Mapping[NodeKey, Member] = {}
+        """The nodes whose access has expired. An admin can extend it."""
         self.dead_since: Map[NodeKey, int] = Map()
         """The failure time of each pruned member, in Unix seconds. `failure_times.py` sets it."""
         self.dead_before_start: dict[bytes, int] = {}
         """The failure times from the disk, by 8-byte key prefix, for members not yet pruned since the start."""
         self.issuers: Mapping[bytes, AdminCertificate | InviteCertificate] = {}
         """The certificates of admins and the invitations, by hash."""
+        self.void_invites: frozenset[bytes] = frozenset()  # The removals of their admins have invalidated them.
         self.admins: tuple[AdminCertificate, ...] = ()
         """The certificates of the current admins. The longest-serving admin comes first."""
         self.facts = MeshFacts.without_documents(mesh)
@@ -71,10 +74,10 @@ class MemberDirectory:
                 self.former_members.remember(self.members, message.gone)
                 self.members, self.with_hidden = message.members, message.with_hidden
                 self.quarantined = message.quarantined
-                self.forgotten = message.forgotten
+                self.forgotten, self.past_end = message.forgotten, message.past_end
                 self.is_catching_up = message.initial_sync.is_awaited
             case m.AuthorityChanged():
-                self.issuers = message.issuers
+                self.issuers, self.void_invites = message.issuers, message.void_invites
                 self.admins = message.admins
                 self._credentials, self._tallies, self._records = message.credentials, message.tallies, message.records
             case m.FactsChanged():
@@ -171,19 +174,19 @@ class MemberDirectory:
         return is_time_limited(certified, self.issuers.get(certified.admin))
 
     def is_up(self, node: NodeKey) -> bool:
-        return node not in self._offline and node not in self._pruned
+        return node not in self._offline and node not in self._pruned and node not in self.past_end
 
     def is_pruned(self, node: NodeKey) -> bool:
         return node in self._pruned
 
     def all_members(self) -> dict[NodeKey, Member]:
-        """Including hidden and quarantined ones."""
-        return {**self.with_hidden, **self.quarantined}
+        """Including hidden and quarantined ones, and those whose access has expired."""
+        return {**self.with_hidden, **self.quarantined, **self.past_end}
 
     def absent(self) -> dict[NodeKey, Member]:
-        """The hidden members and the forgotten nodes."""
+        """The hidden, forgotten and expired nodes."""
         hidden = {key: member for key, member in self.with_hidden.items() if key not in self.members}
-        return {**hidden, **self.forgotten}
+        return {**hidden, **self.forgotten, **self.past_end}
 
     def is_hidden(self, node: NodeKey) -> bool:
         return node in self.with_hidden and node not in self.members

@@ -40,7 +40,7 @@ class _Rank(IntEnum):
 
     SHOWN = 0
     HIDDEN = 1
-    """An offline ephemeral member."""
+    """An offline ephemeral member, or a node whose access has expired."""
     FORGOTTEN = 2
     """Removed by `forget` until it returns. Admin keys, which `members` does not list either, share this rank."""
     GONE = 3
@@ -124,14 +124,14 @@ def _named_nodes(directory: MemberDirectory) -> Iterable[Candidate[NodeKey]]:
         *(Candidate(key, node_id(key), (), _Rank.GONE) for key in directory.all_known_nodes()),
         *(Candidate(admin.key, node_id(admin.key), (), _Rank.FORGOTTEN) for admin in directory.admins),
         *member_candidates(directory.forgotten, _Rank.FORGOTTEN),
-        *member_candidates(directory.with_hidden, _Rank.HIDDEN),
+        *member_candidates({**directory.with_hidden, **directory.past_end}, _Rank.HIDDEN),
         *member_candidates({**directory.members, **directory.quarantined}, _Rank.SHOWN),
     )
     return {each.value: each for each in in_order}.values()
 
 
 def _has_name(directory: MemberDirectory, node: NodeKey, text: str) -> bool:
-    member = directory.with_hidden.get(node) or directory.quarantined.get(node) or directory.forgotten.get(node)
+    member = directory.all_members().get(node) or directory.forgotten.get(node)
     return member is not None and canonical(text) in names_of(member)
 
 

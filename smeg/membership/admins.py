@@ -14,13 +14,14 @@ from collections.abc import Iterable
 from immutables import Map
 from msgspec import Struct
 
-from smeg.documents.certificates import AdminCertificate
+from smeg.documents.certificates import AdminCertificate, InviteCertificate
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import PREFIX_BYTES, CertifiedNode
 from smeg.documents.removes import AdminChange
 from smeg.documents.signing import document_hash
 from smeg.membership.certificate_store import CertificateStore
 from smeg.membership.replica import Replica
+from smeg.model.devices.evictions import RemovedAdmins
 
 
 class AdminRemoval(Struct, frozen=True):
@@ -67,6 +68,15 @@ class Admins:
         not_root = (each for each in certificates if each.key != each.root)
         admins = (each for each in not_root if not any(removal.covers(each) for removal in removals))
         return tuple(sorted(admins, key=_seniority))
+
+    def removed(self) -> RemovedAdmins:
+        return tuple((removal.removed, removal.change.serial) for removal in self._valid_removals())
+
+    def void_invites(self) -> frozenset[bytes]:
+        """The hashes of the invitations that the removals of their admins have invalidated."""
+        issuers = self._chain.issuers.values() if self._valid_removals() else ()
+        invites = ((each.issuer, each.document.hash) for each in issuers if isinstance(each, InviteCertificate))
+        return frozenset(invite for admin, invite in invites if not self.is_in_force(admin, invite))
 
     def _valid_removals(self) -> list[AdminRemoval]:
         if self._cached_for is not self._replica.admin_changes:

@@ -22,6 +22,7 @@ Failure detection is not done here. No unverified document is ever sent. Hash ri
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
+from math import isfinite
 from random import Random
 
 from smeg import messages as m
@@ -150,6 +151,7 @@ class Membership(Scheduled):
     def act(self, schedule: Schedule) -> list[Message]:
         self._transfer.check_timeouts(schedule)
         out = self._send_rumours(schedule)
+        self._expire_at_next_end(schedule)
         is_round_due = schedule.is_due(self._rounds.due_at)  # This timer also serves to poll the wall clock.
         for dropped in (self._gc.follow_horizon(schedule.now, is_round_due), self._gc.follow_retired_tokens()):
             if dropped is not None:
@@ -162,6 +164,11 @@ class Membership(Scheduled):
             out.append(m.DocumentsLearned(self._mesh, tuple(certificates)))
         out += self._recovery.update()
         return out + self._announce_snapshots(schedule)
+
+    def _expire_at_next_end(self, schedule: Schedule) -> None:
+        roster = self.store.roster
+        if isfinite(roster.next_end) and schedule.is_due(schedule.now + (roster.next_end - self._wall())):
+            roster.expire(self._wall())
 
     def _announce_snapshots(self, schedule: Schedule) -> list[Message]:
         self._snapshots.is_collected = self._gc.is_collected  # Whether this node itself was garbage-collected.
@@ -325,14 +332,17 @@ class Membership(Scheduled):
         sender, store = message.sender, self.store
         known = store.roster.members.get(sender) if sender is not None else None
         if known is not None and digest != EMPTY and documents[-1:] == [known.record.raw]:
-            # The member has opened a repair in the same round, and the repair finds the differences.
-            return []
+            # The member has opened a repair in the same round, unless it takes one of the two nodes for expired.
+            return self._send(known.key, introductions.limits_of_both(store, self._own, known.key, digest))
         changes = store.accept_documents(documents, self._wall(), now)
         if changes.changed:
             # A newcomer expects that the member which has admitted it knows it at once.
             self._bursts.expedite()
         out = self._apply_side_effects(changes, sender, now) + self._gossip(changes, sender, now)
         answer = self._introductions.answer(message.curve, digest, documents, changes, now, is_new=known is None)
+        for record in introductions.current_records(store, documents[-1:]):
+            if (certified := store.roster.certified(record.node)) is not None and certified.curve == message.curve:
+                answer += introductions.limits_of_both(store, self._own, record.node, digest)
         return out + self._send_to_curve(message.curve, m.Channel.MEMBERSHIP, answer)
 
     def _send(self, to: NodeKey, payloads: Iterable[bytes]) -> list[Message]:

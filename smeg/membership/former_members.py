@@ -4,11 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterable, KeysView, Mapping
 
+from smeg.clock_check import utc_text
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
+from smeg.documents.records import Member
 from smeg.errors import LocalError
 from smeg.model.membership.members import Members
-from smeg.model.membership.name_resolution import MIN_ID_PREFIX, Candidate, NameResolver
+from smeg.model.membership.name_resolution import MIN_ID_PREFIX, Candidate, NameResolver, member_candidates
 
 MAX_REMEMBERED = 256
 _PHRASES: Mapping[str, str] = {
@@ -25,6 +27,8 @@ class FormerMembers:
     def __init__(self) -> None:
         self._former: dict[NodeKey, tuple[str, str]] = {}
         """By node, oldest first: its name, and the reason for its departure."""
+        self.past_end: Mapping[NodeKey, Member] = {}
+        """The nodes whose access has expired. Unlike the others, they are also known after a restart."""
 
     def remember(self, before: Members, gone: Iterable[tuple[NodeKey, str]]) -> None:
         """Record the departures `gone`, (node, reason) pairs from `MembersChanged`. `before` has the names."""
@@ -43,6 +47,11 @@ class FormerMembers:
 
     def explain(self, text: str, mesh: str) -> LocalError | None:
         """The error to show if `text` is the name or id prefix of a former member. `mesh` is the mesh's name."""
+        if expired := NameResolver(member_candidates(self.past_end), MIN_ID_PREFIX).meanings(text):
+            member = self.past_end[expired[0]]
+            message = f"the access of {member.record.name} to {mesh} expired on {utc_text(member.limit.ends or 0)}"
+            hint = f"an admin can extend it with `smeg-cli grant {mesh} {text} --lasts DURATION`"
+            return LocalError("unknown-node", message, hint)
         candidates = (Candidate(node, node_id(node), (name,)) for node, (name, _) in self._former.items())
         matches = NameResolver(candidates, MIN_ID_PREFIX).meanings(text)
         if not matches:

@@ -14,6 +14,7 @@ from contextlib import suppress
 from itertools import accumulate
 
 from smeg import messages as m
+from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member, Record
 from smeg.documents.removes import NodeEviction
 from smeg.errors import RemoteError
@@ -93,6 +94,17 @@ def proof_of_removal(store: DocumentStore, records: Iterable[Record], curve: byt
             documents += store.chain.with_issuers(document)
         for report in store.roster.proof_of_absence(record.node, wall):
             documents += [*store.chain.ancestry([report.credential]), report.raw]
+    return list(chunks(PayloadKind.DOCUMENTS, dict.fromkeys(documents)))
+
+
+def limits_of_both(store: DocumentStore, own: NodeKey, sender: NodeKey, digest: bytes) -> list[bytes]:
+    """The payloads with the ends of two memberships. Only members replicate, so a node that has missed an extension or
+    a shortening of either one could not learn of it otherwise. `digest` is that of the sender's replica."""
+    roster = store.roster
+    nodes = [roster.members.get(node) or roster.past_end.get(node) for node in (own, sender)]
+    if nodes[1] is None or digest == store.replica.digest.of():
+        return []
+    documents = (raw for each in nodes if each is not None for raw in roster.limits.proof(each.certified))
     return list(chunks(PayloadKind.DOCUMENTS, dict.fromkeys(documents)))
 
 

@@ -8,7 +8,7 @@ access. A loss ends when the user accepts it, or when both of these hold:
 2. If the database was damaged: this node's replica equals that of an *intact* member, which has lost nothing. That
    covers what the manifest does not list, such as the uses of tokens.
 
-Until then the node admits nobody, and has no tunnel to a node whose eviction is missing. If the access rules (ACL) are
+Until then the node admits nobody, and has no tunnel to a node whose eviction or limit is missing. If the ACL is
 missing, it denies all connections. If only the manifest was lost, the rules in the database stay in force.
 """
 
@@ -20,7 +20,9 @@ from smeg import messages as m
 from smeg.clock_check import check_clock
 from smeg.commands.meshes import AcceptedLoss
 from smeg.core import Message
+from smeg.documents.certificates import AdminCertificate
 from smeg.documents.keys import NodeKey
+from smeg.documents.remove_keys import per_admin_key, setting_subject
 from smeg.documents.removes import AdminChange, AdminDocument, InviteRevocation, NodeEviction, SettingPart
 from smeg.errors import LocalError, Problem, RemoteError
 from smeg.membership.document_store import DocumentStore
@@ -28,6 +30,7 @@ from smeg.model.addressing import ipv4
 from smeg.model.devices import evictions
 from smeg.model.membership.members import Members
 from smeg.model.settings import enforced_rules, name_merging, split_dns_options, tags
+from smeg.model.settings.limits import Holder
 from smeg.model.settings.merged_state import merged_state_of
 from smeg.model.storage.manifest import Loss, Manifest, ManifestEntry, Topic
 from smeg.replacing import replace
@@ -140,6 +143,21 @@ class Recovery:
         lost = ((NodeKey(each.key), each.serial) for each in self._missing if each.topic is Topic.EVICTIONS)
         evicted = [key for key, serial in lost if key in members and members[key].certified.serial <= serial]
         return members.change(dict.fromkeys(evicted, None)) if evicted else members  # None removes a member.
+
+    def without_lost_limits(self, members: Members, own: NodeKey) -> Members:
+        """Filter out the other members whose limits the manifest lists, although they are lost."""
+        self._recompute()
+        if not (lost := {each.key for each in self._missing if each.topic is Topic.OTHER}):
+            return members
+        admins = {each.key for each in self._store.chain.issuers.values() if isinstance(each, AdminCertificate)}
+
+        def is_lost(holder: Holder) -> bool:
+            names = holder.setting, Holder(holder.invite).setting
+            subjects = (setting_subject(name, version, part=0) for name in names for version in (1, 2))
+            return any(per_admin_key(subject, b"", admin) in lost for subject in subjects for admin in admins)
+
+        limited = [key for key, member in members.items() if key != own and is_lost(Holder.of(member.certified))]
+        return members.change(dict.fromkeys(limited, None)) if limited else members
 
     def clear_damage_if_matched(self, kind: PayloadKind, items: list[bytes]) -> None:
         """Clear the damage flag if this anti-entropy message shows that an intact member has the same replica."""

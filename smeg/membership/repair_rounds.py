@@ -12,6 +12,7 @@ from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey
+from smeg.documents.records import Member
 from smeg.gossip_versions import Since
 from smeg.membership.clocks import time_payload
 from smeg.membership.document_store import DocumentStore
@@ -66,7 +67,33 @@ class RepairRounds:
             interval *= METERED_FACTOR
         self.due_at = now + interval * self._random.uniform(0.75, 1.25)
         partner = self._partner_unless_idle(members, offline, hidden, now)
-        return [] if partner is None else self._opening_messages(partner, members, partner in offline, wall)
+        out = [] if partner is None else self._opening_messages(partner, members, partner in offline, wall)
+        return out + self._ask_for_extensions(members, offline)
+
+    def _ask_for_extensions(self, members: Members, offline: frozenset[NodeKey]) -> list[Message]:
+        """If limits cut this node off, introduce it to some peer. The response has the current limits of both."""
+        roster = self._store.roster
+        own = roster.members.get(self._own) or roster.past_end.get(self._own)
+        if own is None or (not roster.past_end and self._store.repair.is_intact):
+            return []
+        is_member = self._own in members
+        if is_member and any(key != self._own and key not in offline for key in members.peers):
+            return []
+        # `members` also lacks the nodes whose limits the database has lost.
+        nodes = {**roster.members, **roster.past_end}
+        untried = sorted(key for key in nodes if key != self._own and not (is_member and key in members))
+        peers = [nodes[key] for key in untried if members.is_peer(key) or _wants_to_be_peer(nodes[key])]
+        if not peers:
+            return []
+        peer = self._random.choice(peers)
+        mesh, curve = self._store.mesh, peer.certified.curve
+        introduction = m.SendNonMember(mesh, m.Channel.JOIN, curve, self._introduction(own))
+        return [m.Dial(mesh, curve, peer.record.gossip), introduction]
+
+    def _introduction(self, own: Member) -> bytes:
+        store = self._store
+        documents = [*store.roster.limits.proof(own.certified), *store.chain.ancestry([own.record.credential])]
+        return introduction_payload(store.replica.digest.of(), documents, own.record)
 
     def _opening_messages(self, partner: NodeKey, members: Members, is_offline: bool, wall: int) -> list[Message]:
         store = self._store
@@ -81,9 +108,7 @@ class RepairRounds:
         if own is not None and (is_sampled or is_offline or is_expired_ephemeral):
             # If the partner has lost its database, or has missed or dropped this node's record, it treats this node as
             # a non-member and ignores the messages above.
-            certificates = store.chain.ancestry([own.record.credential])
-            payload = introduction_payload(store.replica.digest.of(), certificates, own.record)
-            out.append(m.SendMember(store.mesh, m.Channel.JOIN, partner, payload))
+            out.append(m.SendMember(store.mesh, m.Channel.JOIN, partner, self._introduction(own)))
         return out
 
     def _may_miss_lost_record(self, members: Members, partner: NodeKey) -> bool:
@@ -117,3 +142,7 @@ class RepairRounds:
             is_after_first_round = now > self._intact_since + self._interval / 2  # The latest time in `start`.
             return is_after_first_round and not tries_offline
         return not offline_to_try and now > self.changed_at + IDLE_FACTOR * self._interval
+
+
+def _wants_to_be_peer(node: Member) -> bool:
+    return node.may_be_peer and not node.record.client

@@ -5,6 +5,7 @@ and `members` is published whenever `version` has grown. The verdict uses:
 
 - `removals.py`: whether a node is excluded because of another node's eviction, a revoked invitation or a removed admin;
 - `admins.py`: which documents of a removed admin stay valid;
+- `member_limits.py`: when a membership ends, and which permissions of its certificate are revoked;
 - `presence.py`: whether a member stays although its certificate has expired.
 
 The verdict depends only on the documents and, for expiry, on the wall clock, so nodes with equal replicas agree.
@@ -21,14 +22,17 @@ from immutables import Map
 
 from smeg.documents.addresses import overlay_address
 from smeg.documents.keys import NodeKey
+from smeg.documents.limits import UNLIMITED
 from smeg.documents.records import CertifiedNode, Member, Record
 from smeg.documents.removes import Action, AdminDocument
 from smeg.membership.admins import Admins
 from smeg.membership.chain import Chain
+from smeg.membership.member_limits import MemberLimits
 from smeg.membership.presence import Presence
 from smeg.membership.removals import Removals
 from smeg.membership.replica import Replica
 from smeg.model.membership.members import Members
+from smeg.replacing import replace
 
 
 class Verdict(Enum):
@@ -49,7 +53,7 @@ class Verdict(Enum):
     ENDED = "ended"
     """The node is ephemeral, and the others have garbage-collected it. Only the node itself reaches this verdict."""
     EXPIRED = "expired"
-    """The node's certificate has expired, and no other member has seen it for a year."""
+    """The end in the node's limit has passed. Or its certificate has expired, and nobody has seen it for a year."""
 
 
 class Roster:
@@ -62,13 +66,18 @@ class Roster:
         self.admins = Admins(replica, chain)
         self.removals = Removals(replica, chain, self.admins)
         self._presence = Presence(replica, chain, self.admins)
+        self.limits = MemberLimits(replica, chain)
         self.members = Members()
         self.quarantined = Members()
         self.forgotten: Map[NodeKey, Member] = Map()
         self.expired: frozenset[NodeKey] = frozenset()
         """Equal replicas agree on the union of `members` and `expired`, whatever their clocks show."""
+        self.past_end: Map[NodeKey, Member] = Map()
+        """The `expired` nodes whose limits have ended. An admin can extend them."""
+        self.next_end: float = inf
+        """No member's limit ends before this time. `expire` has to be called then."""
         self.version = 0
-        """Grows with every change of `members`, `quarantined`, `forgotten` or `expired`."""
+        """Grows with every change of `members`, `quarantined`, `forgotten`, `expired` or `past_end`."""
         self._members_past_expiry: frozenset[NodeKey] = frozenset()
         self._next_expiry: float = inf
         self._indexed: Map[NodeKey, CertifiedNode] = Map()
@@ -84,10 +93,13 @@ class Roster:
         """Start from the state of another roster: see `DocumentStore.fork`."""
         self.removals.copy_from(other.removals)
         self._presence.copy_from(other._presence)
+        self.limits.copy_from(other.limits)
         self.members = other.members
         self.quarantined = other.quarantined
         self.forgotten = other.forgotten
         self.expired = other.expired
+        self.past_end = other.past_end
+        self.next_end = other.next_end
         self.version = other.version
         self._members_past_expiry = other._members_past_expiry
         self._next_expiry = other._next_expiry
@@ -109,6 +121,8 @@ class Roster:
         # A renewal by an admin clears `invite`, so it prevents quarantine. The use still counts, under `joined_with`.
         if self._is_over_use_limit(certified.invite) and not self.removals.is_confirmed(node):
             return Verdict.QUARANTINED
+        if self.limits.of(certified).has_ended(wall):
+            return Verdict.EXPIRED
         if self.removals.forgotten_by(self._replica.records[node]) is not None:
             return Verdict.FORGOTTEN
         if certified.expires <= wall and not self._presence.stays(certified, wall):
@@ -151,26 +165,38 @@ class Roster:
     def update(self, nodes: Iterable[NodeKey], wall: int) -> None:
         """Recompute the verdicts of nodes whose documents have changed, and the verdicts that depend on them."""
         affected = set(nodes)
-        affected |= self.removals.update(affected)
+        affected |= self.removals.update(affected) | self.limits.update(affected)
         for node in list(affected):
             affected |= self._reindex(node)
         self._apply_verdicts(affected, wall)
 
     def expire(self, wall: int) -> None:
         """Update the verdicts that depend on the clock, which may also have been set back."""
-        valid_again = [node for node in self.expired if self._indexed[node].expires > wall]
+        self._apply_ends(wall)
+        lapsed = self.expired.difference(self.past_end)
+        valid_again = [node for node in lapsed if self._indexed[node].expires > wall]
         due: list[NodeKey] = []
         if wall >= self._next_expiry:
             expiries = {key: member.certified.expires for key, member in self.members.items()}
             due = [key for key, expires in expiries.items() if expires <= wall]
             self._next_expiry = min((expires for expires in expiries.values() if expires > wall), default=inf)
-        past_expiry = self._members_past_expiry | self.expired
+        past_expiry = self._members_past_expiry | lapsed
         if due or (past_expiry and self._presence.is_outdated(wall)):
             # Other members may have seen these nodes in the meantime.
             self._presence.refresh(self._evicted_or_orphaned, wall)
             due += past_expiry
         if due or valid_again:
             self.update([*due, *valid_again], wall)
+
+    def _apply_ends(self, wall: int) -> None:
+        due = [node for node, member in self.past_end.items() if not member.limit.has_ended(wall)]
+        if wall >= self.next_end:
+            nodes = (*self.members.values(), *self.forgotten.values())
+            ends = {each.key: each.limit.ends for each in nodes if each.limit.ends is not None}
+            due += [node for node, end in ends.items() if end <= wall]
+            self.next_end = min((end for end in ends.values() if end > wall), default=inf)
+        if due:
+            self.update(due, wall)
 
     def _reindex(self, node: NodeKey) -> set[NodeKey]:
         """Update the indexes for a node. Returns the nodes whose verdicts may change because of that."""
@@ -222,7 +248,7 @@ class Roster:
 
     def _apply_verdicts(self, nodes: set[NodeKey], wall: int) -> None:
         verdicts = {node: self.verdict(node, wall) for node in nodes}
-        self._update_forgotten(verdicts)
+        self._update_absent(verdicts, wall)
         members = self._updated_table(self.members, verdicts, Verdict.MEMBER)
         quarantined = self._updated_table(self.quarantined, verdicts, Verdict.QUARANTINED)
         expired = (self.expired - nodes) | {node for node in nodes if verdicts[node] is Verdict.EXPIRED}
@@ -234,15 +260,19 @@ class Roster:
             self.expired = expired
             self.version += 1
 
-    def _update_forgotten(self, verdicts: dict[NodeKey, Verdict]) -> None:
-        before = self.forgotten
+    def _update_absent(self, verdicts: dict[NodeKey, Verdict], wall: int) -> None:
+        forgotten, past_end = self.forgotten, self.past_end
         for node, verdict in verdicts.items():
-            if verdict is Verdict.FORGOTTEN:
-                self.forgotten = self.forgotten.set(node, self._track_member(node))
-            elif node in self.forgotten:
-                self.forgotten = self.forgotten.delete(node)
-        if self.forgotten is not before:
+            has_ended = verdict is Verdict.EXPIRED and self.limits.of(self._indexed[node]).has_ended(wall)
+            self.forgotten = self._with_node(self.forgotten, node, is_listed=verdict is Verdict.FORGOTTEN)
+            self.past_end = self._with_node(self.past_end, node, is_listed=has_ended)
+        if self.forgotten is not forgotten or self.past_end is not past_end:
             self.version += 1
+
+    def _with_node(self, table: Map[NodeKey, Member], node: NodeKey, is_listed: bool) -> Map[NodeKey, Member]:
+        if is_listed:
+            return table.set(node, self._track_member(node))
+        return table.delete(node) if node in table else table
 
     def _updated_table(self, table: Members, verdicts: dict[NodeKey, Verdict], wanted: Verdict) -> Members:
         """The table of the nodes with the `wanted` verdict. It is the same object if nothing has changed."""
@@ -251,14 +281,20 @@ class Roster:
         return table.change(changed) if changed else table
 
     def _track_member(self, node: NodeKey) -> Member:
-        """Reuse the entry of a node, or build a new one and schedule its expiry."""
+        """Reuse the entry of a node, or build a new one and schedule its expiry. Only this applies its limit."""
         record = self._replica.records[node]
-        existing = self.members.get(node) or self.quarantined.get(node)
-        if existing is not None and existing.record is record:
-            return existing
         certified = self._chain.credentials[record.credential]
+        limit = self.limits.of(certified)
+        if limit.ends is not None:
+            self.next_end = min(self.next_end, limit.ends)
+        existing = self.members.get(node) or self.quarantined.get(node)
+        if existing is not None and existing.record is record and existing.limit == limit:
+            return existing
         self._next_expiry = min(self._next_expiry, certified.expires)
-        return Member(node, record, certified, overlay_address(self._mesh, certified.wireguard, record.collision))
+        if limit is not UNLIMITED:
+            certified = replace(certified, grant=limit.narrow(certified.grant))
+        address = overlay_address(self._mesh, certified.wireguard, record.collision)
+        return Member(node, record, certified, address, limit=limit)
 
     def departures(self, before: Members, wall: int) -> tuple[tuple[NodeKey, str], ...]:
         """The nodes in `before` that are no longer members, each with the reason: `leave`, `evict`, or its verdict."""

@@ -87,6 +87,7 @@ class SnapshotPublisher:
         are_documents_new = authority is not last.authority or annexes is not last.facts.annexes
         if are_members_new or are_documents_new or not last.facts.is_valid_at(wall):
             facts = replace(last.facts, settings=settings, members=members_message.members, annexes=annexes, wall=wall)
+            facts = replace(facts, removed_admins=self._store.roster.admins.removed())
             gone = members_message.gone if are_members_new else ()
             self._last = m.FactsChanged(self._mesh, facts, authority, members_message, gone)
             out.append(self._last)
@@ -108,7 +109,8 @@ class SnapshotPublisher:
         if is_same and settings is self._last.facts.settings and not self.have_admin_documents_changed():
             return last
         admins, records = self._store.roster.admins.current(), self._store.replica.records
-        return m.AuthorityChanged(self._mesh, chain.issuers, admins, chain.credentials, tallies, records)
+        void_invites = self._store.roster.admins.void_invites()
+        return m.AuthorityChanged(self._mesh, chain.issuers, admins, chain.credentials, tallies, records, void_invites)
 
     def have_admin_documents_changed(self) -> bool:
         """Whether the certificates or other documents of admins have changed since the last announcement."""
@@ -116,9 +118,10 @@ class SnapshotPublisher:
         return self._store.chain.issuers is not issuers or self._store.replica.admin_documents is not documents
 
     def certain_members(self) -> Members:
-        """The members that are safe to announce. Nodes are left out if the database has lost their evictions. While a
+        """The members that are safe to announce. Nodes whose evictions or limits were lost are left out. While a
         state transfer may still bring evictions, only this node and the senders are added to the announced ones."""
         members, announced = self._recovery.without_evicted(self._store.roster.members), self.members
+        members = self._recovery.without_lost_limits(members, self._own)
         if not self._transfer.may_lack_removals:
             return members
         certain = {key: members.get(key) for key in (self._own, *self._transfer.senders())}
@@ -145,6 +148,7 @@ class SnapshotPublisher:
             gone=() if transfer.may_lack_removals else (*newly_hidden, *roster.departures(self.members, self._wall())),
             expired=roster.expired,
             forgotten=roster.forgotten,
+            past_end=roster.past_end,
             initial_sync=transfer.initial_sync,
             taken_numbers=transfer.taken_host_numbers,
             all_members=members if self.hidden else None,

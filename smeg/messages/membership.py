@@ -37,6 +37,8 @@ class MembersChanged(Struct, frozen=True):
     """The members together with the hidden ones. None if none is hidden."""
     forgotten: Mapping[NodeKey, Member] = field(default_factory=dict)
     """Offline nodes that an admin has removed with `forget`. Older releases still treat them as members."""
+    past_end: Mapping[NodeKey, Member] = field(default_factory=dict)
+    """The `expired` nodes whose limits have ended. An admin can extend them."""
 
     @property
     def with_hidden(self) -> Members:
@@ -58,6 +60,8 @@ class AuthorityChanged(Struct, frozen=True):
     """Signed counts of token uses. With `credentials`, they give how often each invitation was used."""
     records: Mapping[NodeKey, Record] = field(default_factory=dict)
     """Used to look up the names of nodes that have left. The records of current members may be outdated here."""
+    void_invites: frozenset[bytes] = frozenset()
+    """The hashes of the invitations that the removals of their admins have invalidated."""
 
 
 class FactsChanged(Struct, frozen=True):

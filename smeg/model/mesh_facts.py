@@ -47,6 +47,7 @@ class MeshFacts(Struct, frozen=True, eq=False, dict=True):
     wall: int
     """The time by which expiries are judged, in seconds since 1970."""
     _number_cache: _HostNumberCache = field(default_factory=_HostNumberCache)
+    removed_admins: evictions.RemovedAdmins = ()
 
     @classmethod
     def without_documents(cls, mesh: str) -> MeshFacts:
@@ -108,13 +109,17 @@ class MeshFacts(Struct, frozen=True, eq=False, dict=True):
     @cached_property
     def evicted_devices(self) -> frozenset[bytes]:
         """The keys of the devices that are evicted, by a setting or by an annex."""
-        by_annexes = evictions.evicted_by_annexes(self.mesh, self.members, self.annexes, self.wall)
+        by_annexes = evictions.evicted_by_annexes(self.mesh, self.members, self.annexes, self.wall, self.removed_admins)
         return self.settings.evicted_devices | by_annexes
 
     @cached_property
     def listings(self) -> Mapping[bytes, list[Listing]]:
-        """For the key of each valid device, the peers that list it."""
-        return {key: each for key, each in self.listings_with_evicted.items() if key not in self.evicted_devices}
+        """By key, the valid devices and the peers that list them. A device is disabled once its limit has ended."""
+        return {
+            key: [(peer, self.settings.disabled_past_end(device, self.wall)) for peer, device in listings]
+            for key, listings in self.listings_with_evicted.items()
+            if key not in self.evicted_devices
+        }
 
     @cached_property
     def devices(self) -> Mapping[IPv6Address, Listing]:
@@ -131,6 +136,7 @@ class MeshFacts(Struct, frozen=True, eq=False, dict=True):
         device, of the admin's certificate in an eviction, or of a member's former address."""
         device_lists = annexes_with_label(self.annexes, device_list.LABEL).values()
         device_expiries = [device.expires for annex in device_lists for device in device_list.read_body(annex.body)]
+        device_expiries += [limit.ends for limit in self.settings.device_limits.values() if limit.ends is not None]
         eviction_annexes = annexes_with_label(self.annexes, evictions.LABEL)
         bodies = (annex.body for node, annex in eviction_annexes.items() if node in self.members)
         admin_expiries = [expires for _, expires in (evictions.read_evictions(self.mesh, body) for body in bodies)]

@@ -6,6 +6,7 @@ from __future__ import annotations
 
 from smeg.problems.kind import ProblemKind, Severity
 
+_EXTEND = "ask an admin to run `smeg-cli grant {mesh} {node} --lasts DURATION`"
 _JOIN_AGAIN = (
     "run `smeg-cli leave-mesh {mesh}` here, then `smeg-cli invite` on an admin's machine, and here the command that "
     "it prints"
@@ -45,8 +46,15 @@ EPHEMERAL_MEMBERSHIP_ENDED = ProblemKind(
 MEMBERSHIP_EXPIRED = ProblemKind(
     "membership-expired",
     Severity.PROBLEM,
-    "The node's certificate has expired, so the node is no longer a member.",
+    "The node's access or certificate has expired, so the node is no longer a member.",
     _JOIN_AGAIN,
+    extend=f"{_EXTEND}; this node then reconnects by itself",
+)
+ACCESS_ENDING = ProblemKind(
+    "access-ending",
+    Severity.NOTE,
+    "The node's access has an end, and less than a quarter of its time and at most 30 days are left.",
+    _EXTEND,
 )
 CERTIFICATE_CHAIN_INVALID = ProblemKind(
     "membership-orphaned",
@@ -155,6 +163,12 @@ TAGS_CONFLICT = ProblemKind(
     "tags-conflict",
     Severity.NOTE,
     "One admin gave a tag to a member while another admin took the same tag away.",
+    "run `smeg-cli grant` or `smeg-cli revoke` for it once more",
+)
+LIMIT_CONFLICT = ProblemKind(
+    "limit-conflict",
+    Severity.NOTE,
+    "Two admins changed the permissions or the end of a member or device concurrently, and the stricter change won.",
     "run `smeg-cli grant` or `smeg-cli revoke` for it once more",
 )
 RULES_UNCONFIRMED = ProblemKind(

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 
 from smeg.answers.shared.wording import with_admin_names
-from smeg.commands.admins import GRANT
+from smeg.commands.admins import GRANT, GrantRequest, NodePermissions
 from smeg.commands.declaration import Ask
 from smeg.commands.details import SHOW
 from smeg.commands.node import STATUS
@@ -25,6 +25,20 @@ def try_grant(ask: Ask, mesh: str, node: str, prefixes: Sequence[str] = (), exit
             return False
         raise
     return True
+
+
+def change_permissions(ask: Ask, request: GrantRequest) -> NodePermissions:
+    result = ask(GRANT(request))
+    if request.get("lasts") or request.get("never_expires"):
+        check_end_was_set(result)
+    return result
+
+
+def check_end_was_set(response: Mapping[str, object]) -> None:
+    """Raise `LocalError` if the response is from a daemon of release 1.6 or older, which ignores `lasts`."""
+    if "ends" not in response:
+        message = "the running smeg-node is too old for --lasts, so no end was set"
+        raise LocalError("old-version", message, "upgrade and restart smeg-node, then run this again")
 
 
 def grant_hint(ask: Ask, mesh: str, mesh_name: str, node: str, options: str) -> str:

@@ -6,7 +6,7 @@ from pathlib import Path
 
 from smeg.commands.admins import ADMIN_LIST
 from smeg.commands.declaration import Ask
-from smeg.commands.invitations import INVITE, LIST_TOKENS, AdmissionArguments, InviteRequest, TokenRow, Tokens
+from smeg.commands.invitations import INVITE, LIST_TOKENS, AdmissionArguments, InviteRequest, NewToken, TokenRow, Tokens
 from smeg.commands.members import MEMBERS
 from smeg.commands.node import STATUS
 from smeg.documents.endpoints import Endpoint, is_private, parse_endpoint
@@ -16,6 +16,7 @@ from smeg.edges.serving.control_group import group_of
 from smeg.errors import LocalError, RemoteError
 from smeg.local.codes.short_codes import Code, easiest_endpoint, lan_endpoint
 from smeg.ports import in_words, inviter_ports
+from smeg.steps.granting import check_end_was_set
 
 CODE_SECONDS = 600
 CODE_TOKEN_SECONDS = 3600
@@ -28,14 +29,25 @@ def new_token(ask: Ask, arguments: InviteRequest) -> str:
 
 def new_token_with_id(ask: Ask, arguments: InviteRequest) -> tuple[str, str | None]:
     """The token and its id. The id is None with an older daemon."""
+    response = create_token(ask, arguments)
+    return response["token"], response.get("id")
+
+
+def create_token(ask: Ask, arguments: InviteRequest) -> NewToken:
     response = ask(INVITE(arguments))
+    if arguments.get("lasts"):
+        check_end_was_set(response)
     match response:
         case {"token": str(token)} if token.isascii() and token.isprintable():
-            return token, response.get("id")
+            return response
     raise RemoteError("bad-reply", "smeg-node sent no token", "use the same release of smeg-cli and smeg-node")
 
 
 def new_code(ask: Ask, permissions: AdmissionArguments, control_socket: Path | None = None) -> Code:
+    return create_code(ask, permissions, control_socket)[0]
+
+
+def create_code(ask: Ask, permissions: AdmissionArguments, control_socket: Path | None) -> tuple[Code, NewToken]:
     """Create a single-use token, and start serving it under a new short code. Raises `LocalError`.
 
     `permissions` go into the token. `control_socket` is the daemon's control socket: all users in the socket's Unix
@@ -46,13 +58,14 @@ def new_code(ask: Ask, permissions: AdmissionArguments, control_socket: Path | N
     if advertised is None:
         hint = "set publicEndpoint in the configuration, or create a token with `smeg-cli invite --output FILE`"
         raise LocalError("no-endpoint", "this node does not know an address where others can reach it", hint)
-    token = new_token(ask, {**permissions, "uses": 1, "expires": CODE_TOKEN_SECONDS})
+    created = create_token(ask, {**permissions, "uses": 1, "expires": CODE_TOKEN_SECONDS})
     lan = lan_endpoint(endpoints, advertised)
     listening = lan or advertised
-    number, words = offer_token(token, CODE_SECONDS, listening.port, group_of(control_socket or default_socket()))
+    group = group_of(control_socket or default_socket())
+    number, words = offer_token(created["token"], CODE_SECONDS, listening.port, group)
     if is_private(listening.host) and _uses_port_mapping(ask) and (mapped := request_port_mapping(listening.port)):
-        return Code(number, words, endpoint=mapped, lan=listening)
-    return Code(number, words, endpoint=advertised, lan=lan)
+        return Code(number, words, endpoint=mapped, lan=listening), created
+    return Code(number, words, endpoint=advertised, lan=lan), created
 
 
 def _own_endpoints(ask: Ask, mesh: str) -> list[Endpoint]:

@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-import os
-import pty
 from collections.abc import Iterator
 
 import pytest
 
-from tests.cli.commands import LONG, process, read_terminal
+from tests.cli.commands import LONG, process
+from tests.cli.questions import at_terminal
 from tests.helpers.loopback import Daemon, daemon_factory, form_mesh
 
 pytestmark = pytest.mark.slow
@@ -25,18 +24,6 @@ def admin(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Daemon]:
             daemon.start()
         form_mesh("home", *daemons)
         yield daemons[0]
-
-
-def at_terminal(admin: Daemon, typed: str, answer: bytes) -> tuple[int, str]:
-    terminal, end = pty.openpty()
-    try:
-        with process(admin.socket, *typed.split(), stdin=end, stdout=end, stderr=end) as command:
-            os.close(end)
-            os.write(terminal, answer)
-            said = " ".join(read_terminal(terminal).split())
-            return command.wait(LONG), said
-    finally:
-        os.close(terminal)
 
 
 def prefix(admin: Daemon, length: int = 3) -> str:

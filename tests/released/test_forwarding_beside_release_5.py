@@ -10,8 +10,7 @@ from tests.helpers.nodes import wait_for_value
 from tests.released import programs
 from tests.released.network import PATIENT, Node, look_up, side_by_side, until
 
-# Release 5 is the newest release with an older version of gossip, so CI runs this test.
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 DNSMASQ = "dnsmasq --no-daemon --conf-file=/dev/null --no-resolv --no-hosts --bind-dynamic --local=/lan/"
 
 

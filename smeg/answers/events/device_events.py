@@ -9,6 +9,21 @@ from smeg.documents.keys import NodeKey
 from smeg.model.devices import handshake_reports
 from smeg.model.devices.device_list import LABEL, Device, published_devices
 from smeg.model.membership.annex_table import Annexes, annexes_with_label
+from smeg.model.mesh_facts import MeshFacts
+
+
+def expiry_changes(view: MeshView, new: MeshFacts) -> Iterator[tuple[str, str, str]]:
+    """Like `device_changes`, for the devices that have expired, or that were extended after their end."""
+    old = view.facts
+    if new.settings is old.settings and old.is_valid_at(new.wall):
+        return
+    for peer, device in old.devices.values():
+        where = f"on {view.display_name(device.primary_peer or peer)}"
+        had_ended, has_ended = (each.settings.limit_of_device(device).has_ended(each.wall) for each in (old, new))
+        if device.expires <= new.wall or (has_ended and not had_ended):
+            yield "device-expired", device.name, where
+        elif had_ended and not has_ended:
+            yield "device-extended", device.name, where
 
 
 def device_changes(view: MeshView, new: Annexes) -> Iterator[tuple[str, str, str]]:

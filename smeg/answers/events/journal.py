@@ -15,7 +15,7 @@ from msgspec import Struct
 from msgspec.structs import asdict
 
 from smeg import messages as m
-from smeg.answers.events.device_events import device_changes
+from smeg.answers.events.device_events import device_changes, expiry_changes
 from smeg.answers.paths.isolation import isolation_problems
 from smeg.answers.paths.path_reports import MemberPaths, PathReport
 from smeg.answers.shared.mesh_view import MeshView
@@ -27,7 +27,7 @@ from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member, Route
 from smeg.errors import Problem
-from smeg.model.membership.annex_table import Annexes
+from smeg.model.mesh_facts import MeshFacts
 
 MAX_EVENTS = 4096
 MAX_PER_CHANGE = 32
@@ -146,7 +146,7 @@ class Journal:
             case m.FactsChanged() if view is not None:
                 is_initial_state = view.started is None and not view.facts.annexes
                 if not is_initial_state:
-                    yield from _device_events(message.facts.annexes, view)
+                    yield from _device_events(message.facts, view)
 
 
 def _overflow_event(kind: str, view: MeshView, total: int, text: str) -> Iterator[Event]:
@@ -158,9 +158,9 @@ def _problem_event(kind: str, mesh: str, problem: Problem) -> Event:
     return Event(kind, mesh, text=problem.message, code=problem.code)
 
 
-def _device_events(annexes: Annexes, view: MeshView) -> Iterator[Event]:
+def _device_events(facts: MeshFacts, view: MeshView) -> Iterator[Event]:
     counts = Counter[str]()
-    for kind, name, text in device_changes(view, annexes):
+    for kind, name, text in (*expiry_changes(view, facts), *device_changes(view, facts.annexes)):
         counts[kind] += 1
         if counts[kind] <= MAX_PER_CHANGE:
             yield Event(kind, view.name, name=name, text=text)

@@ -19,7 +19,16 @@ from smeg.answers.routes.exits import advertises_exit
 from smeg.answers.routes.shares import ipv6_shares
 from smeg.answers.shared.mesh_view import MeshView
 from smeg.answers.shared.versions import version_of
-from smeg.commands.members import Advertisements, DeviceRow, MemberRow, MemberState, OtherAddresses, Presence, Traffic
+from smeg.commands.members import (
+    Advertisements,
+    DeviceRow,
+    ExpiredMember,
+    MemberRow,
+    MemberState,
+    OtherAddresses,
+    Presence,
+    Traffic,
+)
 from smeg.commands.meshes import MeshRow
 from smeg.commands.node import OwnOffer
 from smeg.commands.values import DnsName, NodeName
@@ -28,7 +37,7 @@ from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.documents.records import Member
 from smeg.gossip_versions import Since
-from smeg.local.admin.granting import grant_as_json
+from smeg.local.admin.permission_rows import grant_as_json
 from smeg.model.devices.device_list import Device, backup_peer_of
 from smeg.model.devices.handshake_reports import published_report
 from smeg.model.devices.numbers import why_without_ipv4
@@ -124,6 +133,7 @@ def member_rows(
             "protocol": member.record.protocol,
             "admitted_by": view.node_reference(certified.countersigner) if certified.countersigner else None,
             "expires": certified.expires,
+            "ends": member.limit.ends,
             "rights": grant_as_json(certified.grant),
             **_traffic_fields(view.peer_stats.get(certified.wireguard)),
             **paths.fields(key),
@@ -133,6 +143,11 @@ def member_rows(
         }
 
     return [row(each, state) for each, state in view.member_states() if state in states and only in (None, each.key)]
+
+
+def expired_rows(view: MeshView) -> list[ExpiredMember]:
+    in_order = sorted(view.past_end.values(), key=lambda each: (each.record.name, each.key))
+    return [{"node": node_id(each.key), "name": each.record.name, "ends": each.limit.ends or 0} for each in in_order]
 
 
 def device_rows(view: MeshView, own: NodeKey, wall: int, zone: str, names: DnsNames = NO_NAMES) -> list[DeviceRow]:
@@ -168,6 +183,7 @@ def device_rows(view: MeshView, own: NodeKey, wall: int, zone: str, names: DnsNa
             "last_seen": None if presence == "online" else _device_last_seen(view, peer, device, last_connected),
             "wireguard": wireguard_text(device.wireguard),
             "expires": device.expires,
+            "ends": facts.settings.limit_of_device(device).ends,
             "added_here": primary == own,
             "uses_exit": device.details is not None and device.details.exit,
             "outdated": files.stale_reasons(primary, device, has_ipv4=address in ipv4),

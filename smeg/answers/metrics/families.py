@@ -142,6 +142,17 @@ def _members_by_role_and_state(view: MeshView) -> Samples:
     return counts
 
 
+def _access_ends(view: MeshView, node: NodeKey) -> Samples:
+    own, facts = view.table.get(node) or view.past_end.get(node), view.facts
+    device_limits = (facts.settings.limit_of_device(device) for _, device in facts.devices.values())
+    ends = {
+        "self": own.limit.ends if own is not None else None,
+        "member": min((each.limit.ends for each in view.table.values() if each.limit.ends), default=None),
+        "device": min((each.ends for each in device_limits if each.ends and each.ends > facts.wall), default=None),
+    }
+    return {holder: end for holder, end in ends.items() if end is not None}
+
+
 def _by_channel(scrape: Scrape, unit: str) -> Samples:
     """`unit` is `messages` or `bytes`."""
     return {direction: _gossip_counters(scrape, f"{unit}-{direction}:", _CHANNELS) for direction in ("in", "out")}
@@ -200,6 +211,11 @@ METRICS: Mapping[Family, Callable[[Scrape], Samples]] = {
     Family("smegmesh_members", "gauge", "Members by role (peer, client) and by their state as this node sees it "
            "(alive, daemon-down, pruned, quarantined, unknown).", labels=("mesh", "role", "state")):
         lambda scrape: scrape.by_mesh(_members_by_role_and_state),
+    Family("smegmesh_expired_members", "gauge", "Nodes whose access has ended, and can be extended.", labels=_MESH):
+        lambda scrape: scrape.by_mesh(lambda view: len(view.past_end)),
+    Family("smegmesh_access_end_timestamp_seconds", "gauge", "When access ends: that of this node (self), and the "
+           "next end of any member or device. Absent if there is none.", "seconds", ("mesh", "holder")):
+        lambda scrape: scrape.by_mesh(lambda view: _access_ends(view, scrape.node)),
     Family("smegmesh_member_paths", "gauge", "Live members by their path: direct, relay, tcp, none.",
            labels=("mesh", "path")):
         lambda scrape: scrape.by_mesh(lambda view: MemberPaths(view, scrape.node).count_by_kind()),

@@ -123,6 +123,7 @@ class MeshView(Struct):
                 self.interface = message.interface
             case m.MembersChanged():
                 self.former_members.remember(self.table, message.gone)
+                self.former_members.past_end = message.past_end
                 self.members = message
                 self._on_members_loaded(node, wall)
                 self.own = node
@@ -259,6 +260,11 @@ class MeshView(Struct):
     @property
     def quarantined(self) -> Collection[Member]:
         return self.members.quarantined.values() if self.members is not None else ()
+
+    @property
+    def past_end(self) -> Mapping[NodeKey, Member]:
+        """The nodes whose access has expired."""
+        return self.members.past_end if self.members is not None else {}
 
     @property
     def leader(self) -> NodeKey | None:

@@ -72,6 +72,7 @@ function inMesh(world, node, mesh, row, elapsed) {
       ["Alias", row.alias && readable(row.alias)],
       ["Role", isPhone ? "device" : row.role + (row.leader ? ", leader" : "")],
       ["Version", row.version],
+      ["Access ends", row.ends && dateAndTime(row.ends)],
       ...(isPhone ? deviceFields(row) : []),
       ["Services", row.services.map((one) => `${one.name} ${one.port}/${one.protocol}`).join("\n")],
       ["Node ID", isPhone ? null : row.node, true],

@@ -75,6 +75,8 @@ export function rights(client, world, node, changed) {
     if (tags && values.how === "grants") tags = [...new Set([...typed, ...tags].map(lowered))];
     const granted = hasOthers && (await change(values.how, values.role ? { ...others, role: values.role } : others));
     close();
-    changed([tags && tagWords(node.name, tags), granted && rightWords(node.name, granted)].filter(Boolean).join(". "));
+    const warnings = (granted?.warnings ?? []).map((warning) => `Warning: ${warning.message}`);
+    const outcome = [tags && tagWords(node.name, tags), granted && rightWords(node.name, granted), ...warnings];
+    changed(outcome.filter(Boolean).join(". "));
   });
 }

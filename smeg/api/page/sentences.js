@@ -31,6 +31,8 @@ const EVENTS = {
   "device-renewed": ["The device NAME got a new key"],
   "device-disabled": ["The device NAME was disabled"],
   "device-enabled": ["The device NAME was enabled"],
+  "device-expired": ["The device NAME expired", "warning"],
+  "device-extended": ["The access of the device NAME was extended"],
   "device-removed": ["The device NAME was removed"],
 };
 
@@ -46,6 +48,7 @@ const CHANGES = {
   "rules-changed": ["BY changed the access rules"],
   "ipv4-changed": ["BY changed the IPv4 setting"],
   "tags-changed": ["BY changed the tags of NAME"],
+  "limit-changed": ["BY changed the access of NAME"],
   "names-changed": ["BY changed a DNS record"],
   "device-evicted": ["BY evicted the device NAME", "bad"],
 };
@@ -79,6 +82,8 @@ const TOKEN_ID_LENGTH = 13;
 
 function specialChange({ what, name, id, by, detail }) {
   if (what === "admitted" && name && name === by) return ["NAME joined the mesh", "good"];
+  if (what === "limit-changed" && id.length === TOKEN_ID_LENGTH) return ["BY created an invitation with an end"];
+  if (what === "limit-changed" && detail.includes("; device ")) return ["BY changed the access of a device"];
   if (what !== "tags-changed") return null;
   if (OF_DEVICE.test(detail)) return ["BY changed the tags of a device on NAME"];
   return id.length === TOKEN_ID_LENGTH ? ["BY set the tags of an invitation"] : null;

@@ -6,11 +6,13 @@ import click
 
 from smeg.argument_limits import ADMIN_CERTIFICATE_LIFETIME
 from smeg.cli.id_prefixes import confirm_id_prefix
+from smeg.cli.membership.removal_warnings import offer_to_cancel
 from smeg.cli.output import Cell, local_time, name_and_id, short_id, show_rows
 from smeg.cli.parameters import NODE, Duration, mesh_argument
 from smeg.cli.program import report, shared_options, show_done, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.commands.admins import ADMIN_ADD, ADMIN_LIST, ADMIN_REMOVE, AdminList, AdminRow
+from smeg.steps.inviting import may_be_admin
 
 
 @click.group()
@@ -66,14 +68,16 @@ def add(settings: CliSettings, mesh: str, node: str) -> None:
 @click.option("--undo", type=Duration(ADMIN_CERTIFICATE_LIFETIME), metavar="TIME",
               help="Also undo what NODE did in the last TIME, such as 2h, and remove the nodes that it "
                    "invited.")  # fmt: skip
+@click.option("--yes", is_flag=True, help="Ask no questions, and cancel no tokens.")
 @with_settings
-def remove(settings: CliSettings, mesh: str, node: str, undo: int | None) -> None:
+def remove(settings: CliSettings, mesh: str, node: str, undo: int | None, yes: bool = False) -> None:
     """Revoke the admin permissions of NODE.
 
-    NODE stays a member, unless you run `smeg-cli evict`. Its admin key and its unused tokens stop working. NODE can
-    also be a key that `admin list` shows. If you distrust NODE, evict it too: as a member, it can still evict devices.
+    NODE stays a member, unless you run `smeg-cli evict`. Its admin key and its unused tokens stop working. The command
+    lists its partly used tokens, which stay valid. NODE can also be a key that `admin list` shows.
     """
-    node = confirm_id_prefix(settings, mesh, node, "Remove {} as an admin")
+    if not yes:
+        node = confirm_id_prefix(settings, mesh, node, "Remove {} as an admin")
     result = settings.ask(ADMIN_REMOVE({"mesh": mesh, "node": node, "undo": undo}))
     removed = name_and_id(result.get("removed"), result.get("node") or result.get("key"))
     show_done(settings, result, f"{removed} is no longer an admin of {mesh}")
@@ -81,3 +85,5 @@ def remove(settings: CliSettings, mesh: str, node: str, undo: int | None) -> Non
     if invalidated := result.get("left_out"):
         reason = "it had signed more documents than a removal can keep valid"
         report("warning", f"{reason}, so the {invalidated} least important are now invalid")
+    if tokens := result.get("valid_tokens"):
+        offer_to_cancel(settings, mesh, tokens, may_ask=not yes and may_be_admin(settings.ask, mesh))

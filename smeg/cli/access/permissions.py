@@ -1,17 +1,20 @@
-"""Implements `smeg-cli grant` and `revoke`, which change the permissions and ACL tags of a member."""
+"""Implements `smeg-cli grant` and `revoke`, which change the permissions, ACL tags and end of a member."""
 
 from __future__ import annotations
 
 import click
 
+from smeg.cli.expiry_parameters import LASTS
 from smeg.cli.id_prefixes import confirm_id_prefix
 from smeg.cli.network_parameters import prefix, tag
-from smeg.cli.output import name_and_id
+from smeg.cli.output import local_time, name_and_id
 from smeg.cli.parameters import NODE, mesh_argument
-from smeg.cli.program import report, with_settings
+from smeg.cli.program import report, report_with_hint, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.commands.admins import GRANT, GrantRequest, NodePermissions
 from smeg.commands.members import RoleName
+from smeg.model.devices.device_list import NEVER
+from smeg.steps.granting import change_permissions
 
 
 @click.command()
@@ -22,6 +25,8 @@ from smeg.commands.members import RoleName
 @click.option("--exit", "exit_", is_flag=True, help="Allow NODE to be an exit node.")
 @click.option("--role", type=click.Choice(["peer", "client"]), help="With client, NODE can no longer be a peer.")
 @click.option("--tag", "tags", type=tag, multiple=True, help="An ACL tag for NODE; can be repeated.")
+@click.option("--lasts", type=LASTS,
+              help="End the access of NODE after this time, such as 30d, on a date, or `never`.")  # fmt: skip
 @with_settings
 def grant(
     settings: CliSettings,
@@ -31,17 +36,22 @@ def grant(
     exit_: bool,
     role: RoleName | None,
     tags: tuple[str, ...],
+    lasts: int | None = None,
 ) -> None:
-    """Give a member tags or permissions, such as being an exit node.
+    """Give a member tags or permissions, or set when its access ends.
 
-    Run this on an admin. NODE keeps its address and its tunnels. If NODE is offline, the change applies when it is
-    back. Tags apply at once. NODE can also be a device, which can only have tags.
+    Run this on an admin. NODE keeps its address and its tunnels. If NODE is offline, new permissions apply when it is
+    back. Tags and --lasts apply at once, also to a device. An expired member that is extended reconnects by itself.
     """
-    if not (prefixes or exit_ or role or tags):
-        raise click.UsageError("say what to allow: --prefix, --exit, --role or --tag")
+    if not (prefixes or exit_ or role or tags or lasts):
+        raise click.UsageError("say what to allow: --prefix, --exit, --role, --tag or --lasts")
     node = confirm_id_prefix(settings, mesh, node, "Grant this to {}", devices=True)
     request = GrantRequest(mesh=mesh, node=node, prefixes=list(prefixes), exit=exit_, role=role, tags=list(tags))
-    settings.show(settings.ask(GRANT(request)), lambda result: _show_permissions(request, result))
+    if lasts == NEVER:
+        request["never_expires"] = True
+    elif lasts:
+        request["lasts"] = lasts
+    settings.show(change_permissions(settings.ask, request), lambda result: _show_permissions(request, result))
 
 
 @click.command()
@@ -50,15 +60,15 @@ def grant(
 @click.option("--prefix", "prefixes", type=prefix, multiple=True,
               help="A subnet that NODE may no longer share or advertise.")  # fmt: skip
 @click.option("--exit", "exit_", is_flag=True, help="NODE may no longer be an exit node.")
-@click.option("--tag", "tags", type=tag, multiple=True, help="A tag to remove; this applies at once.")
+@click.option("--tag", "tags", type=tag, multiple=True, help="A tag to remove.")
 @with_settings
 def revoke(
     settings: CliSettings, mesh: str, node: str, prefixes: tuple[str, ...], exit_: bool, tags: tuple[str, ...]
 ) -> None:
     """Revoke tags or permissions of a member.
 
-    Tags are removed at once. Permissions end only if the daemon of NODE cooperates. If you do not trust its owner, use
-    `smeg-cli evict`.
+    Run this on an admin. The other members apply it at once, even if NODE is offline or does not cooperate. Only
+    `smeg-cli grant` undoes it.
     """
     if not (prefixes or exit_ or tags):
         raise click.UsageError("say what to revoke: --prefix, --exit or --tag")
@@ -72,8 +82,9 @@ def _show_permissions(request: GrantRequest, result: NodePermissions) -> None:
     member = name_and_id(result.get("name"), result.get("node"), result.get("device") is True)
     if request.get("tags") and "tags" in result:
         report("done", f"the tags of {member}: {', '.join(result['tags']) or 'none'}")
-    if result.get("device"):
-        return
+    if request.get("lasts") or request.get("never_expires"):
+        end = f"ends on {local_time(result['ends'])}" if result["ends"] else "is permanent"
+        report("done", f"the access of {member} {end}")
     may = "may" if result.get("already") else "may now"
     if request.get("prefixes"):
         prefixes = [str(prefix) for prefix in result.get("prefixes") or ()]
@@ -84,3 +95,5 @@ def _show_permissions(request: GrantRequest, result: NodePermissions) -> None:
         report("done", f"{member} {may if result.get('exit') is True else 'may not'} be an exit node")
     if request.get("role"):
         report("done", f"{member} {may} be {'a peer' if result.get('role') == 'peer' else 'only a client'}")
+    for warning in result.get("warnings", ()):
+        report_with_hint("warning", warning)

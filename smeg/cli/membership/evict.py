@@ -13,7 +13,7 @@ import click
 
 from smeg.argument_limits import ADMIN_CERTIFICATE_LIFETIME
 from smeg.cli.id_prefixes import confirm_id_prefix
-from smeg.cli.membership.removal_warnings import warn_of_losses, yes_option
+from smeg.cli.membership.removal_warnings import offer_to_cancel, warn_of_losses, yes_option
 from smeg.cli.output import name_and_id, names_of, short_id
 from smeg.cli.parameters import MESH, NODE, NODE_OR_DEVICE, Duration, MeshArgument, mesh_argument, only_mesh
 from smeg.cli.program import UNHEALTHY, report, report_with_hint, with_settings
@@ -60,6 +60,7 @@ def evict(settings: CliSettings, mesh: str, node: str, reason: str, with_guests:
     seconds = round(time.monotonic() - start, 2)
     wait_fields = {**(progress or {}), "seconds": seconds} if wait else {}
     settings.show({**result, **wait_fields}, lambda _: _show_eviction(mesh, node, result, progress, seconds))
+    offer_to_cancel(settings, mesh, result.get("valid_tokens", ()), may_ask=not yes)
     return UNHEALTHY if progress and progress["waiting"] else 0
 
 

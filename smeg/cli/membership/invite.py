@@ -13,18 +13,33 @@ import click
 from click.core import ParameterSource
 
 from smeg.argument_limits import ADMIN_CERTIFICATE_LIFETIME
+from smeg.cli.expiry_parameters import lasts_option
 from smeg.cli.network_parameters import prefix, tag
 from smeg.cli.output import Cell, local_time, show_rows
 from smeg.cli.parameters import TOKEN_ID, Duration, mesh_argument, one_of, output_option
-from smeg.cli.program import report, show_done, with_settings
+from smeg.cli.program import report, report_with_hint, show_done, with_settings
 from smeg.cli.qr import print_qr_code
 from smeg.cli.settings import CliSettings
-from smeg.commands.invitations import CANCEL_TOKEN, TOKEN_HOURS, AdmissionArguments, InviteRequest, TokenRow, Tokens
+from smeg.commands.invitations import (
+    CANCEL_TOKEN,
+    TOKEN_HOURS,
+    AdmissionArguments,
+    InviteRequest,
+    NewToken,
+    TokenRow,
+    Tokens,
+)
 from smeg.commands.members import RoleName
 from smeg.edges.system.argument_types import BoundedInt
 from smeg.edges.system.user_files import PRIVATE, new_file
 from smeg.notation import duration_text
-from smeg.steps.inviting import CODE_SECONDS, fetch_tokens, new_code, new_token_with_id, private_address_note
+from smeg.steps.inviting import (
+    CODE_SECONDS,
+    create_code,
+    create_token,
+    fetch_tokens,
+    private_address_note,
+)
 
 
 @click.command()
@@ -46,6 +61,7 @@ from smeg.steps.inviting import CODE_SECONDS, fetch_tokens, new_code, new_token_
               help="For short-lived machines: they leave when stopped, and are hidden while offline.")  # fmt: skip
 @click.option("--via", multiple=True, metavar="HOST[:PORT]",
               help="A DNS name or address to join through, whichever peer answers there; can be repeated.")  # fmt: skip
+@lasts_option
 @output_option("Write the token to a new file that only you can read.")
 @with_settings
 def invite(
@@ -62,6 +78,7 @@ def invite(
     ephemeral: bool,
     via: tuple[str, ...],
     output: Path | None,
+    lasts: int | None = None,
 ) -> None:
     """Create a token or short code for another machine to join.
 
@@ -80,6 +97,9 @@ def invite(
     admission = AdmissionArguments(mesh=mesh, role=role, prefixes=list(prefixes), exit=exit_, tags=list(tags))
     if ephemeral:
         admission["ephemeral"] = True
+    if lasts:
+        admission["lasts"] = lasts
+        expires = min(expires, lasts)
     if via:
         admission["via"] = list(via)
     if as_code:
@@ -91,21 +111,23 @@ def invite(
 
 
 def _print_token(settings: CliSettings, request: InviteRequest) -> None:
-    token, token_id = new_token_with_id(settings.ask, request)
-    settings.show({"token": token, "changed": True}, lambda _: click.echo(token))
+    created = create_token(settings.ask, request)
+    settings.show({"token": created["token"], "changed": True}, lambda _: click.echo(created["token"]))
+    _explain_end(settings, created)
     if settings.machine_format is None:
-        _explain_token(request["mesh"], token_id, request["uses"], request["expires"])
+        _explain_token(request["mesh"], created.get("id"), request["uses"], request["expires"])
         report("next", "save the token in a file on the new machine, and run `smeg-cli up FILE` there")
         report("hint", "`smeg-cli invite --code` prints a short code that you can type instead")
 
 
 def _write_token(settings: CliSettings, request: InviteRequest, path: Path) -> None:
     with new_file(path, PRIVATE) as write:
-        token, token_id = new_token_with_id(settings.ask, request)
-        write(f"{token}\n")
+        created = create_token(settings.ask, request)
+        write(f"{created['token']}\n")
     show_done(settings, {"file": str(path), "changed": True}, f"the token is in {path}; delete the file after use")
+    _explain_end(settings, created)
     if settings.machine_format is None:
-        _explain_token(request["mesh"], token_id, request["uses"], request["expires"])
+        _explain_token(request["mesh"], created.get("id"), request["uses"], request["expires"])
         report("next", f"copy the file to the new machine, and run `smeg-cli up {shlex.quote(path.name)}` there")
 
 
@@ -117,9 +139,17 @@ def _explain_token(mesh: str, token_id: str | None, uses: int, expires: int) -> 
         report("note", f"its ID is {token_id}; to cancel it, run `{command}`")
 
 
+def _explain_end(settings: CliSettings, created: NewToken) -> None:
+    if "ends" in created and settings.machine_format is None:
+        report("note", f"the access ends on {local_time(created['ends'])}; `smeg-cli grant --lasts` extends it")
+    for warning in created.get("warnings", ()):
+        report_with_hint("warning", warning)
+
+
 def _print_code(settings: CliSettings, admission: AdmissionArguments, qr: bool) -> None:
-    code = new_code(settings.ask, admission, settings.socket)
+    code, created = create_code(settings.ask, admission, settings.socket)
     settings.show({"code": str(code), "seconds": CODE_SECONDS, "changed": True}, lambda _: click.echo(str(code)))
+    _explain_end(settings, created)
     if settings.machine_format is None:
         if qr:
             print_qr_code(str(code))
@@ -150,6 +180,8 @@ def _show_tokens(result: Tokens) -> None:
         "USED": lambda row: f"{row.get('used', len(row.get('used_by') or ()))} of {row.get('uses')}",
         "BY": lambda row: ", ".join(row.get("used_by") or ()),
     }
+    if any(row.get("ends") for row in result["tokens"]):
+        columns["ACCESS ENDS"] = lambda row: local_time(row.get("ends"))
     show_rows(result["tokens"], columns)
     if not result["tokens"]:
         report("note", "no valid token is known here; only the admin that created a token knows it before it is used")

@@ -1,13 +1,17 @@
-"""Warns before `evict` or `leave-mesh` removes a mesh's last admin, or its root key (which certifies admins)."""
+"""Warns of the side effects of a removal: the loss of the last admin or the root key, and tokens that stay valid."""
 
 from __future__ import annotations
 
+import shlex
 import sys
+from collections.abc import Sequence
 
 import click
 
+from smeg.cli.output import confirm
 from smeg.cli.program import report, report_with_hint
 from smeg.cli.settings import CliSettings
+from smeg.commands.invitations import CANCEL_TOKEN
 from smeg.steps.polling import interruptible_sleep
 from smeg.steps.removal_impact import removal_warnings
 
@@ -29,3 +33,18 @@ def warn_of_losses(settings: CliSettings, mesh: str, node: str | None, yes: bool
     if losses and not yes and sys.stdin.isatty():
         report("hint", f"press Ctrl-C within {CANCEL_WINDOW_SECONDS:g} seconds to cancel")
         interruptible_sleep(CANCEL_WINDOW_SECONDS)
+
+
+def offer_to_cancel(settings: CliSettings, mesh: str, tokens: Sequence[str], may_ask: bool) -> None:
+    """List the valid tokens of a removed admin. At a terminal, cancel them if the user agrees."""
+    if not tokens or settings.machine_format is not None:
+        return
+    report("warning", f"these tokens of the former admin still work: {', '.join(tokens)}")
+    is_terminal = sys.stdin.isatty() and sys.stderr.isatty()
+    agrees = may_ask and is_terminal and confirm("Cancel them? The members that have used them stay.", default=True)
+    for token in tokens:
+        if agrees:
+            settings.ask(CANCEL_TOKEN({"mesh": mesh, "token": token}))
+            report("done", f"cancelled the token {token}")
+        else:
+            report("hint", f"on an admin, run `{shlex.join(['smeg-cli', 'cancel-token', mesh, token])}`")

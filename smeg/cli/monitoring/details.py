@@ -112,6 +112,7 @@ def _member_fields(row: MemberRow) -> Fields:
         "services": ", ".join(services),
         "shares": ", ".join(row["shares"]),
         "offers": "an exit node" if row["exit"] else None,
+        "access ends": local_time(row.get("ends")),
         "may": ", ".join(permissions),
         "role": f"{row['role']}: {row['role_reason']}" if row["role_reason"] else row["role"],
         "is": ", ".join(flag for flag, applies in flags if applies),
@@ -132,6 +133,7 @@ def _device_fields(row: DeviceRow) -> Fields:
         "served by": row["via"] if row["via"] != row["first_peer"] else None,
         "exit": "its peer" if row["uses_exit"] else None,
         "expires": local_time(row["expires"]),
+        "access ends": local_time(row.get("ends")),
         "needs a new file": "; ".join(row["outdated"]),
     }
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import sys
 import time
+from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from typing import cast, get_args
 
@@ -65,6 +66,7 @@ def _members_in(settings: CliSettings, mesh: str, states: Sequence[str]) -> Memb
         return settings.ask(MEMBERS({"mesh": mesh, "state": cast("list[MemberState]", list(states))}))
     result = settings.ask(MEMBERS({"mesh": mesh}))
     if states:
+        result.pop("expired", None)
         result["members"] = [row for row in result["members"] if {row["state"], row.get("presence")} & {*states}]
         result["statics"] = [row for row in result["statics"] if {row["state"], row.get("presence")} & {*states}]
     return result
@@ -97,6 +99,24 @@ def _show_overview(result: MemberList) -> None:
     truncations = (("TAGS", 16), (heading, 27), ("NAME", 24), ("TAGS", 8), (heading, 27 if has_room else 17),
                    ("NAME", 12), ("TAGS", 0), (heading, 7), ("NAME", 6))  # fmt: skip
     show_truncated_table(["NAME", address_field.upper(), heading, "TAGS"], lines, truncations)
+    _show_footnotes([*_end_footnotes(rows), *_expired_footnotes(result)])
+
+
+def _end_footnotes(rows: Sequence[MemberRow | DeviceRow]) -> Iterator[str]:
+    by_end: defaultdict[tuple[str, str], list[MemberRow | DeviceRow]] = defaultdict(list)
+    for row in rows:
+        if ends := row.get("ends"):
+            by_end[local_time(ends), "expired" if ends <= time.time() else "ends"].append(row)
+    return (f"access {verb} on {end}: {names_of(by_end[end, verb])}" for end, verb in sorted(by_end))
+
+
+def _expired_footnotes(result: MemberList) -> Iterator[str]:
+    return (f"access expired on {local_time(row['ends'])}: {names_of([row])}" for row in result.get("expired", ()))
+
+
+def _show_footnotes(footnotes: Sequence[str]) -> None:
+    if footnotes:
+        print_message("\n" + "\n".join(map(sanitise, footnotes)))
 
 
 def presence_text(row: MemberRow | DeviceRow, in_full: bool = True) -> str:
@@ -134,8 +154,7 @@ def show_members(result: MemberList) -> None:
         show_rows_unwrapped(rows, {title: cell for title, cell in _MEMBER_COLUMNS.items() if title not in empty})
     else:
         click.echo("no members", err=True)
-    if footnotes := [sanitise(footnote) for footnote in _footnotes(rows)]:
-        print_message("\n" + "\n".join(footnotes))
+    _show_footnotes([*_footnotes(rows), *_end_footnotes(result.get("statics", [])), *_expired_footnotes(result)])
     if devices := result.get("statics", []):
         click.echo()
         show_rows_unwrapped(devices, _DEVICE_COLUMNS)
@@ -205,8 +224,11 @@ _MEMBER_COLUMNS: Mapping[str, Cell[MemberRow]] = {
     "VERSION": "version",
     "DEAD SINCE": lambda row: local_time(row.get("dead_since")),
     "TAGS": _tags,
+    "ACCESS ENDS": lambda row: local_time(row.get("ends")),
 }
-_OPTIONAL_COLUMNS = {"ALIAS": "alias", "IPV4": "ipv4", "VERSION": "version", "DEAD SINCE": "dead_since"}
+_OPTIONAL_COLUMNS = {
+    "ALIAS": "alias", "IPV4": "ipv4", "VERSION": "version", "DEAD SINCE": "dead_since", "ACCESS ENDS": "ends",
+}  # fmt: skip
 """The columns that are omitted if no member has a value in the given field."""
 _DEVICE_COLUMNS: Mapping[str, Cell[DeviceRow]] = {
     "DEVICE": "name",

@@ -7,21 +7,20 @@ A shared subnet may also be "mapped" to another prefix (its "range") by 1:1 NAT.
 from __future__ import annotations
 
 import os
-import re
 import shlex
 import sys
 import time
 from collections.abc import Callable, Mapping
 from contextlib import ExitStack
-from datetime import datetime
 from pathlib import Path
 from typing import Any, TypeVar
 
 import click
 import msgspec
 
+from smeg.cli.expiry_parameters import Expiry
 from smeg.cli.output import Cell, ago, cell_text, local_time, show_rows, size_text
-from smeg.cli.parameters import DEVICE, NODE, Duration, mesh_argument, output_option
+from smeg.cli.parameters import DEVICE, NODE, mesh_argument, output_option
 from smeg.cli.program import report, shared_options, show_done, with_settings
 from smeg.cli.qr import print_qr_code
 from smeg.cli.settings import CliSettings
@@ -45,24 +44,6 @@ from smeg.steps.devices import NewFiles, new_device, own_device_name, remove_dev
 _F = TypeVar("_F", bound=Callable[..., None])
 
 
-class _Expiry(Duration):
-    """A duration, or a value as `device list` prints it: a local time, or `never`, which is converted to `NEVER`."""
-
-    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> int:
-        text = str(value).strip()
-        if text.lower() == "never":
-            return NEVER
-        if re.match("[0-9]{4}-", text):
-            try:
-                seconds = round(datetime.fromisoformat(text).timestamp() - time.time())
-            except ValueError:
-                self.fail(f"{text!r} is not a time such as '2030-01-31 18:00'", param, ctx)
-            if seconds < 1:
-                self.fail(f"{text} is in the past", param, ctx)
-            value = f"{seconds}s"
-        return super().convert(value, param, ctx)
-
-
 _FILE_OPTIONS = (
     output_option("Write a file for the apps of Windows and macOS, such as laptop.conf."),
     click.option("--qr", is_flag=True, help="Show the QR code even in a pipe, or with --output."),
@@ -82,7 +63,7 @@ _FILE_OPTIONS = (
     click.option("--tag", "tags", multiple=True, metavar="TAG",
                  help="An ACL tag for the device; can be repeated. Only an admin can assign tags."),
     click.option("--public-key", metavar="KEY", help="The public key of a key pair generated on the device."),
-    click.option("--expires", type=_Expiry(MAX_DEVICE_LIFETIME),
+    click.option("--expires", type=Expiry(MAX_DEVICE_LIFETIME),
                  help="When the device expires: a duration such as 12h or 30d, a time as in `device list`, or `never` "
                      "(the default for a new device)."),
 )  # fmt: skip
@@ -281,13 +262,18 @@ def _show_devices(result: DeviceList) -> None:
 
 def _last_connected(row: DeviceRow) -> str:
     if row.get("disabled"):
-        return "disabled"
+        return "expired" if (row.get("ends") or NEVER) <= time.time() else "disabled"
     if row.get("connected"):
         return "now"
     if last := row.get("last_connected"):
         return ago(max(0, time.time() - last))
     # The peer of a device without an IPv4 address may run an older release, which does not report connections.
     return "never" if row.get("ipv4") or row.get("state") == "never-connected" else ""
+
+
+def _expiry_text(row: DeviceRow) -> str:
+    end = min(row.get("expires", 0), row.get("ends") or NEVER)
+    return "never" if end == NEVER else local_time(end)
 
 
 _COLUMNS: Mapping[str, Cell[DeviceRow]] = {
@@ -299,7 +285,7 @@ _COLUMNS: Mapping[str, Cell[DeviceRow]] = {
     "EXIT": lambda row: "yes" if row.get("uses_exit") else "",
     "TAGS": "tags",
     "CONNECTED": _last_connected,
-    "EXPIRES": lambda row: "never" if row.get("expires") == NEVER else local_time(row.get("expires")),
+    "EXPIRES": _expiry_text,
     "RECEIVED": lambda row: size_text(row.get("received") or None),
     "SENT": lambda row: size_text(row.get("sent") or None),
 }

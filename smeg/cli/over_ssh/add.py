@@ -14,6 +14,7 @@ from pathlib import Path
 
 import click
 
+from smeg.cli.expiry_parameters import lasts_option
 from smeg.cli.network.dns_wait import await_names, dns_names
 from smeg.cli.network_parameters import member_ipv4, prefix, tag
 from smeg.cli.over_ssh import common
@@ -56,6 +57,7 @@ _Results = dict[str, Mapping[str, object]]
 @click.option("--exit", "exit_", is_flag=True, help="Allow the new members to be exit nodes.")
 @click.option("--ephemeral", is_flag=True,
               help="For short-lived machines: they leave when stopped, and are hidden while offline.")  # fmt: skip
+@lasts_option
 @common.package_option
 @with_settings
 def add(
@@ -72,6 +74,7 @@ def add(
     ephemeral: bool,
     packages: tuple[Path, ...],
     ipv4_address: str | None = None,
+    lasts: int | None = None,
 ) -> int:
     """Install smegmesh on other machines over ssh, and add them to the mesh.
 
@@ -108,6 +111,8 @@ def add(
             )
             if role is not None:
                 admission["role"] = role
+            if lasts:
+                admission["lasts"] = lasts
             request = AddRequest(daemon, target_mesh, admission, name, ipv4_address)
             results |= _run_all(request, {host: AddJob(request, each) for host, each in new_machines.items()})
             _await_names(request, [str(fields["name"]) for fields in results.values() if "name" in fields])

@@ -20,7 +20,10 @@ from smeg.documents.certificates import ALL_PREFIXES, AdminCertificate, Grant, R
 from smeg.documents.keys import KEY_BYTES, NodeKey, Secret, node_key
 from smeg.documents.records import PREFIX_BYTES, Member
 from smeg.documents.removes import AdminChange
+from smeg.documents.signing import document_hash
 from smeg.errors import LocalError
+from smeg.local.admin.evicting_devices import preserve_evictions
+from smeg.local.admin.invitations import usable_tokens
 from smeg.local.admin.retained_documents import MAX_RETAINED, documents_in_use
 from smeg.local.authority import Authority
 from smeg.local.changes import Change
@@ -60,6 +63,10 @@ def add_admin(context: MeshContext, arguments: commands.MemberArguments) -> Chan
     response: commands.AddedAdmin = {"admin": target.record.name, "node": node_id(target.key), "changed": True}
     if target.key in context.directory.admin_nodes():
         return Change(response={**response, "already": True, "changed": False})
+    if target.limit.ends is not None:
+        message = f"the access of {target.record.name} has an end, which it could remove as an admin"
+        hint = f"first run `smeg-cli grant {context.directory.mesh_name} {arguments['node']} --lasts never`"
+        raise LocalError("bad-argument", message, hint)
     # If the member was an admin before, the new certificate needs a higher serial than the revoked ones.
     serial = max(context.wall(), _highest_earlier_serial(context, target.key) + 1)
     grant = Grant(Role.PEER, ALL_PREFIXES, exit=True, expires=context.wall() + ADMIN_CERTIFICATE_LIFETIME)
@@ -104,18 +111,19 @@ def remove_admin(context: MeshContext, arguments: commands.RemoveAdminRequest) -
         hint = "make another member an admin first: `smeg-cli admin add`"
         raise LocalError("last-admin", f"{text} is the only admin", hint)
     row = _admin_row(directory, admin)
-    response: commands.RemovedAdmin = {"removed": row["name"], "node": row["node"], "key": row["key"], "changed": True}
-    documents, left_out = _sign_removal(context, admin, arguments.get("undo") or 0)
+    documents, left_out, tokens = _sign_removal(context, admin, arguments.get("undo") or 0)
+    response = commands.RemovedAdmin(
+        removed=row["name"], node=row["node"], key=row["key"], valid_tokens=tokens, changed=True
+    )
     return Change(documents=documents, response={**response, "left_out": left_out} if left_out else response)
 
 
-def remove_if_admin(context: MeshContext, member: Member) -> tuple[bytes, ...]:
+def admin_removals(context: MeshContext, member: Member) -> list[SignedRemoval]:
     """Sign the removal of the admin role of a member that is being evicted. Empty if the member is no admin, or if
     its admin key is the one that signs here."""
     signer, _ = _signer(context.authority)
-    found = (each for each in context.directory.admins if context.directory.member_of(each) == member)
-    removals = [_sign_removal(context, admin, undo=0) for admin in found if admin.key != signer.key]
-    return tuple(raw for removal in removals for raw in removal.documents)
+    found = (each for each in _newest_certificates(context.directory) if context.directory.member_of(each) == member)
+    return [_sign_removal(context, admin, undo=0) for admin in found if admin.key != signer.key]
 
 
 def _find_admin(directory: MemberDirectory, text: str) -> AdminCertificate:
@@ -135,22 +143,29 @@ def _signer(authority: Authority) -> tuple[AdminCertificate, Secret]:
     return authority.root() if authority.has_root() else authority.admin()
 
 
-class _Removal(NamedTuple):
+class SignedRemoval(NamedTuple):
     documents: tuple[bytes, ...]
     left_out: int
     """How many of the admin's documents did not fit into the list of those that stay valid."""
+    valid_tokens: list[str]
+    """The ids of the admin's tokens that still work. An invitation has to stay valid while it has users."""
 
 
-def _sign_removal(context: MeshContext, admin: AdminCertificate, undo: int) -> _Removal:
+def _sign_removal(context: MeshContext, admin: AdminCertificate, undo: int) -> SignedRemoval:
     """The admin's documents stay valid, except those of the last `undo` seconds. With 0, their dates do not matter."""
     signer, secret = _signer(context.authority)
     directory, wall = context.directory, context.wall()
     certificates = directory.certificates_of(admin)
+    evictions = preserve_evictions(context)
     in_use = documents_in_use(directory, certificates, wall - undo if undo else inf)
+    if context.authority.admin()[0].key == admin.key:
+        in_use += sorted({document_hash(raw)[:PREFIX_BYTES] for raw in evictions})
     retained = frozenset(in_use[:MAX_RETAINED])
     _refuse_self_removal(directory, certificates, retained)
     changes = seal_admin_removal(context.mesh, admin, signer.document, secret, wall, retained)
-    return _Removal((signer.document.raw, *(change.raw for change in changes)), left_out=len(in_use) - len(retained))
+    documents = tuple(dict.fromkeys((*evictions, signer.document.raw, *(change.raw for change in changes))))
+    tokens = usable_tokens(context, {key for key in directory.issuers if key[:PREFIX_BYTES] in retained})
+    return SignedRemoval(documents, len(in_use) - len(retained), [row["id"] for row in tokens])
 
 
 def _refuse_self_removal(directory: MemberDirectory, revoked: frozenset[bytes], retained: frozenset[bytes]) -> None:

@@ -68,10 +68,6 @@ def _has_wanted_keys(certificate: NodeCertificate, member: Member, request: KeyR
     return certificate.wireguard == request.wireguard and keeps_old_key == wants_old_key
 
 
-def _changes_permissions(certificate: NodeCertificate, member: Member) -> bool:
-    return member.certified.grant != replace(certificate.grant, expires=member.certified.expires)
-
-
 class CertificateRenewer(Behaviour):
     def __init__(self, context: MeshContext) -> None:
         self._context = context
@@ -174,24 +170,36 @@ class CertificateRenewer(Behaviour):
 
     def newest_grant(self, member: Member) -> Grant:
         """The permissions that a member will have after adopting its pending certificate, if there is one."""
-        pending = self._pending.get(member.key)
-        return member.certified.grant if pending is None else pending.grant
+        return member.limit.narrow(self.newest_certificate(member).grant)
+
+    def newest_certificate(self, member: Member) -> NodeCertificate:
+        return self._pending.get(member.key) or self._parse(member.certified.raw_certificate)
+
+    def _changes_permissions(self, certificate: NodeCertificate, member: Member) -> bool:
+        current = self._parse(member.certified.raw_certificate).grant
+        return current != replace(certificate.grant, expires=current.expires)
 
     def members_with_old_permissions(self) -> list[Member]:
-        """The other members that have not adopted the changed permissions that this node offers them."""
+        """The other members whose permissions will change when they adopt the certificates that this node offers."""
         all_members = self._directory.all_members()
         nodes = (node for node in self._pending if node in all_members and node != self._directory.own)
-        changing = (all_members[node] for node in nodes if _changes_permissions(self._pending[node], all_members[node]))
-        return [member for member in changing if self._is_still_needed(member, self._pending[member.key])]
+        needing = (all_members[node] for node in nodes if self._is_still_needed(all_members[node], self._pending[node]))
+        return [
+            member
+            for member in needing
+            if member.certified.grant != replace(self.newest_grant(member), expires=member.certified.expires)
+        ]
 
-    def offer(self, member: Member, grant: Grant) -> None:
-        """Offer a member a certificate with other permissions. Raises `LocalError`."""
+    def offer(self, member: Member, grant: Grant, is_required: bool = True) -> None:
+        """Offer a member a certificate with other permissions. If the annex is full, this raises `LocalError`, or does
+        nothing if the certificate is not required."""
         certificate = self._sign(member, grant)
-        if not self._fits(certificate):
+        if self._fits(certificate):
+            self._pending[member.key] = certificate
+            self._check_at = _AT_ONCE
+        elif is_required:
             hint = "try again when the nodes that you changed earlier are online"
             raise LocalError("busy", "too many nodes have not received their new certificates yet", hint)
-        self._pending[member.key] = certificate
-        self._check_at = _AT_ONCE
 
     def _fits(self, certificate: NodeCertificate) -> bool:
         others = (each for node, each in self._pending.items() if node != certificate.key)
@@ -240,7 +248,7 @@ class CertificateRenewer(Behaviour):
         # Compare dates, not permissions: the member may have adopted another certificate that is not known here yet.
         if renewed_at(self._parse(member.certified.raw_certificate)) >= renewed_at(certificate):
             return False
-        return _changes_permissions(certificate, member) or self._directory.is_up(member.key)
+        return self._changes_permissions(certificate, member) or self._directory.is_up(member.key)
 
     def _sign_for_new_keys(self, admin_expires: int, all_members: Mapping[NodeKey, Member]) -> None:
         """Sign certificates for members that request a new key. Re-sign pending ones that have the wrong key."""

@@ -23,7 +23,7 @@ from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.documents.records import MAX_LIST_ENTRIES, CertifiedNode, Member
 from smeg.documents.removes import NodeEviction, PermanentEviction, key_prefixes, read_as_eviction
 from smeg.errors import LocalError
-from smeg.local.admin.admins import remove_if_admin
+from smeg.local.admin.admins import admin_removals
 from smeg.local.admin.evicting_devices import evict_device
 from smeg.local.admin.invitations import usable_tokens
 from smeg.local.admin.stale_references import stale_reference_warnings
@@ -55,18 +55,20 @@ def evict(context: MeshContext, arguments: EvictRequest) -> Change[Evicted]:
         targets += admitted_transitively(directory.all_members(), node, directory.own)
 
     evictions = _plan_evictions(directory, targets)
-    documents: list[bytes] = []
-    for effects in evictions:
-        documents += [*_sign_eviction(context, effects, reason), *remove_if_admin(context, effects.target)]
+    documents = [raw for effects in evictions for raw in _sign_eviction(context, effects, reason)]
+    removals = [each for effects in evictions for each in admin_removals(context, effects.target)]
+    documents += [raw for removal in removals for raw in removal.documents]
 
     invites = {effects.target.certified.joined_with for effects in evictions}
+    ended_tokens = [row["id"] for row in usable_tokens(context, invites)]
     removed = [each for effects in evictions for each in (effects.target, *effects.removed)]
     response: Evicted = {
         "evicted": target.record.name if target is not None else name,
         "node": node_id(node),
         "tunnels": [wireguard_text(effects.target.certified.wireguard) for effects in evictions],
         "guests": _admitted_rows(evictions, node),
-        "ended_tokens": [row["id"] for row in usable_tokens(context, invites)],
+        "ended_tokens": ended_tokens,
+        "valid_tokens": [token for each in removals for token in each.valid_tokens if token not in ended_tokens],
         "warnings": stale_reference_warnings(directory, removed, context.wall()),
         "changed": bool(documents),
     }
@@ -76,11 +78,11 @@ def evict(context: MeshContext, arguments: EvictRequest) -> Change[Evicted]:
 def _plan_evictions(directory: MemberDirectory, targets: list[Member]) -> list[EvictionEffects]:
     """The evictions to sign: one for each target, and any further ones that these require."""
     evictions: dict[NodeKey, EvictionEffects] = {}
-    queue = deque(targets)
+    queue, members = deque(targets), {**directory.with_hidden, **directory.past_end}
     while queue:
         member = queue.popleft()
         if member.key not in evictions:
-            effects = evictions[member.key] = effects_of_evicting(member, directory.with_hidden, directory.quarantined)
+            effects = evictions[member.key] = effects_of_evicting(member, members, directory.quarantined)
             # A renewed certificate has no `parent`, the admitting node, and so needs an eviction of its own.
             queue += [each for each in effects.removed if each.certified.parent is None]
     return list(evictions.values())

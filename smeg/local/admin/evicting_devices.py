@@ -28,6 +28,7 @@ def evict_device(context: MeshContext, peer: NodeKey, device: Device, reason: st
         "tunnels": [wireguard_text(device.wireguard)],
         "guests": [],  # A device admits no members.
         "ended_tokens": [],
+        "valid_tokens": [],
         "warnings": [],
         "changed": True,
     }
@@ -52,6 +53,12 @@ def keys_to_evict(facts: MeshFacts, before: frozenset[bytes], device: Device) ->
         message = f"{MAX_EVICTED} evicted devices are still connected to a peer"
         raise LocalError("too-many-evicted", message, "evict those peers")
     return keys
+
+
+def preserve_evictions(context: MeshContext) -> tuple[bytes, ...]:
+    """Sign the settings for the evictions that are only in annexes, so that they outlast the removal of an admin."""
+    only_in_annexes = context.facts.evicted_devices - context.facts.settings.evicted_devices
+    return tuple(raw for key in sorted(only_in_annexes) for raw in _sign_setting(context, key))
 
 
 class DeviceEvictionUpgrade(Behaviour):

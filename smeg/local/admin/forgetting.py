@@ -94,6 +94,8 @@ def _find_dead(directory: MemberDirectory, text: str) -> list[Member]:
     evict = f"`smeg-cli evict {directory.mesh_name} {text}`"
     if member.key in directory.quarantined:  # It has joined with an overused token.
         raise LocalError("not-dead", f"{member.record.name} is in quarantine", f"remove it with {evict}")
+    if member.key in directory.past_end:
+        raise LocalError("not-dead", f"the access of {member.record.name} has expired", f"remove it with {evict}")
     hint = f"wait until `smeg-cli members` shows it as offline; run `smeg-cli leave-mesh` there; or use {evict}"
     raise LocalError("not-dead", f"{member.record.name} is not known to be offline", hint)
 

@@ -1,32 +1,38 @@
-"""Handles `grant` and `revoke`, by which an admin changes a member's role, permissions and tags, or a device's tags.
+"""Handles `grant` and `revoke`, which change the role, permissions, tags and end of a member or a device.
 
 The role and the permissions (`Grant`) are in the member's certificate, so the admin offers the member a new one in an
-annex. Tags, by which access rules select members, are a mesh-wide setting.
+annex. The member need not adopt it, so a revocation is also signed as a limit (`limiting.py`), like the end. Limits and
+tags, by which access rules select members, are mesh-wide settings.
 """
 
 from __future__ import annotations
 
-from functools import lru_cache
+from collections.abc import Iterator
 from ipaddress import IPv6Network
 
+from smeg.clock_check import utc_text
 from smeg.commands.admins import GRANT, GrantRequest, NodePermissions
-from smeg.commands.members import MemberPermissions
+from smeg.commands.values import problem_row
 from smeg.documents.addresses import node_id
 from smeg.documents.certificates import CERTIFICATE_LIFETIME, Grant, Role
 from smeg.documents.keys import NodeKey
+from smeg.documents.limits import Limit
 from smeg.documents.records import Member
 from smeg.documents.signing import MAX_PREFIXES
-from smeg.errors import LocalError
+from smeg.errors import LocalError, Problem
 from smeg.gossip_versions import Since
+from smeg.local.admin import limiting
 from smeg.local.admin.certificate_renewal import CertificateRenewer
+from smeg.local.admin.invitations import usable_tokens
+from smeg.local.admin.permission_rows import grant_as_json
 from smeg.local.changes import Change
 from smeg.local.command_handlers import method_handles
 from smeg.local.context import MeshContext
 from smeg.local.devices.device_identity import change_tags
 from smeg.local.lookup import FoundDevice, as_member, find_node_or_device
 from smeg.model.addressing.ipv4 import parse_mapped, unmapped
-from smeg.model.devices.device_list import Device
-from smeg.model.settings import tags
+from smeg.model.devices.device_list import NEVER, Device
+from smeg.model.settings import limits, tags
 from smeg.replacing import replace
 
 _HELP_HINT = "see `smeg-cli grant --help`"
@@ -40,23 +46,23 @@ class GrantCommands:
     @method_handles(GRANT)
     def grant(self, arguments: GrantRequest) -> Change[NodePermissions]:
         context = self._context
-        admin, _ = context.authority.admin()
+        context.authority.require_admin()
         found = find_node_or_device(context, arguments["node"])
         if isinstance(found, FoundDevice):
             return grant_to_device(context, found.primary_peer, found.device, arguments)
-        member = as_member(context.directory, arguments["node"], found)
-        if member.record.protocol < Since.RENEWALS:
+        member = context.directory.forgotten.get(found) if _only_limits(arguments) else None
+        member = member or as_member(context.directory, arguments["node"], found)
+        if member.record.protocol < Since.RENEWALS and not _only_limits(arguments):
             hint = "upgrade smeg-node there, or let it join again with a new token"
             raise LocalError("old-version", f"{member.record.name} runs version 0.1.0, which cannot change this", hint)
-        before = self._renewer.newest_grant(member)
-        after = changed_grant(before, arguments)
+        after = changed_grant(self._renewer.newest_grant(member), arguments)
+        limit = _changed_limit(context, member, after, arguments)
         documents, all_tags = _retag_member(context, member, arguments)
-        needs_certificate = after != before
-        changed = needs_certificate or bool(documents)
+        if limiting.changes_end(arguments) or limiting.changes_permissions(arguments):
+            documents += limiting.sign_limit(context, limits.Holder.of(member.certified).setting, member.limit, limit)
         # An offered certificate cannot be rolled back, so this comes after everything that may refuse the command.
-        if needs_certificate:
-            full_lifetime_end = max(after.expires, context.wall() + CERTIFICATE_LIFETIME)
-            self._renewer.offer(member, replace(after, expires=min(full_lifetime_end, admin.grant.expires)))
+        is_offered = self._offer_if_needed(member, after, arguments)
+        changed = is_offered or bool(documents)
         if not changed:
             context.committer.raise_if_write_failed()  # An earlier command may have failed to save this very change.
         response: NodePermissions = {
@@ -65,26 +71,88 @@ class GrantCommands:
             **grant_as_json(after),
             "tags": all_tags,
             "device": False,
+            "ends": limit.ends,
+            "warnings": list(map(problem_row, _warnings(context, member, arguments))),
             "already": not changed,
             "changed": changed,
         }
-        return Change(documents=documents, response=response, waits_for_annexes=needs_certificate)
+        return Change(documents=tuple(dict.fromkeys(documents)), response=response, waits_for_annexes=is_offered)
+
+    def _offer_if_needed(self, member: Member, wanted: Grant, arguments: GrantRequest) -> bool:
+        """Returns whether a certificate was offered. After a revocation, only older members need it."""
+        newest = self._renewer.newest_certificate(member)
+        is_outdated = limiting.changes_permissions(arguments) and wanted != newest.grant
+        if member.record.protocol >= Since.RENEWALS and (is_outdated or wanted != self._renewer.newest_grant(member)):
+            admin, _ = self._context.authority.admin()
+            expires = min(max(wanted.expires, self._context.wall() + CERTIFICATE_LIFETIME), admin.grant.expires)
+            self._renewer.offer(member, replace(wanted, expires=expires), is_required=not _only_limits(arguments))
+        return self._renewer.newest_certificate(member) != newest
+
+
+def _only_limits(arguments: GrantRequest) -> bool:
+    """Whether a request takes effect without a new certificate. Nothing that the member does may block it."""
+    adds = not arguments.get("revoke") and (limiting.changes_permissions(arguments) or arguments.get("tags"))
+    return not adds and not arguments.get("role")
+
+
+def _changed_limit(context: MeshContext, member: Member, wanted: Grant, arguments: GrantRequest) -> Limit:
+    if arguments.get("lasts") and member.key in context.directory.admin_nodes():
+        hint = f"first run `smeg-cli admin remove {context.directory.mesh_name} {arguments['node']}`"
+        raise LocalError("bad-argument", f"{member.record.name} is an admin, so it could extend its own access", hint)
+    limit = limiting.with_requested_permissions(member.limit, wanted, arguments)
+    return limiting.with_requested_end(context, limit, arguments)
+
+
+def _warnings(context: MeshContext, member: Member, arguments: GrantRequest) -> Iterator[Problem]:
+    directory, name = context.directory, member.record.name
+    is_revocation = arguments.get("revoke") and limiting.changes_permissions(arguments)
+    if is_revocation:
+        yield from limiting.revocation_warnings(directory, member)
+    if arguments.get("lasts"):
+        yield from limiting.end_warnings(each for key, each in directory.members.items() if key != member.key)
+    if is_revocation or (arguments.get("lasts") and member.limit.ends is None):
+        for token in usable_tokens(context, [member.certified.joined_with]):
+            message = f"the token of {name} has uses left, so its owner could join again as another member"
+            hint = f"run `smeg-cli cancel-token {directory.mesh_name} {token['id']}`"
+            yield Problem("token-still-valid", message, hint)
+    if member.key in directory.past_end and member.certified.expires <= context.wall():
+        hint = "if it does not return, let it join again with a new token"
+        yield Problem("membership-expired", f"the certificate of {name} has expired, too", hint)
 
 
 def grant_to_device(
     context: MeshContext, peer: NodeKey, device: Device, arguments: GrantRequest
 ) -> Change[NodePermissions]:
     """Handle `grant` or `revoke` for a device that `peer` has added. Raises `LocalError`."""
-    if arguments.get("prefixes") or arguments.get("exit") or arguments.get("role"):
-        raise LocalError("bad-argument", f"{device.name} is a device, so it can only have tags", "give only --tag")
+    if limiting.changes_permissions(arguments) or arguments.get("role"):
+        message = f"{device.name} is a device, so it can only have tags and an end"
+        raise LocalError("bad-argument", message, "give only --tag or --lasts")
+    before = context.facts.settings.limit_of_device(device)
+    limit = limiting.with_requested_end(context, before, arguments)
+    warnings = list(_check_device_end(context, peer, device, limit)) if limiting.changes_end(arguments) else []
     documents, all_tags = change_tags(context, peer, device, arguments.get("tags", ()), arguments.get("revoke") is True)
+    if limiting.changes_end(arguments):
+        documents += limiting.sign_limit(context, limits.device_setting_name(device), before, limit)
     if not documents:
         context.committer.raise_if_write_failed()  # An earlier command may have failed to save this very change.
     response = NodePermissions(
         name=device.name, node=node_id(peer), role="client", prefixes=[], exit=False, device=True, tags=all_tags,
-        already=not documents, changed=bool(documents),
+        ends=limit.ends, warnings=list(map(problem_row, warnings)), already=not documents, changed=bool(documents),
     )  # fmt: skip
-    return Change(documents=documents, response=response)
+    return Change(documents=tuple(dict.fromkeys(documents)), response=response)
+
+
+def _check_device_end(context: MeshContext, peer: NodeKey, device: Device, limit: Limit) -> Iterator[Problem]:
+    """Yields warnings. Raises `LocalError` if the device cannot have this end."""
+    hint = f"on its peer, give it a new file with `smeg-cli device renew {device.name} --expires never`"
+    if device.details is None:
+        raise LocalError("bad-argument", f"{device.name} is from `export --static`, so it cannot have an end", hint)
+    if device.expires < (limit.ends or NEVER):
+        message = f"the file of {device.name} expires on {utc_text(device.expires)}, and cannot be extended"
+        raise LocalError("bad-argument", message, hint)
+    if limit.ends is not None:
+        members = context.directory.members
+        yield from limiting.end_warnings(filter(None, map(members.get, (peer, NodeKey(device.details.spare)))))
 
 
 def _retag_member(context: MeshContext, member: Member, arguments: GrantRequest) -> tuple[tuple[bytes, ...], list[str]]:
@@ -126,12 +194,3 @@ def _revoke(grant: Grant, requested: list[IPv6Network], exit_node: bool) -> Gran
             message = f"{unmapped(revoked)} is only a part of a prefix that the node may advertise"
             raise LocalError("bad-argument", message, "revoke the whole prefix, then grant what may stay")
     return replace(grant, prefixes=remaining, exit=grant.exit and not exit_node)
-
-
-def grant_as_json(grant: Grant) -> MemberPermissions:
-    return {"role": grant.role.value, "prefixes": list(map(_prefix_text, grant.prefixes)), "exit": grant.exit}
-
-
-@lru_cache(maxsize=1024)
-def _prefix_text(prefix: IPv6Network) -> str:
-    return str(unmapped(prefix))

@@ -16,24 +16,27 @@ from collections.abc import Collection, Mapping
 from smeg import messages as m
 from smeg.commands import invitations as commands
 from smeg.commands.invitations import CancelledToken, NewToken, TokenRow, Tokens, TokenState
-from smeg.commands.values import InMesh
+from smeg.commands.values import InMesh, problem_row
 from smeg.core import Message
 from smeg.documents.addresses import node_id
 from smeg.documents.admin_documents import seal_invite_revocation
-from smeg.documents.certificates import AdminCertificate, InviteCertificate
+from smeg.documents.certificates import InviteCertificate
 from smeg.documents.keys import NodeKey, x25519_public
+from smeg.documents.limits import Limit, write_limit
 from smeg.documents.records import MAX_LIST_ENTRIES, Member
 from smeg.documents.removes import Revocation, is_expiry
 from smeg.documents.token_summary import TokenSummary
 from smeg.documents.tokens import MAX_CONTACTS, Contact
 from smeg.errors import LocalError
-from smeg.local.admin.granting import grant_as_json
+from smeg.local.admin.limiting import end_warnings
+from smeg.local.admin.permission_rows import grant_as_json
 from smeg.local.admin.retiring_tokens import exempt_new_token
 from smeg.local.changes import Change
 from smeg.local.command_handlers import handles
 from smeg.local.context import Behaviour, MeshContext
 from smeg.local.directory import MemberDirectory
 from smeg.model.settings import tags
+from smeg.model.settings.limits import Holder
 from smeg.schedule import Schedule
 
 ID_LENGTH = 12
@@ -50,7 +53,9 @@ def invite(context: MeshContext, arguments: commands.InviteRequest) -> Change[Ne
     own = Contact(gossip_key, context.publisher.record.gossip)
     # This node may be behind NAT, so offline peers are better than none.
     peers = context.directory.live_contacts(MAX_CONTACTS - 1) or context.directory.contacts(MAX_CONTACTS - 1)
-    token, documents = context.authority.invite(arguments, (own, *peers))
+    now = context.setting_signer.mesh_time()
+    ends = now + lasts if (lasts := arguments.get("lasts")) else None
+    token, documents = context.authority.invite(arguments, (own, *peers), ends)
     _admin_certificate, raw_invitation = documents
     invitation = context.verifier.read(raw_invitation)
     assert isinstance(invitation, InviteCertificate)
@@ -60,6 +65,11 @@ def invite(context: MeshContext, arguments: commands.InviteRequest) -> Change[Ne
         setting = tags.invitation_setting_name(invitation.document.hash)
         documents += context.setting_signer.sign_for_token(setting, tags.invitation_value(token_tags), summary)
     response = NewToken(token=token.reveal().decode(), id=_token_id(invitation.document.hash), changed=True)
+    if ends is not None:
+        setting, value = Holder(invitation.document.hash).setting, write_limit(Limit(ends=ends, since=now))
+        documents += context.setting_signer.sign_for_token(setting, value, summary)
+        response["ends"] = ends
+        response["warnings"] = list(map(problem_row, end_warnings(context.directory.members.values())))
     return Change(documents=documents, response=response)
 
 
@@ -88,6 +98,7 @@ def _token_rows(context: MeshContext, invites: Mapping[bytes, InviteCertificate]
             "used": uses[hash_],
             "used_by": sorted(each.record.name for each in users.get(hash_, ()) if not directory.is_hidden(each.key)),
             "ephemeral": invitation.grant.ephemeral,
+            "ends": invitation.ends,
             **grant_as_json(invitation.grant),
         }
         for hash_, invitation in invites.items()
@@ -96,7 +107,7 @@ def _token_rows(context: MeshContext, invites: Mapping[bytes, InviteCertificate]
 
 
 def _token_state(context: MeshContext, invitation: InviteCertificate, used: int) -> TokenState:
-    if not _is_by_current_admin(context.directory, invitation):
+    if invitation.document.hash in context.directory.void_invites:
         return "cancelled"
     if used >= invitation.uses:
         return "used up"
@@ -225,12 +236,6 @@ def _cancelled(directory: MemberDirectory) -> set[bytes]:
     invites = _invitations(directory)
     closings = (each for each in directory.documents(Revocation) if each.invite in invites)
     return {each.invite for each in closings if not is_expiry(each, invites[each.invite])}
-
-
-def _is_by_current_admin(directory: MemberDirectory, invitation: InviteCertificate) -> bool:
-    issuer = directory.issuers.get(invitation.issuer)
-    admin_keys = [admin.key for admin in directory.admins]
-    return isinstance(issuer, AdminCertificate) and issuer.key in (issuer.root, *admin_keys)
 
 
 def _current_users(directory: MemberDirectory) -> dict[bytes, list[Member]]:

@@ -14,6 +14,7 @@ from smeg.documents.records import MAX_LIST_ENTRIES, MAX_PARTS, PREFIX_BYTES
 from smeg.documents.removes import AdminChange, AdminDocument, Confirmation, InviteRevocation, NodeEviction, SettingPart
 from smeg.local.directory import MemberDirectory
 from smeg.model.settings import tags
+from smeg.model.settings.limits import holder_in
 from smeg.model.settings.setting_kinds import Importance, kind_of_setting
 
 MAX_RETAINED = MAX_PARTS * MAX_LIST_ENTRIES
@@ -83,6 +84,8 @@ class _Ranker:
                 return _Rank.WHOLE_MESH
             case SettingPart(setting=name):
                 if tags.is_invitation_setting(name) and name not in self._settings_of_used_invites:
+                    return _Rank.UNUSED_INVITE
+                if (holder := holder_in(name)) and not holder.node and holder.invite not in self._surviving_invites:
                     return _Rank.UNUSED_INVITE
                 if (kind := kind_of_setting(name)) is not None:
                     return _SETTING_RANKS.get(kind.importance, _Rank.OTHER)

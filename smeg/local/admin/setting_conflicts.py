@@ -19,7 +19,9 @@ def conflicts(directory: MemberDirectory, merged_states: Mapping[str, MergedStat
 
 
 def mesh_and_signers(directory: MemberDirectory) -> MeshAndSigners:
-    return MeshAndSigners(directory.mesh_name, directory.members, partial(signers, directory))
+    members = {**directory.members, **directory.past_end} if directory.past_end else directory.members
+    devices = [device for _, device in directory.facts.devices.values()]
+    return MeshAndSigners(directory.mesh_name, members, partial(signers, directory), devices)
 
 
 def signers(directory: MemberDirectory, concurrent: Iterable[ChangeVersion]) -> list[str]:

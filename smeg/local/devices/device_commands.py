@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from unicodedata import normalize
 
+from smeg.clock_check import utc_text
 from smeg.commands import devices as commands
 from smeg.commands.declaration import R
 from smeg.commands.devices import AddDeviceRequest, AddedDevice, AddStaticRequest, DeletedDevice, SwitchedDevice
@@ -128,6 +129,7 @@ class DeviceCommands:
 
     def _save_new(self, others: list[Device], new: Device, documents: tuple[bytes, ...] = ()) -> Change[AddedDevice]:
         mesh, publisher = self._context.mesh, self._context.publisher
+        self._context.expired_devices.pop(new.name, None)
         response: AddedDevice = {
             "name": new.name,
             "address": str(overlay_address(mesh, new.wireguard)),
@@ -160,7 +162,12 @@ class DeviceCommands:
 
     @method_handles(commands.ENABLE_DEVICE)
     def enable(self, arguments: commands.DeviceArguments) -> Change[SwitchedDevice]:
-        return self._set_disabled(self._own_device(arguments["name"]), disabled=False)
+        context, device = self._context, self._own_device(arguments["name"])
+        if (limit := context.facts.settings.limit_of_device(device)).has_ended(context.wall()):
+            message = f"the access of {device.name} expired on {utc_text(limit.ends or 0)}"
+            hint = f"ask an admin to run `smeg-cli grant {context.directory.mesh_name} {device.name} --lasts DURATION`"
+            raise LocalError("device-expired", message, hint)
+        return self._set_disabled(device, disabled=False)
 
     def _set_disabled(self, device: Device, disabled: bool) -> Change[SwitchedDevice]:
         if device.details is None:
@@ -182,6 +189,9 @@ class DeviceCommands:
                 return device
         owners = (device.primary_peer or peer for peer, device in context.facts.devices.values() if device.name == name)
         peers = sorted(context.directory.members[key].record.name for key in owners if key != context.directory.own)
+        if not peers and name in context.expired_devices:
+            message = f"the device {name} expired on {utc_text(context.expired_devices[name])}, and was removed"
+            raise LocalError("unknown-static", message, f"give it a new file with `smeg-cli device add {name}`")
         hint = f"run this on the device's own peer: {', '.join(peers)}" if peers else "see `smeg-cli device list`"
         raise LocalError("unknown-static", f"this node has no device called {name[:40]!r}", hint)
 

@@ -59,6 +59,7 @@ class DeviceExpiry(Behaviour):
         remembered = tuple(sorted(expired.union(stored.expired_devices))[-MAX_REMEMBERED:])
         if (kept, remembered) == (stored.statics, stored.expired_devices):
             return []
+        context.expired_devices |= {each.name: each.expires for each in stored.statics if each.expires <= wall}
         context.committer.commit(Change(files=replace(stored, statics=kept, expired_devices=remembered), retry=True))
         return self._announce()  # Remove the tunnels at once, even if the disk is full.
 

@@ -1,7 +1,7 @@
-"""Carries a device's IPv4 address, tags and access rules over to its new key, for `smeg-cli device renew`.
+"""Carries a device's IPv4 address, tags, end and access rules over to its new key, for `smeg-cli device renew`.
 
 Admins sign tags and rules for a device's key, so that no peer can transfer them to another device. Therefore only an
-admin can renew a device that has tags, or that the rules name.
+admin can renew a device that has tags or an end, or that the rules name.
 """
 
 from __future__ import annotations
@@ -11,13 +11,14 @@ from ipaddress import IPv6Network
 
 from smeg.documents.addresses import overlay_address
 from smeg.documents.keys import wireguard_text
+from smeg.documents.limits import UNLIMITED, write_limit
 from smeg.errors import LocalError
 from smeg.local.context import MeshContext
 from smeg.local.devices.device_identity import change_tags, with_address
 from smeg.model.devices.details import DeviceDetails
 from smeg.model.devices.device_list import Device
 from smeg.model.devices.numbers import device_addresses
-from smeg.model.settings import tags
+from smeg.model.settings import limits, tags
 from smeg.model.settings.enforced_rules import SETTING
 from smeg.replacing import replace
 from smeg.rules.signed_rules import SignedRules, pack, rules_of
@@ -43,12 +44,13 @@ def _still_holds_ipv4(context: MeshContext, old: Device) -> bool:
 
 
 def carry_over(context: MeshContext, old: Device, new: Device, new_tags: Iterable[str]) -> tuple[bytes, ...]:
-    """The documents that move the tags and the rules from the old key to the new key. Raises `LocalError`."""
+    """The documents that move the tags, the end and the rules to the new key. Raises `LocalError`."""
     own = context.directory.own
     old_tags = tags.merged_device_tags(old, context.directory.setting(tags.device_setting_name(own, old))).tags
     rules = _rules_with_new_key(context, old, new)
-    if (old_tags or rules is not None) and not context.authority.is_admin():
-        what = "its tags" if old_tags else "the rules that name it"
+    limit = context.facts.settings.limit_of_device(old)
+    if (old_tags or rules is not None or limit != UNLIMITED) and not context.authority.is_admin():
+        what = "its tags" if old_tags else "the rules that name it" if rules is not None else "its end"
         message = f"nothing was changed: {old.name} would lose {what}, because this node is not an admin"
         hint = (
             f"ask an admin to remove {what} until the device is renewed, or to make this node an admin; "
@@ -58,6 +60,9 @@ def carry_over(context: MeshContext, old: Device, new: Device, new_tags: Iterabl
     documents, _ = change_tags(context, own, new, (*old_tags, *new_tags))
     revocations, _ = change_tags(context, own, old, old_tags, revoke=True)
     documents += revocations
+    if limit != UNLIMITED:
+        state = context.directory.setting(limits.device_setting_name(new))
+        documents += context.setting_signer.sign_change(state, lambda _: write_limit(limit)).documents
     if rules is not None:
         state = context.directory.setting(SETTING)
         documents += context.setting_signer.sign_change(state, lambda number: pack(rules.numbered(number))).documents

@@ -60,7 +60,8 @@ class ServedDevices(Behaviour):
         backed_up = self._devices_to_back_up()
         context.backup_devices = tuple(backed_up[:MAX_BACKUP_DEVICES])
         keys = {device.wireguard for device in (*own, *context.backup_devices)}
-        enabled = (device for device in own if device.details is None or not device.details.disabled)
+        limited = (context.facts.settings.disabled_past_end(device, context.wall()) for device in own)
+        enabled = (device for device in limited if device.details is None or not device.details.disabled)
         self._served = m.DevicesServed(context.mesh, (*enabled, *context.backup_devices), self._standby_devices(keys))
         self._problems = list(self._key_conflicts())
         if (count := len(backed_up)) > MAX_BACKUP_DEVICES:

@@ -1,12 +1,14 @@
-"""Reports problems with this node's own membership: its certificate expires soon, or it is no longer a member."""
+"""Reports problems with this node's own membership: its access ends soon, or it is no longer a member."""
 
 from __future__ import annotations
 
 from collections.abc import Collection
 
 from smeg import messages as m
-from smeg.clock_check import utc_time
+from smeg.clock_check import utc_text, utc_time
+from smeg.commands.values import SHORT_ID_LENGTH
 from smeg.core import Message
+from smeg.documents.addresses import node_id
 from smeg.documents.presence_reports import DAY
 from smeg.errors import LocalError, Problem
 from smeg.local.context import Behaviour, MeshContext
@@ -71,6 +73,7 @@ class MembershipAlarms(Behaviour):
         self._verdict = Verdict.MEMBER
         """This node's membership, according to the documents of the mesh."""
         self._warning: Problem | None = None
+        self._end_problem: Problem | None = None
         self._check_at: float | None = None
         self.has_left = False
         """Whether the node has signed a leave, but was stopped before completing it."""
@@ -102,7 +105,8 @@ class MembershipAlarms(Behaviour):
         return kinds.EVICTED.problem(f"an admin evicted this node from {self._name}")
 
     def act(self, schedule: Schedule) -> list[Message]:
-        """Warn the user while the certificate is about to expire."""
+        """Warn the user while the access or the certificate is about to expire."""
+        self._end_problem = self._check_end(schedule)
         certified, wall = self._context.publisher.certified, self._context.wall()
         # A node that is no longer a member has another problem.
         if certified.expires - wall >= WARNING_PERIOD or self._verdict is not Verdict.MEMBER:
@@ -115,6 +119,22 @@ class MembershipAlarms(Behaviour):
             self._warning = self._admin_warning(wall) or warning
         return []
 
+    def _check_end(self, schedule: Schedule) -> Problem | None:
+        """The note or the problem about the end in this node's limit, if one is due."""
+        directory = self._context.directory
+        own = directory.members.get(directory.own) or directory.past_end.get(directory.own)
+        if own is None or (ends := own.limit.ends) is None:
+            return None
+        access, node = f"this node's access to {self._name}", node_id(own.key)[:SHORT_ID_LENGTH]
+        if own.key in directory.past_end:
+            message = f"{access} expired on {utc_text(ends)}"
+            return kinds.MEMBERSHIP_EXPIRED.problem(message, "extend", mesh=self._name, node=node)
+        wait = ends - min(WARNING_PERIOD, (ends - own.limit.since) // 4) - self._context.wall()
+        if wait > 0:
+            schedule.wake_at(schedule.now + min(wait, CHECK_INTERVAL))
+            return None
+        return kinds.ACCESS_ENDING.problem(f"{access} ends on {utc_text(ends)}", mesh=self._name, node=node)
+
     def _admin_warning(self, wall: int) -> Problem | None:
         """A warning if no admin can renew certificates, because the admins' own certificates expire, too."""
         last = max((admin.grant.expires for admin in self._context.directory.admins), default=None)
@@ -125,4 +145,5 @@ class MembershipAlarms(Behaviour):
         return kinds.CERTIFICATE_EXPIRING.problem(message, "last_admin")
 
     def problems(self) -> list[Problem]:
-        return [each for each in (problem_of(self._verdict, self._name), self._warning) if each is not None]
+        problems = self._end_problem or problem_of(self._verdict, self._name), self._warning
+        return [each for each in problems if each is not None]

@@ -3,7 +3,7 @@
 - A mesh-wide setting has the device's WireGuard key in its name. It stays in force after its admin has left.
 - An annex, a signed document that the admin's node gossips under `LABEL`, lists the keys. It has the admin's
   certificate and signature, and ends with the node's membership. Release 1.3 and older know only this form. It does
-  not show when it was signed, so a removed admin can still use it until it is evicted (`docs/reference/security.md`).
+  not show when it was signed, so it ends with the admin's removal, too. The removal copies it into settings.
 
 Every member drops an evicted device, even if the device's own peer does not.
 """
@@ -34,6 +34,8 @@ NOBODY: frozenset[bytes] = frozenset()
 PREFIX = "evicted-device:"
 _SETTING_NAME = re.compile(PREFIX + "([0-9a-f]{64})")
 _SETTING_VALUE = re.compile(r"evicted ([a-z0-9.-]{0,127})(?:: (.{1,200}))?")
+RemovedAdmins = tuple[tuple[bytes, int], ...]
+"""The key of each removed admin, and the highest serial number of the certificates that its removal covers."""
 
 
 def setting_name(wireguard: bytes) -> str:
@@ -72,20 +74,36 @@ def signed_body(mesh: str, admin: AdminCertificate, signing_key: Secret, devices
     return orjson.dumps({**fields, "signature": base64(signature)})
 
 
-def evicted_by_annexes(mesh: str, members: Container[NodeKey], annexes: Annexes, wall: int) -> frozenset[bytes]:
+def evicted_by_annexes(
+    mesh: str, members: Container[NodeKey], annexes: Annexes, wall: int, removed: RemovedAdmins = ()
+) -> frozenset[bytes]:
     """The WireGuard keys of all devices that are evicted by annexes of `members`. `wall` is in seconds since 1970."""
-    of_members = (annex for node, annex in annexes_with_label(annexes, LABEL).items() if node in members)
-    evictions = (read_evictions(mesh, annex.body) for annex in of_members)
-    return frozenset(key for keys, expires in evictions if expires > wall for key in keys)
+    bodies = (annex.body for node, annex in annexes_with_label(annexes, LABEL).items() if node in members)
+    keys: set[bytes] = set()
+    for each in filter(None, (_read_annex(mesh, body) for body in bodies)):
+        is_removed = any(each.admin.key == key and each.admin.serial <= serial for key, serial in removed)
+        if each.admin.grant.expires > wall and not is_removed:
+            keys |= each.devices
+    return frozenset(keys)
+
+
+def read_evictions(mesh: str, body: bytes) -> tuple[frozenset[bytes], int]:
+    """The devices that an annex evicts, and the expiry of its admin's certificate. Empty for an invalid annex."""
+    found = _read_annex(mesh, body)
+    return (NOBODY, 0) if found is None else (found.devices, found.admin.grant.expires)
+
+
+class _Evictions(Struct, frozen=True):
+    devices: frozenset[bytes]
+    admin: AdminCertificate
 
 
 @lru_cache(maxsize=1024)
-def read_evictions(mesh: str, body: bytes) -> tuple[frozenset[bytes], int]:
-    """The devices that an annex evicts, and the expiry of its admin's certificate. Empty for an invalid annex."""
+def _read_annex(mesh: str, body: bytes) -> _Evictions | None:
     try:
         return _verify_annex(mesh, body)
     except (ValueError, RemoteError):
-        return NOBODY, 0
+        return None
 
 
 class _EvictionFields(Struct, frozen=True):
@@ -99,7 +117,7 @@ def _read_fields(fields: _EvictionFields) -> _EvictionFields | None:
     return fields if 0 < len(fields.devices) <= MAX_EVICTED else None
 
 
-def _verify_annex(mesh: str, body: bytes) -> tuple[frozenset[bytes], int]:
+def _verify_annex(mesh: str, body: bytes) -> _Evictions:
     fields = _read_fields(body)
     if fields is None:
         raise ValueError(f"no list of 1 to {MAX_EVICTED} devices")
@@ -113,7 +131,7 @@ def _verify_annex(mesh: str, body: bytes) -> tuple[frozenset[bytes], int]:
         raise ValueError("the keys are malformed, repeated or not sorted")
     if not verify(certificate.key, from_base64(fields.signature), _bytes_to_sign(mesh, keys)):
         raise ValueError("not signed by the admin")
-    return frozenset(keys), certificate.grant.expires
+    return _Evictions(frozenset(keys), certificate)
 
 
 def _bytes_to_sign(mesh: str, keys: Iterable[bytes]) -> bytes:

@@ -12,11 +12,15 @@ from collections.abc import Callable, Iterator, Sequence
 
 from msgspec import Struct
 
+from smeg.clock_check import utc_text
+from smeg.documents.certificates import ALL_PREFIXES
 from smeg.documents.keys import NodeKey, wireguard_text
+from smeg.documents.limits import Limit, read_limit
+from smeg.documents.records import PREFIX_BYTES
 from smeg.documents.signed_settings import Setting
 from smeg.model.addressing import ipv4
 from smeg.model.devices.evictions import key_in_setting_name, name_and_reason
-from smeg.model.settings import split_dns_options, tags
+from smeg.model.settings import limits, split_dns_options, tags
 from smeg.model.settings.dns_records import DNS_PORT, SplitDnsOptions, SubnetHost
 from smeg.model.settings.name_merging import RecordWrite, unpack
 from smeg.model.settings.tag_merging import signed_tags
@@ -115,3 +119,22 @@ def device_eviction_lines(versions: Sequence[Setting], member_name: MemberName) 
             name, reason = name_and_reason(each.value)
             detail = f"WireGuard key {wireguard_text(key)}"
             yield HistoryLine(each, f"{reason}; {detail}" if reason else detail, key, name)
+
+
+def limit_lines(versions: Sequence[Setting], member_name: MemberName) -> Iterator[HistoryLine]:
+    for each in versions:
+        detail = _describe_limit(read_limit(each.value))
+        if (holder := limits.holder_in(each.name)) is not None:
+            yield HistoryLine(each, detail, holder.node or holder.invite[:PREFIX_BYTES])
+        elif (key := limits.device_key_in(each.name)) is not None:
+            yield HistoryLine(each, f"{detail}; device with the WireGuard key {wireguard_text(key)}", key)
+
+
+def _describe_limit(limit: Limit) -> str:
+    parts = ["no end" if limit.ends is None else f"ends {utc_text(limit.ends)}"]
+    if not limit.exit:
+        parts.append("no exit node")
+    if limit.prefixes != ALL_PREFIXES:
+        subnets = " ".join(str(ipv4.unmapped(prefix)) for prefix in limit.prefixes)
+        parts.append(f"subnets only in {subnets}" if subnets else "no subnets")
+    return ", ".join(parts)

@@ -24,11 +24,12 @@ from smeg.documents.signed_settings import Setting
 from smeg.errors import Problem
 from smeg.model.addressing import ipv4
 from smeg.model.devices import evictions
-from smeg.model.settings import enforced_rules, name_merging, setting_history, split_dns_options, tags
+from smeg.model.devices.device_list import Device
+from smeg.model.settings import enforced_rules, limits, name_merging, setting_history, split_dns_options, tags
 from smeg.model.settings.merged_state import ChangeVersion, MergedState
 from smeg.model.settings.setting_history import HistoryLine, MemberName
 from smeg.problems.kind import ProblemKind
-from smeg.problems.members import IPV4_CONFLICT, RULES_CONFLICT, TAGS_CONFLICT
+from smeg.problems.members import IPV4_CONFLICT, LIMIT_CONFLICT, RULES_CONFLICT, TAGS_CONFLICT
 from smeg.problems.names import DNS_RECORDS_CONFLICT
 
 MAX_NAMED = 5
@@ -58,6 +59,7 @@ class MeshAndSigners(Struct, frozen=True):
     members: Mapping[NodeKey, Member]
     signers: Callable[[Iterable[ChangeVersion]], list[str]]
     """Returns the names of the admins that made these changes."""
+    devices: Sequence[Device] = ()
 
 
 class SettingKind(Struct, frozen=True, kw_only=True):
@@ -99,6 +101,18 @@ def _tags_conflict(merged_states: MergedStates, mesh: MeshAndSigners) -> Problem
     names = abridged_list(overruled)
     message = f"in {mesh.name}, one admin granted a tag while another revoked it, so it is revoked: {names}"
     return TAGS_CONFLICT.problem(message)
+
+
+def _limit_conflict(merged_states: MergedStates, mesh: MeshAndSigners) -> Problem | None:
+    states = (state for name, state in merged_states.items() if name.startswith(limits.PREFIX))
+    if not (contested := {state.name for state in states if limits.has_conflict(state)}):
+        return None
+    holders = {limits.Holder.of(each.certified).setting: each.record.name for each in mesh.members.values()}
+    holders |= {limits.device_setting_name(device): device.name for device in mesh.devices}
+    if not (names := abridged_list([holders[setting] for setting in contested & holders.keys()])):
+        return None
+    change = f"in {mesh.name}, admins changed the permissions or the end of {names} concurrently"
+    return LIMIT_CONFLICT.problem(f"{change}, so the stricter change applies")
 
 
 def _legacy_tag_values(merged_states: MergedStates, mesh: MeshAndSigners) -> Iterator[tuple[MergedState, bytes]]:
@@ -170,6 +184,14 @@ KINDS = (
         conflict=None,
         event="device-evicted",
         history=setting_history.device_eviction_lines,
+        importance=Importance.REVOCATION,
+    ),
+    SettingKind(
+        name=limits.PREFIX,
+        merge=MergePolicy.ITEM_BY_ITEM,
+        conflict=_limit_conflict,
+        event="limit-changed",
+        history=setting_history.limit_lines,
         importance=Importance.REVOCATION,
     ),
 )

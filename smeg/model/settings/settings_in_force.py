@@ -11,14 +11,17 @@ from functools import cached_property
 from msgspec import Struct
 
 from smeg.documents.keys import NodeKey
+from smeg.documents.limits import UNLIMITED, Limit
 from smeg.documents.records import Member
-from smeg.documents.removes import AdminDocument
+from smeg.documents.removes import AdminDocument, SettingPart
 from smeg.model.addressing import ipv4
+from smeg.model.devices.device_list import Device
 from smeg.model.devices.evictions import evicted_by_settings
-from smeg.model.settings import enforced_rules, name_merging, split_dns_options, tags
+from smeg.model.settings import enforced_rules, limits, name_merging, split_dns_options, tags
 from smeg.model.settings.dns_records import DnsRecords
 from smeg.model.settings.merged_state import MergedState, SettingsClock, merge_settings, merged_state_of
 from smeg.model.storage.manifest import Loss
+from smeg.replacing import replace
 
 
 class SettingsInForce(Struct, frozen=True, eq=False, dict=True):
@@ -78,3 +81,21 @@ class SettingsInForce(Struct, frozen=True, eq=False, dict=True):
 
     def tags_of(self, member: Member) -> frozenset[str]:
         return tags.merged_tags(member, self.merged_states).tags if self.tag_documents else tags.NONE
+
+    @cached_property
+    def device_limits(self) -> Mapping[str, Limit]:
+        """By the name of the setting. The roster applies the limits of members."""
+        parts = (each for each in self.documents.values() if isinstance(each, SettingPart))
+        states = merge_settings(each for each in parts if each.setting.startswith(limits.DEVICE_PREFIX))
+        return {name: limits.merged_limit(state) for name, state in states.items()}
+
+    def limit_of_device(self, device: Device) -> Limit:
+        if not self.device_limits:
+            return UNLIMITED
+        return self.device_limits.get(limits.device_setting_name(device), UNLIMITED)
+
+    def disabled_past_end(self, device: Device, wall: int) -> Device:
+        """The device, disabled if its limit has ended."""
+        if device.details is None or not self.limit_of_device(device).has_ended(wall):
+            return device
+        return replace(device, details=device.details.with_disabled(True))

@@ -21,7 +21,7 @@ from typing import Annotated, TypedDict
 from msgspec import Meta, Struct, convert
 
 from smeg.commands.admins import ADMIN_LIST
-from smeg.commands.invitations import CANCEL_TOKEN, INVITE, AdmissionArguments
+from smeg.commands.invitations import CANCEL_TOKEN, AdmissionArguments
 from smeg.commands.members import MEMBERS, MemberRow
 from smeg.commands.node import STATUS
 from smeg.commands.values import MeshName
@@ -34,6 +34,7 @@ from smeg.errors import LocalError, SmegError, suppress_codes
 from smeg.ports import DEFAULT_WIREGUARD_PORT, in_words, peer_ports
 from smeg.steps.configuring import load_config
 from smeg.steps.granting import name_for_command, not_an_admin
+from smeg.steps.inviting import create_token
 from smeg.steps.polling import poll_for
 from smeg.steps.remote.daemon_reports import DaemonReport, describe_findings, unreachable_error
 from smeg.steps.remote.members import address_of, find_member, why_unreachable
@@ -183,7 +184,10 @@ class AddJob:
         self._progress(f"joining {self._request.mesh['name']}")
         forwarded = self._machine.connection.forward_to(self._local_gossip_endpoint())
         via = [] if forwarded is None else [str(forwarded)]
-        token = self._local.ask(INVITE({**self._request.admission, "uses": 1, "expires": TOKEN_SECONDS, "via": via}))
+        admission = self._request.admission
+        token = create_token(self._local.ask, {**admission, "uses": 1, "expires": TOKEN_SECONDS, "via": via})
+        for warning in token.get("warnings", ()):
+            self._progress(warning["message"])
         is_token_used = False
         try:
             up = self._run_up("-", token=token["token"])  # "-" reads the token from standard input.
@@ -339,4 +343,5 @@ def _missing_grant_options(wanted: AdmissionArguments, member: MemberRow) -> lis
         *(f"--prefix {prefix}" for prefix in wanted.get("prefixes", ()) if prefix not in rights["prefixes"]),
         *(["--exit"] if wanted.get("exit") and not rights["exit"] else []),
         *([f"--role {wanted['role']}"] if wanted.get("role", rights["role"]) != rights["role"] else []),
+        *([f"--lasts {wanted['lasts']}s"] if "lasts" in wanted else []),
     ]

@@ -6,7 +6,9 @@ import pytest
 
 from smeg.documents.keys import wireguard_text
 from smeg.edges.disk.mesh_description import encode, parse
+from smeg.local.admin import evicting_devices
 from smeg.local.admin.evicting_devices import DeviceEvictionUpgrade
+from smeg.local.authority import Authority
 from tests.local.mesh_with_phone import KEY, MeshWithPhone, has_tunnel, knows
 from tests.local.worlds import DAY, refusal
 
@@ -71,3 +73,24 @@ def test_a_clock_that_jumps_ahead_of_all_others_ends_no_device_for_good():
     mesh.world.run(90)
     mesh.restart(mesh.first, clock_error=-2 * DAY)
     assert has_tunnel(mesh.first)
+
+
+@pytest.mark.parametrize("is_in_office", [pytest.param(True, marks=pytest.mark.slow), False])
+def test_only_evictions_from_its_time_in_office_outlast_the_removal_of_an_admin(monkeypatch, is_in_office):
+    mesh, real_admin, held = MeshWithPhone(), Authority.admin, {}
+    mesh.first.crash()
+    monkeypatch.delattr(DeviceEvictionUpgrade, "act")
+    # The removed admin keeps using its key.
+    monkeypatch.setattr(Authority, "admin", lambda own: held.get(own) or held.setdefault(own, real_admin(own)))
+    mesh.admin.ask("invite", mesh="demo")
+
+    def evict_by_annex():
+        with monkeypatch.context() as release_4:
+            release_4.setattr(evicting_devices, "_sign_setting", lambda *_: ())
+            mesh.admin.ask("evict", mesh="demo", node="phone")
+
+    steps = [evict_by_annex, lambda: mesh.founder.ask("admin-remove", mesh="demo", node=mesh.admin.name)]
+    for step in steps if is_in_office else reversed(steps):
+        step()
+        mesh.world.run(3)
+    assert has_tunnel(mesh.spare) == knows(mesh.founder) == (not is_in_office)

@@ -1,0 +1,76 @@
+"""Defines the *limit* that an admin signs for a member, a device or an invitation, and its encoding.
+
+A member chooses which of its certificates it presents, so no certificate can take a permission away. A limit can: it is
+a mesh-wide setting (`smeg/model/settings/limits.py`), which all members apply to every certificate of its holder.
+It does not cover the role, because older releases ignore limits, and all members have to agree on who is a peer.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from ipaddress import IPv6Network
+from typing import Annotated
+
+import msgspec
+from msgspec import Meta, Struct
+
+from smeg.documents.certificates import ALL_PREFIXES, MAX_END, Grant
+from smeg.documents.signing import MAX_PREFIXES
+from smeg.replacing import replace
+
+_Time = Annotated[int, Meta(ge=0, le=MAX_END)]
+
+
+class Limit(Struct, frozen=True):
+    """The most that the holder may do, whatever its certificate says. Times are in seconds since 1970."""
+
+    prefixes: tuple[IPv6Network, ...] = ALL_PREFIXES
+    exit: bool = True
+    ends: int | None = None
+    """When the holder's access ends. None if it is permanent."""
+    since: int = 0
+    """When `ends` was set."""
+
+    def has_ended(self, wall: float) -> bool:
+        return self.ends is not None and self.ends <= wall
+
+    def narrow(self, grant: Grant) -> Grant:
+        """The permissions that both a certificate and this limit allow."""
+        return replace(grant, prefixes=_overlap(grant.prefixes, self.prefixes), exit=grant.exit and self.exit)
+
+    def __and__(self, other: Limit) -> Limit:
+        """The stricter value of each field."""
+        earlier = min(self, other, key=lambda limit: (limit.ends is None, limit.ends, limit.since))
+        prefixes = tuple(sorted(_overlap(self.prefixes, other.prefixes)))
+        return Limit(prefixes, self.exit and other.exit, earlier.ends, earlier.since)
+
+
+UNLIMITED = Limit()
+NO_ACCESS = Limit(prefixes=(), exit=False, ends=1)
+
+
+def _overlap(first: Collection[IPv6Network], second: Collection[IPv6Network]) -> tuple[IPv6Network, ...]:
+    """The prefixes that lie within both lists. The result is `first` if `second` covers all of that list."""
+    covered = [each for each in first if any(map(each.subnet_of, second))]
+    parts = (each for each in second if any(map(each.subnet_of, first)) and not any(map(each.subnet_of, covered)))
+    return (*covered, *parts)[:MAX_PREFIXES]
+
+
+class _Fields(Struct):
+    prefixes: Annotated[list[str], Meta(max_length=MAX_PREFIXES)]
+    exit: bool
+    ends: _Time | None
+    since: _Time
+
+
+def write_limit(limit: Limit) -> bytes:
+    return msgspec.json.encode(_Fields(list(map(str, limit.prefixes)), limit.exit, limit.ends, limit.since))
+
+
+def read_limit(value: bytes) -> Limit:
+    """A malformed value allows nothing, until an admin replaces it."""
+    try:
+        fields = msgspec.json.decode(value, type=_Fields)
+        return Limit(tuple(map(IPv6Network, fields.prefixes)), fields.exit, fields.ends, fields.since)
+    except (ValueError, RecursionError):
+        return NO_ACCESS

@@ -1,0 +1,76 @@
+"""Signs the limits of members and devices for `grant` and `revoke`, and warns of nodes that do not enforce them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+
+from smeg.clock_check import check_clock
+from smeg.commands.admins import GrantRequest
+from smeg.documents.certificates import ALL_PREFIXES, Grant
+from smeg.documents.limits import Limit, write_limit
+from smeg.documents.records import Member
+from smeg.errors import LocalError, Problem
+from smeg.gossip_versions import Since
+from smeg.local.context import MeshContext
+from smeg.local.directory import MemberDirectory
+from smeg.model.settings.limits import has_conflict
+from smeg.model.settings.setting_kinds import abridged_list
+from smeg.replacing import replace
+
+
+def changes_end(arguments: GrantRequest) -> bool:
+    return bool(arguments.get("lasts") or arguments.get("never_expires"))
+
+
+def changes_permissions(arguments: GrantRequest) -> bool:
+    return bool(arguments.get("prefixes") or arguments.get("exit"))
+
+
+def with_requested_end(context: MeshContext, limit: Limit, arguments: GrantRequest) -> Limit:
+    """Raises `LocalError`."""
+    lasts, is_permanent = arguments.get("lasts"), arguments.get("never_expires")
+    if not lasts:
+        return replace(limit, ends=None, since=0) if is_permanent else limit
+    if is_permanent:
+        raise LocalError("bad-argument", "`lasts` and `never_expires` exclude each other", "give only one of them")
+    now = context.setting_signer.mesh_time()
+    check_clock(now)
+    return replace(limit, ends=now + lasts, since=now)
+
+
+def with_requested_permissions(limit: Limit, wanted: Grant, arguments: GrantRequest) -> Limit:
+    """Set the permissions that the request names to those of `wanted`. A grant restricts nothing that was free."""
+    if arguments.get("exit"):
+        limit = replace(limit, exit=wanted.exit)
+    if arguments.get("prefixes") and (arguments.get("revoke") or limit.prefixes != ALL_PREFIXES):
+        limit = replace(limit, prefixes=wanted.prefixes)
+    return limit
+
+
+def sign_limit(context: MeshContext, setting: str, before: Limit, after: Limit) -> tuple[bytes, ...]:
+    """An unchanged limit is signed only to resolve a conflict. Raises `LocalError`."""
+    state = context.directory.setting(setting)
+    if after == before and not has_conflict(state):
+        return ()
+    return context.setting_signer.sign_change(state, lambda _: write_limit(after)).documents
+
+
+def end_warnings(enforcing: Iterable[Member]) -> Iterator[Problem]:
+    if names := _older_names(enforcing):
+        yield _upgrade_warning(f"older versions ignore this end, and keep their tunnels after it: {names}")
+
+
+def revocation_warnings(directory: MemberDirectory, holder: Member) -> Iterator[Problem]:
+    others = {key: member for key, member in directory.members.items() if key != holder.key}
+    if names := _older_names(others.values()):
+        yield _upgrade_warning(f"older versions apply this only if {holder.record.name} cooperates: {names}")
+    if names := _older_names(others[key] for key in directory.admin_nodes() if key in others):
+        yield _upgrade_warning(f"`grant` on an older admin cannot give these permissions back: {names}")
+
+
+def _older_names(members: Iterable[Member]) -> str:
+    return abridged_list([member.record.name for member in members if member.record.protocol < Since.LIMITS])
+
+
+def _upgrade_warning(message: str) -> Problem:
+    return Problem("old-version", message, "upgrade them: see `smeg-cli upgrade --help`")
