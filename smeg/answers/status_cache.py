@@ -176,8 +176,8 @@ class StatusCache:
             if not row["tags"]:
                 # Released daemons omit empty tags on the control socket. The client restores the default.
                 del cast("dict[str, object]", row)["tags"]
-        result: MemberList = {"mesh": view.reference, "members": members, "statics": device_list}
-        return {**result, "expired": expired_rows(view)} if view.past_end and not states else result
+        expired = [] if states else expired_rows(view)
+        return {"mesh": view.reference, "members": members, "statics": device_list, "expired": expired}
 
     def events(self, text: str | None, run: str | None, since: int | None, last: int | None) -> Events:
         """The events of one mesh or all: from the number `since` in this `run`, or else the `last` ones."""

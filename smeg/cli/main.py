@@ -70,7 +70,7 @@ COMMANDS = {
     ),
     "Access rules (ACL)": (
         CommandEntry("rules", "access.rules", "Manage the access rules (ACL) of a mesh."),
-        CommandEntry("grant", "access.permissions", "Give a member tags or permissions, such as being an exit node."),
+        CommandEntry("grant", "access.permissions", "Give a member tags or permissions, or set when its access ends."),
         CommandEntry("revoke", "access.permissions", "Revoke tags or permissions of a member."),
     ),
     "Admins": (

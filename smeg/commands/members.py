@@ -221,8 +221,8 @@ class MemberList(TypedDict):
     members: list[MemberRow]
     statics: list[DeviceRow]
     """The devices without a daemon, such as phones."""
-    expired: NotRequired[list[ExpiredMember]]
-    """The nodes whose access has ended, and which an admin can extend. The field is left out if there are none."""
+    expired: list[ExpiredMember]
+    """The nodes whose access has ended, and which an admin can extend. It is empty with the filter `state`."""
 
 
 def _add_empty_tags(answer: MemberList) -> None:

@@ -17,6 +17,7 @@ from msgspec import Meta, Struct
 from smeg.documents.certificates import ALL_PREFIXES, MAX_END, Grant
 from smeg.documents.signing import MAX_PREFIXES
 from smeg.replacing import replace
+from smeg.untrusted_json import parse_json
 
 _Time = Annotated[int, Meta(ge=0, le=MAX_END)]
 
@@ -70,7 +71,7 @@ def write_limit(limit: Limit) -> bytes:
 def read_limit(value: bytes) -> Limit:
     """A malformed value allows nothing, until an admin replaces it."""
     try:
-        fields = msgspec.json.decode(value, type=_Fields)
+        fields = msgspec.convert(parse_json(value), _Fields)
         return Limit(tuple(map(IPv6Network, fields.prefixes)), fields.exit, fields.ends, fields.since)
-    except (ValueError, RecursionError):
+    except ValueError:
         return NO_ACCESS

@@ -48,6 +48,7 @@ def exported(tmp_path_factory: pytest.TempPathFactory) -> tuple[Mapping[str, Any
         (second, "evict", {"node": "phone", "reason": "lost: in Köln\n"}),
         (first, "grant", {"node": "host3", "tags": ["prod"]}),
         (second, "rules-apply", {"text": "allow: [{from: all}]"}),
+        (first, "grant", {"node": "host3", "revoke": True, "exit": True, "prefixes": ["::/0"]}),
     ):
         world.run(2.0)
         admin.do(command, **arguments)
@@ -75,6 +76,7 @@ def test_each_change_has_one_line_with_its_signer(exported: tuple[Mapping[str, A
         ("device-evicted", "phone.host3", "host2", f"lost: in Köln?; WireGuard key {PHONE}"),
         ("tags-changed", "host3", "host1", "tags: prod"),
         ("rules-changed", "host2", "host2", "version 1"),
+        ("limit-changed", "host3", "host1", "no end, no exit node, no subnets"),
     ]
     assert {what for what, *_ in lines(history)} == EVENTS, "a kind of setting is not tested"
     assert verify_history(file, None) == ({**history, "documents": []}, 0)

@@ -66,7 +66,7 @@ def _members_in(settings: CliSettings, mesh: str, states: Sequence[str]) -> Memb
         return settings.ask(MEMBERS({"mesh": mesh, "state": cast("list[MemberState]", list(states))}))
     result = settings.ask(MEMBERS({"mesh": mesh}))
     if states:
-        result.pop("expired", None)
+        result["expired"] = []
         result["members"] = [row for row in result["members"] if {row["state"], row.get("presence")} & {*states}]
         result["statics"] = [row for row in result["statics"] if {row["state"], row.get("presence")} & {*states}]
     return result

@@ -131,7 +131,7 @@ def test_a_member_that_was_shortened_while_it_was_off_learns_why_it_is_out():
     assert "expired" in refusal(team.admin, "forget", node=team.guest.name).message
     team.admin.ask("evict", mesh="demo", node=team.guest.name)
     assert team.world.run(60, lambda: "evicted" in codes(team.guest))
-    assert "expired" not in team.server.dashboard.members("demo")
+    assert not team.server.dashboard.members("demo")["expired"]
 
 
 @pytest.mark.slow
