@@ -46,7 +46,7 @@ class NewToken(Changed):
     """The id that `list-tokens` shows. It is not secret."""
     ends: NotRequired[int]
     """With `lasts`: when the access of the token's users ends, in seconds since 1970."""
-    warnings: NotRequired[list[ProblemRow]]
+    warnings: list[ProblemRow]
     """With `lasts`: the members that do not enforce the end."""
 
 

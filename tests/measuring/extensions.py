@@ -9,11 +9,13 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from scenarios.simulated.population import populate
-from tests.local.worlds import DAY, UntracedWorld, days_pass
+from scenarios.simulated.simulation import World
+from smeg.documents.presence_reports import DAY
 
 
 def measure(size: int, days: int = 30) -> Iterator[tuple[str, str]]:
-    world = UntracedWorld(1, size + 1)
+    world = World(1, size + 1)
+    world.runtime.tracing = False
     admin, _peer, client = running = world.hosts[:3]
     populate(world, world.hosts, clients=world.hosts[2:])
     for host in running:
@@ -25,7 +27,8 @@ def measure(size: int, days: int = 30) -> Iterator[tuple[str, str]]:
             admin.ask("grant", mesh="demo", node=host.name, lasts=2 * DAY)
         world.run(5)
         traffic = (sum(host.station.volume for host in running) - before) / (len(running) - 1)
-        days_pass(world, 1)
+        for host in running:
+            host.runtime.wall_error += DAY
         members = client.dashboard.find("demo").table.values()
         assert sum((each.limit.ends or 0) > client.runtime.wall() for each in members) == size
         if day in (1, 2, 3, days // 2, days):

@@ -64,7 +64,9 @@ def invite(context: MeshContext, arguments: commands.InviteRequest) -> Change[Ne
     if token_tags := tags.parse_tags(arguments.get("tags") or ()):
         setting = tags.invitation_setting_name(invitation.document.hash)
         documents += context.setting_signer.sign_for_token(setting, tags.invitation_value(token_tags), summary)
-    response = NewToken(token=token.reveal().decode(), id=_token_id(invitation.document.hash), changed=True)
+    response = NewToken(
+        token=token.reveal().decode(), id=_token_id(invitation.document.hash), warnings=[], changed=True
+    )
     if ends is not None:
         setting, value = Holder(invitation.document.hash).setting, write_limit(Limit(ends=ends, since=now))
         documents += context.setting_signer.sign_for_token(setting, value, summary)
