@@ -30,6 +30,7 @@ from smeg.model.host_setup.kernel_routing import Address, Network
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE, part_of
 from smeg.routing.path_vector import CandidateRoute
 
+_BROADCAST = IPv4Address("255.255.255.255")
 _OUTSIDE_MESH = ""  # The `mesh` of a step that leads out of all meshes.
 
 
@@ -52,6 +53,9 @@ class Tracer:
         """Trace to a name or an address. For a member, the result also has the path's RTT and loss, and the endpoints
         that were tried. Raises `LocalError` for an unknown destination."""
         to = self._resolve_destination(text)
+        if to.is_multicast or to == _BROADCAST:
+            problem = "a mesh carries neither multicast nor broadcast, so mDNS and other LAN discovery do not cross it"
+            return {**_empty_trace(str(to)), "reached": False, "problem": problem}
         if isinstance(to, IPv4Address):
             return self._with_nat_notes(self._trace_ipv4(to), to)
         trace = self._trace_ipv6(to)
