@@ -26,6 +26,7 @@ from smeg.config.values import (
     absolute_path,
     accepted_domain,
     bind_address,
+    bridge_switch,
     dns_server,
     endpoint,
     group,
@@ -201,7 +202,8 @@ class FileConfig:
     # Routes.
 
     advertise_routes: Annotated[bool, Key(
-        BOOLEAN, "Whether this node is a bridge, which advertises the routes of each mesh to its other meshes.",
+        ValueType("true or false", bridge_switch),
+        "Whether this node is a bridge, which advertises the routes of each mesh to its other meshes.",
         per_mesh=True)] = False
     advertise: Annotated[tuple[IPv6Network, ...], Key(
         ValueType("an IPv6 prefix, or a list of them", prefix_to_advertise),

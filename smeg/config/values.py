@@ -340,6 +340,13 @@ def boolean(value: str | None) -> bool:
     return notation.read_boolean(normalised_text(value))
 
 
+def bridge_switch(value: str | None) -> bool:
+    """The value of `advertiseRoutes`. Tailscale's option of that name takes subnets."""
+    if "/" in (value or ""):
+        raise ValueError("this key takes no subnets (to route one, run `smeg-cli share SUBNET`)")
+    return boolean(value)
+
+
 def integer(
     low: int, high: int, read: Callable[[str], float] = notation.read_whole_number
 ) -> Callable[[str | None], int]:
