@@ -12,13 +12,13 @@ from pathlib import Path
 from typing import Any
 
 import click
-from smeg.tokens import read_token
 
 import smeg
 from actors.daemon import main as node_program
 from scenarios.run import main as scenario_program
 from smeg.api.main import main as api_program
 from smeg.cli.main import main as cli_program
+from smeg.tokens import read_token
 
 PROGRAMS = {
     "smeg-cli": cli_program,

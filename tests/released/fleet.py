@@ -12,7 +12,6 @@ from collections.abc import Mapping
 from typing import Any
 
 from scenarios.hosts import World
-
 from tests.released import office
 from tests.released.network import KEYS, Node, settle, side_by_side, until
 

@@ -22,7 +22,6 @@ from typing import Any
 
 from scenarios.hosts import Host, Process, World
 from smeg.edges.control import call
-
 from smeg.errors import LocalError
 
 NAMES = ("one", "two", "three", "four", "five")

@@ -13,7 +13,6 @@ from collections.abc import Mapping
 from typing import Any
 
 from scenarios.hosts import Host, World
-
 from tests.released.network import KEYS, TOUR_2, Node, settle, side_by_side, until
 
 NAMES = ("one", "two", "four")

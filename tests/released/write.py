@@ -22,12 +22,12 @@ from tempfile import TemporaryDirectory
 from typing import Any
 
 from scenarios.drawing import draw
-from scenarios.hosts import World
 from scenarios.script_files import library
 from scenarios.script_writing import write
 from smeg.metric_families import FAMILIES
 
 import smeg
+from scenarios.hosts import World
 from smeg.api.app import make_app
 from smeg.api.daemon import Daemon
 from smeg.config import defaults, parse
