@@ -198,7 +198,9 @@ def answers(nodes: Iterable[Node], tour: tuple[tuple[str, ...], ...] = TOUR) -> 
     found: dict[str, dict[str, Any]] = {" ".join(argv): {"ends": set(), "fields": {}} for argv in tour}
 
     def ask(node: Node) -> None:
-        for argv, (status, stdout) in zip(tour, node.run_all(*tour), strict=True):
+        # After a quiet restart a daemon has only two events, so `watch --count 3` would wait for ever.
+        commands = [(*argv[:-1], "2") if argv[0] == "watch" else argv for argv in tour]
+        for argv, (status, stdout) in zip(tour, node.run_all(*commands), strict=True):
             known = found[" ".join(argv)]
             # `watch` prints one JSON document on each line. All other commands print a single indented one.
             texts = stdout.splitlines() if stdout.startswith('{"') else [stdout]
