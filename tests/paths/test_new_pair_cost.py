@@ -48,7 +48,7 @@ def test_a_new_pair_gets_its_direct_path_and_its_key_with_few_messages_and_polls
     rows = stage.hosts[pair[0]].dashboard.members(stage.ids["demo"])["members"]
     (row,) = (row for row in rows if row["name"] == pair[1])
     assert row["preshared_key"] == "agreed"
-    assert counts[m.Channel.PATHS] <= 17
+    assert counts[m.Channel.PATHS] <= 2 * (6 + 3), "two messages have copies, and each reply takes up to three hops"
 
 
 @pytest.mark.slow
