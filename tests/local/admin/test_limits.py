@@ -109,14 +109,16 @@ def test_a_member_that_has_missed_extensions_reconnects_without_an_admin(role, l
     for name in limited:
         team.grant(getattr(team, name), lasts=DAY)
     team.world.run(5)
-    team.guest.crash()
+    team.world.network.partition([team.guest.station.curve])
+    team.world.run(60)
     for name in limited:
         team.grant(getattr(team, name), lasts=9 * DAY)
     team.world.run(5)
     team.admin.crash()
     days_pass(team.world, 3)
-    team.world.run(30)
-    team.guest.start()
+    restart(team.server)
+    team.world.run(60)
+    team.world.network.heal()
     assert team.world.run(60, team.is_connected)
 
 
