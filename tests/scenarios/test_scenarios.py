@@ -358,7 +358,9 @@ def test_check_and_list() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("name", "nodes"), [("peer-of-a-client-dies", "6"), ("udp-blocked", "10")])
+@pytest.mark.parametrize(
+    ("name", "nodes"), [("peer-of-a-client-dies", "6"), pytest.param("udp-blocked", "10", marks=pytest.mark.long)]
+)
 def test_equal_seeds_give_equal_runs_in_two_processes(name: str, nodes: str, tmp_path: Path) -> None:
     """Each process has another seed for hashes."""
     arguments = ["run", name, "--nodes", nodes, "--quiet", "--report"]

@@ -93,6 +93,7 @@ expect: {always: [no-live-node-pruned], at-end: [one-leader]}
 """
 
 
+@pytest.mark.long
 def test_a_failure_has_the_kind_of_its_check_and_may_end_the_run(monkeypatch: pytest.MonkeyPatch) -> None:
     script = parse(SCRIPT.replace("{wait: 9 s, kill: clients-9 }, ", ""), "made.yaml")
     assert attempt(Run(script, 5, 1, "simulated")).failures == {}
