@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import NotRequired
+from typing import NotRequired, TypedDict
 
 from fastapi import APIRouter
 
@@ -11,8 +11,8 @@ from smeg.api.operations import operation
 from smeg.api.qr import QrField, QrOption, qr_field
 from smeg.commands.declaration import Http
 from smeg.commands.invitations import AdmissionArguments, InviteRequest, Tokens
-from smeg.commands.values import Changed, InMesh
-from smeg.steps.inviting import CODE_SECONDS, fetch_tokens, new_code, new_token, private_address_note
+from smeg.commands.values import Changed, InMesh, ProblemRow
+from smeg.steps.inviting import CODE_SECONDS, create_code, create_token, fetch_tokens, private_address_note
 
 router = APIRouter()
 
@@ -21,7 +21,12 @@ class InviteWithQrRequest(InviteRequest, QrOption):
     """The options of a new token."""
 
 
-class Invite(Changed, QrField):
+class EndWarnings(TypedDict):
+    warnings: list[ProblemRow]
+    """With `lasts`: the members that do not enforce the end."""
+
+
+class Invite(Changed, QrField, EndWarnings):
     token: str
     """A secret: anyone who has it can join."""
 
@@ -29,11 +34,12 @@ class Invite(Changed, QrField):
 @operation(router, Http("POST /meshes/{mesh}/invites", status=201, query=("qr",)))
 def invite(daemon: Daemon, arguments: InviteWithQrRequest) -> Invite:
     """Create a token with which others can join. Needs the mesh's admin key on this node."""
-    token = new_token(daemon.ask, arguments)
-    return {"token": token, "changed": True, **qr_field(arguments, token)}
+    created = create_token(daemon.ask, arguments)
+    token = created["token"]
+    return {"token": token, "warnings": created.get("warnings", []), "changed": True, **qr_field(arguments, token)}
 
 
-class ShortCode(Changed):
+class ShortCode(Changed, EndWarnings):
     code: str
     """A secret, which works once, such as `7-amber-fox@203.0.113.7`."""
     seconds: int
@@ -47,9 +53,10 @@ class ShortCode(Changed):
 @operation(router, Http("POST /meshes/{mesh}/codes", status=201))
 def make_code(daemon: Daemon, arguments: AdmissionArguments) -> ShortCode:
     """Create a short code with which one machine can join within ten minutes. Needs an admin key on this node."""
-    code = new_code(daemon.ask, arguments, daemon.socket)
+    code, created = create_code(daemon.ask, arguments, daemon.socket)
     command, note = f"sudo smeg-cli up {code}", private_address_note(daemon.ask, code)
-    return {"code": str(code), "seconds": CODE_SECONDS, "command": command, "note": note, "changed": True}
+    warnings = created.get("warnings", [])
+    return ShortCode(code=str(code), seconds=CODE_SECONDS, command=command, note=note, warnings=warnings, changed=True)
 
 
 class ListTokensRequest(InMesh):

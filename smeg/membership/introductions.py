@@ -102,7 +102,8 @@ def limits_of_both(store: DocumentStore, own: NodeKey, sender: NodeKey, digest: 
     a shortening of either one could not learn of it otherwise. `digest` is that of the sender's replica."""
     roster = store.roster
     nodes = [roster.members.get(node) or roster.past_end.get(node) for node in (own, sender)]
-    if nodes[1] is None or digest == store.replica.digest.of():
+    is_sender_known = sender in roster.members or sender in roster.past_end
+    if not is_sender_known or digest == store.replica.digest.of():
         return []
     documents = (raw for each in nodes if each is not None for raw in roster.limits.proof(each.certified))
     return list(chunks(PayloadKind.DOCUMENTS, dict.fromkeys(documents)))

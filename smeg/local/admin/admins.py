@@ -126,6 +126,11 @@ def admin_removals(context: MeshContext, member: Member) -> list[SignedRemoval]:
     return [_sign_removal(context, admin, undo=0) for admin in found if admin.key != signer.key]
 
 
+def remove_if_admin(context: MeshContext, member: Member) -> tuple[bytes, ...]:
+    """Only the documents of `admin_removals`. Release 1.6 has this function."""
+    return tuple(raw for removal in admin_removals(context, member) for raw in removal.documents)
+
+
 def _find_admin(directory: MemberDirectory, text: str) -> AdminCertificate:
     """The newest certificate of an admin, found by its node or by a prefix of its key's id."""
     newest_first, key = directory.admins[::-1], find_node(directory, text)
