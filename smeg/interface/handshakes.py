@@ -81,6 +81,8 @@ class HandshakeStarter:
         for member, key in tunnels.items():
             if member not in after:
                 self._move_off_relay(key, stats.get(key), before[member], now)
+                if member in planner.view.direct_candidates and member not in planner.view.agreed_hops:
+                    self._keep_roamed_endpoint(key, stats.get(key))
         self._interface.reset_peers(self._moved)
         return True
 
@@ -105,6 +107,11 @@ class HandshakeStarter:
                 # The other end may have moved first, and then have roamed back to the relay after a last packet.
                 self._keepalive_after_plan.add(key)
         self._searches.forget([key])
+
+    def _keep_roamed_endpoint(self, key: bytes, tunnel: PeerStats | None) -> None:
+        """If the other end has moved first, the source of its packets is better than an unproven candidate."""
+        if tunnel is not None and has_session(tunnel) and tunnel.endpoint != self._interface.planned[key].endpoint:
+            self._interface.keep_endpoint(key)
 
     def plan_applied(self, added: Iterable[bytes], wait: float, now: float) -> list[bytes]:
         """Schedule handshakes with the peers that a plan has added. `wait`: seconds that the higher key waits. Returns
@@ -165,14 +172,5 @@ def sessions_unknown_to_relays(
         tunnel = stats.get(members[key].certified.wireguard) if key in members else None
         return tunnel.endpoint if tunnel is not None else None
 
-    unknown = []
-    for key, relay in after.items():
-        former = before.get(key)
-        if relay == former or key not in members:
-            continue
-        used = endpoint_of(key)
-        has_roamed_to_new_relay = used == endpoint_of(relay)
-        is_on_old_path = former is None or used == endpoint_of(former)
-        if is_on_old_path and not has_roamed_to_new_relay:
-            unknown.append(members[key].certified.wireguard)
-    return unknown
+    moved = ((key, relay) for key, relay in after.items() if relay != before.get(key) and key in members)
+    return [members[key].certified.wireguard for key, relay in moved if endpoint_of(key) != endpoint_of(relay)]

@@ -65,6 +65,7 @@ class Interface:
         self.needs_apply = False
         """Whether peers have to be reset, or `send_keepalives` has failed. Callers retry a failed `apply`."""
         self._to_reset: set[bytes] = set()
+        self._endpoints_to_keep: set[bytes] = set()
         self._keepalive_counts = Counter[bytes]()
         self.operation_counts = Counter(dict.fromkeys(KINDS.values(), 0))
 
@@ -132,6 +133,8 @@ class Interface:
             model = self._cached if self._cached is not None else InterfaceModel(self.backend.read())
             keys = self._peers_to_compare(model, wanted)
             configured = {key: peer.endpoint for key in keys if (peer := self.planned.get(key)) and peer.endpoint}
+            kept = filter(None, map(wanted.peers.get, self._endpoints_to_keep))
+            configured |= {peer.public_key: peer.endpoint for peer in kept if peer.endpoint}
             removals = tuple(RemovePeer(key) for key in sorted(self._to_reset) if key in model.peers)
             model.apply(removals)
             operations = compute_operations(model, wanted, configured, keys)
@@ -144,6 +147,7 @@ class Interface:
                     self.close()
             raise
         self._to_reset.clear()
+        self._endpoints_to_keep.clear()
         model.apply(operations)
         self._cached = model
         self.addresses = wanted.addresses
@@ -161,6 +165,10 @@ class Interface:
         """The next `apply` removes these peers and adds them again. Only then do they start a handshake at once."""
         self._to_reset.update(keys)
         self.needs_apply |= bool(self._to_reset)
+
+    def keep_endpoint(self, key: bytes) -> None:
+        """The next `apply` leaves this peer at the endpoint to which it has roamed, even if the planned one changes."""
+        self._endpoints_to_keep.add(key)
 
     def can_dial(self, key: bytes) -> bool:
         """Whether this peer has an endpoint. Otherwise the other end has to start each handshake."""

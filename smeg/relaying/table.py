@@ -147,7 +147,9 @@ class RelayTable:
         self._update_former_neighbours(tunnels, relayed, now)
         self._current_endpoints = {key: endpoint for key, endpoint in known.items() if key not in relayed}
         self._endpoints = {key: to for key, (to, _) in self._former_neighbours.items()} | self._current_endpoints
-        self._neighbours = {endpoint: key for key, endpoint in self._endpoints.items()}
+        # A client that has just become a neighbour still has the endpoint of its former relay, whose sessions go on.
+        unmoved = {at: key for at, key in self._neighbours.items() if self._current_endpoints.get(key) == at}
+        self._neighbours = {endpoint: key for key, endpoint in self._endpoints.items()} | unmoved
         self._update_next_hops(tunnels, relayed)
 
     def _update_former_neighbours(self, peers: Collection[bytes], relayed: Collection[bytes], now: float) -> None:
@@ -158,7 +160,7 @@ class RelayTable:
                 self._former_neighbours[key] = endpoint, now + FORMER_RELAY_GRACE
 
     def _update_next_hops(self, tunnels: Mapping[bytes, PeerStats], relayed: Collection[bytes]) -> None:
-        self._next_hops = {key: key for key in self._current_endpoints}
+        self._next_hops = {key: self._neighbours[at] for key, at in self._current_endpoints.items()}
         for key in relayed:
             endpoint = tunnels[key].endpoint if key in tunnels else None
             if endpoint is not None and endpoint in self._neighbours:

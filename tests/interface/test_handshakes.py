@@ -43,10 +43,13 @@ def test_a_tunnel_that_was_direct_is_restarted_through_its_first_relay() -> None
     assert restarted(Endpoint("198.51.100.1", 4000), {}) == [wireguard(CLIENT)]
 
 
+def test_a_tunnel_that_has_roamed_to_a_direct_path_is_restarted_through_its_new_relay() -> None:
+    assert restarted(Endpoint("198.51.100.1", 4000), {CLIENT: FORMER}) == [wireguard(CLIENT)]
+
+
 def test_a_tunnel_stays_if_its_relay_does_or_the_other_end_has_moved_first() -> None:
     assert restarted(endpoint(NEW), {CLIENT: NEW}) == []
     assert restarted(endpoint(NEW), {CLIENT: FORMER}) == []
-    assert restarted(Endpoint("198.51.100.1", 4000), {CLIENT: FORMER}) == []
 
 
 def stray(at: Endpoint | None, own: NodeKey = CLIENT, relayed: Iterable[NodeKey] = ()) -> dict[bytes, Endpoint]:

@@ -24,16 +24,15 @@ from tests.helpers.variations import long_cases
 from tests.paths.random_networks import started_stage
 from tests.paths.talking import STEP, talk
 
-SLOW_FAILOVER = pytest.mark.xfail(raises=AssertionError, reason="a known fault: see limits.md, Relay failover")
-
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("seed", "talked_for"),
     [
         (0, 0.0),
-        (7, 0.6),
-        pytest.param(3, 0.6, marks=SLOW_FAILOVER),
+        (3, 0.6),  # The new relay becomes the standby of another relay's client.
+        (9, 0.6),  # A peer becomes the standby while it probes a direct path.
+        (15, 0.6),  # Only one end has switched to a direct path.
         *long_cases((1, 0.0), (2, 0.2), (4, 1.0), (5, 5.0)),
     ],
 )
