@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterable
+from functools import partial
 from pathlib import Path
 
 from actors.runtimes.address import ActorKind
@@ -32,7 +33,8 @@ class UserspaceActor(Actor):
         self._config = config
         published = {each.port: each.local_port for each in config.publish}
         # `https_proxy` is ignored, because it may name this very proxy.
-        self._gateway = Gateway(config.dns_zone, published, find_proxy(config, environ={}))
+        proxy = find_proxy(config, environ={})
+        self._gateway = Gateway(config.dns_zone, published, proxy, partial(runtime.log, "warning"))
         self._listeners = Listeners(self._gateway, {os.geteuid(), *config.socks_users})
         self._socket = config.runtime_dir / "proxy.sock"
         self._unopened: dict[int | Path, Endpoint | None] = {self._socket: None, config.socks_port: None}

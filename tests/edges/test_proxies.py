@@ -3,7 +3,9 @@
 import io
 import os
 import socket
+import struct
 from contextlib import suppress
+from threading import BoundedSemaphore
 
 import pytest
 from hypothesis import given
@@ -12,10 +14,13 @@ from hypothesis import strategies as st
 from smeg.config.configuration import parse
 from smeg.config.proxy_url import proxy_url
 from smeg.config.userspace import check_userspace
-from smeg.edges.netstack.proxy_requests import read_request
+from smeg.documents.endpoints import Endpoint
+from smeg.edges.netstack.gateway import Gateway, run_limited
+from smeg.edges.netstack.proxy_requests import ProxyRequest, read_request
 from smeg.edges.netstack.socket_owner import peer_uid
 from smeg.edges.underlay.http_proxy import find_proxy
 from smeg.errors import LocalError
+from tests.helpers.nodes import GENEROUS
 
 
 def request_in(data):
@@ -87,3 +92,35 @@ def test_userspace_networking_refuses_what_it_cannot_do_safely(text):
     config = parse(f"backend: netstack\n{text}", "node.yaml")
     with pytest.raises(LocalError):
         check_userspace(config)
+
+
+def forwarded(gateway, to):
+    """The client's end of a port forward to a local socket."""
+    with socket.create_server(("127.0.0.1", 0)) as listening:
+        client = socket.create_connection(listening.getsockname(), GENEROUS)
+        accepted, _ = listening.accept()
+    request = ProxyRequest(Endpoint(*to.getsockname()))
+    run_limited(BoundedSemaphore(), accepted, lambda: gateway.serve(accepted, request))
+    return client
+
+
+def test_a_failing_port_forward_is_logged_once():
+    logged = []
+    gateway = Gateway("smeg", {}, None, lambda _, to, reason: logged.append(reason))
+    with socket.socket() as closed:
+        closed.bind(("127.0.0.1", 0))
+        for _ in range(2):
+            with forwarded(gateway, closed) as client:
+                assert client.recv(1) == b""
+    assert logged == ["Connection refused"]
+
+
+def test_a_reset_by_a_server_outside_the_mesh_reaches_the_client():
+    gateway = Gateway("smeg", {}, None, pytest.fail)
+    with socket.create_server(("127.0.0.1", 0)) as server, forwarded(gateway, server) as client:
+        with server.accept()[0] as accepted:
+            accepted.sendall(b"a")
+            assert client.recv(1) == b"a"
+            accepted.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+        with pytest.raises(ConnectionResetError):
+            client.recv(1)

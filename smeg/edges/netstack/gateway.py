@@ -7,11 +7,12 @@ from __future__ import annotations
 
 import errno
 import socket
+import struct
 from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager, nullcontext, suppress
 from ipaddress import IPv4Address, IPv6Address, ip_address, ip_network
-from threading import BoundedSemaphore, RLock, Thread
+from threading import BoundedSemaphore, Event, RLock, Thread
 
 from smeg.core import Message
 from smeg.documents.endpoints import Endpoint
@@ -52,10 +53,15 @@ def run_limited(slots: BoundedSemaphore, connection: socket.socket, serve: Calla
 
 
 class Gateway:
-    def __init__(self, zone: str, published: Mapping[int, int], proxy: HttpProxy | None) -> None:
+    def __init__(
+        self, zone: str, published: Mapping[int, int], proxy: HttpProxy | None, warn: Callable[..., None]
+    ) -> None:
         """`published` has the local port for each port in the meshes. `proxy` is for other destinations."""
         self._published = published
         self._proxy = proxy
+        self._warn = warn
+        self._failing: set[Endpoint] = set()
+        """The destinations of port forwards and published ports whose last connection has failed."""
         self.routes = UserspaceRoutes(zone)
         self._lock = RLock()
         """Guards `routes`, `_open` and `_sources`."""
@@ -100,6 +106,18 @@ class Gateway:
             with self._lock:
                 del self._open[handle]
 
+    @contextmanager
+    def _logging_failure(self, to: Endpoint) -> Iterator[None]:
+        """Log the first of a series of failures, for a caller that sees only a closed connection."""
+        try:
+            yield
+        except OSError as error:
+            if to not in self._failing:
+                self._failing.add(to)
+                self._warn("cannot forward a connection", to=str(to), reason=error.strerror or str(error))
+            raise
+        self._failing.discard(to)
+
     # From the meshes.
 
     def handle_request(self, helper: Helper, message: bytes, handle: socket.socket | None) -> None:
@@ -121,8 +139,14 @@ class Gateway:
             return not self._is_closed and self._allows(helper, source, Service("tcp", port, port))
 
         if is_allowed():
-            with self._counted(source), _connect_to_localhost(self._published[port]) as local:
+            with self._counted(source), self._connect_to_localhost(self._published[port]) as local:
                 self._carry(handle, local, source, b"", is_allowed)
+
+    def _connect_to_localhost(self, port: int) -> socket.socket:
+        with self._logging_failure(Endpoint("localhost", port)):
+            with suppress(ConnectionRefusedError):
+                return socket.create_connection(("127.0.0.1", port), _CONNECT_SECONDS)
+            return socket.create_connection(("::1", port), _CONNECT_SECONDS)
 
     @contextmanager
     def _counted(self, source: Address) -> Iterator[None]:
@@ -141,7 +165,8 @@ class Gateway:
     def serve(self, client: socket.socket, request: ProxyRequest) -> None:
         """Returns when the connection has ended. Raises `OSError`."""
         try:
-            remote, in_mesh = self._dial(request)
+            with nullcontext() if request.method else self._logging_failure(request.to):
+                remote, in_mesh = self._dial(request)
         except OSError as error:
             client.sendall(request.failure(error))
             return
@@ -202,21 +227,20 @@ def _is_valid_name(host: str) -> bool:
     )
 
 
-def _connect_to_localhost(port: int) -> socket.socket:
-    with suppress(ConnectionRefusedError):
-        return socket.create_connection(("127.0.0.1", port), _CONNECT_SECONDS)
-    return socket.create_connection(("::1", port), _CONNECT_SECONDS)
-
-
 def _copy_both_ways(one: socket.socket, other: socket.socket) -> None:
+    """After an error, closing either socket sends a reset, so that a truncated stream does not look complete."""
+    failed = Event()
+
     def copy(source: socket.socket, target: socket.socket) -> None:
-        how = socket.SHUT_RDWR
-        with suppress(OSError):
+        try:
             while data := source.recv(65536):
                 target.sendall(data)
-            how = socket.SHUT_WR
-        with suppress(OSError):
-            target.shutdown(how)
+        except OSError:
+            failed.set()
+            for each in (source, target):
+                each.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+        with suppress(OSError):  # SHUT_RD wakes the other thread without sending a FIN.
+            target.shutdown(socket.SHUT_RD if failed.is_set() else socket.SHUT_WR)
 
     for each in (one, other):
         each.settimeout(None)
