@@ -25,8 +25,9 @@ def allowed(heading: str, tags: dict[str, list[str]]) -> dict[tuple[str, str], s
     return {pair: ports for pair, ports in found.items() if ports}
 
 
-def test_a_person_of_tailscale_becomes_a_tag() -> None:
-    tags = {"ada-1": ["ada"], "ada-2": ["ada"], "bo-1": ["bo"], "guest": [], "www": ["web"], "sql": ["db"]}
+def test_a_person_of_tailscale_becomes_an_owner() -> None:
+    tags = {"ada-1": ["user--ada"], "ada-2": ["user--ada"], "bo-1": ["user--bo"]}
+    tags |= {"guest": [], "www": ["web"], "sql": ["db"]}
     of_developers = {"22/tcp", "22/udp", "443/tcp", "443/udp", "icmp"}
     assert allowed("Translate a Tailscale ACL", tags) == {
         ("ada-1", "www"): of_developers,
