@@ -44,6 +44,7 @@ EXIT_FORBIDDEN = ProblemKind(
     Severity.PROBLEM,
     "The host uses an exit node, but no access rule lets it reach the internet, or send DNS queries there.",
     "an admin can add `{rule}` with `smeg-cli rules edit {mesh}`; or run `smeg-cli exit off`",
+    explains=(EXIT_NO_RESOLVER,),
 )
 EXIT_DAEMON_DOWN = ProblemKind(
     "exit-daemon-down",

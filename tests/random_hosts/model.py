@@ -163,4 +163,6 @@ def allows(c: Combination, source: str, destination: str) -> bool:
 
 def first_problem(c: Combination) -> list[str]:
     """The code that `status` shows first on the host, if any. Everything else that fails was forbidden by somebody."""
-    return ["exit-gone"] if c.uses_exit == "gone" else []
+    if c.uses_exit == "gone":
+        return ["exit-gone"]
+    return ["exit-forbidden"] if c.uses_exit and not allows(c, "host", "internet") else []
