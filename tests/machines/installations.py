@@ -42,4 +42,5 @@ def check_only_configuration_and_keys_are_left(machine: Machine, before: set[str
     listed = machine.run("cat /var/lib/dpkg/info/*.list").splitlines()
     of_debian = {top + path for path in listed if "smeg" not in path for top in ("", "/usr")}
     of_apt = ("/var/lib/apt/", "/var/log/apt/", "/etc/ld.so.cache")
-    assert [path for path in files_left(machine, before | of_debian) if not path.startswith(_KEPT + of_apt)] == []
+    left = [path for path in files_left(machine, before | of_debian) if not path.startswith(_KEPT + of_apt)]
+    assert not left, left

@@ -534,6 +534,9 @@ go_back() {
   before=$(readlink "$versions/previous")
   require_same_state_format "$before" "see \`smeg-cli manual compatibility\`"
   set_link "$prefix" "$before"
+  # Versions before 1.7.0 would never remove this file. Later ones install it with their service.
+  generator=/usr/local/lib/systemd/system-generators/smeg-mounts-generator
+  [ ! -w "$generator" ] || rm "$generator"
   restarted=yes
   if service_is_started || { has_systemd && systemctl --quiet is-enabled smeg-node 2>/dev/null; }; then
     # Versions without a manifest cannot adopt a wireguard-go of the user smeg-node.
