@@ -311,7 +311,7 @@ byId("skip").addEventListener("click", () =>
   byId({ machines: "table", map: "graph" }[currentTab().name] ?? "panel").focus(),
 );
 byId("close-detail").addEventListener("click", () => choose(null));
-byId("invite").addEventListener("click", () => world.meshes.length && invite());
+byId("invite").addEventListener("click", () => invite());
 byId("add-phone").addEventListener("click", addPhone);
 byId("zoom").addEventListener("click", (event) => ZOOM[event.target.dataset.zoom]?.());
 document.addEventListener("visibilitychange", () => client && !document.hidden && refresh());
