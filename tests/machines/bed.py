@@ -10,6 +10,7 @@ from contextlib import contextmanager
 
 import pytest
 
+from tests.helpers import evidence
 from tests.machines.machine import Machine
 from tests.machines.router import Nat, Router
 from tests.machines.trees import KEYRING
@@ -24,12 +25,10 @@ _REPORT = """
 systemctl --failed --no-legend
 systemctl --failed --no-legend --plain | while read -r unit _; do journalctl --no-pager --lines=15 --unit="$unit"; done
 ip -brief address
+! command -v ps >/dev/null || ps -eo pid,ppid,stat,etimes,wchan:24,args
 ! command -v smeg-cli >/dev/null || timeout 20 smeg-cli status || true
 journalctl --no-pager --no-hostname --output=short-precise --lines=40
 """
-
-OPEN_BEDS: list[Bed] = []
-"""The beds of this process. The report of a failed test describes their machines."""
 
 
 class Bed:
@@ -54,13 +53,13 @@ class Bed:
         switch_on(*machines)
         return machines
 
-    def describe(self) -> Iterator[tuple[str, str]]:
-        """The name of each machine, and what helps to understand a failure on it."""
+    def exhibits(self) -> Iterator[evidence.Exhibit]:
         for name, machine in self.machines.items():
             try:
-                yield name, machine.attempt(_REPORT, seconds=60).stdout if machine.is_on else machine.console()
+                text = machine.attempt(_REPORT, seconds=60).stdout if machine.is_on else machine.console()
             except pytest.fail.Exception as failure:
-                yield name, str(failure)
+                text = str(failure)
+            yield evidence.Exhibit(name, "state", text, shown_lines=200)
 
 
 def switch_on(*machines: Machine) -> None:
@@ -86,17 +85,12 @@ def open_bed(release: int, *, client_names: bool = False) -> Iterator[Bed]:
     if problem := why_no_bed():
         pytest.skip(problem)
     bed = Bed(Router(client_names=client_names), release)
-    OPEN_BEDS.append(bed)
+    evidence.opened(bed.exhibits)
     try:
         bed.router.start()
         yield bed
-    except (Exception, pytest.fail.Exception):
-        # A test that opens a bed itself has closed it by the time of its report.
-        for name, text in bed.describe():
-            print(f"--- machine {name}\n{text}")
-        raise
     finally:
-        OPEN_BEDS.remove(bed)
+        evidence.closing(bed.exhibits)
         bed.router.close()
         for machine in bed.machines.values():
             machine.collect()

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Generator, Iterator
+from collections.abc import Iterator
 
 import pytest
 
-from tests.machines.bed import OPEN_BEDS, Bed, open_bed
+from tests.machines.bed import Bed, open_bed
 from tests.machines.machine import Machine
 from tests.machines.trees import RELEASES
 from tests.machines.user import form_mesh, install
@@ -49,11 +49,3 @@ def pair(shared_bed: Bed) -> list[Machine]:
 def pytest_itemcollected(item: pytest.Item) -> None:
     item.add_marker(pytest.mark.machines)
     item.add_marker(pytest.mark.timeout(TEST_SECONDS))
-
-
-@pytest.hookimpl(wrapper=True)
-def pytest_runtest_makereport() -> Generator[None, pytest.TestReport, pytest.TestReport]:
-    report = yield
-    if report.failed:
-        report.sections += [(f"machine {name}", text) for bed in OPEN_BEDS for name, text in bed.describe()]
-    return report
