@@ -25,7 +25,7 @@ _REPORT = """
 systemctl --failed --no-legend
 systemctl --failed --no-legend --plain | while read -r unit _; do journalctl --no-pager --lines=15 --unit="$unit"; done
 ip -brief address
-! command -v ps >/dev/null || ps -eo pid,ppid,stat,etimes,wchan:24,args
+for name in $(grep -slx nft /proc/[0-9]*/comm); do (cd "${name%/*}" && grep -a '' cmdline wchan syscall) || true; done
 ! command -v smeg-cli >/dev/null || timeout 20 smeg-cli status || true
 journalctl --no-pager --no-hostname --output=short-precise --lines=40
 """
