@@ -102,3 +102,12 @@ def test_each_release_in_the_changelog_begins_with_the_upgrade() -> None:
     for release in later_releases:
         title = release.partition("\n")[0]
         assert re.findall(r"^### (.+)", release, re.MULTILINE)[0] == "Upgrading", title
+
+
+def test_the_readme_repeats_only_figures_of_the_performance_page() -> None:
+    number = r"\d[\d,]*(?:\.\d+)?"
+    figure = re.compile(rf"{number}(?: (?:to|and) {number})? (?:%|(?:m?s|MiB|B/s|Mbit/s)\b)")
+    section = (ROOT / "README.md").read_text().partition("\n## Performance\n")[2].partition("\n## ")[0]
+    repeated = set(figure.findall(section))
+    assert repeated
+    assert repeated - set(figure.findall((ROOT / "docs/reference/performance.md").read_text())) == set()
