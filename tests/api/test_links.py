@@ -165,7 +165,7 @@ def test_a_token_ends_when_its_device_is_disabled_and_does_not_come_back(home):
 
 def test_listening_at_an_ipv4_address_of_the_mesh_or_outside_any_mesh_gets_a_warning(home):
     host = home.server.host
-    for address, words in ((home.server.members("home")["server"]["ipv4"], "can take"), (host.address(6), "no mesh")):
+    for address, words in ((home.server.ipv4_of("home", "server"), "can take"), (host.address(6), "no mesh")):
         log = host.folder / f"{words}.log"
         api = host.start(["smeg-api", "--listen", str(address), "--port", "0", "--token-file", "other"], log=log)
         wait_for("smeg-api serves", lambda log=log: "serving: " in log.read_text(), 30)

@@ -26,7 +26,7 @@ def test_status_names_the_cause_and_its_remedy_works(name):
     with make_world() as world:
         office = Office(world, **fault.keys)
         node, machine = getattr(office, fault.host), world.hosts[fault.acts_on or fault.host]
-        ipv4 = office.far.members("home")["far"]["ipv4"].rsplit(".", 2)[0]
+        ipv4 = office.far.ipv4_of("home", "far").rsplit(".", 2)[0]
         if fault.uses_exit:
             office.use_exit()
         if fault.restarts:

@@ -71,8 +71,7 @@ class Home:
     made: Any
 
     def ipv4(self, node: Node) -> str:
-        wait_for(f"{node.name} has IPv4", lambda: bool(self.hub.members(MESH).get(node.name, {}).get("ipv4")), 20)
-        return str(self.hub.members(MESH)[node.name]["ipv4"])
+        return self.hub.ipv4_of(MESH, node.name)
 
     def share(self, node: Node, network: str) -> str:
         """Returns the address 20 of its range."""

@@ -45,7 +45,8 @@ def nodes(world: World) -> list[Node]:
     made[0].call("set-ipv4", mesh=MESH, range="172.20.0.0/16")
     for node in made:
         wait_for(f"{node.name} has IPv4", lambda node=node: "20.172.in-addr.arpa" in reverse_zones(node), 20)
-        wait_for("it knows the others", lambda node=node: all(row["ipv4"] for row in node.members(MESH).values()), 20)
+        for other in made:
+            node.ipv4_of(MESH, other.name)
     made[2].ask_in_process("put-alias", MESH, "web")
     made[2].ask_in_process("set-service", MESH, "http", "--port", "8080", "--text", "path=/")
     for node in made:

@@ -107,7 +107,7 @@ def silent_servers(node: Node) -> list[str]:
 def test_a_member_with_a_port_answers_for_a_silent_first_server_which_becomes_a_note(town) -> None:
     gate, laptop, vps = town.gate, town.laptop, town.vps
     serve_dns(vps.host, "--port=5353", f"--host-record=nas.lab.example.org,{NAS}")
-    address = next(each["ipv4"] for each in gate.call("members", mesh="home")["members"] if each["name"] == "vps")
+    address = gate.ipv4_of("home", "vps")
     servers = "192.168.1.99", "--second", f"{address}:5353", "--site", "office"
     gate.ask("name", "forward", "lab.example.org", *servers)
     with suppress(LocalError):

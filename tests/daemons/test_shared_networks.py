@@ -86,7 +86,7 @@ def test_one_command_makes_a_network_reachable_for_a_client_behind_a_nat(sites: 
 
 @pytest.mark.also_quick
 def test_the_machines_of_a_network_that_is_shared_one_way_are_refused_by_the_mesh(sites: Sites) -> None:
-    member = str(sites.one.members(MESH)[sites.away.name]["ipv4"])
+    member = sites.one.ipv4_of(MESH, sites.away.name)
     printer = sites.world.hosts["printer-office"]
     printer.run(["ip", "route", "add", member, "via", "192.168.1.1"])
     answer = printer.run(["ping", "-n", "-c1", "-W20", member], check=False).stdout

@@ -226,6 +226,13 @@ class Node:
     def members(self, mesh: str) -> dict[str, dict[str, Any]]:
         return {row["name"]: row for row in self.call("members", mesh=mesh)["members"]}
 
+    def ipv4_of(self, mesh: str, name: str) -> str:
+        """Waits for the address, because a member publishes it some time after it has joined."""
+        wait_for(
+            f"{self.name} knows the IPv4 address of {name}", lambda: "ipv4" in self.members(mesh).get(name, {}), 20
+        )
+        return str(self.members(mesh)[name]["ipv4"])
+
     def states(self, mesh: str) -> dict[str, str]:
         return {name: row["state"] for name, row in self.members(mesh).items()}
 
