@@ -2,6 +2,7 @@
 
 import io
 import os
+import select
 import socket
 import struct
 from contextlib import suppress
@@ -124,3 +125,27 @@ def test_a_reset_by_a_server_outside_the_mesh_reaches_the_client():
             accepted.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
         with pytest.raises(ConnectionResetError):
             client.recv(1)
+
+
+@pytest.mark.long
+def test_a_reset_during_an_upload_does_not_look_like_the_end_of_the_response():
+    """The kernel reports a reset only once, to whichever thread asks first. That is seldom the sending one."""
+    gateway = Gateway("smeg", {}, None, pytest.fail)
+    for _ in range(600):
+        with socket.create_server(("127.0.0.1", 0)) as server, forwarded(gateway, server) as client:
+            with server.accept()[0] as accepted:
+                while select.select([], [client], [], 0.01)[1]:
+                    client.send(bytes(1 << 20))
+                accepted.recv(1)
+            with pytest.raises(ConnectionResetError):
+                client.recv(1)
+
+
+def test_a_client_that_has_finished_sending_gets_the_whole_response():
+    gateway = Gateway("smeg", {}, None, pytest.fail)
+    with socket.create_server(("127.0.0.1", 0)) as server, forwarded(gateway, server) as client:
+        client.shutdown(socket.SHUT_WR)
+        with server.accept()[0] as accepted:
+            assert accepted.recv(1) == b""
+            accepted.sendall(b"a")
+        assert [client.recv(1), client.recv(1)] == [b"a", b""]

@@ -230,11 +230,22 @@ def _is_valid_name(host: str) -> bool:
 def _copy_both_ways(one: socket.socket, other: socket.socket) -> None:
     """After an error, closing either socket sends a reset, so that a truncated stream does not look complete."""
     failed = Event()
+    finished: set[socket.socket] = set()
+
+    def check_for_reset(source: socket.socket) -> None:
+        """The kernel reports a reset once. If the sending thread got it, the receiving one sees an ordinary end."""
+        try:
+            source.send(b"")
+        except BrokenPipeError:
+            if source not in finished:
+                raise
 
     def copy(source: socket.socket, target: socket.socket) -> None:
         try:
             while data := source.recv(65536):
                 target.sendall(data)
+            check_for_reset(source)
+            finished.add(target)
         except OSError:
             failed.set()
             for each in (source, target):
