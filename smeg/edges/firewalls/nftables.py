@@ -7,6 +7,7 @@ the host. The name of every table begins with `smeg-`. `smeg/host/nft_text.py` w
 from __future__ import annotations
 
 import errno
+import logging
 import re
 from contextlib import closing
 
@@ -117,4 +118,6 @@ class NftablesTable:
         if not self.exists():
             return ""
         listed = run(["nft", *self._list_options, "list", "table", self._family, self._name], timeout=TIMEOUT_SECONDS)
+        if listed.error and self.exists():
+            logging.getLogger(__name__).warning("cannot list the nftables table %s: %s", self._name, listed.error)
         return _DYNAMIC_ELEMENTS.sub(r"\1", _ELEMENT_COUNT.sub("", listed.output))

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import io
+import logging
 import subprocess
 import sys
 from ipaddress import ip_network
@@ -13,6 +15,17 @@ from smeg.edges.firewalls.opening import Firewalls
 from smeg.errors import Problem
 from smeg.host.nft_text import chain
 from smeg.model.host_setup.firewall_openings import Opening
+
+
+def check_that_a_failed_listing_is_logged() -> None:
+    log = io.StringIO()
+    logging.basicConfig(stream=log)
+    table = NftablesTable("inet", "smeg-test")
+    assert table.ensure(chain("test", ["accept"])) == ""
+    subprocess.run(["nft", "add table inet other"], check=True)
+    nftables.TIMEOUT_SECONDS = 0
+    assert not table.is_intact()
+    assert "smeg-test: nft did not finish" in log.getvalue()
 
 
 def check_that_a_table_is_restored() -> None:

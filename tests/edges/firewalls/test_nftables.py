@@ -6,7 +6,7 @@ import shutil
 
 import pytest
 
-from tests.edges.firewalls.on_host import check_that_a_table_is_restored
+from tests.edges.firewalls.on_host import check_that_a_failed_listing_is_logged, check_that_a_table_is_restored
 from tests.helpers.child_calls import call_on
 from tests.helpers.nodes import make_world
 
@@ -16,3 +16,8 @@ pytestmark = pytest.mark.skipif(shutil.which("nft") is None, reason="nft is not 
 def test_the_table_is_restored_after_each_kind_of_damage() -> None:
     with make_world() as world:
         call_on(world.host("one"), check_that_a_table_is_restored)
+
+
+def test_a_failed_listing_is_logged() -> None:
+    with make_world() as world:
+        call_on(world.host("one"), check_that_a_failed_listing_is_logged)
