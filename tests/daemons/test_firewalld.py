@@ -126,12 +126,12 @@ def test_clients_reach_each_other_through_a_peer_with_firewalld_which_opens_noth
         wait_for("it is served", lambda: peer.host.run(["curl", "-so/dev/null", url], check=False).returncode == 0, 10)
         assert x.host.run(["curl", "-sm2", "-o/dev/null", url], check=False).returncode != 0
 
-        # The command that `doctor` suggests for a closed port opens only an admin's ports.
+        # The command that `doctor` suggests for a closed port opens no other while no short code is pending.
         firewall_cmd(peer.host, "--remove-port=51800/tcp")
         answer = json.loads(peer.cli("--json", "doctor", "--config", "node.yaml", check=False).stdout)
         (hint,) = [row["hint"] for row in answer["checks"] if row["check"] == "firewall" and row["state"] == "wrong"]
         peer.host.run(["sh", "-ec", hint.split("`")[1]], env=SYSTEM)
-        assert firewall_cmd(peer.host, "--list-ports") == "51800/tcp 51820/tcp 51820/udp"
+        assert firewall_cmd(peer.host, "--list-ports") == "51800/tcp 51820/udp"
         peer.stop()
         assert firewall_cmd(peer.host, "--policy=smegmesh", "--list-rich-rules") == ""
 
