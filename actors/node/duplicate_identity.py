@@ -26,6 +26,8 @@ NEW_MEMBER_AFTER = 60.0
 """Seconds for which the duplicate must keep answering before this daemon becomes a new member."""
 MOVE_ASIDE_RETRY = 5.0
 """Seconds until `SetStateAside` is repeated."""
+REPORT_SECONDS = 5.0
+"""How long the older daemon reports a duplicate that has paused. The problem then stays in its log."""
 
 
 class DuplicateIdentityHandler:
@@ -39,6 +41,7 @@ class DuplicateIdentityHandler:
         self._detector = DuplicateDetector(keys, runtime.random("twins"), runtime.now())
         self._has_disconnected = False
         self._move_aside_at = 0.0
+        self._report_ends_at: float | None = None
 
     def handle(self, message: Message, now: float) -> list[Message]:
         match message:
@@ -50,12 +53,18 @@ class DuplicateIdentityHandler:
                 self._detector.mesh_stopped(mesh)
             case m.Received():
                 try:
-                    return self._detector.receive(message, now)
+                    out = self._detector.receive(message, now)
                 except RemoteError as error:
                     self._runtime.log("debug", "greeting dropped", problem=str(error.problem))
+                else:
+                    if any(isinstance(each, m.DuplicatePaused) for each in out):
+                        self._report_ends_at = now + REPORT_SECONDS
+                    return out
         return []
 
     def act(self, schedule: Schedule) -> list[Message]:
+        if schedule.is_due(self._report_ends_at):
+            self._report_ends_at = None
         out = self._detector.act(schedule)
         pause, is_paused = self._detector.pause, self._meshes.pause_reason is not None
         if pause is None:
@@ -89,7 +98,11 @@ class DuplicateIdentityHandler:
         return self._configured_join.has_unexpired_token() and not self._has_admin_keys()
 
     def problems(self) -> list[Problem]:
-        return [] if self._detector.pause is None else [self._problem(self._detector.pause)]
+        if self._detector.pause is not None:
+            return [self._problem(self._detector.pause)]
+        if self._report_ends_at is not None:
+            return [DUPLICATE_IDENTITY.problem("another daemon has started with the keys of this node, and has paused")]
+        return []
 
     def _problem(self, pause: Pause) -> Problem:
         mesh = self._meshes.names().get(pause.mesh, pause.mesh)

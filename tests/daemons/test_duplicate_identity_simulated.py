@@ -75,6 +75,8 @@ def test_a_clone_pauses_says_so_and_the_original_goes_on(role: str, seed: int) -
     before = published(admin, original)
     copy = clone(original, role=role)
     assert gives_way(copy)
+    world.run(3.0)
+    assert problems(original) == ["second-daemon"]
     assert stay_active([original], 200.0)
     assert (states(copy), problems(copy)) == ({"paused"}, ["second-daemon"])
     assert copy.disk.load().meshes, "without a token it keeps its state"
