@@ -314,7 +314,13 @@ def can_be_imported(module: str) -> bool:
     return True
 
 
-NAMESAKES = {("smeg.edges.system.host_routes", "ipv4_routes")}
+NAMESAKES = {
+    ("scenarios.simulated.network", "DATAGRAM"),
+    ("scenarios.simulated_gossip", "SILENT_AFTER"),
+    ("smeg.claims", "Claims"),
+    ("smeg.edges.system.host_routes", "ipv4_routes"),
+    ("smeg.wanted", "device"),
+}
 """Removed names whose spelling an unrelated module uses today."""
 
 
