@@ -104,7 +104,7 @@ PARTS: dict[str, Part | TimedPart] = {
     "status": Part(status_time.measure, 21, 7),
     "names": Part(names.measure, 3000, 300),
     "rules": Part(rules.measure, 3000, 300),
-    "relays": Part(relays.measure, 3, 1),
+    "relays": Part(relays.measure, 4, 1),
     "pairs": Part(pairs.measure, len(pairs.KINDS), 2),
     "fallback": Part(fallback.measure, 3, 1),
     "userspace": Part(userspace.measure, 3, 1),

@@ -139,12 +139,14 @@ def _wait(what: str, is_there: Callable[[], object]) -> None:
 
 
 def _medians(today: RelayedMesh, before: RelayedMesh, rounds: int) -> dict[str, tuple[float, float]]:
-    """The two meshes take turns, so that other work on the machine slows both."""
-    figures: dict[str, list[tuple[float, float]]] = {}
-    for _ in range(rounds):
-        for (name, new), (_, old) in zip(today.round(), before.round(), strict=True):
-            figures.setdefault(name, []).append((new, old))
-    return {name: (median(new for new, _ in seen), median(old for _, old in seen)) for name, seen in figures.items()}
+    """The two meshes take turns, so that other work on the machine slows both. Each goes first in every other round."""
+    samples: dict[RelayedMesh, dict[str, list[float]]] = {today: {}, before: {}}
+    for number in range(rounds):
+        order = (before, today) if number % 2 else (today, before)
+        for figures in zip(*(mesh.round() for mesh in order), strict=True):
+            for mesh, (name, value) in zip(order, figures, strict=True):
+                samples[mesh].setdefault(name, []).append(value)
+    return {name: (median(values), median(samples[before][name])) for name, values in samples[today].items()}
 
 
 def measure(rounds: int) -> Iterator[tuple[str, str]]:
