@@ -26,8 +26,6 @@ NEW_MEMBER_AFTER = 60.0
 """Seconds for which the duplicate must keep answering before this daemon becomes a new member."""
 MOVE_ASIDE_RETRY = 5.0
 """Seconds until `SetStateAside` is repeated."""
-REPORT_SECONDS = 5.0
-"""How long the older daemon reports a duplicate that has paused. The problem then stays in its log."""
 
 
 class DuplicateIdentityHandler:
@@ -41,7 +39,6 @@ class DuplicateIdentityHandler:
         self._detector = DuplicateDetector(keys, runtime.random("twins"), runtime.now())
         self._has_disconnected = False
         self._move_aside_at = 0.0
-        self._report_ends_at: float | None = None
 
     def handle(self, message: Message, now: float) -> list[Message]:
         match message:
@@ -53,18 +50,12 @@ class DuplicateIdentityHandler:
                 self._detector.mesh_stopped(mesh)
             case m.Received():
                 try:
-                    out = self._detector.receive(message, now)
+                    return self._detector.receive(message, now)
                 except RemoteError as error:
                     self._runtime.log("debug", "greeting dropped", problem=str(error.problem))
-                else:
-                    if any(isinstance(each, m.DuplicatePaused) for each in out):
-                        self._report_ends_at = now + REPORT_SECONDS
-                    return out
         return []
 
     def act(self, schedule: Schedule) -> list[Message]:
-        if schedule.is_due(self._report_ends_at):
-            self._report_ends_at = None
         out = self._detector.act(schedule)
         pause, is_paused = self._detector.pause, self._meshes.pause_reason is not None
         if pause is None:
@@ -100,7 +91,7 @@ class DuplicateIdentityHandler:
     def problems(self) -> list[Problem]:
         if self._detector.pause is not None:
             return [self._problem(self._detector.pause)]
-        if self._report_ends_at is not None:
+        if self._detector.duplicate_has_just_paused:
             return [DUPLICATE_IDENTITY.problem("another daemon has started with the keys of this node, and has paused")]
         return []
 

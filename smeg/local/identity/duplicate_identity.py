@@ -44,6 +44,8 @@ NONCE_LIFETIME = 10.0
 RESUME_AFTER = (20.0, 25.0)
 """Seconds without a response after which a paused daemon resumes. A restart of the duplicate takes less. The time is
 drawn from this range, so that several clones do not resume together."""
+REPORT_SECONDS = 5.0
+"""How long the older daemon reports a duplicate that has paused. The problem then stays in its log."""
 MESSAGE_RATE = 5.0
 MESSAGE_BURST = 20.0
 """The token bucket for each sender key, in messages per second and messages."""
@@ -94,7 +96,12 @@ class DuplicateDetector:
         """The mesh and the daemon id of each duplicate that is known to have paused."""
         self._used_counters: dict[str, int] = {}
         """After a resume, for each mesh that has not restarted yet: the counter that the duplicate may have reached."""
+        self._report_ends_at: float | None = None
         self.pause: Pause | None = None
+
+    @property
+    def duplicate_has_just_paused(self) -> bool:
+        return self._report_ends_at is not None
 
     def set_reflectors(self, config: m.DuplicateCheckContacts) -> None:
         state = self._meshes.setdefault(config.mesh, _MeshState(config))
@@ -148,6 +155,7 @@ class DuplicateDetector:
             state.reset_backoff()
         elif (mesh, request.daemon) not in self._paused_duplicates:
             self._paused_duplicates.append((mesh, request.daemon))
+            self._report_ends_at = now + REPORT_SECONDS
             out.append(m.DuplicatePaused(mesh, request.counter))
         return out
 
@@ -174,6 +182,8 @@ class DuplicateDetector:
 
     def act(self, schedule: Schedule) -> list[Message]:
         now = schedule.now
+        if schedule.is_due(self._report_ends_at):
+            self._report_ends_at = None
         if self.pause is not None and schedule.is_due(self.pause.answered_at + self.pause.timeout):
             self._resume(now)
         out: list[Message] = []
