@@ -168,6 +168,17 @@ def test_another_client_is_reached_until_it_is_evicted(mesh):
 
 
 @pytest.mark.long
+def test_a_published_port_without_a_service_is_logged(mesh):
+    def is_logged():
+        assert page(mesh.db, addresses(mesh, "user")[0], 8001) == ""
+        lines = mesh.user.run("cat .local/state/smegmesh/smeg-node.log").splitlines()
+        return any("localhost:8002" in line and "Connection refused" in line for line in lines)
+
+    mesh.user.run("smeg-cli up --publish 8000 --publish 8001:8002")
+    wait_for("the log names the port and the cause", is_logged, 20)
+
+
+@pytest.mark.long
 @pytest.mark.parametrize("event", ["kill -9 HELPER", "smeg-cli service restart", "smeg-cli rotate-key"])
 def test_it_recovers(mesh, event):
     mesh.user.run(event.replace("HELPER", *mesh.user.pids("smeg-netstack")))
