@@ -53,7 +53,7 @@ class Behaviours:
         self.role = OwnRole(context, settings)
         self.rules = MeshRules(context)
         rules_history = RulesHistory(context)
-        codes = PublishedCodes(context)
+        self._codes = PublishedCodes(context)
         served = ServedDevices(context)
         self.devices = DeviceCommands(context, served)
         self.remote_devices = RemoteCommands(context)
@@ -65,7 +65,7 @@ class Behaviours:
             MemberConfirmer(context),
             TokenExpiry(context),
             TokenRetirement(context),
-            codes,
+            self._codes,
             HistoryLists(context),
             self.rules,
             rules_history,
@@ -92,7 +92,7 @@ class Behaviours:
             self.rules,
             self.devices,
             rules_history,
-            codes,
+            self._codes,
         )
         """The objects with methods that are decorated with `@method_handles`."""
 
@@ -102,3 +102,4 @@ class Behaviours:
         self.known_endpoints.resume(on_disk.record)
         self.profile.resume(on_disk.record)
         self.reflectors.resume(on_disk.record, now)
+        self._codes.resume(on_disk.annexes)

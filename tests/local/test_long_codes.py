@@ -53,7 +53,9 @@ def test_no_mesh_crowds_the_others_out_of_an_answer():
 def served(monkeypatch):
     """Returns all boxes that any host serves."""
     by_host = {}
-    monkeypatch.setattr(SimulatedTransport, "answer_code_queries", lambda self, _, new: by_host.update({self: new}))
+    monkeypatch.setattr(
+        SimulatedTransport, "answer_code_queries", lambda self, _, new: by_host.update({self.station.name: new})
+    )
     return lambda: {box for boxes in by_host.values() for box in boxes}
 
 
@@ -78,6 +80,23 @@ def test_a_box_ends_with_its_token_or_its_admin(served):
     assert world.run(3, lambda: served() == {b"expired"})
     assert refusal(admin, "publish-code", token=token, box=base64(b"box")).code == "not-an-admin"
     assert world.run(20, lambda: not served())
+
+
+@pytest.mark.slow
+def test_a_box_outlasts_a_restart_and_still_ends_with_its_token(served):
+    world = quick_mesh(1, 2)
+    admin = world.hosts[0]
+    token = publish(admin, b"cancelled")
+    publish(admin, b"expired", seconds=40)
+    admin.crash()
+    admin.start()
+    world.run(10)
+    publish(admin, b"new")
+    world.run(2)
+    assert served() == {b"cancelled", b"expired", b"new"}
+    admin.ask("cancel-token", mesh="demo", token=token)
+    assert world.run(3, lambda: served() == {b"expired", b"new"})
+    assert world.run(40, lambda: served() == {b"new"})
 
 
 @pytest.mark.slow

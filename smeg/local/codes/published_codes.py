@@ -1,11 +1,15 @@
 """Gets the boxes of long codes (`code_boxes.py`) from an admin behind NAT to the peers that serve them.
 
-The admin publishes each box in an annex, until its token is used, cancelled or expired, or the daemon restarts. A peer
-hands the boxes to its Gossip actor, which returns them to anybody (`smeg/edges/gossip/code_queries.py`).
+The admin publishes each box in an annex, until its token is used, cancelled or expired. A peer hands the boxes to its
+Gossip actor, which returns them to anybody (`smeg/edges/gossip/code_queries.py`).
+
+An annex names only the expiry of its token. So after a restart, a box stays while any token with that expiry is valid.
+A box that outlasts its own token admits nobody.
 """
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import NamedTuple
 
 from smeg import messages as m
@@ -13,6 +17,7 @@ from smeg.commands.invitations import CODE_PEER, PUBLISH_CODE, CodePeer, Publish
 from smeg.commands.values import Changed, InMesh
 from smeg.core import Message
 from smeg.documents.annex_readers import reads_bytes
+from smeg.documents.annexes import Annex
 from smeg.documents.certificates import Role
 from smeg.documents.keys import from_base64_or_empty
 from smeg.errors import LocalError
@@ -53,11 +58,19 @@ def read_body(body: bytes) -> PendingCode:
 class PublishedCodes(Behaviour):
     def __init__(self, context: MeshContext) -> None:
         self._context = context
-        self._own: dict[str, bytes] = {}
-        """By label, the hash of the invitation in each of this node's boxes."""
+        self._own: dict[str, bytes | None] = {}
+        """By label, the hash of the invitation in each of this node's boxes. None for a box from before a restart."""
         self._is_outdated = True
         self._next_expiry: float | None = None
         self._served: tuple[bytes, ...] | None = None
+
+    def resume(self, on_disk: Iterable[Annex]) -> None:
+        """Keep publishing the boxes from before a restart."""
+        newest = {each.label: each.body for each in sorted(on_disk, key=lambda each: each.order)}
+        for label in _LABELS:
+            if body := newest.get(label):
+                self._context.publisher.annexes.set(label, body)
+                self._own[label] = None
 
     @method_handles(CODE_PEER)
     def choose_peer(self, arguments: InMesh) -> Change[CodePeer]:
@@ -104,10 +117,14 @@ class PublishedCodes(Behaviour):
         return [] if self._served == before else [m.CodeBoxes(context.mesh, self._served)]
 
     def _withdraw_ended(self) -> None:
+        directory, annexes = self._context.directory, self._context.publisher.annexes
+        if not directory.issuers:
+            return  # The mesh's documents have not been loaded yet.
         for label, invitation in list(self._own.items()):
-            if not usable_tokens(self._context, [invitation]):
+            tokens = usable_tokens(self._context, directory.issuers if invitation is None else [invitation])
+            if read_body(annexes.body(label)).expires not in (token["expires"] for token in tokens):
                 del self._own[label]
-                self._context.publisher.annexes.set(label, b"")
+                annexes.set(label, b"")
 
     def _pending(self) -> list[PendingCode]:
         """The admins' valid codes, the oldest first."""
