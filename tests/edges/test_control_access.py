@@ -168,6 +168,17 @@ def test_viewers_have_read_only_access(open_path: Path, control_group: str) -> N
 
 @pytest.mark.slow
 @as_root
+def test_a_user_in_hundreds_of_groups_has_the_access_of_these_groups(open_path: Path) -> None:
+    control, viewers, others = grp.getgrnam("games"), grp.getgrnam("users"), range(20_000, 20_300)
+    with canned_daemon(open_path, control.gr_name, viewers.gr_name) as canned:
+        canned.answers |= {"status": {}, "invite": {}}
+        assert ask(open_path, *others, control.gr_gid, command="invite") == "answered {}"
+        assert ask(open_path, *others, viewers.gr_gid, command="invite") == "no-permission"
+        assert ask(open_path, *others, viewers.gr_gid) == "answered {}"
+
+
+@pytest.mark.slow
+@as_root
 def test_members_of_the_control_group_may_ask_the_daemon_of_another_user(open_path: Path) -> None:
     os.chown(open_path.parent.parent, NOBODY, -1)
     group = grp.getgrnam("games")

@@ -7,6 +7,7 @@ supplementary groups, and only if it still leads to the same process. `User-Id` 
 
 from __future__ import annotations
 
+import ctypes
 import errno
 import os
 import re
@@ -23,8 +24,7 @@ _PEER_ADDRESS = re.compile(r"[^:]*:(\d+):(\d+):(\d+)")
 """host:uid:gid:pid."""
 _SO_PEERGROUPS = 59
 """From Linux 4.13, see unix(7). Python has no name for it."""
-_MAX_OPTION_SIZE = 1024
-"""Python's limit for `getsockopt`, enough for 256 groups."""
+_libc = ctypes.CDLL(None, use_errno=True)
 
 
 class Caller(Struct, frozen=True):
@@ -32,7 +32,7 @@ class Caller(Struct, frozen=True):
     user: int
     primary_group: int
     other_groups: frozenset[int] | None = frozenset()
-    """The supplementary groups. None if there are too many to read."""
+    """The supplementary groups. None if it has some, but they cannot be read."""
 
     def is_authorised(self, group: int | None, user: int | None = None, if_unknown: bool = False) -> bool:
         """Whether the caller is root, is `user` (default: this process's user), or is in `group`. Returns `if_unknown`
@@ -76,8 +76,9 @@ def is_authorised(descriptor: int, group: int | None, user: int | None = None) -
 
 
 def _other_groups(connection: socket.socket) -> frozenset[int] | None:
-    try:
-        packed = connection.getsockopt(socket.SOL_SOCKET, _SO_PEERGROUPS, _MAX_OPTION_SIZE)
-    except OSError as error:
-        return None if error.errno == errno.ERANGE else frozenset()
-    return frozenset(group for (group,) in struct.iter_unpack("I", packed))
+    """Python's `getsockopt` has room for only 256 groups. The first call here gets the size that is needed."""
+    option, size = (connection.fileno(), socket.SOL_SOCKET, _SO_PEERGROUPS), ctypes.c_uint(0)
+    if _libc.getsockopt(*option, None, ctypes.byref(size)) == 0 or ctypes.get_errno() != errno.ERANGE:
+        return frozenset()
+    groups = (ctypes.c_uint * (size.value // ctypes.sizeof(ctypes.c_uint)))()
+    return frozenset(groups) if _libc.getsockopt(*option, groups, ctypes.byref(size)) == 0 else None
