@@ -9,11 +9,12 @@ from pathlib import Path
 
 import msgspec
 
-from smeg.cli.daemon.process import restart_daemon
+from smeg.cli.daemon.process import admit_group
 from smeg.cli.settings import CliSettings
 from smeg.commands.declaration import Ask
 from smeg.commands.members import MEMBERS
 from smeg.edges.disk.files import PRIVATE_FILE, store_errors, write_file
+from smeg.edges.serving.control_group import API_GROUP
 from smeg.edges.system.accounts import make_user
 from smeg.edges.system.service import SSO, make_api_user, sso_service
 from smeg.edges.system.user_files import read_config_text
@@ -67,8 +68,8 @@ def install(cli: CliSettings, settings: Settings, folders: Folders) -> bool:
     make_user(SSO, str(folders.state))
     _let_service_read(folders.config, 0o750)
     _let_service_read(folders.settings, 0o640)
-    if make_api_user():  # Its group may use the control socket. The daemon looks it up only when it starts.
-        restart_daemon(cli)
+    make_api_user()
+    admit_group(cli, API_GROUP)
     service.enable_at_boot()
     service.restart()
     return True

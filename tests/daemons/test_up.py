@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import sys
 from collections.abc import Iterator
 
@@ -97,6 +98,23 @@ def test_one_command_makes_a_mesh_the_next_one_joins_it_and_after_an_eviction_no
     assert len(other["closed"]) == 4, "the commands that open the firewall for two meshes and for short codes"
     error = cli(two, "members", status=2)["error"]["message"]
     assert all(mesh["mesh"]["id"][:12] in error for mesh in (own, other)), "two meshes of one name are told apart"
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root can give a file to another group")
+def test_allowing_a_user_restarts_only_a_daemon_whose_socket_lacks_the_group(world: World) -> None:
+    one = fresh(world, "one")
+
+    def allow() -> tuple[bool, bool]:
+        """Whether the command restarts the daemon, and whether it says so."""
+        before = ask_daemon(one, "events")["run"]
+        said = one.run(["smeg-cli", "service", "allow", "nobody"], timeout=90).stderr
+        return ask_daemon(one, "events")["run"] != before, "restarting smeg-node" in said
+
+    cli(one, "service", "install")
+    assert one.run(["stat", "-c", "%G", "/run/smegmesh/control.sock"]).stdout == "smeg-api\n"
+    assert allow() == (False, False)
+    one.run(["groupmod", "--gid", "23456", "smegmesh"])
+    assert [allow(), allow()] == [(True, True), (False, False)]
 
 
 @pytest.mark.long

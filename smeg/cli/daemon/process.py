@@ -15,6 +15,8 @@ from smeg.commands.values import Changed
 from smeg.default_paths import control_socket, default_folders
 from smeg.edges.disk.files import ensure_private_folder
 from smeg.edges.serving.control_client import default_socket
+from smeg.edges.serving.control_group import API_GROUP, VIEWERS, lacks_default_group
+from smeg.edges.system.accounts import make_group
 from smeg.edges.system.service import Background, Service
 from smeg.edges.system.service import service as service_manager
 from smeg.edges.system.systemctl import REPORT_AFTER
@@ -62,6 +64,7 @@ def ensure_running(settings: CliSettings) -> Running:
     was_at_boot = manager.can_start_at_boot
     if must_start:
         check_may_start()
+        _make_default_groups()
         manager.start()
         _await_daemon(settings.ask, manager)
     elif os.geteuid() == 0:
@@ -78,8 +81,28 @@ def restart_daemon(settings: CliSettings) -> None:
         hint = f"{error.problem.hint}; smeg-node was not restarted"
         raise LocalError(error.problem.code, error.problem.message, hint) from None
     manager = node_service()
+    _make_default_groups()
     manager.restart()
     _await_daemon(settings.ask, manager)
+
+
+def admit_group(settings: CliSettings, group: str) -> None:
+    """Restart the running daemon if its control socket lacks this default group, and say so. Raises `LocalError`."""
+    if not lacks_default_group(settings.control_socket, group):
+        return
+    report("note", f"restarting smeg-node, because its control socket is not open to the group {group}")
+    restart_daemon(settings)
+    if lacks_default_group(settings.control_socket, group):
+        report("warning", f"{settings.control_socket} is still not open to the group {group}")
+        report("hint", "check that its file system supports POSIX ACLs")
+
+
+def _make_default_groups() -> None:
+    """The daemon looks them up only when it starts. It also runs without them, such as where /etc is read-only."""
+    if os.geteuid() == 0 and can_write(Path("/etc/group")):
+        for group in (API_GROUP, VIEWERS):
+            with suppress_codes("user-failed"):
+                make_group(group)
 
 
 def node_service() -> Service:

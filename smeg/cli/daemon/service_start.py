@@ -9,11 +9,18 @@ from typing import Any
 
 import click
 
-from smeg.cli.daemon.process import NO_AUTOSTART_HINT, daemon_answers, ensure_running, require_root, restart_daemon
+from smeg.cli.daemon.process import (
+    NO_AUTOSTART_HINT,
+    admit_group,
+    daemon_answers,
+    ensure_running,
+    require_root,
+    restart_daemon,
+)
 from smeg.cli.program import report, show_done, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.commands.web import API_PORT
-from smeg.edges.serving.control_group import VIEWERS
+from smeg.edges.serving.control_group import API_GROUP, VIEWERS
 from smeg.edges.system.accounts import add_to_group, is_listed
 from smeg.edges.system.down_marker import is_down
 from smeg.edges.system.service import API_TOKEN_FILE, api_service, make_api_user, sso_service
@@ -65,10 +72,9 @@ def allow(settings: CliSettings, user: str) -> None:
     """
     require_root("add a user to a group")
     changed = not is_listed(user, VIEWERS)
-    is_new_group = add_to_group(user, VIEWERS)
-    if is_new_group and not is_down() and daemon_answers(settings):
-        # The daemon looks up the group only when it starts.
-        restart_daemon(settings)
+    add_to_group(user, VIEWERS)
+    if not is_down() and daemon_answers(settings):
+        admit_group(settings, VIEWERS)
     message = f"{user} can run `smeg-cli status` and `smeg-cli members` after the next login"
     show_done(settings, {"user": user, "changed": changed}, message)
 
@@ -82,10 +88,8 @@ def serve_api(settings: CliSettings) -> dict[str, str]:
     manager = api_service()
     if manager is None:
         raise LocalError("needs-systemd", "this machine does not use systemd", "run `smeg-api` directly instead")
-    is_new_user = make_api_user()
-    if is_new_user:
-        # The daemon looks up the group of smeg-api only when it starts.
-        restart_daemon(settings)
+    make_api_user()
+    admit_group(settings, API_GROUP)
     manager.start()
     return {"page": f"http://localhost:{API_PORT}/", "token_file": str(API_TOKEN_FILE)}
 

@@ -177,7 +177,7 @@ class CodeServer:
         await _close(writer)
 
     def _current_group(self) -> int | None:
-        """The first `smeg-cli web` creates the default group of root's daemon, possibly after this process started."""
+        """The default group of root's daemon may have been created after this process started."""
         if self._group is None and self._owner == 0:
             with suppress(LocalError):
                 return find_group(API_GROUP)

@@ -138,6 +138,23 @@ def group_of(path: Path) -> int | None:
     return status.st_gid if status.st_uid == 0 and stat.S_IMODE(status.st_mode) == SOCKET_MODE else None
 
 
+def lacks_default_group(control: Path, name: str) -> bool:
+    """Whether the socket of root's daemon is closed to `API_GROUP` or `VIEWERS`, although this host has that group.
+
+    A configured `controlGroup` takes the place of `API_GROUP`. Another user's daemon has no default groups.
+    """
+    group = default_group(name)
+    try:
+        if group is None or control.stat().st_uid != 0:
+            return False
+        if name == API_GROUP:
+            return group_of(control) is None
+        admitted = [entry.id for entry in _read_acl(control) if entry.tag == _Tag.NAMED_GROUP]
+    except OSError:
+        return False
+    return group not in (*admitted, group_of(control))
+
+
 def _set_group(path: Path, group: int, mode: int) -> None:
     try:
         try:

@@ -29,6 +29,17 @@ def make_user(name: str, home: str) -> bool:
     return True
 
 
+def make_group(name: str) -> bool:
+    """Create a system group. Returns False if it exists. Raises `LocalError` (`user-failed`)."""
+    with suppress(KeyError):
+        grp.getgrnam(name)
+        return False
+    if error := run(["groupadd", "--system", name], timeout=_ACCOUNT_TOOL_TIMEOUT).error:
+        hint = "create a system group of this name, then run `smeg-cli service restart`"
+        raise LocalError("user-failed", f"cannot create the group {name}: {error}", hint)
+    return True
+
+
 def add_to_group(user: str, group: str) -> bool:
     """Add a user of this machine to a group. Returns whether the group had to be created. Raises `LocalError`
     (`no-such-user`, `user-failed`)."""
@@ -36,12 +47,10 @@ def add_to_group(user: str, group: str) -> bool:
         pwd.getpwnam(user)
     except KeyError:
         raise LocalError("no-such-user", f"this machine has no user {user}", "give the name of a user") from None
-    is_new_group = all(each.gr_name != group for each in grp.getgrall())
-    create, add = ["groupadd", "--system", group], ["usermod", "--append", "--groups", group, user]
-    for command in [create, add] if is_new_group else [add]:
-        if error := run(command, timeout=_ACCOUNT_TOOL_TIMEOUT).error:
-            hint = f"create a group {group} with this user in it, then run `smeg-cli service restart`"
-            raise LocalError("user-failed", f"cannot add {user} to the group {group}: {error}", hint)
+    is_new_group = make_group(group)
+    if error := run(["usermod", "--append", "--groups", group, user], timeout=_ACCOUNT_TOOL_TIMEOUT).error:
+        hint = "add the user to that group another way, then run `smeg-cli service restart`"
+        raise LocalError("user-failed", f"cannot add {user} to the group {group}: {error}", hint)
     return is_new_group
 
 
