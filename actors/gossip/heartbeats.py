@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 
@@ -27,9 +28,14 @@ PAUSE_SECONDS = 0.1
 
 
 class UdpHeartbeats:
-    def __init__(self, address_book: AddressBook, datagrams: HeartbeatChannel) -> None:
+    def __init__(
+        self,
+        address_book: AddressBook,
+        datagrams: HeartbeatChannel | None = None,
+        on_socket_error: Callable[[OSError], None] | None = None,
+    ) -> None:
         self._address_book = address_book
-        self._datagrams = datagrams
+        self._datagrams = datagrams or HeartbeatChannel(on_socket_error=on_socket_error)
         self.descriptor = self._datagrams.descriptor
         self.counts = self._datagrams.counts
         self._read_limit = TokenBucket(MAX_READS_PER_SECOND, MAX_READS_PER_SECOND)

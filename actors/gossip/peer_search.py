@@ -16,6 +16,7 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
 from smeg.edges.gossip.events import ConnectFailed, Reason
 from smeg.edges.gossip.targets import canonical_endpoint
+from smeg.edges.underlay.addresses import has_route
 from smeg.edges.underlay.resolver import Resolver
 from smeg.membership.address_book import AddressBook
 from smeg.messages import DialResult
@@ -68,7 +69,11 @@ class _Search(Struct):
 
 class PeerSearch:
     def __init__(
-        self, own: NodeKey, address_book: AddressBook, resolver: Resolver, has_route: Callable[[Endpoint], bool]
+        self,
+        own: NodeKey,
+        address_book: AddressBook,
+        resolver: Resolver,
+        has_route: Callable[[Endpoint], bool] = has_route,
     ) -> None:
         self._own = own
         self._address_book = address_book
@@ -88,7 +93,8 @@ class PeerSearch:
     def restart(self, now: float) -> None:
         self._search_by_mesh = {mesh: _Search(now) for mesh in self._search_by_mesh}
 
-    def connect_failed(self, event: ConnectFailed) -> None:
+    def connect_failed(self, event: ConnectFailed, transport: object = None) -> None:
+        """Only 1.6.0 needed `transport`."""
         for search in self._search_by_mesh.values():
             peer = search.peer_by_curve.get(event.curve)
             if peer and event.endpoint in peer.published_by_resolved and (result := self._classify(event)):

@@ -43,6 +43,10 @@ def with_saved_name(config: Config) -> Config:
     return config.with_damage(damage)
 
 
+def effective_name(config: Config) -> str:
+    return with_saved_name(config).name
+
+
 def delete_superseded_name(config: Config) -> None:
     """Delete an override that `config`, as read from its file, has superseded, so that it cannot come back."""
     if (saved := _read_override(config.state_dir)) is not None and not _still_applies(saved, config.name):

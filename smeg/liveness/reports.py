@@ -68,7 +68,7 @@ class LivenessReports:
         if not self._is_isolated:
             self._heard_at = min(now, self._heard_at + seconds)
 
-    def woke_up(self, now: float) -> None:
+    def woke_up(self, now: float = -inf) -> None:
         self._backlog_until = now + BACKLOG_AFTER_WAKE_UP
         self._epoch_at_wakeup, self._down = self._roll_call.epoch, frozenset()
 

@@ -67,9 +67,9 @@ class SharedPort:
         self._awaited_initiations = indexes
         self.arrived_initiations &= indexes
 
-    def receive(self) -> bool:
+    def receive(self, now: float | None = None) -> bool:
         """Handle the packets that have arrived. Returns whether this host's own tunnels need a poll, because a
-        handshake or the reply to a probe was among them."""
+        handshake or the reply to a probe was among them. Only 1.6.0 needed `now`."""
         if self._port is None:
             return False
         answered_before, has_own_handshake = len(self._probes.answered), False

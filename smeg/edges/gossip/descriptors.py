@@ -24,8 +24,8 @@ from smeg.model.tunnels.round_trip import UNKNOWN_RTT, RoundTrip
 _TCP_SOCKET = socket.AF_INET, socket.SOCK_STREAM, socket.IPPROTO_TCP
 _TCP_INFO = 11
 """The option's number on Linux. On other systems the call fails, as if the descriptor were not a TCP socket."""
-_RTT_AND_BYTES = struct.Struct("=68xII124xQ")
-"""tcpi_rtt, tcpi_rttvar and tcpi_bytes_sent in struct tcp_info (linux/tcp.h, since Linux 4.19)."""
+_RTT_AND_BYTES = struct.Struct("=68xII52xQ64xQ")
+"""tcpi_rtt, tcpi_rttvar, tcpi_bytes_received and tcpi_bytes_sent in struct tcp_info (linux/tcp.h, since Linux 4.19)."""
 _RETRANSMISSION = struct.Struct("=2xB5xI")
 """tcpi_retransmits and tcpi_rto."""
 _LAST_DATA = struct.Struct("=52xI")
@@ -43,6 +43,7 @@ class TcpInfo(Struct, frozen=True):
     round_trip: RoundTrip = UNKNOWN_RTT
     sent: int = 0
     """In bytes, including retransmissions."""
+    received: int = 0
 
 
 def tcp_info(descriptor: int) -> TcpInfo | None:
@@ -51,8 +52,8 @@ def tcp_info(descriptor: int) -> TcpInfo | None:
         return None
     if len(info) < _RTT_AND_BYTES.size:
         return TcpInfo()
-    smoothed, variation, sent = _RTT_AND_BYTES.unpack(info)
-    return TcpInfo(RoundTrip(smoothed * _MICROSECOND, variation * _MICROSECOND), sent)
+    smoothed, variation, received, sent = _RTT_AND_BYTES.unpack(info)
+    return TcpInfo(RoundTrip(smoothed * _MICROSECOND, variation * _MICROSECOND), sent, received)
 
 
 def _read_tcp_info(descriptor: int, size: int) -> bytes | None:

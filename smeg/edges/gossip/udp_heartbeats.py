@@ -128,8 +128,13 @@ class _Outbound(Struct):
 class HeartbeatChannel:
     """Exchanges UDP heartbeats. Not thread-safe. Times are monotonic seconds. `curve` is a member's ZeroMQ key."""
 
-    def __init__(self, sockets: DatagramSockets | None = None, entropy: Entropy = os.urandom) -> None:
-        self._sockets = sockets or HeartbeatSockets()
+    def __init__(
+        self,
+        sockets: DatagramSockets | None = None,
+        entropy: Entropy = os.urandom,
+        on_socket_error: Callable[[OSError], None] | None = None,
+    ) -> None:
+        self._sockets = sockets or HeartbeatSockets(on_socket_error)
         self._entropy = entropy
         self._inbound: OrderedDict[bytes, _Inbound] = OrderedDict()
         """By key id, oldest offer first."""
