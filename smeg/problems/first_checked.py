@@ -46,7 +46,10 @@ CODES_BY_VERSION = {
     "1.6.0": """
         containers-blocked documents-lost ipv4-taken ipv4-unfit
     """,
-    "1.7.0": "",
+    "1.7.0": """
+        exit-forbidden listen-failed protocol-violation state-file-damaged
+    """,
+    "1.8.0": "",
 }
 
 

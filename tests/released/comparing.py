@@ -35,6 +35,15 @@ def lacking_in_answers(today: Mapping[str, Any], release: Mapping[str, Any]) -> 
     return found
 
 
+def holds(today: Any, before: Any) -> bool:
+    """Whether `today` has all that `before` has. Objects may have more fields."""
+    if isinstance(before, dict):
+        return isinstance(today, dict) and all(name in today and holds(today[name], before[name]) for name in before)
+    if isinstance(before, list):
+        return len(today) == len(before) and all(map(holds, today, before))
+    return bool(today == before)
+
+
 def positional(parameters: list[str]) -> list[str]:
     """The names of the positional parameters in a result of `describing.arguments`."""
     return [each.rstrip("=") for each in takewhile(lambda each: not each.startswith("*"), parameters)]

@@ -7,6 +7,7 @@ import ast
 from collections.abc import Iterator, Mapping
 from dataclasses import fields, is_dataclass
 from enum import Enum
+from importlib import import_module
 from inspect import signature
 from pathlib import Path
 from typing import Any
@@ -26,6 +27,8 @@ PROGRAMS = {
     "smeg-api": api_program,
     "smeg-scenario": scenario_program,
 }
+if Path(smeg.__file__).with_name("sso").is_dir():  # Since release 8.
+    PROGRAMS["smeg-sso"] = import_module("smeg.sso.main").main
 
 
 def plain(value: object) -> Any:
@@ -52,10 +55,13 @@ def of_token(text: str) -> dict[str, Any]:
 
 def commands() -> Iterator[tuple[str, list[dict[str, Any]]]]:
     """Each command with its arguments and options."""
+    return ((path, [typed(one) for one in parameters]) for path, parameters in click_commands())
 
-    def walk(command: click.Command, path: str) -> Iterator[tuple[str, list[dict[str, Any]]]]:
+
+def click_commands() -> Iterator[tuple[str, list[click.Parameter]]]:
+    def walk(command: click.Command, path: str) -> Iterator[tuple[str, list[click.Parameter]]]:
         context = click.Context(command, info_name=path)
-        yield path, [typed(one) for one in command.get_params(context)]
+        yield path, command.get_params(context)
         if isinstance(command, click.Group):
             for name in command.list_commands(context):
                 inner = command.get_command(context, name)

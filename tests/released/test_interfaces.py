@@ -2,11 +2,8 @@
 
 from __future__ import annotations
 
-import ast
-import inspect
 import subprocess
 import sys
-from collections import Counter
 from functools import cache
 from importlib import import_module
 from pathlib import Path
@@ -27,8 +24,10 @@ from smeg.compat.import_hook import present_names
 from smeg.config.configuration import defaults, parse
 from smeg.config.keys import KEYS
 from smeg.config.variables import with_variables
+from tests.released.comparing import holds
 from tests.released.describing import commands, modules, of_token, plain
 from tests.released.kept import RELEASES, each, newest_first, since
+from tests.released.surface import own_attributes
 
 # These take seconds. Processes that run other tests should not wait for them.
 
@@ -153,15 +152,6 @@ def test_metrics_have_their_names_types_and_labels(release: int) -> None:
     assert {name: today.get(name) for name in before} == before
 
 
-def holds(today: Any, before: Any) -> bool:
-    """Whether `today` has all that `before` has. Objects may have more fields."""
-    if isinstance(before, dict):
-        return isinstance(today, dict) and all(name in today and holds(today[name], before[name]) for name in before)
-    if isinstance(before, list):
-        return len(today) == len(before) and all(map(holds, today, before))
-    return bool(today == before)
-
-
 OTHER_DEFAULTS = {
     release: {"restart_grace": 120.0} | ({"role": "auto"} if release == 1 else {}) for release in RELEASES
 }
@@ -256,33 +246,6 @@ def test_a_file_with_the_name_of_a_moved_module_is_reported(file: str, tmp_path:
         import_module(name)
 
 
-@cache
-def classes_in_source(module: str) -> dict[str, ast.ClassDef]:
-    tree = ast.parse(inspect.getsource(sys.modules[module]))
-    return {node.name: node for node in tree.body if isinstance(node, ast.ClassDef)}
-
-
-@cache
-def own_attributes(cls: type) -> set[str]:
-    """The attributes that a class defines or assigns to `self`. Reads the source, since the hook overwrites them."""
-    is_ours = cls.__module__.partition(".")[0] in ("smeg", "actors", "scenarios")
-    if not is_ours or cls.__name__ not in classes_in_source(cls.__module__):
-        return set(vars(cls))
-    source = classes_in_source(cls.__module__)[cls.__name__]
-    found = set()
-    for node in source.body:
-        match node:
-            case ast.FunctionDef(name) | ast.AsyncFunctionDef(name):
-                found.add(name)
-            case ast.AnnAssign(ast.Name(name)) | ast.Assign([ast.Name(name)]):
-                found.add(name)
-    for inner in ast.walk(source):
-        match inner:
-            case ast.Attribute(ast.Name("self"), name, ast.Store()):
-                found.add(name)
-    return found
-
-
 def with_subclasses(cls: type) -> list[type]:
     return [cls, *(found for subclass in cls.__subclasses__() for found in with_subclasses(subclass))]
 
@@ -312,29 +275,3 @@ def can_be_imported(module: str) -> bool:
     except ModuleNotFoundError:
         return False
     return True
-
-
-NAMESAKES = {
-    ("scenarios.simulated.network", "DATAGRAM"),
-    ("scenarios.simulated_gossip", "SILENT_AFTER"),
-    ("smeg.claims", "Claims"),
-    ("smeg.edges.system.host_routes", "ipv4_routes"),
-    ("smeg.wanted", "device"),
-}
-"""Removed names whose spelling an unrelated module uses today."""
-
-
-@pytest.mark.parametrize("release", [pytest.param(1, marks=pytest.mark.long), *newest_first(4)])
-def test_names_that_have_moved_can_be_imported_from_their_old_modules(release: int) -> None:
-    """If only one module had a name in the release, and only one has it today, it is the same thing. That does not hold
-    for releases 2 and 3, some of whose names were given to other things."""
-    modules = {module: names for module, names in RELEASES[release]["modules"].items() if module not in REMOVED}
-    before = Counter(name for names in modules.values() for name in names)
-    gone = [
-        (module, name)
-        for module, names in modules.items()
-        for name in names
-        if before[name] == 1 and not hasattr(import_module(module), name)
-    ]
-    moved = [(module, name) for module, name in gone if sum(name in now for now in modules_today().values()) == 1]
-    assert set(moved) <= NAMESAKES

@@ -52,7 +52,7 @@ from tests.released.network import (
     until,
 )
 
-NUMBERS = {"0.1.0": 1, "1.1.0": 2, "1.2.0": 3, "1.3.0": 4, "1.4.0": 5, "1.5.0": 6, "1.6.0": 7}
+NUMBERS = {"0.1.0": 1, "1.1.0": 2, "1.2.0": 3, "1.3.0": 4, "1.4.0": 5, "1.5.0": 6, "1.6.0": 7, "1.7.0": 8}
 """The number of each release by the version that its programs report."""
 CONFIGURATIONS = (
     "",
@@ -153,9 +153,18 @@ CONFIGURATIONS = (
       office: {ipv4Address: 172.20.127.255}
       guests: {ipv4Address: auto}
     """,
+    """
+    backend: netstack
+    proxy: http://proxy.example.org:3128
+    socksPort: 1081
+    socksUsers: [1000, 1001]
+    localForward: 5432:db.home.smeg:5432
+    publish: [8080, "80:3000"]
+    remoteDevices: false
+    """,
 )
-"""The last five have the keys that are new in releases 2 and 4 to 7. Release 3 has no new keys."""
-KNOWN_CONFIGURATIONS = {1: 4, 2: 5, 3: 5, 4: 6, 5: 7, 6: 8, 7: 9}
+"""The last six have the keys that are new in releases 2 and 4 to 8. Release 3 has no new keys."""
+KNOWN_CONFIGURATIONS = {1: 4, 2: 5, 3: 5, 4: 6, 5: 7, 6: 8, 7: 9, 8: 10}
 """How many of these configurations each release can read."""
 ENVIRONMENTS = (
     fleet.VARIABLES,
@@ -174,9 +183,10 @@ ENVIRONMENTS = (
     {"SMEG_DEVICE_DNS": "192.168.1.2", "SMEG_ACCEPT_NAMES": "office.lan,lab.example.org"},
     {"SMEG_DNS_UPSTREAM": "192.0.2.53,[2001:db8::53]:5353", "SMEG_CONTAINER_DNS": "true"},
     {"SMEG_IPV4_ADDRESS": "10.20.0.5"},
+    {"SMEG_BACKEND": "netstack", "SMEG_PUBLISH": "8080,80:3000", "SMEG_REMOTE_DEVICES": "false"},
 )
-"""Variables that configure a daemon, since release 4. The last three have those that are new in releases 5 to 7."""
-KNOWN_ENVIRONMENTS = {4: 2, 5: 3, 6: 4, 7: 5}
+"""Variables that configure a daemon, since release 4. The last four have those that are new in releases 5 to 8."""
+KNOWN_ENVIRONMENTS = {4: 2, 5: 3, 6: 4, 7: 5, 8: 6}
 
 
 def state(node: Node) -> dict[str, str]:
@@ -278,6 +288,25 @@ def record_lab() -> dict[str, Any]:
         return kept | {"states": {name: state(nodes[name]) for name in ("one", "two")}}
 
 
+def record_team() -> dict[str, Any]:
+    """The files and answers of release 8 and later ones, for limits, owners and the sign-on service."""
+    from tests.released import team
+
+    with TemporaryDirectory() as folder:
+        return team.play(Path(folder))
+
+
+def record_surface(number: int) -> dict[str, Any]:
+    """All public Python names of release 7 and later ones, and the defaults of the programs' options."""
+    from tests.released import surface
+
+    earlier: set[str] = set()
+    for release in range(1, number):
+        for module, names in read_record(release)["modules"].items():
+            earlier.update(f"{module}:{name}" for name in names)
+    return {"python": surface.record(earlier), "options": surface.option_defaults()}
+
+
 def record_installation(number: int) -> dict[str, Any]:
     """The layout of an installation of release 5 and later ones, and a saved login. This needs whole machines."""
     from tests.machines.bed import open_bed
@@ -351,21 +380,37 @@ def later_parts(number: int) -> dict[str, Callable[[], Any]]:
         4: {"fleet": record_fleet, "jobs": record_jobs, "variables": partial(record_variables, number)},
         5: {"household": record_household, "installation": partial(record_installation, number)},
         6: {"workstation": record_workstation},
-        7: {"lab": record_lab},
+        7: {"lab": record_lab, "surface": partial(record_surface, number)},
+        8: {"team": record_team},
     }
     return {name: part for first, parts in by_first_release.items() if first <= number for name, part in parts.items()}
+
+
+def file_of(number: int) -> Path:
+    return Path(__file__).with_name(f"release-{number}.json.xz")
+
+
+def read_record(number: int) -> dict[str, Any]:
+    return json.loads(lzma.decompress(file_of(number).read_bytes()))
+
+
+def write_record(number: int, kept: dict[str, Any]) -> None:
+    data = json.dumps(kept, separators=(",", ":"), default=sorted).encode()
+    file_of(number).write_bytes(lzma.compress(data, preset=9))
 
 
 def main() -> None:
     number = NUMBERS.get(smeg.__version__)
     if number is None:
         sys.exit("this is for the program of a release: see its first lines")
-    file = Path(__file__).with_name(f"release-{number}.json.xz")
-    kept = json.loads(lzma.decompress(file.read_bytes())) if file.exists() else record(number)
-    kept |= {name: record_part() for name, record_part in later_parts(number).items() if name not in kept}
-    kept["reachable"] = kept.get("reachable", {}) | dict([*reachable.of_modules(), *reachable.of_results()])
-    data = json.dumps(kept, separators=(",", ":"), default=sorted).encode()
-    file.write_bytes(lzma.compress(data, preset=9))
+    kept = read_record(number) if file_of(number).exists() else record(number)
+    try:
+        for name, record_part in later_parts(number).items():
+            if name not in kept:
+                kept[name] = record_part()
+        kept["reachable"] = kept.get("reachable", {}) | dict([*reachable.of_modules(), *reachable.of_results()])
+    finally:
+        write_record(number, kept)  # After a failure, the next run continues with the missing parts.
 
 
 if __name__ == "__main__":

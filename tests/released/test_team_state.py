@@ -1,0 +1,40 @@
+"""Today's program understands the limits, owners and sign-on files that a release has stored. Releases have these
+since release 8; `team.py` makes them."""
+
+import pytest
+
+from smeg.sso.settings import Folders
+from tests.released import team
+from tests.released.comparing import holds, lacking_in_answers
+from tests.released.folders import put_state
+from tests.released.kept import RELEASES, newest_first, since
+from tests.released.reopening import reopened
+
+pytestmark = pytest.mark.slow
+
+
+@pytest.fixture(params=newest_first(8))
+def recorded(request):
+    return RELEASES[request.param]["team"]
+
+
+def test_the_service_reads_its_files_and_keeps_its_routes(recorded, tmp_path):
+    for name, files in recorded["folders"].items():
+        put_state(files, tmp_path / name)
+    today = team.read_service(Folders(tmp_path / "config", tmp_path / "state"))
+    assert [part for part, before in recorded["service"].items() if not (before and holds(today[part], before))] == []
+
+
+def test_owners_expiries_and_revocations_stay(recorded, tmp_path):
+    assert len(recorded["machines"]) == 2
+    with reopened(recorded["states"], tmp_path, recorded["wall"]) as hosts:
+        for host in hosts.values():
+            assert holds(host.ask("owned-machines", mesh="home")["machines"], recorded["machines"])
+            assert not host.dashboard.find("home").table[hosts["laptop"].key].limit.exit
+
+
+@pytest.mark.filterwarnings("ignore::DeprecationWarning")  # The provider uses deprecated parts of Authlib.
+def test_commands_keep_their_exit_statuses_and_fields(tmp_path):
+    today = team.play(tmp_path)["answers"]
+    for release in since(8):
+        assert lacking_in_answers(today, RELEASES[release]["team"]["answers"]) == []
