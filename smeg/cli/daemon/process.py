@@ -81,7 +81,6 @@ def restart_daemon(settings: CliSettings) -> None:
         hint = f"{error.problem.hint}; smeg-node was not restarted"
         raise LocalError(error.problem.code, error.problem.message, hint) from None
     manager = node_service()
-    _make_default_groups()
     manager.restart()
     _await_daemon(settings.ask, manager)
 
