@@ -74,6 +74,7 @@ def test_without_systemd_a_python_in_a_home_folder_will_do(tmp_path: Path) -> No
     assert ACCEPTED in install(tmp_path, f"{IN_HOME}; sys.version_info = 3, 13", WITHOUT_SYSTEMD)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("difference", "packages"),
     [("sys.version_info = 3, 14", ["gcc"]), ("sys.maxsize = 2**31 - 1", ["gcc", "libffi-dev", "libzmq3-dev"])],

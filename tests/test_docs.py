@@ -78,6 +78,7 @@ def test_every_file_that_the_story_of_a_folder_names_exists(folder: Path) -> Non
     assert [name for name in FILE.findall(story) if not (folder / name).exists() and not (ROOT / name).exists()] == []
 
 
+@pytest.mark.slow
 def test_every_page_that_the_code_names_exists() -> None:
     folders = (ROOT / top for top in ("smeg", "actors", "scenarios", "tests", "docs/examples"))
     files = [file for folder in folders for file in folder.rglob("*") if file.suffix in (".py", ".sh", ".yaml")]

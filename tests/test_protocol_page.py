@@ -5,6 +5,8 @@ from __future__ import annotations
 from itertools import permutations
 from pathlib import Path
 
+import pytest
+
 from smeg.documents.keys import NodeKey
 from smeg.membership.roster import Verdict
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE, choose_exit
@@ -37,6 +39,7 @@ def row(title: str, store: NodeStore) -> str:
     return f"| {title} | [{counters}] | {'; '.join(removes) or 'empty'} | {members} |"
 
 
+@pytest.mark.slow
 def test_the_conflict_merges_as_the_page_says_in_any_order() -> None:
     rows = {row("Before", after()), row("West", after(*WEST)), row("East", after(*EAST))}
     rows |= {row("Merged", after(*order)) for order in permutations((*WEST, *EAST))}

@@ -198,6 +198,7 @@ def crowd(count: int) -> list[Node]:
     return [FOUNDER, *(MESH.joined(f"node {index}", INVITE, FOUNDER) for index in range(count - 1))]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("loss", [0.0, 0.3])
 def test_a_crowd_of_which_each_knows_only_the_founder_comes_together(loss: float) -> None:
     nodes = crowd(12)

@@ -76,6 +76,7 @@ def test_a_query_that_the_resolver_sends_back_is_not_passed_on_again(bench: Benc
     assert len(bench.resolver.asked) == 1
 
 
+@pytest.mark.slow
 def test_a_port_that_is_in_use_is_a_problem_until_it_is_free(bench: Bench) -> None:
     with socket.create_server(("127.0.0.1", bench.port)):
         actor = bench.start()

@@ -13,6 +13,8 @@ from smeg.errors import LocalError
 from smeg.names.index import MeshNames
 from tests.local.worlds import UntracedWorld
 
+pytestmark = pytest.mark.slow
+
 HIDE_AFTER = 40.0
 
 
@@ -35,7 +37,6 @@ def alive(*hosts: Host) -> dict[str, str]:
     return {host.name: "alive" for host in hosts}
 
 
-@pytest.mark.slow
 def test_a_job_leaves_when_it_is_stopped_but_not_when_it_restarts() -> None:
     world, token = fleet(3)
     admin, stopped, restarted, upgraded = world.hosts
@@ -52,7 +53,6 @@ def test_a_job_leaves_when_it_is_stopped_but_not_when_it_restarts() -> None:
     assert admin.ask("list-tokens", mesh="ci")["tokens"][0]["used"] == 3
 
 
-@pytest.mark.slow
 def test_jobs_of_one_token_share_an_alias_which_leads_to_a_living_job() -> None:
     world, _ = fleet(2, spare=1)
     admin, *jobs, stranger = world.hosts
@@ -84,7 +84,6 @@ def test_a_permanent_member_neither_leaves_nor_is_hidden() -> None:
     assert admin.members("ci") == {admin.name: "alive", server.name: "pruned"}
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("role", ["peer", pytest.param("client", marks=pytest.mark.long)])
 def test_a_dead_job_is_hidden_after_its_time_and_back_when_it_answers(role: str) -> None:
     world, _ = fleet(2, role=role)
@@ -103,7 +102,6 @@ def test_a_dead_job_is_hidden_after_its_time_and_back_when_it_answers(role: str)
     assert world.run(15, lambda: admin.members("ci") == other.members("ci") == alive(*world.hosts))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("role", ["peer", pytest.param("client", marks=pytest.mark.long)])
 def test_a_newcomer_and_a_restarted_node_hide_the_long_dead_at_once(role: str) -> None:
     world, token = fleet(6, spare=1)
@@ -122,7 +120,6 @@ def test_a_newcomer_and_a_restarted_node_hide_the_long_dead_at_once(role: str) -
     assert world.run(2, lambda: newcomer.members("ci") == alive(admin, newcomer))
 
 
-@pytest.mark.slow
 def test_hidden_members_outlast_the_end_of_their_token_and_can_be_evicted() -> None:
     world, _ = fleet(3)
     admin, returning, evicted, _ = world.hosts
@@ -154,7 +151,6 @@ def problems(host: Host) -> set[str]:
     return {problem["code"] for problem in host.dashboard.status(None, host.runtime.now())["problems"]}
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("role", ["peer", pytest.param("client", marks=pytest.mark.long)])
 def test_a_job_that_returns_after_its_end_is_told_so_and_can_join_again(role: str) -> None:
     world, token = fleet(2, role=role, expires=30 * DAY)

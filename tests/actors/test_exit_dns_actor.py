@@ -21,6 +21,7 @@ from smeg.core import Message
 from smeg.edges.serving.exit_dns import MAX_PENDING
 from tests.edges.resolvers import giving, records, resolver_factory, silent
 from tests.edges.transports import free_port
+from tests.helpers.left_out import need_address
 from tests.helpers.loopback import fresh_address
 from tests.helpers.nodes import GENEROUS, wait_for, wait_for_value
 
@@ -82,6 +83,7 @@ def test_the_actor_is_told_of_interfaces_and_of_the_names_of_meshes() -> None:
 
 
 def test_queries_are_answered_from_the_address_that_they_were_sent_to(bench: Bench) -> None:
+    need_address("::1")
     bench.listen()
     for address in (fresh_address(), "::1"):
         for tcp in (False, True):

@@ -13,8 +13,9 @@ import pytest
 from smeg.edges.disk.lock import StateLock
 from tests.helpers.loopback import PROGRAMS
 
+pytestmark = pytest.mark.slow
 
-@pytest.mark.slow
+
 def test_clean_up_creates_no_state_folder(tmp_path: Path) -> None:
     state = tmp_path / "state"
     config = tmp_path / "node.yaml"
@@ -38,7 +39,6 @@ main()
 """
 
 
-@pytest.mark.slow
 def test_a_daemon_holds_the_lock_while_it_loads_its_code(tmp_path: Path) -> None:
     """On a busy machine that takes longer than the last daemon's interfaces stay."""
     config = tmp_path / "node.yaml"
@@ -66,6 +66,5 @@ signal.raise_signal(signal.SIGTERM)
 """
 
 
-@pytest.mark.slow
 def test_a_second_signal_kills_the_daemon_even_if_it_differs_from_the_first() -> None:
     assert subprocess.run([sys.executable, "-c", TWO_SIGNALS], check=False, timeout=60).returncode == -signal.SIGTERM

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from ipaddress import IPv6Network
 
+import pytest
+
 from actors.rules import RulesActor
 from actors.runtimes.virtual import VirtualRuntime
 from smeg import messages as m
@@ -34,6 +36,7 @@ def test_a_new_interface_is_closed_until_the_node_knows_whether_the_mesh_has_rul
     assert filters_after(facts_changed(HOME.id, Members())) == [open_filter("smeg-home", "")]
 
 
+@pytest.mark.slow
 def test_the_table_of_a_peer_protects_a_device_while_the_device_is_valid() -> None:
     world = AdminsWorld(1, hosts=2, admins=1)
     admin, peer = world.hosts

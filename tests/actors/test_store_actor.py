@@ -74,6 +74,7 @@ def test_a_database_that_breaks_while_the_daemon_runs_is_filled_again() -> None:
     assert all(rows <= host.disk._documents[mesh].keys() for mesh, rows in before.items())
 
 
+@pytest.mark.slow
 def test_a_new_store_gets_the_documents_that_arrived_while_there_was_none() -> None:
     world = two_meshes(2)
     host, other = world.hosts

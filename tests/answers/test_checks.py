@@ -24,6 +24,7 @@ from smeg.edges.host_facts import collect_facts
 from smeg.errors import Problem
 from smeg.replacing import replace
 from tests.helpers.canned_daemon import CannedDaemon, canned_daemon
+from tests.helpers.left_out import need_address
 from tests.helpers.typed import typed
 
 CONFIG = defaults("host", True, {})
@@ -333,6 +334,7 @@ def test_a_user_who_may_not_ask_the_daemon_is_not_told_that_its_port_is_taken() 
 
 
 def test_a_port_that_is_taken_is_seen_on_this_host() -> None:
+    need_address("::1")
     with socket.socket(socket.AF_INET6, socket.SOCK_STREAM) as taken:
         taken.bind(("::1", 0))
         taken.listen()
@@ -350,6 +352,7 @@ def daemon(tmp_path: Path) -> Iterator[CannedDaemon]:
 
 
 def test_the_doctor_tells_by_its_exit_status_whether_something_is_wrong(daemon: CannedDaemon, tmp_path: Path) -> None:
+    need_address("::1")
     file = tmp_path / "node.yaml"
     file.write_text("role: client\nbackend: dry-run\n")
     status = {"version": __version__, "problems": [], "meshes": [], "gossip": {"port": 1}}

@@ -108,6 +108,7 @@ def test_converge_has_an_exit_status_and_names_outdated_members(daemon: CannedDa
     assert orjson.loads(typed(daemon, "converge", "paris", "--json").stdout) == NO
 
 
+@pytest.mark.slow
 def test_converge_waits_for_stable_agreement_or_the_timeout(daemon: CannedDaemon) -> None:
     other = {**YES, "digest": "bb"}
     answers: Iterator[dict[str, Any]] = iter([NO, YES, other, *[other] * 3])

@@ -139,6 +139,7 @@ def test_no_answer_is_too_strange_to_be_drawn(members: list[Any], routes: list[A
 needs_graphviz = pytest.mark.skipif(shutil.which("dot") is None, reason="Graphviz is not installed")
 
 
+@pytest.mark.slow
 @needs_graphviz
 @settings(max_examples=5, deadline=None)
 @given(st.lists(st.text(max_size=20), max_size=5))
@@ -176,6 +177,7 @@ def test_json_and_yaml_are_written_to_the_file_too(daemon: CannedDaemon, tmp_pat
     assert file.read_text() == typed(daemon, "get-graph", "--format", kind).stdout
 
 
+@pytest.mark.slow
 @needs_graphviz
 @pytest.mark.parametrize(("kind", "beginning"), [("svg", b"<?xml"), ("png", b"\x89PNG")])
 def test_pictures_are_drawn_by_graphviz(daemon: CannedDaemon, tmp_path: Path, kind: str, beginning: bytes) -> None:

@@ -46,6 +46,7 @@ def all_events() -> list[tuple[str, str]]:
     return [(row["kind"], row["name"]) for row in last.dashboard.events("demo", "", None, MAX_EVENTS)["events"]]
 
 
+@pytest.mark.slow
 def test_the_events_of_each_member_are_in_order(all_events: list[tuple[str, str]]) -> None:
     hosts = ("host1", "host2", "host3")
     kinds = {name: [kind for kind, of in all_events if of == name and kind not in ("leader", "path")] for name in hosts}
@@ -55,6 +56,7 @@ def test_the_events_of_each_member_are_in_order(all_events: list[tuple[str, str]
     assert ("mesh-works", "") in all_events
 
 
+@pytest.mark.slow
 def test_no_event_is_reported_twice(all_events: list[tuple[str, str]]) -> None:
     assert all_events.count(("evicted", "host3")) == 1
     assert all_events.count(("left", "host1")) == 1

@@ -28,6 +28,7 @@ from smeg.edges.serving.metrics_server import CONNECTION_TIMEOUT, MAX_CONNECTION
 from smeg.errors import LocalError, Problem
 from smeg.schedule import Schedule
 from tests.helpers.builders import QUICK
+from tests.helpers.left_out import need_address
 from tests.helpers.loopback import daemon_factory, form_mesh
 from tests.helpers.nodes import wait_for
 
@@ -172,6 +173,7 @@ def test_a_page_does_not_grow_with_the_mesh() -> None:
 
 @pytest.mark.slow
 def test_whole_daemons_serve_what_the_command_prints(tmp_path: Path) -> None:
+    need_address("::1")
     with socket.create_server(("127.0.0.1", 0)) as other, daemon_factory() as make:
         one = make(tmp_path / "one", metricsListen=0, dnsAddress="::1", dnsPort=0)
         two = make(tmp_path / "two")

@@ -31,6 +31,7 @@ def asked(world: World, states: object) -> set[str]:
     return {row["name"] for row in world.hosts[0].dashboard.members("demo", states)["members"]}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("states", "names"),
     [

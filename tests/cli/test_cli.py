@@ -331,7 +331,7 @@ def test_a_pipe_that_nobody_reads_ends_quietly(daemon: CannedDaemon, typed: str)
     assert b"BrokenPipe" not in err
 
 
-@pytest.mark.slow_variations
+@pytest.mark.slow
 @pytest.mark.parametrize("typed", ["status", "members paris", "--help", "service --help"])
 def test_the_most_frequent_commands_import_nothing_slow(daemon: CannedDaemon, typed: str) -> None:
     daemon.answers = {"status": STATUS, "members": {"members": [MEMBER]}}
@@ -344,6 +344,7 @@ def test_the_most_frequent_commands_import_nothing_slow(daemon: CannedDaemon, ty
     assert not imported & set(SLOW)
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(os.geteuid() != 0, reason="only root can become somebody else")
 def test_a_user_asks_the_daemon_in_its_own_runtime_folder() -> None:
     script = """

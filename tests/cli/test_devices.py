@@ -90,6 +90,7 @@ def public_key(file: str) -> str:
     return wireguard_text(x25519_public(Secret(from_wireguard_text(fields(file)["PrivateKey"]))))
 
 
+@pytest.mark.slow
 def test_a_terminal_shows_a_code_with_the_key_and_not_the_key_itself(pair: Pair, tmp_path: Path) -> None:
     one, _ = pair
     output = on_terminal(one, "device", "add", "phone")
@@ -110,6 +111,7 @@ def test_each_code_gives_exactly_its_file_on_dark_and_light_terminals(pair: Pair
             assert scanned(tmp_path / "screen.pgm") == (tmp_path / name).read_text()
 
 
+@pytest.mark.slow
 def test_a_pipe_gets_the_file_and_any_member_lists_the_device(pair: Pair) -> None:
     one, two = pair
     file = typed(one, "device", "add", "Phone", "--tag", "family").stdout
@@ -123,6 +125,7 @@ def test_a_pipe_gets_the_file_and_any_member_lists_the_device(pair: Pair) -> Non
     assert shown.stderr == ""
 
 
+@pytest.mark.slow
 def test_the_two_files_are_private_and_differ_only_in_their_peer(pair: Pair, tmp_path: Path) -> None:
     one, two = pair
     made = one.does("device", "add", "laptop", "--spare", "two", "--output", f"{tmp_path}/office-laptop.conf")
@@ -135,12 +138,14 @@ def test_the_two_files_are_private_and_differ_only_in_their_peer(pair: Pair, tmp
     assert spare["PublicKey"] == two.members("home")["two"]["wireguard"]
 
 
+@pytest.mark.slow
 def test_a_user_who_stops_at_the_warning_of_a_private_address_has_no_device_to_remove(pair: Pair) -> None:
     one, _ = pair
     assert "--endpoint" in on_terminal(one, "device", "add", "phone", goes_on=False)
     assert one.refuses("delete-static", "phone").code == "unknown-static"
 
 
+@pytest.mark.slow
 def test_a_new_file_keeps_the_options_that_are_not_given_again(pair: Pair) -> None:
     one, two = pair
     options = "--endpoint [2001:db8::1]:443 --mtu 1400 --dns none --networks ranges --spare two"
@@ -152,6 +157,7 @@ def test_a_new_file_keeps_the_options_that_are_not_given_again(pair: Pair) -> No
     assert {name for name in second if first.get(name) != second[name]} == {"PrivateKey", "Address", "Endpoint"}
 
 
+@pytest.mark.slow
 def test_a_device_and_its_expiry_can_be_typed_as_they_are_shown(pair: Pair) -> None:
     one, _ = pair
     until = datetime.now().replace(second=0, microsecond=0) + timedelta(days=30)
@@ -168,6 +174,7 @@ def test_a_device_and_its_expiry_can_be_typed_as_they_are_shown(pair: Pair) -> N
     assert one.does("device", "remove", made["dns_name"])["name"] == "phone"
 
 
+@pytest.mark.slow
 def test_a_renewal_does_not_undo_a_renewal_that_came_while_its_user_was_asked(pair: Pair) -> None:
     one, _ = pair
     one.does("device", "add", "phone")
@@ -181,6 +188,7 @@ def test_a_renewal_does_not_undo_a_renewal_that_came_while_its_user_was_asked(pa
     assert fields(one.does("device", "renew", "phone")["configuration"])["MTU"] == "1400"
 
 
+@pytest.mark.slow
 def test_a_file_that_is_not_handed_over_does_not_remove_a_later_device_of_that_name(pair: Pair) -> None:
     one, _ = pair
 
@@ -194,6 +202,7 @@ def test_a_file_that_is_not_handed_over_does_not_remove_a_later_device_of_that_n
     assert one.ask("delete-static", mesh="home", name="phone")["changed"]
 
 
+@pytest.mark.slow
 def test_a_name_that_is_in_use_gets_a_warning_with_the_long_name(pair: Pair) -> None:
     one, two = pair
     assert " phone.home.smeg" in typed(one, "device", "add", "phone").stderr
@@ -203,6 +212,7 @@ def test_a_name_that_is_in_use_gets_a_warning_with_the_long_name(pair: Pair) -> 
         assert warning in typed(two, "device", "add", name).stderr
 
 
+@pytest.mark.slow
 def test_a_key_from_the_device_gives_a_file_without_a_private_key(pair: Pair) -> None:
     one, _ = pair
     done = typed(one, "device", "add", "phone", "--public-key", KEY, "--expires", "1h")
@@ -211,6 +221,7 @@ def test_a_key_from_the_device_gives_a_file_without_a_private_key(pair: Pair) ->
     wait_for("it has that key", lambda: listed(one).get("phone", {}).get("wireguard") == KEY, 10)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("options", "code"),
     [
@@ -248,11 +259,13 @@ def test_a_renewed_device_whose_file_cannot_be_printed_stays_and_its_user_is_tol
     one.does("device", "renew", "phone")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("options", [("--spare", "two"), ("--qr", "--public-key", KEY)])
 def test_output_that_no_app_could_read_is_a_usage_error(daemons: Pair, options: tuple[str, ...]) -> None:
     assert typed(daemons[0], "device", "add", "phone", *options).exit_code == 2
 
 
+@pytest.mark.slow
 def test_only_an_admin_removes_the_device_of_another_peer(pair: Pair) -> None:
     one, two = pair
     for daemon in pair:

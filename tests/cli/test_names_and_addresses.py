@@ -16,6 +16,7 @@ from smeg.cli.daemon.config_update import update_config
 from smeg.cli.setup import up
 from tests.cli.commands import LONG, STATUS, WHY, run
 from tests.helpers.canned_daemon import CannedDaemon
+from tests.helpers.left_out import need_address
 
 
 @pytest.mark.parametrize("typed", ["xn--zrich-kva", "Zürich", "zürich", "bbb"])
@@ -107,6 +108,7 @@ def test_settings_that_are_written_at_the_same_time_are_all_kept(
 @pytest.mark.skipif(shutil.which("ping") is None, reason="ping is not installed")
 @pytest.mark.parametrize("address", ["127.0.0.1", "::1"])
 def test_ping_sends_packets_to_both_kinds_of_addresses(daemon: CannedDaemon, address: str) -> None:
+    need_address(address)
     daemon.answers["why"] = {**WHY, "destination": address}
     done = run(daemon, "ping", address, "--count", "1", "--json")
     assert (done.exit_code, orjson.loads(done.stdout)["received"]) == (0, 1)

@@ -5,6 +5,8 @@ import pytest
 from tests.cli.commands import WHY, on_terminal, run
 from tests.helpers.canned_daemon import CannedDaemon
 
+pytestmark = pytest.mark.slow
+
 PATH = {"path": "direct", "packet_size": 1380}
 DETAILS = {
     "mesh": {"name": "paris", "id": "abc"},

@@ -43,6 +43,7 @@ def test_a_member_that_is_offline_is_not_waited_for(
     assert [each.name for each in daemon.asked].count("members") == (3 if silent else 1)
 
 
+@pytest.mark.slow
 def test_an_old_key_has_ended_once_an_admin_has_signed_that(daemon: CannedDaemon) -> None:
     daemon.answers["rotate-key"] = {"mesh": "paris", "address": "fd00::3", "former": "fd00::2", "signer": "boss"}
     own = {"self": True, "address": "fd00::3"}

@@ -9,6 +9,8 @@ from pathlib import Path
 
 import pytest
 
+pytestmark = pytest.mark.slow
+
 BIN = Path(sys.executable).parent
 FULL = "error: cannot write the output: No space left on device"
 
@@ -18,7 +20,6 @@ def run(script: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run(["sh", "-c", script], env=environment, capture_output=True, text=True)
 
 
-@pytest.mark.slow_variations
 @pytest.mark.parametrize(
     ("script", "status", "message"),
     [

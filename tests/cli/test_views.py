@@ -89,6 +89,7 @@ def test_a_members_name_cannot_write_to_the_terminal(daemon: CannedDaemon) -> No
     assert remarks.count("\\x1b[2J\\u202eevil[red]\\n") == 2
 
 
+@pytest.mark.slow
 def test_a_table_on_a_terminal_is_drawn(daemon: CannedDaemon) -> None:
     daemon.answers["members"] = {"members": [{**MEMBER, "name": "\x1b[2Jevil[red]"}]}
     shown = on_terminal(daemon, "members paris", 200)
@@ -121,6 +122,7 @@ def test_a_narrow_terminal_gets_fewer_columns_and_whole_addresses(daemon: Canned
     assert address in narrow, "others are broken between words before an address is broken"
 
 
+@pytest.mark.slow
 def test_wide_members_has_all_columns_on_any_terminal(daemon: CannedDaemon) -> None:
     daemon.answers["members"] = {"members": [MEMBER]}
     assert "PRESHARED KEY" in on_terminal(daemon, "members paris --wide", 60)

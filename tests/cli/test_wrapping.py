@@ -43,6 +43,7 @@ def test_layout(text: str, expected: str) -> None:
     assert wrap(text, 20, "hint: ") == expected
 
 
+@pytest.mark.slow
 def test_only_a_terminal_gets_wrapped_lines(daemon: CannedDaemon) -> None:
     message, command = "a long note " * 12 + "ends", "`smeg-cli name forward office.lan 192.168.1.1 --site office`"
     daemon.answers["status"] = {

@@ -20,6 +20,8 @@ from tests.helpers.loopback import TRACEBACK, Daemon, daemon_factory, form_mesh
 from tests.helpers.nodes import GENEROUS, wait_for
 from tests.helpers.odd_values import DEEP, variants
 
+pytestmark = pytest.mark.slow
+
 Send = Callable[[str, bytes], dict[str, Any] | Problem]
 
 

@@ -33,6 +33,7 @@ from smeg.model.storage.stored_mesh import StoredMesh
 from smeg.replacing import replace
 from tests.config.samples import ALL
 from tests.helpers.builders import QUICK
+from tests.helpers.left_out import need_address
 from tests.helpers.loopback import PROGRAMS, Daemon, daemon_factory, form_mesh
 from tests.helpers.nodes import wait_for
 from tests.routing.routed_meshes import BRIDGE, PLAIN, Meshes
@@ -150,7 +151,7 @@ def final_routes(policies: list[RoutePolicy]) -> tuple[object, ...]:
     return advertisements, [daemon.vias(mesh, own) for daemon in daemons for mesh in meshes for own in (False, True)]
 
 
-@pytest.mark.slow_variations
+@pytest.mark.slow
 @pytest.mark.parametrize("policy", POLICIES)
 def test_a_reloaded_policy_gives_the_same_routes_as_after_a_start(policy: RoutePolicy) -> None:
     after_start = final_routes([policy])
@@ -173,7 +174,9 @@ def pair(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Daemon, Dae
         yield one, two
 
 
+@pytest.mark.slow
 def test_a_reload_applies_keys_and_keeps_the_mesh(pair: tuple[Daemon, Daemon]) -> None:
+    need_address("::1")
     one, two = pair
     assert one.does("reload") == {"changed": [], "restart": []}
     one.configure(
@@ -198,6 +201,7 @@ def test_a_reload_applies_keys_and_keeps_the_mesh(pair: tuple[Daemon, Daemon]) -
     assert all(actor["restarts"] == 0 for actor in one.ask("status")["actors"])
 
 
+@pytest.mark.slow
 def test_both_checks_and_a_reload_give_a_remark_on_an_unknown_mesh(pair: tuple[Daemon, Daemon], tmp_path: Path) -> None:
     one, _ = pair
     settings = "meshes:\n  homme: {acceptDefaults: true}\n"
@@ -214,6 +218,7 @@ def test_both_checks_and_a_reload_give_a_remark_on_an_unknown_mesh(pair: tuple[D
     assert "settings for a mesh that this node is not in" in one.log()
 
 
+@pytest.mark.slow
 def test_a_file_with_a_mistake_changes_nothing_and_is_a_problem_until_it_is_fixed(pair: tuple[Daemon, Daemon]) -> None:
     _, two = pair
     right = two.config.read_text()
@@ -237,6 +242,7 @@ def test_a_file_with_a_mistake_changes_nothing_and_is_a_problem_until_it_is_fixe
     assert two.problems() == []
 
 
+@pytest.mark.slow
 def test_a_signal_does_the_same(pair: tuple[Daemon, Daemon]) -> None:
     one, two = pair
     two.configure(name="by-signal")
@@ -250,6 +256,7 @@ def test_a_signal_does_the_same(pair: tuple[Daemon, Daemon]) -> None:
     assert "by-signal" in one.members("home")
 
 
+@pytest.mark.slow
 def test_hooks_that_others_can_write_are_not_taken(pair: tuple[Daemon, Daemon]) -> None:
     one, _ = pair
     one.configure(postUp="/bin/true")

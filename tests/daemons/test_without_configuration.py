@@ -13,6 +13,7 @@ import pytest
 
 from scenarios.real.hosts import Host
 from tests.daemons.fresh import fresh
+from tests.helpers.left_out import need_namespaces
 from tests.helpers.loopback import PROGRAMS
 from tests.helpers.nodes import Node, daemon_answers, make_world, wait_for
 
@@ -54,6 +55,7 @@ def test_the_usual_file_is_read_as_soon_as_it_exists(tmp_path: Path) -> None:
         if os.geteuid() == 0:
             # For root, the program would read the configuration of this machine. In a user namespace without a mapping
             # it does not run as root.
+            need_namespaces("--user")
             argv = ["unshare", "--user", *argv]
         return subprocess.run(argv, env=environment, capture_output=True, text=True, timeout=60, check=False)
 

@@ -252,6 +252,7 @@ def test_a_certificate_for_a_key_of_small_order_is_refused_when_read() -> None:
         assert refused.value.problem.code == code
 
 
+@pytest.mark.slow
 def test_an_invite_cannot_be_countersigned_without_end() -> None:
     """The number of countersignatures is limited, whether they are for one node with new serials or for new nodes."""
     chain = Chain(MESH.id, VERIFIER)
@@ -294,6 +295,7 @@ def test_stored_certificates_are_reported_once_and_ancestors_first() -> None:
     assert chain.pop_new() == []
 
 
+@pytest.mark.slow
 def test_a_long_line_of_countersigners_is_followed_without_recursion() -> None:
     invite = MESH.invite("line", uses=400)
     node = FOUNDER

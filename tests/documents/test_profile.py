@@ -270,6 +270,7 @@ def test_an_alias_that_somebody_has_is_refused_and_free_when_it_is_given_up() ->
     assert problems(two) == []
 
 
+@pytest.mark.slow
 def test_a_name_in_use_is_refused_as_alias_and_a_later_namesake_is_warned() -> None:
     world = make(2)
     one, two = world.hosts
@@ -288,6 +289,7 @@ def test_a_name_in_use_is_refused_as_alias_and_a_later_namesake_is_warned() -> N
     assert problems(one) == []
 
 
+@pytest.mark.slow
 def test_of_two_who_claim_an_alias_at_once_the_higher_key_is_warned_until_one_gives_it_up() -> None:
     world = make(3)
     low, high = sorted(world.hosts[:2], key=lambda host: host.key)
@@ -300,6 +302,7 @@ def test_of_two_who_claim_an_alias_at_once_the_higher_key_is_warned_until_one_gi
     assert world.run(1.0, lambda: problems(high) == [])
 
 
+@pytest.mark.slow
 def test_a_change_that_the_disk_refuses_is_refused_and_never_published() -> None:
     world = make(2)
     one, two = world.hosts

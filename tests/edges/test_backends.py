@@ -118,6 +118,7 @@ def marks_of(kind: str, check: str) -> list[pytest.MarkDecorator]:
     return [pytest.mark.slow] if "thousands" in check else []
 
 
+@pytest.mark.slow
 @pytest.mark.timeout(SECONDS)
 @pytest.mark.parametrize(
     ("kind", "check"),
@@ -185,7 +186,7 @@ MESH = (
 )
 
 
-@pytest.mark.slow_variations
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("setup", "offered"),
     [
@@ -210,6 +211,7 @@ def test_addresses_are_offered_by_which_others_reach_this_host(setup: list[str],
     assert list(call_in_child(local_addresses, wrapper=apart_with(setup), timeout=SECONDS)) == offered
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("host", "in_mesh"), [("10.9.0.2", True), ("fd00:5::2", True), ("192.0.2.2", False)])
 def test_addresses_of_both_ip_versions_can_lead_into_a_mesh(host: str, in_mesh: bool) -> None:
     setup = [PLAIN.format("192.0.2.9/24"), MESH.format("fd00:5::1/64"), f"ip addr add 10.9.0.1/24 dev {MESH_PREFIX}x"]

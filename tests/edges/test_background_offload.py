@@ -64,6 +64,7 @@ relay.close()
 """
 
 
+@pytest.mark.slow
 def test_packets_are_relayed_while_nft_is_running(world: World) -> None:
     relay = world.host("relay")
     program = relay.folder / "nft"

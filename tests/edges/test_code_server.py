@@ -22,6 +22,7 @@ from smeg.errors import LocalError
 from smeg.local.codes.code_words import FIRST
 from smeg.local.codes.short_codes import ATTEMPTS, Code
 from tests.edges.transports import free_port
+from tests.helpers.left_out import need_address
 from tests.helpers.nodes import wait_for
 from tests.helpers.odd_values import DEEP, OTHERS, TEXTS, variants
 
@@ -37,9 +38,10 @@ def silent() -> Iterator[ExitStack]:
         yield held
 
 
-@pytest.mark.slow_variations
+@pytest.mark.slow
 @pytest.mark.parametrize("host", ["127.0.0.1", "::1"])
 def test_silent_connections_keep_nobody_from_using_a_code(silent: ExitStack, host: str) -> None:
+    need_address(host)
     port = free_port()
     code = Code(*offer_token("the token", SECONDS, port), Endpoint(host, port))
     for _ in range(2 * MAX_SILENT_CONNECTIONS):
@@ -47,6 +49,7 @@ def test_silent_connections_keep_nobody_from_using_a_code(silent: ExitStack, hos
     assert fetch_token(code) == ("the token", code.endpoint)
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(os.geteuid() != 0, reason="needs root, to become another user")
 def test_the_control_group_can_offer_tokens_at_the_same_port() -> None:
     port, group = free_port(), 54321

@@ -194,11 +194,13 @@ def test_a_killed_daemon_is_noticed_at_once_and_its_files_hinder_nobody(path: Pa
     assert list(path.parent.iterdir()) == []
 
 
+@pytest.mark.slow
 def test_a_daemon_that_dies_before_it_answers_is_not_waited_for(path: Path) -> None:
     with daemon(path):
         assert refused(path, "die").code == "daemon-stopped"
 
 
+@pytest.mark.slow
 def test_a_daemon_that_stands_still_is_waited_for_as_long_as_was_said(path: Path) -> None:
     with daemon(path) as process:
         process.send_signal(signal.SIGSTOP)

@@ -166,6 +166,7 @@ def sound(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return folder
 
 
+@pytest.mark.slow
 @given(st.data())
 def test_no_change_of_the_database_makes_up_a_document_or_costs_the_mesh(sound: Path, data: st.DataObject) -> None:
     original = (sound / "state.db").read_bytes()

@@ -146,6 +146,7 @@ def test_a_mesh_runs_on_without_a_damaged_admin_key(tmp_path: Path) -> None:
     assert codes(loaded) == ["key-file-damaged"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("committed", [True, False])
 def test_a_new_key_counts_exactly_when_the_description_names_it(tmp_path: Path, committed: bool) -> None:
     before, after = mesh(), replace(mesh(), wireguard=seed(9), name="rekeyed")

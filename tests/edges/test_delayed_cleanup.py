@@ -15,7 +15,10 @@ import pytest
 
 from smeg.edges.disk.lock import StateLock
 from tests.helpers.child_calls import call_in_child
+from tests.helpers.left_out import need_namespaces
 from tests.helpers.nodes import GENEROUS, wait_for
+
+pytestmark = pytest.mark.slow
 
 FOR_EVER = 10_000
 """Pauses that take longer than a test waits."""
@@ -52,7 +55,6 @@ def cleans_up(folder: Path, ending: str = "daemon") -> bool:
     return (folder / "cleaned").exists()
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("ending", ENDINGS)
 def test_python_starts_only_if_no_daemon_holds_the_lock(tmp_path: Path, ending: str) -> None:
     with closing(StateLock(tmp_path)):
@@ -60,7 +62,6 @@ def test_python_starts_only_if_no_daemon_holds_the_lock(tmp_path: Path, ending: 
     assert cleans_up(tmp_path, ending)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("text", ["", "\n", "4194305\n"])
 def test_the_lock_file_of_a_crashed_daemon_does_not_prevent_the_clean_up(tmp_path: Path, text: str) -> None:
     (tmp_path / "lock").write_text(text)
@@ -97,21 +98,18 @@ PATH=${{PATH#*:}} exec sleep 0.02
             daemon.wait(GENEROUS)
 
 
-@pytest.mark.slow
 def test_python_does_not_start_if_a_slow_successor_takes_the_lock(tmp_path: Path) -> None:
     with waiting_for_successor(tmp_path, FOR_EVER) as (_, successor):
         (tmp_path / "lock").write_text(f"{successor.pid}\n")
     assert not (tmp_path / "cleaned").exists()
 
 
-@pytest.mark.slow
 def test_the_clean_up_follows_a_successor_that_fails(tmp_path: Path) -> None:
     with waiting_for_successor(tmp_path, FOR_EVER) as (_, successor):
         successor.kill()
     assert (tmp_path / "cleaned").exists()
 
 
-@pytest.mark.slow
 def test_sigterm_ends_the_wait_for_a_successor(tmp_path: Path) -> None:
     with waiting_for_successor(tmp_path, FOR_EVER) as (shell, _):
         os.kill(shell, signal.SIGTERM)
@@ -133,8 +131,8 @@ def adopt_with_a_lower_pid(folder: Path) -> None:
         (folder / "lock").write_text(f"{successor.pid}\n")
 
 
-@pytest.mark.slow
 @pytest.mark.skipif(os.geteuid() != 0, reason="needs root, for a PID namespace")
 def test_a_successor_is_awaited_after_the_pids_have_wrapped(tmp_path: Path) -> None:
+    need_namespaces("--pid", "--fork", "--mount-proc")
     call_in_child(adopt_with_a_lower_pid, tmp_path, wrapper=["unshare", "--pid", "--kill-child", "--mount-proc"])
     assert not (tmp_path / "cleaned").exists()

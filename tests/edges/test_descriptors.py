@@ -7,10 +7,12 @@ import socket
 import pytest
 
 from smeg.edges.gossip.descriptors import local_address, remote_address, round_trip, source_of, tcp_info
+from tests.helpers.left_out import need_address
 
 
 @pytest.mark.parametrize("host", ["127.0.0.1", "::1"])
 def test_the_kernel_reports_both_ends_of_a_connection_and_its_sent_bytes(host: str) -> None:
+    need_address(host)
     family = socket.AF_INET6 if ":" in host else socket.AF_INET
     with socket.create_server((host, 0), family=family) as server:
         one = socket.create_connection(server.getsockname()[:2])

@@ -15,6 +15,7 @@ from smeg.edges.serving.dns_server import IDLE_TIMEOUT, MAX_CONNECTIONS, MAX_QUE
 from smeg.edges.serving.tcp_server import MAX_UNSENT, Address
 from smeg.errors import LocalError
 from smeg.schedule import Schedule
+from tests.helpers.left_out import need_address
 from tests.helpers.nodes import wait_for
 
 HERE = IPv6Address("::1")
@@ -91,6 +92,7 @@ class Bench:
 
 @contextmanager
 def bench(address: IPv4Address | IPv6Address = HERE) -> Iterator[Bench]:
+    need_address(str(address))
     server = DnsServer(address, 0)
     made = Bench(server)
     try:

@@ -17,6 +17,8 @@ from tests.edges import disk_faults
 from tests.edges.stores import keep, load, mesh, seed
 from tests.helpers.child_calls import ROOT, call_in_child
 
+pytestmark = pytest.mark.slow
+
 WRITER = """
 import os, signal, sys
 from dataclasses import replace
@@ -82,7 +84,6 @@ def write_and_kill(writers: subprocess.Popen[str], first_count: int, writes: int
     pytest.fail("the process that starts the writers has ended")
 
 
-@pytest.mark.slow
 def test_kill_minus_nine_at_random_points_loses_nothing_that_was_acknowledged(
     tmp_path: Path, writers: subprocess.Popen[str]
 ) -> None:
@@ -123,7 +124,6 @@ def test_kill_minus_nine_at_random_points_loses_nothing_that_was_acknowledged(
     assert acknowledged["forgotten"] > 0
 
 
-@pytest.mark.slow
 def test_a_file_size_limit_fails_the_save_and_lifting_it_fixes_everything(tmp_path: Path) -> None:
     keep(tmp_path / "state", mesh(documents=(b"before",)))
     call_in_child(disk_faults.check_saves_with_a_file_size_limit, tmp_path / "state")
@@ -140,12 +140,10 @@ def on_small_disk(check: Callable[[Path], None], folder: Path) -> None:
     call_in_child(check, folder, wrapper=[*apart, "sh", "-c", mount, str(folder)])
 
 
-@pytest.mark.slow
 def test_a_full_disk_fails_the_save_and_space_fixes_everything(tmp_path: Path) -> None:
     on_small_disk(disk_faults.check_saves_on_a_full_disk, tmp_path)
 
 
-@pytest.mark.slow
 def test_a_full_disk_does_not_keep_the_daemon_from_loading(tmp_path: Path) -> None:
     on_small_disk(disk_faults.check_loading_from_a_full_disk, tmp_path)
 

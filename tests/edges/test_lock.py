@@ -163,6 +163,7 @@ def test_never_do_two_hold_it_however_they_race_to_take_and_remove_it(tmp_path: 
     assert not (tmp_path / "marker").exists()
 
 
+@pytest.mark.slow
 def test_only_a_holder_that_removes_what_was_left_is_waited_for_to_its_end(tmp_path: Path) -> None:
     with start(HOLD, tmp_path) as daemon:
         assert daemon.stdout.readline() == "held\n"

@@ -16,6 +16,8 @@ from tests.edges.nft_runs import PATIENT, TOP
 from tests.helpers.left_out import need
 from tests.helpers.nodes import make_world, need_rewriting, wait_for
 
+pytestmark = pytest.mark.slow
+
 SIZE = 1000
 TO_FIRST, TO_SECOND, TO_RELAY = 1, 2, 3
 """Session numbers."""
@@ -116,7 +118,6 @@ def test_a_batch_from_a_device_that_joins_nothing_is_for_one_receiver(own_world,
     assert relay.reached(*full(TO_RELAY, 3)) == "relay"
 
 
-@pytest.mark.slow
 @FAMILIES
 def test_of_gro_packets_the_kernel_takes_only_those_of_a_sole_transfer(own_world, family):
     relay = Relay(own_world, family, joins=True)
@@ -135,7 +136,6 @@ def test_of_gro_packets_the_kernel_takes_only_those_of_a_sole_transfer(own_world
     assert relay.reached(*full(TO_SECOND, 2), *full(TO_RELAY, 2)) == "relay", "it is busy with the relay itself"
 
 
-@pytest.mark.slow
 def test_the_kernel_takes_a_transfer_again_when_the_other_one_has_ended(own_world):
     relay = Relay(own_world, 4, joins=True, mixed_milliseconds=100)
     assert relay.reached(*full(TO_SECOND, 2)) == "relay"

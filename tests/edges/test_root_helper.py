@@ -201,6 +201,7 @@ def test_a_request_that_does_not_fit_into_the_socket_times_out_too(folder, stopp
         hosts_file_at(str(folder / "hosts")).write(names, {})
 
 
+@pytest.mark.slow
 def test_no_call_blocks_when_the_queue_of_the_helper_is_full(stopped) -> None:
     with stopped(1e-6):
         for _ in range(100_000):
@@ -221,6 +222,7 @@ def test_a_hook_has_its_own_time_too_and_a_stopped_machine_uses_up_none(stopped)
         assert "has not answered RunHook in 90 s" in hook.error
 
 
+@pytest.mark.slow
 def test_a_firewall_that_cannot_be_read_without_the_helper_is_not_called_open(stopped) -> None:
     opening, firewalls = Opening("smeg-home", 6, between_members=True), Firewalls()
     with stopped():

@@ -5,12 +5,16 @@ from __future__ import annotations
 from ipaddress import IPv6Network
 from threading import Thread
 
+import pytest
+
 from smeg.edges.wireguard.routes import Routes, prefixes_by_table
 from smeg.edges.wireguard.rtnetlink import RouteSocket
 from smeg.model.host_setup.kernel_routing import METRIC, OVERLAY_TABLE, KernelRoute
 from smeg.model.tunnels.interface import Table
 from tests.helpers.child_calls import call_on
 from tests.helpers.nodes import make_world
+
+pytestmark = pytest.mark.slow
 
 PREFIX = IPv6Network("fd00:1::/64")
 

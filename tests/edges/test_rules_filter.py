@@ -26,6 +26,8 @@ from tests.rules.random_meshes import HOME, MESHES, NETWORKS, checked
 from tests.rules.sample_rules import GROUPS, MEANT, SERVICES, allows, signed
 from tests.rules.wide_networks import ENTITIES as WIDE
 
+pytestmark = pytest.mark.slow
+
 SERVER = """
 import socket, threading
 def answer(one):
@@ -112,7 +114,6 @@ ROUTER, OFFICE = ("10.77.0.2", "fd53::2"), ("10.21.0.5", "fd99::5")
 WIDE_NAMES = ("site:office", "10.0.0.0/8", "10.64.0.0/10", "10.77.0.0/24", "fd00::/8", "site:lab", "10.77.0.1", "web")
 
 
-@pytest.mark.slow
 def test_the_router_of_a_wide_network_does_what_why_says() -> None:
     """The router is `bo`. One host has the addresses of all other members and sites, and one is in the office."""
     need("nft")
@@ -163,7 +164,6 @@ def test_the_router_of_a_wide_network_does_what_why_says() -> None:
             assert passing(office, to_others) == to_others, "the receivers judge these"
 
 
-@pytest.mark.slow
 def test_an_allowed_connection_survives_while_the_table_is_replaced() -> None:
     need("nft")
     # In a user namespace, nft loads no table with more than about 100 ports.

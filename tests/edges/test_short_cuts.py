@@ -76,6 +76,7 @@ def test_a_connection_that_the_other_end_has_made_is_ended_only_for_the_named_ke
     assert not server.transport.reaches(client.key)
 
 
+@pytest.mark.slow
 def test_a_node_that_is_dialled_after_a_cut_does_not_answer_on_its_old_connection(stack: ExitStack) -> None:
     server, client = Outside(stack).pair(patient(QUICK))
     back_off(client, server, server.transport.port)
@@ -86,6 +87,7 @@ def test_a_node_that_is_dialled_after_a_cut_does_not_answer_on_its_old_connectio
     assert [message.payload for message in server.messages] == [b"alive"]
 
 
+@pytest.mark.slow
 def test_an_observer_dials_again_when_it_gives_up_a_member_and_not_before(stack: ExitStack) -> None:
     member = Outside(stack).node(curve=PEER.curve)
     member.transport.admit({x25519_public(OBSERVER.curve)})

@@ -21,11 +21,13 @@ from smeg.edges.gossip.transport import BACKLOG_SECONDS, Batch, Inbound, Transpo
 from smeg.errors import LocalError
 from smeg.model.tunnels.round_trip import UNKNOWN_RTT
 from tests.edges.transports import HOST, MESH, Outside, free_port, until
+from tests.helpers.left_out import need_address
 from tests.helpers.nodes import GENEROUS
 
 
 @pytest.mark.parametrize("host", ["127.0.0.1", "::1", "::ffff:127.0.0.1"])
 def test_members_talk_both_ways_over_one_connection_of_either_family(outside: Outside, host: str) -> None:
+    need_address(host)
     server, client = outside.node(), outside.node()
     for node in (server, client):
         node.transport.admit(frozenset({server.key, client.key}))
@@ -181,6 +183,7 @@ def test_the_ipv6_wildcard_on_a_host_without_ipv6_is_explained(monkeypatch: pyte
 
 
 def test_one_address_is_listened_on_alone(outside: Outside) -> None:
+    need_address("::1")
     server = outside.node(address="::1")
 
     with pytest.raises(ConnectionRefusedError):
@@ -227,6 +230,7 @@ def test_a_message_of_a_closed_connection_does_not_get_the_round_trip_of_another
 
 
 def test_the_connections_of_an_address_that_is_no_longer_listened_on_are_reported_as_closed(outside: Outside) -> None:
+    need_address("::1")
     server, client = outside.pair()
     server.transport.listen("::1", free_port())
     assert not server.transport.reaches(client.key)

@@ -8,12 +8,15 @@ import time
 from collections.abc import Iterator
 from contextlib import ExitStack
 
+import pytest
+
 from smeg.documents.keys import new_secret, x25519_public
 from smeg.edges.gossip.events import Connected, InboundOpened, Reason
 from smeg.edges.gossip.limits import Limits
 from smeg.edges.gossip.zmtp import GREETING
 from smeg.replacing import replace
 from tests.edges.transports import MESH, QUICK, Outside, server_address, until
+from tests.helpers.left_out import need_address
 from tests.helpers.nodes import GENEROUS, wait_for
 
 NO_STRANGERS = replace(QUICK, max_non_member_connections=-1)
@@ -84,6 +87,7 @@ def test_a_stranger_that_has_to_wait_gets_in_later_and_its_queued_message_arrive
     assert server.messages[0].payload == b"patient"
 
 
+@pytest.mark.slow
 def test_a_joiner_that_had_to_wait_connects_by_itself_once_it_is_admitted(outside: Outside) -> None:
     server, joiner = outside.node(NO_STRANGERS), outside.node()
     joiner.dial(server)
@@ -115,6 +119,7 @@ def test_a_former_member_is_a_stranger_on_the_connection_that_it_has(outside: Ou
 
 
 def test_a_key_that_is_no_point_of_the_curve_is_reported_and_harms_nothing(outside: Outside) -> None:
+    need_address("::1")
     server, client = outside.pair()
     client.transport.dial(bytes(32), (server.at("::1"),), time.monotonic())
 

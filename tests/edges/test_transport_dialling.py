@@ -31,7 +31,7 @@ from smeg.schedule import Schedule
 from tests.edges.transport_checks import reasons_of_failed_dials, waits_without_routes
 from tests.edges.transports import HOST, MESH, Outside, free_port, in_namespace, until
 from tests.helpers.child_calls import call_in_child
-from tests.helpers.left_out import need
+from tests.helpers.left_out import need, need_address
 from tests.helpers.nodes import GENEROUS
 
 KEY = x25519_public(new_secret(os.urandom))
@@ -56,6 +56,7 @@ def test_the_next_endpoint_is_tried_when_one_refuses_or_says_nothing(outside: Ou
 
 @pytest.mark.parametrize("host", [HOST, "::1"])
 def test_a_dialling_node_learns_from_which_address_it_came(outside: Outside, host: str) -> None:
+    need_address(host)
     server, client = outside.node(), outside.node()
     client.dial(server, host)
     assert until(lambda: client.events_of(AddressReported), server, client)
@@ -309,6 +310,7 @@ def test_a_connection_that_this_node_cuts_is_not_reported_as_closed(outside: Out
 
 @pytest.mark.parametrize("host", [HOST, "::1"])
 def test_connections_from_an_address_that_this_host_has_lost_are_made_anew_at_once(outside: Outside, host: str) -> None:
+    need_address(host)
     server, client = outside.node(), outside.node()
     server.transport.admit(frozenset({client.key}))
     client.dial(server, host)

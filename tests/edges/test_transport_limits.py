@@ -82,6 +82,7 @@ def test_connections_are_measured_in_turn_and_first_after_a_message(outside: Out
     assert server.messages[0].curve in server.transport.rtts()
 
 
+@pytest.mark.slow
 def test_a_stranger_that_stays_too_long_is_cut_and_members_stay(outside: Outside) -> None:
     server = outside.node(Limits(non_member_lifetime=0.8, min_first_message_wait=0.4))
     stranger, member = outside.dealer(server), outside.member(server)
@@ -185,6 +186,7 @@ def test_a_peer_that_stops_reading_costs_bounded_memory_and_harms_no_other(outsi
     assert until(lambda: reader.messages, server, reader)
 
 
+@pytest.mark.slow
 def test_when_descriptors_run_out_accepting_pauses_and_comes_back(outside: Outside) -> None:
     server, client = outside.node(Limits(accept_pause=1.0)), outside.node()
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)

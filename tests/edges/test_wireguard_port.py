@@ -8,8 +8,9 @@ from tests.edges.wireguard_port_checks import check_receiving_and_sending, check
 from tests.helpers.child_calls import call_on
 from tests.helpers.nodes import make_world
 
+pytestmark = pytest.mark.slow
 
-@pytest.mark.slow
+
 @pytest.mark.parametrize("family", [4, 6])
 def test_only_packets_for_others_are_received_and_answers_arrive(family: int) -> None:
     with make_world() as world:

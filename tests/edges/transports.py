@@ -6,7 +6,6 @@ import os
 import random
 import resource
 import socket
-import subprocess
 import time
 from collections.abc import Callable
 from contextlib import ExitStack, closing, suppress
@@ -23,6 +22,7 @@ from smeg.edges.gossip.limits import Limits
 from smeg.edges.gossip.transport import Inbound, Transport
 from smeg.schedule import act_until_settled
 from tests.edges.curve_pairs import Wire
+from tests.helpers.left_out import need_namespaces
 from tests.helpers.nodes import GENEROUS
 
 MESH = "abcdefgh234567"
@@ -192,8 +192,7 @@ def free_port() -> int:
 def in_namespace(setup: str) -> list[str]:
     """The start of a command line that runs in a new network namespace, after the shell command `setup`."""
     unshare = ["unshare", "--net", "--map-root-user"]
-    if subprocess.run([*unshare, "true"], check=False, capture_output=True).returncode:
-        pytest.skip("needs namespaces")
+    need_namespaces(*unshare[1:])
     return [*unshare, "sh", "-c", f'{RESET_SYSCTLS}{setup} && exec "$@"', "sh"]
 
 

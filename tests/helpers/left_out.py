@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import shutil
+import socket
+import subprocess
 from collections import Counter, defaultdict
 from pathlib import Path
 
@@ -17,6 +19,22 @@ def need(*programs: str) -> None:
     """Skip the test if one of these programs is missing."""
     if missing := [program for program in programs if shutil.which(program, path=path()) is None]:
         pytest.skip(f"not installed: {', '.join(missing)}")
+
+
+def need_address(address: str) -> None:
+    """Skip the test if this machine lacks that address. Many containers have no `::1`."""
+    try:
+        with socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET) as probe:
+            probe.bind((address, 0))
+    except OSError:
+        pytest.skip(f"this machine has no address {address}")
+
+
+def need_namespaces(*options: str) -> None:
+    """Skip the test if `unshare` fails with these options, as it does in most containers, even for root."""
+    need("unshare")
+    if subprocess.run(["unshare", *options, "true"], check=False, capture_output=True).returncode:
+        pytest.skip(f"not permitted: unshare {' '.join(options)}")
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:

@@ -132,6 +132,7 @@ def test_without_the_table_commands_open_nothing(random_cases: list[Case]) -> No
         assert ([name for name in plan.sysctls if "forwarding" in name], plan.openings) == ([], ())
 
 
+@pytest.mark.slow
 def test_every_interface_that_a_command_opens_is_guarded_by_a_held_table(random_plans: list[HostPlan]) -> None:
     for plan in random_plans:
         for link in (UPLINK, INSIDE):
@@ -160,6 +161,7 @@ def test_the_table_for_the_boot_names_no_network_of_the_host_and_outlasts_a_paus
     assert paused.packet_path == Case().plan().packet_path
 
 
+@pytest.mark.slow
 def test_a_host_that_uses_no_exit_has_none_of_its_chains(random_plans: list[HostPlan]) -> None:
     for plan in random_plans:
         chains = plan.packet_path.chains if plan.packet_path is not None else ""
@@ -175,6 +177,7 @@ def test_a_peer_with_gossip_at_port_443_still_reaches_web_servers_in_shared_netw
     assert {rule.destination_port for rule in rules if rule.destination_port} == {51800}
 
 
+@pytest.mark.slow
 def test_a_path_mtu_gets_a_route_wherever_the_destination_leads_into_its_mesh() -> None:
     destinations = [LAN, FAR_LAN, *map(IPv4Network, ("0.0.0.0/0", "10.7.0.9/32", "10.7.130.0/24", "10.8.192.1/32"))]
     mtus = {HOME.interface: 1300, WORK.interface: 1360}

@@ -42,6 +42,7 @@ def test_if_only_ipv6_uses_an_exit_node_a_vpn_that_takes_ipv6_first_is_reported(
     assert codes(6, 32765) == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("moved_to", [0, 100, 32765])
 def test_no_own_rule_precedes_the_lookup_of_local_addresses(moved_to):
     for seed in range(30):

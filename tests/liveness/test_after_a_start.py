@@ -10,6 +10,8 @@ from smeg.model.timeouts import NEWCOMER_GRACE
 from tests.helpers.variations import long_cases
 from tests.paths.random_networks import started_stage
 
+pytestmark = pytest.mark.slow
+
 STEP = 0.2
 """Seconds between two pings."""
 
@@ -19,7 +21,6 @@ def path_events(stage: SimulatedTestbed, host: str) -> list[str]:
     return [event["text"] for event in events if event["kind"] == "path"]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("seed", [1, *long_cases(2, 3)])
 @pytest.mark.parametrize("peers", [2, 3])
 def test_the_tunnel_to_a_peer_that_was_stopped_is_direct_again_without_a_detour(peers: int, seed: int) -> None:
@@ -58,7 +59,6 @@ def alive_according_to(stage: SimulatedTestbed, host: str) -> set[int]:
     }
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("first", [*long_cases("open-1"), "home-1"])
 def test_a_node_calls_no_other_member_alive_until_it_has_heard_from_one(first: str) -> None:
     stage = started_stage({"open": 2, "home": 2}, 1)
@@ -86,7 +86,6 @@ def test_a_node_calls_no_other_member_alive_until_it_has_heard_from_one(first: s
     assert alive_according_to(stage, first) == {4}
 
 
-@pytest.mark.slow_variations
 @pytest.mark.parametrize("host", ["open-1", "home-1"])
 def test_a_daemon_that_is_restarted_among_living_members_soon_calls_them_alive(host: str) -> None:
     stage = started_stage({"open": 2, "home": 2}, 1)
@@ -96,7 +95,6 @@ def test_a_daemon_that_is_restarted_among_living_members_soon_calls_them_alive(h
     assert alive_according_to(stage, host) == {4}
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("dead", ["open-3", *long_cases("home-1")])
 def test_a_member_that_was_dead_before_a_power_cut_gets_no_grace_period_and_can_return(dead: str) -> None:
     stage = started_stage({"open": 3, "home": 2}, 1)

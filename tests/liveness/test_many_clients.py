@@ -43,6 +43,7 @@ def test_the_timers_of_all_clients_are_not_checked_after_each_heartbeat(monkeypa
     assert 0 < len(checks) < CLIENTS / 10
 
 
+@pytest.mark.slow
 def test_a_silent_client_among_many_is_found_in_time() -> None:
     peer, (silent, *others) = peer_with_clients()
     peer.pass_time(NEWCOMER_GRACE)

@@ -64,6 +64,7 @@ def test_the_time_of_a_sleep_does_not_count_as_silence():
     assert not world.run(305, lambda: "no-peer" in codes(laptop))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("restarts", [False, True])
 def test_a_server_without_its_laptop_is_healthy_until_it_has_a_new_address(restarts):
     world, server, laptop = server_and_laptop()

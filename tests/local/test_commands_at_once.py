@@ -74,6 +74,7 @@ def test_many_requests_at_once_end_as_in_the_order_of_their_arrival(draw: int) -
     assert together(names, seed) == in_turn(names, seed, range(len(names))), names
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", [1, *long_cases(*range(2, 21))])
 def test_a_tag_that_was_taken_stays_taken_beside_other_changes_of_tags_and_rights(seed: int) -> None:
     names = ["revoke-prod", "grant-exit", "grant-test", "add-device", "tag-phone", "renew-device"]

@@ -13,6 +13,8 @@ from smeg.documents.signed_settings import highest_versions
 from smeg.rules.signed_rules import rules_of
 from tests.local.worlds import quick_mesh, refusal
 
+pytestmark = pytest.mark.slow
+
 
 def take_name(world: World, host: Host, how: str, name: str) -> None:
     if how == "alias":
@@ -28,7 +30,6 @@ def signed_names(admin: Host) -> dict[str, tuple[str, ...]]:
     )
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("how", "length"), [("alias", 12), ("alias", 52), ("device", 20)])
 def test_an_id_means_its_owner_in_every_command(how: str, length: int) -> None:
     world = quick_mesh(1, 3)
@@ -69,7 +70,6 @@ def test_a_text_that_fits_a_name_and_something_else_is_refused_with_both() -> No
     assert admin.ask("evict", mesh="demo", node=f"phone.{node_id(good.key)[:12]}")["peer"] == node_id(good.key)
 
 
-@pytest.mark.slow
 def test_rules_stay_valid_whatever_names_a_member_takes() -> None:
     world = quick_mesh(3, 3)
     admin, good, bad = world.hosts

@@ -7,13 +7,14 @@ import pytest
 from scenarios.simulated.simulation import Host
 from tests.local.worlds import formed_mesh
 
+pytestmark = pytest.mark.slow
+
 
 def presence(host: Host, other: Host) -> tuple[str, int | None]:
     (row,) = (row for row in host.dashboard.members("demo")["members"] if row["name"] == other.name)
     return row["presence"], row["last_seen"]
 
 
-@pytest.mark.slow
 def test_the_time_outlasts_a_restart_and_ends_when_the_member_is_back() -> None:
     world = formed_mesh(3)
     observer, _, laptop = world.hosts

@@ -6,6 +6,8 @@ import pytest
 
 from tests.local.long_life import Life
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.mark.parametrize(
     ("seed", "events"), [(1, 12), *(pytest.param(seed, 50, marks=pytest.mark.long) for seed in range(100, 110))]

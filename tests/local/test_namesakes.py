@@ -9,10 +9,11 @@ from tests.helpers.variations import long_cases
 from tests.local.name_targets import led_to
 from tests.local.worlds import UntracedWorld
 
+pytestmark = pytest.mark.slow
+
 SEEDS = [0, 1, *long_cases(2, 3)]
 
 
-@pytest.mark.slow_variations
 @pytest.mark.parametrize("seed", SEEDS)
 def test_a_newcomer_with_a_taken_name_does_not_take_it_over(seed: int) -> None:
     world = UntracedWorld(seed, 5, heartbeat_interval=1.0, repair_interval=2.0)

@@ -9,6 +9,8 @@ from scenarios.simulated.simulation import Host, World
 from smeg.documents.addresses import node_id
 from tests.local.worlds import UntracedWorld, refusal
 
+pytestmark = pytest.mark.slow
+
 MESH = "demo"
 
 
@@ -36,7 +38,6 @@ def states(host: Host) -> list[str]:
     return [row["state"] for row in host.dashboard.members(MESH)["members"]]
 
 
-@pytest.mark.slow
 def test_its_alias_is_free_when_the_old_node_is_evicted_and_the_error_says_so(world: World) -> None:
     admin, old, new = world.hosts
     dead = node_id(old.key)[:12]
@@ -49,7 +50,6 @@ def test_its_alias_is_free_when_the_old_node_is_evicted_and_the_error_says_so(wo
     assert new.ask("put-alias", mesh=MESH, alias="db")["alias"] == "db"
 
 
-@pytest.mark.slow
 def test_an_evict_by_name_says_which_of_the_two_is_dead(world: World) -> None:
     admin, old, new = world.hosts
     problem = refusal(admin, "evict", node=old.name)
@@ -68,7 +68,6 @@ def address(host: Host, of: Host) -> str:
     return next(str(row["address"]) for row in rows if row["node"] == node_id(of.key))
 
 
-@pytest.mark.slow
 def test_of_two_that_live_the_one_that_had_the_name_first_is_meant(world: World) -> None:
     admin, old, _ = world.hosts
     old.start()

@@ -8,10 +8,11 @@ from smeg.documents.addresses import node_id
 from smeg.errors import LocalError
 from tests.local.worlds import UntracedWorld
 
+pytestmark = pytest.mark.slow
+
 COMMANDS = {"evict": {}, "forget": {}, "grant": {"tags": ["red"]}, "admin-add": {}, "admin-remove": {}, "identify": {}}
 
 
-@pytest.mark.slow_variations
 @pytest.mark.parametrize(("ending", "length"), [("evict", 2), ("leave", 3), ("evict", 5)])
 def test_a_former_name_is_no_prefix_of_an_id(ending: str, length: int) -> None:
     world = UntracedWorld(7, 3)

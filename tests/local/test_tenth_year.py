@@ -2,7 +2,11 @@
 
 from base64 import b64encode
 
+import pytest
+
 from tests.local.worlds import codes, days_pass, formed_mesh
+
+pytestmark = pytest.mark.slow
 
 
 def test_an_admin_asks_for_the_root_key_in_time_and_that_helps():

@@ -228,6 +228,7 @@ def test_annexes_below_a_new_floor_are_obsolete() -> None:
     assert [annex.raw for annex in made.replica.sorted_annexes(AUTHOR.key)] == [new.raw]
 
 
+@pytest.mark.slow
 def test_a_flood_of_annexes_is_accepted_up_to_a_limit_and_starves_neither_its_author_nor_others() -> None:
     made = store()
     flood = [AUTHOR.annex("x", counter).raw for counter in range(2, 1500)]

@@ -5,6 +5,7 @@ from __future__ import annotations
 import tracemalloc
 from collections.abc import Iterable
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -84,6 +85,7 @@ def test_a_fork_expires_members_on_its_own(base: list[int], later: list[int], mo
     assert fork.members == anew.members
 
 
+@pytest.mark.slow
 def test_a_fork_of_a_large_document_store_is_small_and_so_is_what_one_change_adds() -> None:
     invite = MESH.invite("crowd", uses=300)
     crowd = [MESH.joined(f"crowd {index}", invite, FOUNDER, proven=False) for index in range(300)]
@@ -109,6 +111,7 @@ def test_a_fork_of_a_large_document_store_is_small_and_so_is_what_one_change_add
     assert origin.roster.members[crowd[7].key].record.counter == 1
 
 
+@pytest.mark.slow
 def test_every_payload_of_a_repair_can_be_used_when_those_before_it_were() -> None:
     """Otherwise a node certificate could arrive without its countersignature. It would be forgotten, and everything
     that depends on it would be requested again."""

@@ -44,7 +44,7 @@ def exchanged(*stores: NodeStore) -> None:
                     store.take(other.everything())
 
 
-@pytest.mark.slow_variations
+@pytest.mark.slow
 @pytest.mark.parametrize("confirmed", [False, True])
 @pytest.mark.parametrize("seed", range(3))
 def test_replicas_keep_the_same_users_whatever_arrived_first(seed: int, confirmed: bool) -> None:
@@ -135,6 +135,7 @@ def test_a_certificate_stays_on_disk_while_one_of_its_countersignatures_stays() 
     assert deleted == [displaced]
 
 
+@pytest.mark.slow
 def test_of_many_records_and_annexes_of_one_author_only_the_newest_are_verified() -> None:
     store = NodeStore(MESH.id, Verifier())
     store.take(FOUNDER.documents())

@@ -47,6 +47,7 @@ def refusal(fleet: Fleet, peer: Peer) -> str:
     return items[0].decode() if kind is PayloadKind.REFUSED else ""
 
 
+@pytest.mark.slow
 def test_finished_jobs_go_from_memory_and_disk_well_after_their_end_and_are_refused() -> None:
     fleet = Fleet(1, peers=2)
     peer = fleet.peers[0]
@@ -66,6 +67,7 @@ def test_finished_jobs_go_from_memory_and_disk_well_after_their_end_and_are_refu
     assert fleet.are_equal()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("used", [3, 4])
 def test_a_token_keeps_its_count_even_for_a_peer_that_never_saw_the_jobs(used: int) -> None:
     fleet = Fleet(1, peers=2, uses=4)
@@ -97,6 +99,7 @@ def test_the_chain_of_a_living_job_stays_until_that_job_has_gone_too() -> None:
     assert peer.uses(fleet.token) == 3
 
 
+@pytest.mark.slow
 def test_evicted_and_orphaned_jobs_stay_out_when_they_return_with_new_records() -> None:
     fleet = Fleet(1, peers=2)
     peer = fleet.peers[0]
@@ -116,6 +119,7 @@ def test_evicted_and_orphaned_jobs_stay_out_when_they_return_with_new_records() 
         assert each.uses(fleet.token) == 2
 
 
+@pytest.mark.slow
 def test_nothing_is_dropped_while_an_older_release_is_a_member() -> None:
     fleet = Fleet(1, peers=2)
     peer, old = fleet.peers[0], fleet.mesh.founder("old")
@@ -195,7 +199,7 @@ def test_even_if_all_clocks_jump_a_living_job_stays_and_all_is_well_when_they_ar
     assert all(peer.knows(new) and peer.uses(fleet.token) == 4 for peer in fleet.peers)
 
 
-@pytest.mark.slow_variations
+@pytest.mark.slow
 @pytest.mark.parametrize("signer", ["ahead", "client", "evicted"])
 def test_a_tally_counts_only_if_its_time_has_come_and_a_trusted_peer_has_signed_it(signer: str) -> None:
     fleet = Fleet(1, peers=2)

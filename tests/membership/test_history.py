@@ -64,6 +64,7 @@ def write(path: Path, history: Mapping[str, Any], documents: list[str]) -> Path:
     return path
 
 
+@pytest.mark.slow
 def test_the_history_names_actions_and_signers_and_all_members_agree(
     history: tuple[Mapping[str, Any], list[Events]],
 ) -> None:
@@ -88,6 +89,7 @@ def test_the_history_names_actions_and_signers_and_all_members_agree(
     assert (answer["missing"], answer["listed"] > 0) == (0, True)
 
 
+@pytest.mark.slow
 def test_the_history_is_verified_without_a_daemon(
     history: tuple[Mapping[str, Any], list[Events]], tmp_path: Path
 ) -> None:
@@ -101,6 +103,7 @@ def test_the_history_is_verified_without_a_daemon(
         verify_history(tmp_path / "none", None)
 
 
+@pytest.mark.slow
 def test_nothing_that_an_admin_has_listed_can_be_left_out_or_changed_unnoticed(
     history: tuple[Mapping[str, Any], list[Events]], tmp_path: Path
 ) -> None:

@@ -62,6 +62,7 @@ def exported(tmp_path_factory: pytest.TempPathFactory) -> tuple[Mapping[str, Any
     return history, file
 
 
+@pytest.mark.slow
 def test_each_change_has_one_line_with_its_signer(exported: tuple[Mapping[str, Any], Path]) -> None:
     history, file = exported
     assert lines(history) == [

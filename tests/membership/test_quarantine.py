@@ -8,10 +8,11 @@ import pytest
 
 from tests.local.worlds import UntracedWorld, only_via
 
+pytestmark = pytest.mark.slow
+
 HB = 1.0
 
 
-@pytest.mark.slow
 def test_of_two_who_used_a_token_on_both_sides_of_a_partition_the_one_stays_that_an_admin_had_seen() -> None:
     world = UntracedWorld(3, 4, heartbeat_interval=HB, repair_interval=2.0)
     world.start()
@@ -45,7 +46,6 @@ def test_of_two_who_used_a_token_on_both_sides_of_a_partition_the_one_stays_that
     assert first.members("demo")["host3"] == "alive"
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("seconds", "unconfirmed"), [(1300.0, set()), (300.0, {"host3"})])
 def test_a_confirmed_member_stays_without_an_admin_when_its_token_is_overdrawn(
     seconds: float, unconfirmed: set[str]

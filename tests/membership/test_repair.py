@@ -151,6 +151,7 @@ def test_the_cost_of_a_repair_follows_the_difference_and_not_the_size_of_the_mes
         assert conversation(600, differ)[0] < differ * overhead
 
 
+@pytest.mark.slow
 def test_ranges_that_differ_are_described_in_one_message() -> None:
     for most in (MAX_RANGES, 1):
         with pytest.MonkeyPatch.context() as patch:

@@ -90,6 +90,7 @@ class Newcomer:
         return all(snapshot.members.keys() <= past().members.keys() for snapshot in self.snapshots())
 
 
+@pytest.mark.slow
 def test_the_members_come_first_and_nobody_else_ever_counts() -> None:
     newcomer, (numbers, first, *rest) = Newcomer(), todays_state()
     newcomer.receive(numbers, first)

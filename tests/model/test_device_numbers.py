@@ -36,6 +36,7 @@ def holders(*listed: tuple[NodeKey, Device], network: IPv4Network = NETWORK) -> 
     return {devices[at][1]: address for at, address in device_addresses(network, devices).items()}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", [0, *(pytest.param(each, marks=pytest.mark.long) for each in range(1, 5))])
 def test_full_peers_give_addresses_that_differ_from_all_others_and_from_old_files(seed: int) -> None:
     random = Random(seed)

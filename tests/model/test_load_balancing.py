@@ -48,7 +48,7 @@ def test_both_ends_of_a_link_find_the_same_cost(a: int, b: int) -> None:
     assert link_costs(MESH, a)[b] == link_costs(MESH, b)[a] > 0
 
 
-@pytest.mark.slow_variations
+@pytest.mark.slow
 @pytest.mark.parametrize("weights", [(1, 1), (1, 2), (1, 3, 4), (5, 1), (1, 1, 1, 1, 1, 5)])
 def test_a_bridge_gets_what_its_weight_says(weights: tuple[int, ...]) -> None:
     """This holds over many meshes. Between two of them there are no more than 32 places on each side."""
@@ -65,6 +65,7 @@ def test_a_bridge_gets_what_its_weight_says(weights: tuple[int, ...]) -> None:
         assert load[number] == pytest.approx(load.total() * weight / sum(weights), rel=0.15)
 
 
+@pytest.mark.slow
 def test_twenty_exits_share_ten_thousand_keys_evenly() -> None:
     exits = {key(number): 1 for number in range(20)}
     load = Counter(choose_exit(key(1000 + number), LAN, exits) for number in range(10_000))

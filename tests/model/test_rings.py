@@ -239,6 +239,7 @@ def condemned_by_a_bad_line() -> frozenset[NodeKey]:
     return frozenset(subject for _, subject in bench.thought_dead)
 
 
+@pytest.mark.slow
 def test_a_client_is_watched_by_both_that_it_dials_so_that_a_bad_line_to_one_is_no_death(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

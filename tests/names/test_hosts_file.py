@@ -217,6 +217,7 @@ def test_lines_that_other_programs_write_at_the_same_moment_all_stay(tmp_path: P
     assert set(path.read_text().split()[-1200:]) >= {f"{name}{number}" for name in "ab" for number in range(1, 301)}
 
 
+@pytest.mark.slow
 def test_a_file_that_was_replaced_under_systemd_is_called_that() -> None:
     """The systemd unit makes /etc read-only except for the original file. So the new file is read-only for the service,
     and the error has to say how to fix this."""
@@ -230,6 +231,7 @@ def test_a_file_that_was_replaced_under_systemd_is_called_that() -> None:
     assert "smeg-cli service restart" in str(problem)
 
 
+@pytest.mark.slow
 def test_on_a_full_disk_nothing_of_others_is_lost() -> None:
     """The write would add names of members, and remove an old name in the line before entries of others."""
     before = "fd01::1 old.home.smeg # smeg-node\n" + "".join(f"192.0.2.1 n{i}\n" for i in range(250))

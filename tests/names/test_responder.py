@@ -142,6 +142,7 @@ def test_a_change_of_the_zone_clears_the_cache() -> None:
     assert ask(question("b.home.smeg"), responder=responder).rcode() == dns.rcode.NOERROR
 
 
+@pytest.mark.slow
 def test_the_cache_of_answers_is_bounded() -> None:
     responder = Responder(ZONE)
     for number in range(MAX_CACHED + 50):
@@ -193,6 +194,7 @@ def test_an_answer_that_does_not_fit_is_truncated_by_udp_and_whole_by_tcp() -> N
     assert not ask(question("n.home.smeg", "TXT"), responder=responder).flags & dns.flags.TC
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["web-{}", "from-one-image"])
 def test_tcp_gives_all_living_members_with_a_service_and_udp_says_that_there_are_more(name: str) -> None:
     fleet = members([(name.format(n), NodeProfile(services=(Service("http", n + 1),))) for n in range(100)])

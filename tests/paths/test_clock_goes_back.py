@@ -5,10 +5,11 @@ import pytest
 from tests.paths.random_networks import started_stage
 from tests.paths.talking import talk
 
+pytestmark = pytest.mark.slow
+
 HOUR, YEAR = 3600.0, 365 * 86400.0
 
 
-@pytest.mark.slow_variations
 @pytest.mark.parametrize(
     ("hosts", "to", "path", "behind"),
     [

@@ -6,6 +6,8 @@ import os
 import shlex
 import sys
 
+import pytest
+
 from smeg.documents.keys import Secret, wireguard_text, x25519_public
 from smeg.paths.evidence.initiation import ENTROPY_BYTES, initiation, is_response_to
 
@@ -34,6 +36,7 @@ def main() -> None:
                 print(None)
 
 
+@pytest.mark.slow
 def test_an_interface_answers_only_the_expected_key() -> None:
     from tests.helpers.left_out import need
     from tests.helpers.nodes import make_world

@@ -16,10 +16,11 @@ from smeg.answers.shared.mesh_view import MeshView
 from tests.paths.random_networks import started_stage
 from tests.paths.talking import talk
 
+pytestmark = pytest.mark.slow
+
 WINDOW = 60.0
 
 
-@pytest.mark.slow_variations
 @pytest.mark.parametrize("seed", range(3))
 def test_a_new_pair_gets_its_direct_path_and_its_key_with_few_messages_and_polls(seed: int, monkeypatch) -> None:
     stage, counts = started_stage({"open": 5, "home": 2}, seed), Counter()
@@ -51,7 +52,6 @@ def test_a_new_pair_gets_its_direct_path_and_its_key_with_few_messages_and_polls
     assert counts[m.Channel.PATHS] <= 2 * (6 + 3), "two messages have copies, and each reply takes up to three hops"
 
 
-@pytest.mark.slow
 def test_the_paths_that_are_not_looked_at_again_are_unchanged(monkeypatch) -> None:
     sizes = []
 

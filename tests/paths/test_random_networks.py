@@ -15,6 +15,8 @@ from smeg.model.membership.record_settings import MeshSettings
 from smeg.replacing import replace
 from tests.paths.random_networks import RandomNetwork
 
+pytestmark = pytest.mark.slow
+
 NETWORKS = int(os.environ.get("SMEG_NETWORKS", "80"))
 NETWORKS_IN_CI = 2
 
@@ -33,7 +35,6 @@ def test_everybody_reaches_everybody_directly_where_the_networks_allow_it(seeds:
     assert {seed: each for seed, each in mistakes.items() if each} == {}
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("seeds", seeds_by_suite(NETWORKS_IN_CI, NETWORKS // 4))
 def test_members_of_an_older_version_are_reached_too(seeds: Iterable[int], monkeypatch: pytest.MonkeyPatch) -> None:
     """Relays have to decrypt their packets."""

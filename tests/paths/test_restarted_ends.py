@@ -14,6 +14,8 @@ from smeg.replacing import replace
 from tests.paths.random_networks import started_stage
 from tests.paths.talking import STEP, talk
 
+pytestmark = pytest.mark.slow
+
 
 def with_direct_path(has_lower_key: bool) -> tuple[SimulatedTestbed, str, str]:
     """A mesh of one peer and two clients, the client that will restart, and the other one."""
@@ -24,7 +26,6 @@ def with_direct_path(has_lower_key: bool) -> tuple[SimulatedTestbed, str, str]:
     return stage, own, other
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("has_lower_key", [True, False])
 def test_a_direct_path_loses_no_packet_in_a_restart_while_the_only_peer_is_down(has_lower_key: bool) -> None:
     stage, own, other = with_direct_path(has_lower_key)
@@ -35,7 +36,6 @@ def test_a_direct_path_loses_no_packet_in_a_restart_while_the_only_peer_is_down(
     assert stage.path(own, other) == "direct"
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("has_lower_key", [True, False])
 @pytest.mark.parametrize("restarted_end_is_idle", [True, False])
 @pytest.mark.parametrize("decrypts", [True, False])
@@ -57,7 +57,6 @@ def test_a_path_that_the_other_end_has_forgotten_heals_within_seconds(
     assert [step for step in range(25) if talk(stage, pairs, STEP)] == []
 
 
-@pytest.mark.slow_variations
 @pytest.mark.parametrize("idle_for", [1.0, 8.0, 26.0])
 def test_an_idle_path_ends_seconds_after_the_failure_of_its_other_end_is_known(idle_for: float) -> None:
     stage, own, other = with_direct_path(has_lower_key=True)

@@ -24,8 +24,9 @@ from tests.helpers.variations import long_cases
 from tests.paths.random_networks import started_stage
 from tests.paths.talking import STEP, talk
 
+pytestmark = pytest.mark.slow
 
-@pytest.mark.slow
+
 @pytest.mark.parametrize(
     ("seed", "talked_for"),
     [
@@ -56,7 +57,6 @@ def test_a_client_is_reached_a_second_after_the_death_of_its_relay_is_known(seed
     assert UDP_TEST_PORT not in {port for _, port, _ in stage.internet.sites["phone-1"].nat.ports}
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("blocked", "towards", "sender"),
     [
@@ -84,7 +84,6 @@ def test_an_idle_client_is_reached_again_when_one_of_its_relays_loses_udp(
     assert talk(stage, pairs, 12.0) == []
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(3))
 def test_a_client_is_reached_five_seconds_after_its_nat_has_got_another_address(seed: int) -> None:
     stage = started_stage({"open": 2, "home": 2}, seed)
@@ -95,7 +94,6 @@ def test_a_client_is_reached_five_seconds_after_its_nat_has_got_another_address(
     assert talk(stage, pairs, 5.0) == []
 
 
-@pytest.mark.slow
 def test_neighbours_lose_no_packet_while_their_only_peer_is_gone() -> None:
     stage = started_stage({"open": 1, "office": 3}, seed=0)
     pairs = [("office-1", "office-2")]
@@ -106,7 +104,6 @@ def test_neighbours_lose_no_packet_while_their_only_peer_is_gone() -> None:
         assert [step for step in range(150) if talk(stage, pairs, STEP)] == []
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(4))
 def test_a_peer_with_only_ipv6_reaches_a_new_client_with_only_ipv4_without_a_timeout(seed: int) -> None:
     """With two peers, the one with IPv6 is chosen as the client's relay or as its standby."""
@@ -120,7 +117,6 @@ def test_a_peer_with_only_ipv6_reaches_a_new_client_with_only_ipv4_without_a_tim
     assert talk(stage, [("new-1", "home-1")], 0.0) == []
 
 
-@pytest.mark.slow
 def test_a_failed_direct_path_causes_no_test_of_udp_from_another_port() -> None:
     """Otherwise the relay would send its packets to that port until a packet came from the right one again."""
     stage = started_stage({"open": 1, "phone": 1, "walled": 1}, seed=0)
@@ -145,7 +141,6 @@ def test_two_peers_end_on_their_direct_path_although_a_packet_comes_between_thei
     assert [verdict.what for verdict in done.verdicts if not verdict.held] == []
 
 
-@pytest.mark.slow_variations
 @pytest.mark.parametrize("seed", range(6))
 def test_an_older_client_gets_a_direct_path_to_a_standby_relay_that_has_lost_their_session(
     seed: int, monkeypatch: pytest.MonkeyPatch

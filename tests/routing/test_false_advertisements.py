@@ -172,6 +172,7 @@ def routes_after_settling(world: Meshes, daemon: Daemon) -> dict[IPv6Network, No
     return daemon.vias(world["a"])
 
 
+@pytest.mark.slow
 def test_a_member_that_keeps_changing_its_advertisements_is_read_ever_later_and_its_earlier_ones_stand() -> None:
     world = Meshes("a", "b")
     one = world.add("one", "a")
@@ -202,6 +203,7 @@ def test_a_member_that_keeps_changing_its_advertisements_is_read_ever_later_and_
     assert routes_after_settling(world, one).keys() == {overlay_prefix(world["b"].id)}
 
 
+@pytest.mark.slow
 def test_a_member_that_keeps_inventing_meshes_takes_no_room_from_others() -> None:
     world = Meshes("a", "b", "c")
     bridge = world.add("bridge", "ab", BRIDGE)

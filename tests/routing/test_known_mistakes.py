@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from ipaddress import IPv6Network
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -60,6 +61,7 @@ def test_prefixes_that_differ_in_length_alone_are_different_routes() -> None:
 # Paths.
 
 
+@pytest.mark.slow
 def test_a_shorter_route_replaces_all_equals_of_the_longer_one_and_they_all_return() -> None:
     world = Meshes("a", "b", "c")
     users = [world.add(f"seat {number}", "a") for number in range(12)]

@@ -145,6 +145,7 @@ def chosen(world: Meshes) -> dict[str, dict[IPv6Network, NodeKey]]:
     return {label: daemon.vias(world["a"]) for label, daemon in world.daemons.items() if label.startswith("seat")}
 
 
+@pytest.mark.slow
 def test_only_the_share_of_a_dead_exit_moves_and_it_comes_back() -> None:
     world = exits(3, 20)
     before = chosen(world)

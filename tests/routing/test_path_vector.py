@@ -111,6 +111,7 @@ def lose_a_spur(seed: int) -> World:
     return world
 
 
+@pytest.mark.slow
 def test_a_withdrawal_that_arrives_from_two_sides_makes_no_loop() -> None:
     for seed in range(20):
         world = lose_a_spur(seed)
@@ -136,6 +137,7 @@ def test_the_long_route_around_is_taken_soon_after_the_short_one_is_known_to_be_
         assert world.moved_at - began < 4.0 + path_vector.HOLD_DOWN + 1.0
 
 
+@pytest.mark.slow
 def test_of_two_bridges_only_the_share_of_the_dead_one_moves_and_comes_back() -> None:
     a, b = mesh(1), mesh(2)
     bridges = [Router(n, (a, b)) for n in range(3)]

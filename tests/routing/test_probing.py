@@ -15,6 +15,7 @@ from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.route_policy import MeshPolicy, RoutePolicy
 from smeg.routing.probing import FAILURE_THRESHOLD, PROBE_INTERVAL, RECOVERED_AFTER, TIMEOUT, HealthCheck
 from tests.helpers.builders import QUICK
+from tests.helpers.left_out import need_address
 from tests.helpers.nodes import wait_for
 from tests.routing.routed_meshes import Meshes
 
@@ -83,6 +84,7 @@ def reaches(*targets: HostPort) -> bool:
 
 
 def test_one_target_that_accepts_is_enough() -> None:
+    need_address("::1")
     with socket.create_server(("::1", 0), family=socket.AF_INET6) as server:
         accepting = HostPort("::1", server.getsockname()[1])
         assert reaches(accepting)

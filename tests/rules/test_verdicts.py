@@ -43,7 +43,7 @@ def spelt(random: Random, machine: Machine) -> str:
     return machine.entity.name.upper() if is_host and random.random() < 0.5 else str(machine.address[0])
 
 
-@pytest.mark.slow_variations
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", [*range(5), *long_cases(*range(5, 150))])
 def test_why_and_the_tests_of_a_file_say_what_the_kernels_do(seed: int) -> None:
     random = Random(seed)

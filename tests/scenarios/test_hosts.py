@@ -93,6 +93,7 @@ def pids(host: Host, name: str) -> list[int]:
     return [int(path.split("/")[2]) for path in found]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("family", [4, 6])
 def test_two_hosts_reach_each_other_at_once(world: World, family: Literal[4, 6]) -> None:
     one, two = world.host("one"), world.host("two")
@@ -100,6 +101,7 @@ def test_two_hosts_reach_each_other_at_once(world: World, family: Literal[4, 6])
     assert ping(two, str(one.address(family))).returncode == 0
 
 
+@pytest.mark.slow
 def test_nothing_leads_out_of_the_world(world: World) -> None:
     host = world.host("one")
     for target in ("192.0.2.1", "2001:db8::1"):
@@ -107,6 +109,7 @@ def test_nothing_leads_out_of_the_world(world: World) -> None:
     assert host.run(["ip", "-json", "link"]).stdout.count('"ifname"') == 2
 
 
+@pytest.mark.slow
 def test_a_host_has_its_own_name_folders_processes_and_settings(world: World) -> None:
     one, two = world.host("one"), world.host("two")
     setting = "/proc/sys/net/ipv6/conf/all/forwarding"
@@ -122,6 +125,7 @@ def test_a_host_has_its_own_name_folders_processes_and_settings(world: World) ->
     assert one.run(["ls", "/sys/class/net"]).stdout.split() == ["eth0", "lo"]
 
 
+@pytest.mark.slow
 def test_a_command_gets_its_input_and_tells_its_status(world: World) -> None:
     host = world.host("one")
     assert host.run(["cat"], input="a token").stdout == "a token"
@@ -130,6 +134,7 @@ def test_a_command_gets_its_input_and_tells_its_status(world: World) -> None:
         host.run(["false"])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("command", ["exec sleep 1000", "sleep 1000 | cat"])
 def test_a_command_past_its_time_is_killed(world: World, command: str) -> None:
     host = world.host("one")
@@ -138,6 +143,7 @@ def test_a_command_past_its_time_is_killed(world: World, command: str) -> None:
     until(lambda: pids(host, "sleep") == [])
 
 
+@pytest.mark.slow
 def test_a_program_can_be_followed_and_ended(world: World) -> None:
     host = world.host("one")
     program = host.start(["sh", "-c", "echo printed; exec sleep 1000"])
@@ -154,6 +160,7 @@ def test_a_program_can_be_followed_and_ended(world: World) -> None:
     other.kill9()
 
 
+@pytest.mark.slow
 def test_a_program_that_cannot_start_has_ended(world: World) -> None:
     program = world.host("one").start(["no-such-program"])
     assert program.wait(20) == 127
@@ -161,6 +168,7 @@ def test_a_program_that_cannot_start_has_ended(world: World) -> None:
     program.kill9()
 
 
+@pytest.mark.slow
 def test_wireguard_has_the_same_name_in_two_hosts_at_once(world: World) -> None:
     if not shutil.which("wireguard-go") or not os.access("/dev/net/tun", os.R_OK | os.W_OK):
         pytest.skip("wireguard-go, or access to /dev/net/tun, is missing")
@@ -181,6 +189,7 @@ def test_the_kernels_wireguard_has_the_same_name_in_two_hosts_at_once(world: Wor
         world.host(name).run(["ip", "link", "add", "wg0", "type", "wireguard"])
 
 
+@pytest.mark.slow
 def test_a_program_that_stands_still_goes_on_and_can_be_ended(world: World) -> None:
     host = world.host("one")
     counting = host.start(["sh", "-c", "while :; do echo; sleep 0.01; done"])
@@ -199,6 +208,7 @@ def state_of(pid: int) -> str:
     return Path(f"/proc/{pid}/stat").read_text().rpartition(") ")[2][0]
 
 
+@pytest.mark.slow
 def test_closing_leaves_nothing() -> None:
     if problem := World.check():
         pytest.skip(str(problem))
@@ -219,6 +229,7 @@ def test_closing_leaves_nothing() -> None:
     assert not folder.exists()
 
 
+@pytest.mark.slow
 def test_a_creator_killed_by_9_leaves_nothing(world: World) -> None:
     creator, printed = start_creator([sys.executable])
     with creator:

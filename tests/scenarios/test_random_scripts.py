@@ -49,6 +49,7 @@ def test_every_drawn_script_is_right_and_this_world_can_run_it() -> None:
         assert not any(limit.fatal for limit in limits(script))
 
 
+@pytest.mark.slow
 def test_in_the_end_everything_is_fixed_and_something_is_expected_of_it() -> None:
     for script in drawn_scripts():
         last = script.timeline[-1]
@@ -77,6 +78,7 @@ def test_all_verbs_that_this_world_knows_are_drawn() -> None:
     }
 
 
+@pytest.mark.slow
 def test_a_seed_gives_one_script_in_every_process() -> None:
     code = (
         "from scenarios.searching.random_scripts import draw; from scenarios.script.writing import write;"

@@ -38,6 +38,7 @@ def sysctls_in_new_world() -> dict[str, dict[str, str]]:
     return {place: dict(line.split(" = ") for line in done.stdout.splitlines()) for place, done in read.items()}
 
 
+@pytest.mark.slow
 def test_no_namespace_forwards_or_filters_by_itself() -> None:
     for place, sysctls in sysctls_in_new_world().items():
         values = {name: sysctls[name] for name in sysctls if name.endswith(("forward", "ding", "_filter", "tables"))}

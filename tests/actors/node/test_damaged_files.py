@@ -103,6 +103,7 @@ def test_a_lasting_read_error_costs_the_interface_and_still_heals(host: HostWith
     assert host.world.run(RETRY_INTERVAL + 1, lambda: (host.problems(), host.states()) == ([], ["active"]))
 
 
+@pytest.mark.slow
 def test_a_mesh_that_cannot_be_restarted_loses_its_interface(host: HostWithFolder) -> None:
     (path,) = host.folder.rglob("wireguard.key")
     path.rename(elsewhere := host.folder.with_name("key"))

@@ -41,6 +41,7 @@ def world() -> World:
     return two_meshes(hosts=2)
 
 
+@pytest.mark.slow
 def test_the_root_that_fails_ends_the_daemon_with_a_problem(world: World) -> None:
     host = world.hosts[1]
     fail(actors(host)["node"])
@@ -78,6 +79,7 @@ def record_ends(host: Host) -> list[str]:
     return ended
 
 
+@pytest.mark.slow
 def test_the_order_of_ending_is_the_stated_one_and_no_device_stays() -> None:
     made = UntracedWorld(1, 3, heartbeat_interval=HB)
     devices = [give_devices(host) for host in made.hosts]
@@ -116,6 +118,7 @@ def test_a_receiver_is_stopped_after_its_senders() -> None:
     assert sorted(order) == sorted(kind for kind in ActorKind if kind is not ActorKind.NODE)
 
 
+@pytest.mark.slow
 def test_a_daemon_that_was_ended_comes_back_as_the_same_member() -> None:
     made = UntracedWorld(1, 3, heartbeat_interval=HB)
     made.start()
@@ -130,7 +133,7 @@ def test_a_daemon_that_was_ended_comes_back_as_the_same_member() -> None:
     assert host.dashboard.list_meshes()["meshes"][0]["address"] == address
 
 
-@pytest.mark.slow_variations
+@pytest.mark.slow
 @pytest.mark.parametrize(("kinds", "limit"), STAGES)
 def test_each_stage_ends_within_its_limit_although_an_actor_never_does(
     world: World, kinds: tuple[ActorKind, ...], limit: float
@@ -145,6 +148,7 @@ def test_each_stage_ends_within_its_limit_although_an_actor_never_does(
     assert world.runtime.time - began == pytest.approx(limit, abs=0.5)
 
 
+@pytest.mark.slow
 def test_the_log_names_an_actor_that_has_not_ended_in_time(world: World) -> None:
     host, logged = world.hosts[1], []
     vars(actors(host)["node"].runtime)["log"] = lambda level, event, **fields: logged.append((level, event, fields))
@@ -190,6 +194,7 @@ def test_an_actor_that_fails_during_the_end_neither_delays_it_nor_comes_back(wor
     assert devices_of(host).existing == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("stays", [m.Leftovers.TUNNELS, m.Leftovers.EVERYTHING])
 def test_interfaces_stay_for_the_next_daemon_even_if_a_device_actor_fails(world: World, stays: m.Leftovers) -> None:
     host = world.hosts[1]
@@ -229,6 +234,7 @@ def deliver(world: World, messages: int) -> None:
             ready.remove(inbox)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("meshes", "step"), [((), 2), (("demo",), 6), *long_cases((("demo",), 2))])
 def test_an_end_at_any_moment_of_the_start_leaves_nothing(meshes: tuple[str, ...], step: int) -> None:
     world = World(1, 1)

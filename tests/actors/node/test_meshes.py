@@ -1,9 +1,13 @@
 """The interface that a new mesh gets."""
 
+import pytest
+
 from actors.runtimes.address import ActorKind
 from smeg.model.membership.key_rotation import PreviousKey
 from smeg.replacing import replace
 from tests.actors.failing import actor_of, two_meshes
+
+pytestmark = pytest.mark.slow
 
 
 def test_a_new_mesh_does_not_take_the_interface_of_a_rotated_key() -> None:

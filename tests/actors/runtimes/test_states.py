@@ -69,7 +69,7 @@ def test_a_reply_does_not_overtake_the_problem_that_its_command_has_caused() -> 
     assert passed_on(m.Reply(1)) == [m.ProblemsChanged("", sender.kind.value, (BROKEN,)), m.Reply(1)]
 
 
-@pytest.mark.slow_variations
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("kind", "mesh"),
     [
@@ -91,6 +91,7 @@ def test_no_problem_is_left_over_after_a_restart(kind: ActorKind, mesh: str) -> 
     assert world.run(20.0, lambda: is_working(host, "one") and not codes(host))
 
 
+@pytest.mark.slow
 def test_a_new_control_actor_learns_the_problems_and_none_is_left_over_after_a_mesh_has_ended() -> None:
     world = two_meshes(hosts=2)
     host = world.hosts[1]

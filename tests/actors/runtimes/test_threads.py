@@ -261,6 +261,7 @@ def test_several_threads_may_tell_one_actor_and_nothing_is_lost_or_disordered(st
         assert own == list(range(500))
 
 
+@pytest.mark.slow
 def test_a_full_inbox_drops_counts_and_still_accepts_states_and_a_stop(start: Start) -> None:
     probe, address = start()
     hold, held = threading.Event(), threading.Event()

@@ -7,10 +7,14 @@ from __future__ import annotations
 
 import sys
 
+import pytest
+
 from scenarios.real.hosts import HOME, Host, World
 from tests.edges.nft_runs import PATIENT, TOP
 from tests.helpers.left_out import need
 from tests.helpers.nodes import need_rewriting
+
+pytestmark = pytest.mark.slow
 
 MINIMAL = """
 for file in /etc/protocols /etc/services /etc/iproute2/* /usr/share/iproute2/*; do

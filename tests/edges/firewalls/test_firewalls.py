@@ -122,6 +122,7 @@ def test_a_firewall_that_needs_no_opening_is_left_alone(gateway: Gateway, firewa
     assert comments(gateway) == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("firewall", CLOSED)
 def test_each_opening_lets_its_packets_pass_and_no_others(gateway: Gateway, firewall: str) -> None:
     set_up(gateway, firewall)
@@ -158,6 +159,7 @@ def test_the_owner_who_keeps_the_firewall_gets_commands_that_open_it(gateway: Ga
     assert gateway.passes(HOME, OFFICE, 4)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("firewall", CLOSED_INPUT)
 def test_only_redirected_queries_of_members_are_let_in(unused_gateway: Gateway, firewall: str) -> None:
     gateway = unused_gateway
@@ -201,6 +203,7 @@ def test_rules_of_an_earlier_daemon_go_after_the_new_ones_have_come(gateway: Gat
     assert changes == ["insert", "insert", "delete", "delete"]
 
 
+@pytest.mark.slow
 def test_no_program_is_started_while_nothing_changes_or_nothing_is_needed(unused_gateway: Gateway) -> None:
     gateway = unused_gateway
     gateway.sh(INET)
@@ -229,6 +232,7 @@ def test_a_firewall_that_is_reloaded_at_any_moment_is_opened_again_and_keeps_its
             break
 
 
+@pytest.mark.slow
 def test_tables_with_flags_are_read_and_a_refused_rule_is_reported(gateway: Gateway) -> None:
     """nft 1.0.6 prints broken JSON for a table with flags. Only its owner can change a table with `flags owner`."""
     with gateway.host.converse(["nft", "-i"]) as owner:
@@ -256,12 +260,14 @@ def open_without_iptables(gateway: Gateway, *untracked: str) -> list[str]:
     return call_on(gateway.host, hints_after_opening, HOME, untracked, wrapper=wrapper, env=SYSTEM)
 
 
+@pytest.mark.slow
 def test_without_the_program_iptables_a_share_gets_rules_that_iptables_can_read(gateway: Gateway) -> None:
     set_up(gateway, iptables(DOCKER))
     assert open_without_iptables(gateway, "192.168.7.0/24") == []
     assert f"-A FORWARD -s 192.168.7.0/24 -o {HOME}" in gateway.sh("iptables-save")
 
 
+@pytest.mark.slow
 def test_without_the_program_iptables_an_exit_changes_nothing_and_the_printed_commands_work(gateway: Gateway) -> None:
     set_up(gateway, iptables(DOCKER))
     before = rules(gateway)

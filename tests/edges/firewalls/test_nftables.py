@@ -13,11 +13,13 @@ from tests.helpers.nodes import make_world
 pytestmark = pytest.mark.skipif(shutil.which("nft") is None, reason="nft is not installed")
 
 
+@pytest.mark.slow
 def test_the_table_is_restored_after_each_kind_of_damage() -> None:
     with make_world() as world:
         call_on(world.host("one"), check_that_a_table_is_restored)
 
 
+@pytest.mark.slow
 def test_a_failed_listing_is_logged() -> None:
     with make_world() as world:
         call_on(world.host("one"), check_that_a_failed_listing_is_logged)

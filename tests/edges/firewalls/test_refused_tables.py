@@ -94,14 +94,17 @@ def run_with_refusing_nft(host: Host, script: str) -> None:
     assert done.returncode == 0, done.stderr
 
 
+@pytest.mark.slow
 def test_a_host_knows_whom_it_lets_in_after_its_rules_were_refused(world: World) -> None:
     run_with_refusing_nft(world.host("ruled"), RULES)
 
 
+@pytest.mark.slow
 def test_a_refusal_of_the_table_that_denies_all_is_reported_and_retried(world: World) -> None:
     run_with_refusing_nft(world.host("interim"), INTERIM)
 
 
+@pytest.mark.slow
 def test_an_older_nftables_relays_and_the_reason_of_a_refusal_is_kept(world: World) -> None:
     need("ethtool")
     relay = world.host("relay")

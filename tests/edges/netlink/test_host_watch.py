@@ -10,8 +10,9 @@ from tests.helpers.child_calls import call_on
 from tests.helpers.left_out import need
 from tests.helpers.nodes import make_world
 
+pytestmark = pytest.mark.slow
 
-@pytest.mark.slow
+
 def test_changes_by_other_programs_are_reported() -> None:
     need("nft")
     with make_world() as world:

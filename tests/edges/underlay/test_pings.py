@@ -2,9 +2,13 @@
 
 from __future__ import annotations
 
+import pytest
+
 from smeg.edges.underlay.pings import ping_once
 from tests.helpers.child_calls import call_on
 from tests.helpers.nodes import make_world
+
+pytestmark = pytest.mark.slow
 
 
 def test_no_ping_is_sent_from_another_source_than_the_given_one() -> None:

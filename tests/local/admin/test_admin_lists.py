@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+import pytest
+
 from smeg.documents.records import PREFIX_BYTES
 from smeg.documents.removes import Confirmation, HistoryList
 from smeg.membership.core import Membership
 from tests.daemons.simulated import core
 from tests.local.worlds import formed_mesh
+
+pytestmark = pytest.mark.slow
 
 
 def test_members_are_confirmed_and_the_history_is_listed_after_a_while() -> None:

@@ -93,6 +93,7 @@ def losses(host: Host, node: str | None = None) -> list[str]:
     return [loss["code"] for loss in host.ask("parting", mesh="demo", node=node)["losses"]]
 
 
+@pytest.mark.slow
 def test_before_the_last_admin_or_the_root_key_goes_somebody_is_warned() -> None:
     world, (first, second, *_) = mesh_of(4)
     assert losses(first) == ["root-key-here"]

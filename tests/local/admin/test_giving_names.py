@@ -130,6 +130,7 @@ def test_changes_merge_name_by_name_and_a_removal_wins_before_the_later_change()
     assert (targets(member), away.told("notes")) == (merged, {})
 
 
+@pytest.mark.slow
 def test_the_details_of_a_forwarded_domain_go_with_the_change_that_wins() -> None:
     world = AdminsWorld(3, hosts=2)
     away, home = world.hosts

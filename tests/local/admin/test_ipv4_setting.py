@@ -11,6 +11,8 @@ from smeg.errors import LocalError
 from smeg.model.addressing.ipv4 import NONE
 from tests.local.worlds import quick_mesh
 
+pytestmark = pytest.mark.slow
+
 
 def addresses(host: Host) -> dict[str, str | None]:
     """The IPv4 addresses of the members, as a host sees them."""

@@ -34,6 +34,7 @@ def rebuilt():
     return admin, early
 
 
+@pytest.mark.slow
 def test_forget_gives_the_commands_that_hand_everything_to_the_new_machine(rebuilt) -> None:
     warnings = rebuilt[0].ask("forget", mesh="demo", node="host2", dry_run=True)["warnings"]
     assert [each for warning in warnings for each in commands(warning["hint"])] == [
@@ -45,6 +46,7 @@ def test_forget_gives_the_commands_that_hand_everything_to_the_new_machine(rebui
     ]
 
 
+@pytest.mark.slow
 def test_without_a_replacement_forget_first_advises_to_remove_what_is_left(rebuilt) -> None:
     assert [commands(warning["hint"])[0] for warning in rebuilt[1]] == [
         "rules edit demo",
@@ -54,6 +56,7 @@ def test_without_a_replacement_forget_first_advises_to_remove_what_is_left(rebui
     ]
 
 
+@pytest.mark.slow
 def test_why_answers_for_the_machine_that_is_online_and_says_that_the_rules_mean_the_other(rebuilt) -> None:
     admin = rebuilt[0]
     verdict = admin.dashboard.rules("demo", admin.runtime.wall()).why("host1", "host2", "ssh")

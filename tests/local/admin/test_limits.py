@@ -10,6 +10,8 @@ from smeg.local.identity.own_certificate import OwnCertificate
 from smeg.membership.core import Membership
 from tests.local.worlds import DAY, codes, days_left, days_pass, only_via, quick_mesh, refusal, started_world
 
+pytestmark = pytest.mark.slow
+
 SUBNETS = ["2001:db8:1::/48", "192.168.7.0/24"]
 ROLES = ["client", pytest.param("peer", marks=pytest.mark.slow)]
 
@@ -101,7 +103,6 @@ def test_access_ends_without_an_admin_and_an_extension_brings_the_member_back(ro
     assert not team.grant(never_expires=True)["changed"]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("role", ["client", "peer"])
 @pytest.mark.parametrize("limited", [["guest"], ["server"], ["guest", "server"]], ids="+".join)
 def test_a_member_that_has_missed_extensions_reconnects_without_an_admin(role, limited):
@@ -122,7 +123,6 @@ def test_a_member_that_has_missed_extensions_reconnects_without_an_admin(role, l
     assert team.world.run(60, team.is_connected)
 
 
-@pytest.mark.slow
 def test_a_member_that_was_shortened_while_it_was_off_learns_why_it_is_out():
     team = Team(role="client", lasts=DAY)
     team.guest.crash()
@@ -136,7 +136,6 @@ def test_a_member_that_was_shortened_while_it_was_off_learns_why_it_is_out():
     assert not team.server.dashboard.members("demo")["expired"]
 
 
-@pytest.mark.slow
 def test_a_member_that_ignores_its_limit_gains_nothing_in_a_year(monkeypatch):
     team = Team(exit=True, prefixes=SUBNETS)
     world, admin, server, guest = team.world, team.admin, team.server, team.guest
@@ -191,7 +190,6 @@ def test_a_revocation_binds_while_its_holder_is_off_and_only_a_grant_lifts_it():
     assert after["ends"] == ends
 
 
-@pytest.mark.slow
 def test_members_that_adopt_no_certificates_cannot_block_revocations():
     world = quick_mesh(1, 11)
     admin, *others = world.hosts
@@ -204,7 +202,6 @@ def test_members_that_adopt_no_certificates_cannot_block_revocations():
         assert not row(admin, host)["rights"]["exit"]
 
 
-@pytest.mark.slow
 def test_of_concurrent_ends_the_earlier_wins_and_the_admins_are_told():
     team = Team(role="peer")
     team.admin.ask("admin-add", mesh="demo", node=team.server.name)
@@ -222,7 +219,6 @@ def test_of_concurrent_ends_the_earlier_wins_and_the_admins_are_told():
     assert {row(host, team.guest)["ends"] for host in team.world.hosts} == {later}
 
 
-@pytest.mark.slow
 def test_an_invitation_ends_even_if_its_admin_could_tell_nobody():
     team = Team()
     team.world.network.partition([team.admin.station.curve])

@@ -15,6 +15,8 @@ from tests.local.worlds import (
     formed_mesh,
 )
 
+pytestmark = pytest.mark.slow
+
 HOUR = 3600.0
 
 
@@ -29,7 +31,6 @@ def up(host: Host) -> set[str]:
     return {name for name, state in host.members("demo").items() if state == "alive"}
 
 
-@pytest.mark.slow
 def test_members_stay_for_years_without_an_admin_and_the_forgotten_end() -> None:
     world = formed_mesh(5, repair_interval=10.0)
     admin, forgotten, *living = world.hosts
@@ -55,7 +56,6 @@ def test_members_stay_for_years_without_an_admin_and_the_forgotten_end() -> None
     assert all(set(host.members("demo")) == {"host1", *names} for host in (admin, *living))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("admin_is_back", [False, True])
 def test_all_come_back_one_after_another_who_were_off_together_for_more_than_a_year(admin_is_back: bool) -> None:
     world = formed_mesh(4, repair_interval=10.0)
@@ -85,7 +85,6 @@ def test_a_node_that_alone_was_off_for_over_a_year_expires_and_learns_it(size: i
     assert all(set(host.members("demo")) == {each.name for each in others} for host in others)
 
 
-@pytest.mark.slow
 def test_a_clock_that_is_years_ahead_ends_nobody_and_lets_nobody_stay() -> None:
     world = formed_mesh(4, repair_interval=10.0)
     admin, wrong, right, gone = world.hosts

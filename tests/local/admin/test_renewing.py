@@ -13,6 +13,8 @@ from tests.local.worlds import (
     formed_mesh,
 )
 
+pytestmark = pytest.mark.slow
+
 
 def lasting(host: Host) -> list[tuple[object, ...]]:
     """The properties of the members that a new certificate does not change."""
@@ -20,7 +22,6 @@ def lasting(host: Host) -> list[tuple[object, ...]]:
     return [(row["name"], row["address"], row["role"], row["admitted_by"]) for row in members]
 
 
-@pytest.mark.slow
 def test_members_stay_for_years_with_the_addresses_that_they_had() -> None:
     world = formed_mesh(3)
     before = lasting(world.hosts[2])
@@ -31,7 +32,6 @@ def test_members_stay_for_years_with_the_addresses_that_they_had() -> None:
     assert [row["name"] for row in world.hosts[1].ask("admin-list", mesh="demo")["admins"]] == ["host1"]
 
 
-@pytest.mark.slow
 def test_a_node_warns_a_month_before_its_end_until_an_admin_is_back() -> None:
     world = formed_mesh(3)
     admin, peer, _ = world.hosts
@@ -45,7 +45,6 @@ def test_a_node_warns_a_month_before_its_end_until_an_admin_is_back() -> None:
     assert peer.members("demo") == {"host1": "alive", "host2": "alive", "host3": "alive"}
 
 
-@pytest.mark.slow_variations
 @pytest.mark.parametrize("command", ["leave-mesh", "evict"])
 def test_a_clock_that_was_ahead_when_a_node_joined_keeps_it_from_nothing_later(command: str) -> None:
     world = formed_mesh(3)
@@ -63,7 +62,6 @@ def test_a_clock_that_was_ahead_when_a_node_joined_keeps_it_from_nothing_later(c
     assert world.run(60.0, lambda: "host3" in peer.members("demo"))
 
 
-@pytest.mark.slow
 def test_an_admin_that_was_removed_while_it_was_off_stays_a_member() -> None:
     world = formed_mesh(3)
     first, second, third = world.hosts

@@ -15,6 +15,8 @@ from smeg.gossip_versions import Since
 from tests.local.token_steps import days_later, invite, newcomer, run_job, store
 from tests.local.worlds import DAY, codes, days_pass, formed_mesh, only_via
 
+pytestmark = pytest.mark.slow
+
 
 def stored(host: Host, token: str) -> list[type]:
     """The types of the documents about a token on the disk of a host."""
@@ -104,7 +106,6 @@ def test_a_restored_admin_revives_no_token_and_ends_none_that_it_does_not_know()
     newcomer(world).ask("join-mesh", token=unknown)
 
 
-@pytest.mark.slow
 def test_documents_stay_while_a_member_runs_release_4_and_go_after_its_upgrade() -> None:
     world = formed_mesh(2, repair_interval=20.0)
     admin, member = world.hosts

@@ -7,6 +7,8 @@ import pytest
 from smeg.local.admin import admins
 from tests.local.worlds import quick_mesh
 
+pytestmark = pytest.mark.slow
+
 
 def test_an_admin_is_removed_however_much_it_has_signed(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(admins, "MAX_RETAINED", 6)

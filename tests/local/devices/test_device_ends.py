@@ -6,6 +6,8 @@ from smeg.documents.keys import wireguard_text
 from tests.local.mesh_with_phone import MeshWithPhone, has_tunnel
 from tests.local.worlds import DAY, refusal
 
+pytestmark = pytest.mark.slow
+
 
 def events(host):
     return [each["kind"] for each in host.dashboard.events(None, None, None, 100)["events"] if each["name"] == "phone"]
@@ -31,7 +33,6 @@ def test_a_device_is_disabled_after_its_end_until_it_is_extended():
     assert events(mesh.first) == ["device-added", "device-expired", "device-extended"]
 
 
-@pytest.mark.slow
 def test_neither_a_restart_nor_a_new_file_removes_the_end():
     mesh, new_key = MeshWithPhone(), wireguard_text(bytes(range(1, 33)))
     ends = mesh.admin.ask("grant", mesh="demo", node="phone", lasts=2)["ends"]
@@ -48,7 +49,6 @@ def test_neither_a_restart_nor_a_new_file_removes_the_end():
     assert [phone(mesh.admin)[key] for key in ("wireguard", "ends", "disabled")] == [new_key, ends, True]
 
 
-@pytest.mark.slow
 def test_the_expiry_of_a_file_is_final_and_is_reported():
     mesh = MeshWithPhone(expires=30)
     assert "cannot be extended" in refusal(mesh.admin, "grant", node="phone", lasts=DAY).message

@@ -37,6 +37,7 @@ def test_a_plain_peer_gets_tags_for_its_device_only_from_an_admin() -> None:
     assert seen(world, "tags") == [["family"]]
 
 
+@pytest.mark.slow
 def test_tags_do_not_follow_a_key_to_another_peer_nor_come_back_with_it() -> None:
     world = formed_mesh(2)
     admin, plain = world.hosts

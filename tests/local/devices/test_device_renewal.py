@@ -19,6 +19,7 @@ def events(host):
     return [row["kind"] for row in host.dashboard.events(None, None, None, 999)["events"] if row["name"] == "phone"]
 
 
+@pytest.mark.slow
 def test_an_admin_carries_everything_over_to_the_new_key():
     world = formed_mesh(2)
     admin, plain = world.hosts
@@ -36,6 +37,7 @@ def test_an_admin_carries_everything_over_to_the_new_key():
     assert events(plain) == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("right", ["tags", "rules"])
 def test_another_peer_does_not_renew_a_device_that_would_lose_rights(right):
     world = formed_mesh(2)

@@ -1,9 +1,13 @@
 """A disabled device has no tunnel, but keeps its name and its addresses."""
 
+import pytest
+
 from smeg.documents.keys import wireguard_text
 from smeg.edges.disk.mesh_description import encode, parse
 from tests.local.mesh_with_phone import MeshWithPhone, has_tunnel
 from tests.local.worlds import refusal
+
+pytestmark = pytest.mark.slow
 
 
 def test_a_device_is_suspended_on_both_peers_until_it_is_enabled():

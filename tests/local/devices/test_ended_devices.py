@@ -12,8 +12,9 @@ from smeg.local.authority import Authority
 from tests.local.mesh_with_phone import KEY, MeshWithPhone, has_tunnel, knows
 from tests.local.worlds import DAY, refusal
 
+pytestmark = pytest.mark.slow
 
-@pytest.mark.slow
+
 @pytest.mark.parametrize("end", ["leaves", "is evicted"])
 def test_an_eviction_outlives_its_admin(end):
     mesh = MeshWithPhone()
@@ -45,7 +46,6 @@ def test_an_eviction_that_is_only_in_an_annex_lasts_once_its_admin_is_upgraded(m
     assert not has_tunnel(mesh.spare)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("awake", "off"), [("first", "spare"), ("spare", "first")])
 def test_an_expired_device_stays_out_when_a_clock_goes_back(awake, off):
     mesh = MeshWithPhone(expires=30)
@@ -58,14 +58,12 @@ def test_an_expired_device_stays_out_when_a_clock_goes_back(awake, off):
     assert parse(encode(stored), stored.id).expired_devices == stored.expired_devices
 
 
-@pytest.mark.slow
 def test_the_key_of_an_expired_device_can_be_added_again():
     mesh = MeshWithPhone(expires=30)
     assert mesh.world.run(60, lambda: not has_tunnel(mesh.spare))
     mesh.add_phone(expires=DAY)
 
 
-@pytest.mark.slow
 def test_a_clock_that_jumps_ahead_of_all_others_ends_no_device_for_good():
     mesh = MeshWithPhone(expires=DAY)
     mesh.world.run(30)

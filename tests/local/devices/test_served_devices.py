@@ -132,6 +132,7 @@ def test_a_connected_device_goes_offline_together_with_its_peer() -> None:
     assert (state, last_seen) == ("offline", pytest.approx(crashed_at, abs=45))
 
 
+@pytest.mark.slow
 def test_wrong_spares_keys_and_proofs_are_refused_and_a_spare_keeps_its_key() -> None:
     world = formed_mesh(3)
     admin, first, spare = world.hosts

@@ -182,6 +182,7 @@ def test_an_eviction_ends_both_keys_and_nobody_escapes_it_by_another() -> None:
     assert world.run(60.0, lambda: not host.interfaces and not late.interfaces)
 
 
+@pytest.mark.slow
 def test_without_an_overlap_the_former_key_ends_at_once() -> None:
     world = mesh_of(3)
     host, other = world.hosts[1:]
