@@ -11,11 +11,14 @@ PYTEST_FLAGS ?= -n $(WORKERS) --dist loadfile --no-loadscope-reorder
 LIST ?= $(BUILD)/left-out
 
 bin := .venv/bin
-quick = -m '(not slow or also_quick) and not long and not kernel'
-quick_tests = $(bin)/python -m pytest $(quick) $(PYTEST_FLAGS)
-unused_files = $(BUILD)/files-without-quick-tests
+# The quick tests are the cheap ones outside the slow folders.
+cheap = -m '(not slow or also_quick) and not long and not kernel'
+quick = -m '(not (slow or slow_folder) or also_quick) and not long and not kernel' --ignore-slow-files
+slow = -m '(slow or (slow_folder and not also_quick)) and not long and not kernel'
+pytest = $(bin)/python -m pytest $(PYTEST_FLAGS) --ignore tests/machines
 # Each worker imports all tests, and the quick ones seldom wait.
-test check: WORKERS = $(shell echo $$(($$(nproc) < 6 ? $$(nproc) + 1 : 6)))
+test: WORKERS = $(shell echo $$(($$(nproc) < 6 ? $$(nproc) : 6)))
+check: WORKERS = $(shell echo $$(($$(nproc) < 6 ? $$(nproc) + 1 : 6)))
 metadata := setup.cfg setup.py pyproject.toml
 
 # The tests start the programs hundreds of times, so Python has to keep their compiled code.
@@ -35,26 +38,25 @@ try_netstack = ! command -v go >/dev/null || make --silent netstack || echo 'Goi
 need_python = sh $(packaging)/needs.sh python $(PYTHON)
 kernel_wireguard = sh $(packaging)/needs.sh kernel-wireguard
 
-.PHONY: help docs demo test test-left-out test-slow test-long test-hosts test-kernel kernel-packages test-machines machine-packages test-arm test-versions test-all soak soak-day week fuzz mutants check lint compiled-tests bench scenarios bench-names bench-pairs clean image manual install uninstall deb release renew-locks wireguard-go netstack test-netstack python-packages demo-packages test-packages
+.PHONY: help docs demo test test-left-out test-slow test-long test-hosts test-kernel kernel-packages test-machines machine-packages test-arm test-versions test-all soak soak-day week fuzz mutants check lint compiled-tests bench scenarios bench-names bench-pairs clean image manual install uninstall deb release renew-locks wireguard-go netstack test-netstack python-packages demo-packages quick-packages test-packages
 
 ## Run three nodes on this machine, kill one, and let it recover. KEEP=1 ends in a shell on a node.
 ## Where tunnels are forbidden it uses userspace networking if Go is there, or fails with REAL=1.
 demo: .venv/installed | demo-packages
 	@KEEP='$(KEEP)' REAL='$(REAL)' NETSTACK='$(or $(NETSTACK),1)' $(bin)/python -m scenarios.demo
 
-## Check style and types, and run the quick tests. The last lines say which this machine has left out.
-test: .venv/installed-dev | test-packages
-	@$(MAKE) --no-print-directory --jobs=2 lint compiled-tests
-	$(quick_tests) --ignore tests/machines '@$(unused_files)' --list-left-out='$(LIST)'
+## Run the quick tests. The last lines say which this machine has left out.
+test: .venv/installed-test | quick-packages
+	$(pytest) $(quick) --list-left-out='$(LIST)'
 
 ## Run the tests that `make test` left out, for example as root. LIST=FILE names another clone's list.
 test-left-out: .venv/installed-dev | test-packages
-	$(if $(file <$(LIST)),$(quick_tests) '@$(LIST)',@echo 'No test was left out.' <'$(LIST)')
+	$(if $(file <$(LIST)),$(pytest) $(cheap) '@$(LIST)',@echo 'No test was left out.' <'$(LIST)')
 
 ## Run the slower tests, which CI runs after `make test`.
 test-slow: .venv/installed-dev | test-packages
 	@$(try_netstack)
-	$(bin)/python -m pytest -m 'slow and not long and not kernel' $(PYTEST_FLAGS) --ignore tests/machines
+	$(pytest) $(slow)
 
 # The time limit only ends tests that hang. Some of these tests compute for minutes, and share a processor with others.
 ## Run further variations, and the tests that take minutes.
@@ -89,8 +91,8 @@ test-arm: .venv/installed-dev | machine-packages
 
 # TESTS=... names other tests. uv can choose the lowest versions, and pip cannot.
 versions := $(BUILD)/versions
-TESTS ?= $(quick) --ignore tests/daemons --ignore tests/machines --ignore tests/scenarios
-## Run the quick tests with another PYTHON=..., or with the oldest supported packages (LOWEST=1).
+TESTS ?= $(cheap) --ignore tests/daemons --ignore tests/machines --ignore tests/scenarios
+## Run the cheap tests with another PYTHON=..., or with the oldest supported packages (LOWEST=1).
 test-versions: | test-packages
 	@$(need_python)
 	$(PYTHON) -m venv --clear $(versions)
@@ -98,7 +100,7 @@ test-versions: | test-packages
 	$(versions)/bin/uv pip install --quiet --python $(versions) $(if $(LOWEST),--resolution lowest-direct) --editable '.[dev]'
 	$(versions)/bin/python -m pytest -m 'not kernel and not long and not machines' $(PYTEST_FLAGS) $(TESTS)
 
-## Run all of the above, `scenarios` and `soak`, except what has passed on the same code.
+## Run all of the above, `lint`, `scenarios` and `soak`, except what has passed on the same code.
 ## Needs root, and takes hours. ONLY='hosts soak' chooses suites.
 test-all: .venv/installed-dev
 	@[ "$$(id -u)" = 0 ] || { echo 'Only root can run all tests. Use `sudo make test-all`.' >&2; exit 1; }
@@ -139,9 +141,9 @@ mutants: .venv/installed-mutants
 	$(bin)/python -m tests.helpers.mutation $(addprefix --count=,$(COUNT)) $(addprefix --seed=,$(SEED))
 
 # Without uncommitted changes, it takes those of the last commit.
-## Run `lint`, and the quick tests that are nearest to the changed files.
+## Run `lint`, and the cheap tests that are nearest to the changed files.
 check: lint
-	@paths=$$($(bin)/python -m tests.nearest_tests) && echo "tests:" $$paths && $(quick_tests) $$paths
+	@paths=$$($(bin)/python -m tests.nearest_tests) && echo "tests:" $$paths && $(pytest) $(cheap) $$paths
 
 ## Check style, types and the direction of imports.
 lint: .venv/installed-dev
@@ -154,8 +156,7 @@ lint: .venv/installed-dev
 
 # Otherwise each worker would compile all tests and sources for itself. Errors are shown when the tests run.
 compiled-tests: .venv/installed-dev
-	@$(bin)/python -m pytest --collect-only -qq $(quick) --ignore tests/machines --list-unused='$(unused_files)' >/dev/null \
-	  || { mkdir -p '$(BUILD)' && : >'$(unused_files)'; }
+	@$(bin)/python -m pytest --collect-only -qq --ignore tests/machines >/dev/null || true
 
 ## Measure the figures of docs/reference/performance.md. QUICK=1 uses small meshes, and
 ## ARGS='--part failures' measures one part.
@@ -269,9 +270,16 @@ help:
 	$(bin)/pip install --quiet --disable-pip-version-check --editable .
 	@touch $@
 
+# Installing `.[test]` would build smegmesh again. Python compiles the modules that the tests import, which are few.
+.venv/installed-test: .venv/installed
+	@$(bin)/python -c 'import configparser; setup = configparser.ConfigParser(); setup.read("setup.cfg"); \
+	  print(setup["options.extras_require"]["test"])' >.venv/test-requirements.txt
+	$(bin)/pip install --quiet --disable-pip-version-check --no-compile --requirement .venv/test-requirements.txt
+	@touch $@
+
 .venv/installed-dev: $(metadata) | .venv/bin/pip
 	$(bin)/pip install --quiet --disable-pip-version-check --editable '.[dev]'
-	@touch .venv/installed $@
+	@touch .venv/installed .venv/installed-test $@
 
 .venv/installed-docs: .venv/installed
 	$(bin)/pip install --quiet --disable-pip-version-check --editable '.[docs]'
@@ -294,10 +302,13 @@ demo-packages: | python-packages
 	($(call need,wireguard-go:wireguard-go $$([ "$$(id -u)" != 0 ] || echo wg:wireguard-tools))) || true
 
 # Tests whose programs are missing are left out, and the run says so.
-test-packages: | python-packages
+quick-packages: | python-packages
 	@($(call need,ip:iproute2 ping:iputils-ping unshare:util-linux mount:mount hostname:hostname ps:procps \
-	  wireguard-go:wireguard-go wg:wireguard-tools nft:nftables ip6tables:iptables dbus-daemon:dbus-daemon \
-	  traceroute:traceroute dig:bind9-dnsutils dnsmasq:dnsmasq-base dot:graphviz curl:curl miniupnpd:miniupnpd \
+	  wireguard-go:wireguard-go wg:wireguard-tools nft:nftables curl:curl)) || true
+
+test-packages: | quick-packages
+	@($(call need,ip6tables:iptables dbus-daemon:dbus-daemon \
+	  traceroute:traceroute dig:bind9-dnsutils dnsmasq:dnsmasq-base dot:graphviz miniupnpd:miniupnpd \
 	  tayga:tayga ethtool:ethtool zbarimg:zbar-tools tinyproxy:tinyproxy-bin)) || true
 	@($(call need,chromium-headless-shell:chromium-headless-shell)) || ($(call need,chromium:chromium)) || true
 

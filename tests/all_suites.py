@@ -30,6 +30,7 @@ class Suite(NamedTuple):
 
 
 SUITES = (
+    Suite("lint", ("lint",)),
     Suite("test", ("test",)),
     Suite("slow", ("test-slow",), MACHINES),
     Suite("long", ("test-long",), MACHINES),

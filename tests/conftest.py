@@ -27,7 +27,7 @@ pytest_plugins = (
     "tests.helpers.evidence",
     "tests.kernel.interfaces",
     "tests.helpers.variations",
-    "tests.helpers.unused_files",
+    "tests.helpers.slow_folders",
 )
 
 LONGEST = (

@@ -137,7 +137,6 @@ def hosts(world: World) -> Hosts:
     return Hosts(near, exit_node, gate, web)
 
 
-@pytest.mark.also_quick
 def test_one_command_each_makes_an_exit_and_uses_it(hosts: Hosts) -> None:
     near, exit_node = hosts.near, hosts.exit_node
     assert "smeg-cli exit offer" in near.cli("exit", "use", check=False).stderr

@@ -15,6 +15,8 @@ from scenarios.real.hosts import World
 from tests.helpers.left_out import need
 from tests.helpers.nodes import GENEROUS, Node, all_at_once, left_over, showconf, start_mesh, wait_for, wait_for_value
 
+pytestmark = pytest.mark.also_quick
+
 MESH = "paris"
 
 

@@ -108,7 +108,6 @@ def team() -> Iterator[Team]:
         yield Team(*nodes, nodes[2].address(MESH))
 
 
-@pytest.mark.also_quick
 def test_rules_decide_who_reaches_what(team: Team) -> None:
     wait_for("the server listens", lambda: outcome(team.cy, team.address, 7000) == "connected", 20)
     team.ada.cli_in_process("grant", "web", "--tag", "server")
@@ -127,7 +126,6 @@ def test_rules_decide_who_reaches_what(team: Team) -> None:
     wait_for("the open connection ends", lambda: not open_connection.running, 10)
 
 
-@pytest.mark.also_quick
 def test_a_comment_in_another_encoding_is_no_mistake(team: Team) -> None:
     file = team.ada.host.folder / "rules.yaml"
     file.write_bytes(f"# Büro{RULES}".encode("cp1252"))

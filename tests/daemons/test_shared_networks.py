@@ -76,7 +76,6 @@ def sites() -> Iterator[Sites]:
         yield Sites(world, away, one, flat)
 
 
-@pytest.mark.also_quick
 def test_one_command_makes_a_network_reachable_for_a_client_behind_a_nat(sites: Sites) -> None:
     assert "smeg-cli unshare" in sites.one.cli("share", OFFICE, "--site", "office").stderr
     wait_for("the printer answers", lambda: sites.answering(sites.away, PRINTER) == "office", 20)
@@ -84,7 +83,6 @@ def test_one_command_makes_a_network_reachable_for_a_client_behind_a_nat(sites: 
     assert sites.answering(sites.away, "10.77.255.1") == ""
 
 
-@pytest.mark.also_quick
 def test_the_machines_of_a_network_that_is_shared_one_way_are_refused_by_the_mesh(sites: Sites) -> None:
     member = sites.one.ipv4_of(MESH, sites.away.name)
     printer = sites.world.hosts["printer-office"]

@@ -34,7 +34,7 @@ PARTS = (
     Part("tests/daemons/test_rules.py"),
     Part("tests/daemons/test_shared_networks.py"),
     # Exits.
-    Part("tests/daemons/test_exit_closed.py", smoke=True, smoke_options=("-m", "also_quick")),
+    Part("tests/daemons/test_exit_closed.py", smoke=True, smoke_options=("-k", "one_command_each_makes_an_exit")),
     Part("tests/daemons/test_exit_use.py"),
     Part("tests/daemons/test_exit_daemons.py", real_clock=True),
     Part("tests/daemons/test_default_route.py"),
