@@ -25,10 +25,18 @@ jobs:
           # Some tests run the code of earlier releases.
           fetch-depth: 0
           persist-credentials: false
+      # Without Go, the tests of userspace networking would be skipped.
+      - uses: actions/setup-go@4a3601121dd01d1626a1e23e37211e3254c1c06c # v6.4.0
+        with:
+          go-version: stable
+          cache-dependency-path: smeg/edges/packaging/locks/go.sum
       - run: git config --system --add safe.directory "$PWD"
       # Without REAL=1, the demo would pass even if it could not make tunnels.
       - run: make demo REAL=1
-      - run: make test test-slow
+      - run: make test
+      - run: .ci/in-plain-container make test
+      - run: make lint
+      - run: make test-netstack test-slow
 
   release:
     if: github.ref_type == 'tag'
