@@ -14,7 +14,7 @@ pytestmark = pytest.mark.slow
 LOST = {line for line in Path(__file__).with_name("lost_in_release_8.txt").read_text().splitlines() if line[0] != "#"}
 
 
-@pytest.mark.parametrize("release", since(7))
+@pytest.mark.parametrize("release", [*since(7)[:-1], pytest.param(NEWEST, marks=pytest.mark.also_quick)])
 def test_every_name_and_call_is_kept(release):
     broken, lost = surface.breaks(RELEASES[release]["surface"]["python"]), LOST if release == 7 else set()
     assert {path: reason for path, reason in broken.items() if path not in lost} == {}
@@ -25,6 +25,7 @@ def changed_defaults(release):
     return dict(RELEASES[release]["surface"]["options"].items() - surface.option_defaults().items())
 
 
+@pytest.mark.also_quick
 @pytest.mark.parametrize("release", since(7))
 def test_every_option_keeps_its_default(release):
     assert changed_defaults(release) == {}
