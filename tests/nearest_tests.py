@@ -22,11 +22,11 @@ def folders_for(file: PurePath) -> tuple[str, ...]:
 
 
 def nearest_tests(changed: Iterable[str]) -> list[str]:
-    """The folders that are named after the changed code, the tests that import it, and those directly in `tests/`."""
+    """The folders that are named after the changed code, the tests that import it, and those about all code."""
     files = list(map(PurePath, changed))
     folders = {ROOT / "tests" / folder for file in files for folder in folders_for(file)}
     modules = {".".join(file.with_suffix("").parts) for file in files if file.suffix == ".py"}
-    found = set(ROOT.glob("tests/test_*.py"))
+    found = {*ROOT.glob("tests/test_*.py"), ROOT / "tests/released/test_surface.py"}
     for test in ROOT.glob("tests/*/**/test_*.py"):
         if folder := next(filter(test.is_relative_to, folders), None):
             found.add(folder)

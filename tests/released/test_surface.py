@@ -17,23 +17,26 @@ LOST = {line for line in Path(__file__).with_name("lost_in_release_8.txt").read_
 @pytest.mark.parametrize("release", [*since(7)[:-1], pytest.param(NEWEST, marks=pytest.mark.also_quick)])
 def test_every_name_and_call_is_kept(release):
     broken, lost = surface.breaks(RELEASES[release]["surface"]["python"]), LOST if release == 7 else set()
-    assert {path: reason for path, reason in broken.items() if path not in lost} == {}
+    assert broken.keys() <= lost, "\n".join(f"{path}: {why}" for path, why in broken.items() if path not in lost)
     assert lost <= broken.keys(), "each exception is needed"
 
 
 def changed_defaults(release):
-    return dict(RELEASES[release]["surface"]["options"].items() - surface.option_defaults().items())
+    today = surface.option_defaults()
+    changed = sorted(RELEASES[release]["surface"]["options"].items() - today.items())
+    return [f"{option}: was {before}, and is {today.get(option, 'gone')}" for option, before in changed]
 
 
 @pytest.mark.also_quick
 @pytest.mark.parametrize("release", since(7))
 def test_every_option_keeps_its_default(release):
-    assert changed_defaults(release) == {}
+    changed = changed_defaults(release)
+    assert not changed, "\n".join(changed)
 
 
 def test_a_changed_default_of_an_option_is_noticed(monkeypatch):
     monkeypatch.setattr(next(each for each in invite.params if each.name == "uses"), "default", 2)
-    assert changed_defaults(NEWEST) == {"smeg-cli invite --uses": "1"}
+    assert "smeg-cli invite --uses: was 1, and is 2" in changed_defaults(NEWEST)
 
 
 SOURCE = """

@@ -22,7 +22,9 @@ def test_the_service_reads_its_files_and_keeps_its_routes(recorded, tmp_path):
     for name, files in recorded["folders"].items():
         put_state(files, tmp_path / name)
     today = team.read_service(Folders(tmp_path / "config", tmp_path / "state"))
-    assert [part for part, before in recorded["service"].items() if not (before and holds(today[part], before))] == []
+    for part, before in recorded["service"].items():
+        assert before, part
+        assert [name for name, value in before.items() if not holds(today[part], {name: value})] == [], part
 
 
 def test_owners_expiries_and_revocations_stay(recorded, tmp_path):
