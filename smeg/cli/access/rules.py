@@ -251,7 +251,8 @@ def undo(settings: CliSettings, mesh: str, yes: bool = False) -> int:
             raise
         if yes or (sys.stdin.isatty() and sys.stderr.isatty() and settings.machine_format is None):
             return _apply_previous(settings, mesh, yes)
-        raise LocalError("no-trial", error.problem.message, "to apply the previous rules, add --yes") from None
+        message = f"{error.problem.message}, so undoing them needs a confirmation"
+        raise LocalError("no-trial", message, "to apply the previous rules, add --yes") from None
     return _await_and_show(settings, mesh, result, lambda *_: report("done", "rolled back to the previous rules"))
 
 

@@ -104,7 +104,7 @@ def _lock(folder: Path) -> StateLock:
     except LocalError as error:
         if error.problem.code != "already-running":
             raise
-        hint = "stop it with `smeg-cli service remove`, then run this again"
+        hint = "stop it with `smeg-cli down` or `smeg-cli service remove`, then run this again"
         raise LocalError(error.problem.code, error.problem.message, hint) from None
 
 

@@ -24,5 +24,7 @@ def remove(settings: CliSettings) -> None:
         service.remove()
     removed = node_service().remove()
     remove_kill_switch_as_owner(config_or_defaults().state_dir)
-    message = "stopped smeg-node" if removed else "the service was not installed"
+    message = (
+        "stopped smeg-node and its other services; none starts at boot" if removed else "the service was not installed"
+    )
     show_done(settings, {"removed": removed, "changed": removed}, message)
