@@ -15,6 +15,7 @@ The daemon computes the same result incrementally, with `planned_peers.py`.
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Container, Hashable, Iterable, Iterator, Mapping, Sequence
+from hashlib import sha256
 from ipaddress import IPV6LENGTH, IPv4Network, IPv6Interface, IPv6Network
 from operator import attrgetter
 
@@ -41,6 +42,8 @@ Prefixes = Mapping[NodeKey, list[IPv6Network]]
 """Allowed IPs by neighbour."""
 _LiveRoute = tuple[Route, NodeKey, bool]
 """A route through a live member, its next hop, and whether it is only for this node's own packets."""
+_BLACKHOLE_KEY = sha256(b"smegmesh/1/blackhole").digest()
+"""A WireGuard key whose private key nobody has. The allowed IPs of this peer can neither send nor receive."""
 
 
 def desired_state(view: View, choose: ChooseEndpoints) -> InterfaceState | None:
@@ -93,6 +96,9 @@ def with_other_peers(view: View, hops: Hops, peers: TrackedMap[bytes, WgPeer], t
     wanted = (*(device.wireguard for device in view.static_clients), *without_prefixes)
     taken = {key for key in wanted if key in peers or key == own.certified.wireguard}
     others = dict(_device_peers(view, taken)) | {key: WgPeer(key) for key in without_prefixes if key not in taken}
+    if view.blocked and hops.default is not None:  # That tunnel allows the whole overlay.
+        blocked = (each for each in view.blocked - _reserved_addresses(view) if not _is_member_address(each, view))
+        others[_BLACKHOLE_KEY] = WgPeer(_BLACKHOLE_KEY, tuple(sorted(blocked)))
     return InterfaceState(
         public_key=own.certified.wireguard,
         listen_port=view.listen_port,

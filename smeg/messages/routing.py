@@ -38,6 +38,8 @@ class RoutesChanged(Struct, frozen=True):
     """The IPv4 address of each device that has one of its own, IPv4-mapped, by the device's IPv6 address."""
     legacy_ipv4: tuple[IPv4Network, ...] = ()
     """The destinations behind members whose release does not know `device_ipv4`. Empty if `device_ipv4` is."""
+    blocked: frozenset[IPv6Network] = frozenset()
+    """The addresses of expired devices that an older peer still serves."""
 
     def all_ipv4(self) -> list[Route]:
         """The routes to IPv4 networks, and those to the addresses of members."""

@@ -53,6 +53,8 @@ class View(Struct, frozen=True, dict=True):
     """Members that can still be reached by their former keys, too."""
     down: frozenset[NodeKey] = frozenset()
     """Members whose daemon is down while the host is up."""
+    blocked: frozenset[IPv6Network] = frozenset()
+    """The addresses of expired devices that an older peer still serves."""
 
     def state_of(self, member: NodeKey) -> PathState:
         return self.states.get(member, DEFAULT_STATE)

@@ -32,6 +32,7 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.verifier import Verifier
 from smeg.errors import Problem, RemoteError
 from smeg.model.addressing.ipv4 import mapped, unmapped
+from smeg.model.routes.advertised_routes import Advertisements
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE, part_of
 from smeg.model.routes.route_policy import RoutePolicy
 from smeg.model.routes.shares import routable_shares
@@ -222,6 +223,7 @@ class RoutingTable(Scheduled):
         """Update a mesh's device routes and IPv4 addresses, and pass its usable advertisements to the tables."""
         routed = self._meshes[mesh]
         if not routed.is_member:
+            self._suspend(routed)
             return
         # Load balancing divides a mesh's prefix into equal parts. A node's position is the part with its address.
         routed.position = part_of(routed.received.members[self._own].address)
@@ -234,10 +236,19 @@ class RoutingTable(Scheduled):
         changed = routed.received.update(policy, self._mesh_prefixes, self._grant_in_own_mesh, self._wall(), now)
         routed.faulty_exits.update(routed.received, routed.ipv4.addresses())
         self.path_vector.set_impaired_exits(mesh, frozenset(routed.faulty_exits.impaired))  # They work only in part.
+        self._receive(routed, changed)
+
+    def _suspend(self, routed: RoutedMesh) -> None:
+        """Route nothing into a mesh in which this node's access has ended, so that other bridges take over."""
+        if routed.position is not None:
+            self.path_vector.join(routed.id, routed.position, bridged=False)
+            self._receive(routed, routed.received.withdraw_all())
+
+    def _receive(self, routed: RoutedMesh, changed: Mapping[NodeKey, Advertisements]) -> None:
         for node, advertisements in changed.items():
-            self.path_vector.receive(mesh, node, advertisements)
+            self.path_vector.receive(routed.id, node, advertisements)
             if routed.own_table is not None:
-                routed.own_table.receive(mesh, node, advertisements)
+                routed.own_table.receive(routed.id, node, advertisements)
 
     def _grant_in_own_mesh(self, mesh: str, node: NodeKey) -> Grant | None:
         return self._meshes[mesh].grant(node) if mesh in self._meshes else None

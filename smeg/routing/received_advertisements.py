@@ -122,6 +122,11 @@ class ReceivedAdvertisements:
                 self._usable_by_node.pop(node, None)
         return changed
 
+    def withdraw_all(self) -> dict[NodeKey, Advertisements]:
+        """Make all advertisements unusable until the next `update`. The result is like that of `update`."""
+        advertisers, self._usable_by_node = self._usable_by_node, {}
+        return {node: {} for node in advertisers}
+
     def refused(self) -> list[Problem]:
         """One problem for each member with rejected advertisements."""
         return [verified.problem for _, verified in sorted(self._verified.items()) if verified.problem is not None]

@@ -15,6 +15,7 @@ from smeg.documents.certificates import Grant
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Route
 from smeg.documents.verifier import Verifier
+from smeg.gossip_versions import Since
 from smeg.model.addressing.ipv4 import mapped_host, unmapped
 from smeg.model.mesh_facts import MeshFacts
 from smeg.model.routes.advertised_routes import Advertisement, may_advertise
@@ -79,6 +80,7 @@ class RoutedMesh:
 
         self._device_routes: Routes = {}
         self._device_ipv4: Mapping[IPv6Network, IPv6Network] = {}
+        self._blocked: frozenset[IPv6Network] = frozenset()
         self._legacy = LegacyDestinations()
         """The IPv4 networks at members of release 1.2, towards which the packets of devices are masqueraded."""
         self.ipv4 = MeshIpv4(mesh, own)
@@ -113,12 +115,20 @@ class RoutedMesh:
         self.faulty_exits.daemon_down = message.down
 
     def update_device_routes(self) -> None:
-        peers = {host_prefix(address): via for address, (via, _) in self.facts.devices.items() if via != self._own}
+        """An expired device gets no route. If its peer is too old to enforce that, it is also blocked."""
+        facts, peers, blocked = self.facts, {}, frozenset[IPv6Network]()
+        for address, (via, device) in facts.devices.items():
+            if facts.settings.limit_of_device(device).has_ended(facts.wall):
+                spare = facts.members.get(NodeKey(device.details.spare)) if device.details is not None else None
+                if any(each and each.record.protocol < Since.LIMITS for each in (facts.members[via], spare)):
+                    blocked |= {host_prefix(address)}
+            elif via != self._own:
+                peers[host_prefix(address)] = via
         routes: Routes = {prefix: (Route(prefix, via, overlay=True),) for prefix, via in peers.items()}
         addresses = self.facts.device_ipv4
         device_ipv4 = {host_prefix(device): mapped_host(int(address)) for device, address in addresses.items()}
-        if (routes, device_ipv4) != (self._device_routes, self._device_ipv4):
-            self._device_routes, self._device_ipv4 = routes, device_ipv4
+        if (routes, device_ipv4, blocked) != (self._device_routes, self._device_ipv4, self._blocked):
+            self._device_routes, self._device_ipv4, self._blocked = routes, device_ipv4, blocked
             self._must_send_routes = True
 
     def update_ipv4(self, wanted: Collection[Share], needed: bool, wall: int, now: float) -> None:
@@ -270,6 +280,7 @@ class RoutedMesh:
             ipv4_addresses=self.ipv4.addresses(),
             device_ipv4=self._device_ipv4,
             legacy_ipv4=self._legacy.networks if self._device_ipv4 else (),
+            blocked=self._blocked,
         )
 
 

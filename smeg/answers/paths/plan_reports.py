@@ -58,7 +58,7 @@ def pending_operations(
     path_view = View(
         view.id, own, view.table, pruned=view.pruned | failed, rekeyed=_rekeyed(view, own, applied),
         routes=routes.routes, own_routes=routes.own_routes, ipv4=routes.ipv4, ipv4_addresses=routes.ipv4_addresses,
-        device_ipv4=routes.device_ipv4, states=view.path_states, down=view.down,
+        device_ipv4=routes.device_ipv4, blocked=routes.blocked, states=view.path_states, down=view.down,
         listen_port=applied.listen_port, mtu=applied.mtu, keepalive=keepalive,
     )  # fmt: skip
 
