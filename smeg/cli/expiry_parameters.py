@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import time
+from calendar import monthrange
 from datetime import datetime
 from typing import Any
 
@@ -13,9 +14,14 @@ from smeg.argument_limits import ADMIN_CERTIFICATE_LIFETIME
 from smeg.cli.parameters import Duration
 from smeg.model.devices.device_list import NEVER
 
+_YEAR = 365 * 24 * 3600
+_YEARS_AND_MONTHS = re.compile(
+    "(?:([0-9]{1,4}) *(?:y|yrs?|years?))? *(?:([0-9]{1,4}) *(?:mos?|months?))?", re.IGNORECASE
+)
+
 
 class Expiry(Duration):
-    """A duration, or a value as `device list` prints it: a local time, or `never`, which is converted to `NEVER`."""
+    """A duration, calendar months and years, a local time, or `never`, which is converted to `NEVER`."""
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> int:
         text = str(value).strip()
@@ -23,17 +29,36 @@ class Expiry(Duration):
             return NEVER
         if re.match("[0-9]{4}-", text):
             try:
-                seconds = round(datetime.fromisoformat(text).timestamp() - time.time())
+                seconds = _seconds_until(datetime.fromisoformat(text))
             except ValueError:
                 self.fail(f"{text!r} is not a time such as '2030-01-31 18:00'", param, ctx)
             if seconds < 1:
                 self.fail(f"{text} is in the past", param, ctx)
             value = f"{seconds}s"
+        elif text and (match := _YEARS_AND_MONTHS.fullmatch(text)):
+            months, most_years = 12 * int(match[1] or 0) + int(match[2] or 0), self._longest_seconds // _YEAR
+            if not 0 < months <= 12 * most_years:
+                self.fail(f"{text!r} is not between one month and {most_years} years", param, ctx)
+            return min(
+                _seconds_until(_months_later(datetime.fromtimestamp(time.time()), months)), self._longest_seconds
+            )
+        elif re.search("[0-9] *(y|mo)", text, re.IGNORECASE):
+            self.fail(f"{text!r} is not a whole number of years and months, such as 6mo, 1y or 1y6mo", param, ctx)
         return super().convert(value, param, ctx)
+
+
+def _seconds_until(local: datetime) -> int:
+    """The daemon adds this to its time in whole seconds, so rounding would make a date end on the day before."""
+    return int(local.timestamp()) - int(time.time())
+
+
+def _months_later(start: datetime, months: int) -> datetime:
+    year, month = divmod(12 * start.year + start.month - 1 + months, 12)
+    return start.replace(year, month + 1, min(start.day, monthrange(year, month + 1)[1]))
 
 
 LASTS = Expiry(ADMIN_CERTIFICATE_LIFETIME)
 lasts_option = click.option(
     "--lasts", type=LASTS, callback=lambda context, option, value: None if value == NEVER else value,
-    help="End the access of new members after this time, counted from now, such as 30d, or on a date.",
+    help="End the access of new members after this time, counted from now, such as 30d, 6mo or 1y, or on a date.",
 )  # fmt: skip

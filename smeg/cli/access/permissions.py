@@ -27,7 +27,7 @@ from smeg.steps.granting import change_permissions
 @click.option("--role", type=click.Choice(["peer", "client"]), help="With client, NODE can no longer be a peer.")
 @click.option("--tag", "tags", type=tag, multiple=True, help="An ACL tag for NODE; can be repeated.")
 @click.option("--lasts", type=LASTS,
-              help="End the access of NODE after this time, such as 30d, on a date, or `never`.")  # fmt: skip
+              help="End the access of NODE after this time, such as 30d or 6mo, on a date, or `never`.")  # fmt: skip
 @owner_option
 @with_settings
 def grant(
