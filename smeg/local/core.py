@@ -15,6 +15,7 @@ from random import Random
 from smeg import messages as m
 from smeg.clock_check import plausible_time
 from smeg.core import Message
+from smeg.documents.admin_documents import seal_leave
 from smeg.documents.keys import Entropy, node_key
 from smeg.documents.records import EPHEMERAL_LEASE_SECONDS, CertifiedNode
 from smeg.documents.tokens import MAX_CONTACTS, Token
@@ -264,15 +265,23 @@ class Mesh(Scheduled):
             writer.raise_counter(result.earlier_counter)
             writer.raise_floor(result.earlier_counter + 1)
         self._publisher.begin(writer, (), now)
-        return self._save_first_record(now, result.rules)
+        return self._save_first_record(now, (*result.rules, *self._final_leave(result)))
+
+    def _final_leave(self, result: JoinResult) -> tuple[bytes, ...]:
+        """Repeat the leave from an earlier membership with a higher serial, so that no backup can revive that one."""
+        leave, context = result.earlier_leave, self._context
+        if leave is None or result.certified.serial <= leave.serial + 1 or result.certified.grant.ephemeral:
+            return ()
+        serial = result.certified.serial - 1
+        return (seal_leave(context.mesh, leave.node, serial, leave.counter, context.keys.identity, leave.at).raw,)
 
     def _new_writer(self, certified: CertifiedNode) -> OwnRecordWriter:
         profile = self._behaviours.profile.for_first_record()
         wanted = replace(self._behaviours.role.record_contents(certified.role), profile=profile)
         return OwnRecordWriter(self._context.mesh, self._context.keys.identity, wanted, certified)
 
-    def _save_first_record(self, now: float, rules: tuple[bytes, ...] = ()) -> list[Message]:
-        """Save the files, the certificate chain (`admission`), the record and the access rules."""
+    def _save_first_record(self, now: float, others: tuple[bytes, ...] = ()) -> list[Message]:
+        """Save the files, the certificate chain (`admission`), the record, and `others`, such as the access rules."""
         self._lifecycle.enter(State.SAVING)
         self._behaviours.presence.begin(now)  # Puts into the record when this node last saw other members.
         self._behaviours.role.update_record()
@@ -280,7 +289,7 @@ class Mesh(Scheduled):
         # After a restore from a backup, signing is paused until this node has learned its newest record from others.
         may_sign = writer.record is None or not self._publisher.is_recovering
         is_record_new = may_sign and writer.sign_if_changed() is not None
-        documents = (*stored.admission, *rules, self._publisher.record.raw)
+        documents = (*stored.admission, *others, self._publisher.record.raw)
 
         # A full disk must not stop a mesh that worked before.
         def failed(problem: Problem, now: float) -> list[Message]:

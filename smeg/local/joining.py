@@ -62,6 +62,7 @@ class JoinResult(Struct, frozen=True):
     """The documents with the mesh's access rules, each after the certificate of its admin."""
     earlier_counter: int
     """The highest document sequence number from an earlier membership of this node; 0 if there was none."""
+    earlier_leave: Leave | None = None
 
 
 class _Serials:
@@ -102,6 +103,7 @@ class JoinHandshake:
         self._received_certificates: dict[bytes, Certificate] = {}
         self._rules: list[bytes] = []
         self._earlier_counter = 0
+        self._earlier_leave: Leave | None = None
 
     def _new_certificate(self) -> Document:
         keys, token = self._keys, self._token
@@ -191,6 +193,8 @@ class JoinHandshake:
             return
         if parsed.node == self._keys.node and self._verifier.is_signed_by(parsed, self._keys.node):
             self._earlier_counter = max(self._earlier_counter, parsed.counter)
+            if isinstance(parsed, Leave):
+                self._earlier_leave = parsed
 
     def _finish_if_countersigned(self) -> None:
         """Set `result` if a countersignature has arrived, and all certificates on which it depends."""
@@ -205,6 +209,7 @@ class JoinHandshake:
                         contacts=tuple(dict.fromkeys((self._attempts.contact, *self._token.contacts)))[:MAX_CONTACTS],
                         rules=tuple(dict.fromkeys(self._rules)),
                         earlier_counter=self._earlier_counter,
+                        earlier_leave=self._earlier_leave,
                     )
 
     def explain(self, problem: Problem, wall: int) -> Problem:

@@ -203,7 +203,11 @@ class Admission:
         if invite.grant.ephemeral and node not in users:
             uses = uses_by_invite(self._chain.joined_with(invite_hash), self._gc.tallies)
             return uses[invite_hash[:INVITE_PREFIX_BYTES]]
-        return len(users - {node})
+        # A node may repeat an unfinished join. But once it has left, its own use is spent, too.
+        leave = None if invite.grant.ephemeral else self._replica.leaves.get(node)
+        own = (each for each in self._chain.joined_with(invite_hash) if each.node == node)
+        has_left = leave is not None and any(each.serial <= leave.serial for each in own)
+        return len(users if has_left else users - {node})
 
     def _check_earlier_membership(self, certificate: NodeCertificate) -> None:
         eviction = max(self._replica.evictions(certificate.key), key=lambda each: each.serial, default=None)
