@@ -14,7 +14,7 @@ from msgspec import Struct
 from smeg.answers.access.rules import combine_verdicts, verdicts_of_meshes
 from smeg.answers.details import describe_host_or_record
 from smeg.answers.members.device_files import DeviceFiles
-from smeg.answers.members.rows import device_rows, only_of_owner
+from smeg.answers.members.rows import absent_rows, device_rows, only_of_owner
 from smeg.answers.routes.exits import exit_list
 from smeg.answers.routes.shares import share_list
 from smeg.answers.shared.lookup import check_name_is_free, node_label
@@ -91,6 +91,8 @@ def _converge(query: Query, arguments: InMesh) -> meshes.Convergence:
 @handles(members.MEMBERS)
 def _members(query: Query, arguments: members.MembersRequest) -> members.MemberList:
     listed = query.cache.members(arguments["mesh"], arguments.get("state", ()), query.wall, query.now)
+    if (arguments.get("absent") or arguments.get("owner")) and not arguments.get("state"):
+        listed["absent"] = absent_rows(query.cache.find(arguments["mesh"]), query.wall)
     return only_of_owner(listed, owner) if (owner := arguments.get("owner")) else listed
 
 

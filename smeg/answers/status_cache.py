@@ -180,7 +180,7 @@ class StatusCache:
                 # Released daemons omit empty tags on the control socket. The client restores the default.
                 del cast("dict[str, object]", row)["tags"]
         expired = [] if states else expired_rows(view)
-        return {"mesh": view.reference, "members": members, "statics": device_list, "expired": expired}
+        return {"mesh": view.reference, "members": members, "statics": device_list, "expired": expired, "absent": []}
 
     def events(self, text: str | None, run: str | None, since: int | None, last: int | None) -> Events:
         """The events of one mesh or all: from the number `since` in this `run`, or else the `last` ones."""

@@ -32,7 +32,7 @@ COMMANDS = {
         CommandEntry("ip", "monitoring.details", "Print the IP address of this machine, or of NAME."),
         CommandEntry("show", "monitoring.details", "Show the details of a member, a device or a DNS record."),
         CommandEntry("evict", "membership.evict", "Remove NODE from MESH permanently, on all members."),
-        CommandEntry("evict-owner", "membership.evict", "Evict all members and devices of one person."),
+        CommandEntry("evict-owner", "membership.evict", "Evict a person's machines, and cancel their tokens."),
         CommandEntry("forget", "membership.evict", "Remove offline members, without banning them."),
         CommandEntry("rotate-key", "membership.rotate_key", "Replace this node's WireGuard key in MESH."),
     ),

@@ -64,6 +64,12 @@ class RemoveAdminRequest(InMesh):
     """Also undo what the admin has signed in this period, counted back from now."""
 
 
+class KeptOut(TypedDict):
+    id: str
+    """The id of a node, or the IPv6 address of a device."""
+    name: str
+
+
 class RemovedAdmin(Changed):
     removed: str
     """The name of the former admin. It is empty if that node is not a member."""
@@ -74,6 +80,10 @@ class RemovedAdmin(Changed):
     """How many documents of the former admin are no longer valid, because the removal had no room to list them."""
     valid_tokens: list[str]
     """The ids of the former admin's tokens that still work, because members have joined with them."""
+    kept_out: list[KeptOut]
+    """With `undo`: the machines whose access has expired now, because their earlier tags or expiry are lost."""
+    warnings: list[ProblemRow]
+    """With `undo`: the access that this has brought back."""
 
 
 ADMIN_REMOVE = Command(

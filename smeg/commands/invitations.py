@@ -86,7 +86,14 @@ PUBLISH_CODE = Command(
 TokenState = Literal["valid", "expired", "cancelled", "used up"]
 
 
-class TokenRow(MemberPermissions):
+class TokenTags(TypedDict):
+    tags: list[str]
+    """The ACL tags of the token's users."""
+    owner: NotRequired[str]
+    """The name of the person to whom their machines belong, if any."""
+
+
+class TokenRow(MemberPermissions, TokenTags):
     id: str
     state: TokenState
     made: int
@@ -104,8 +111,19 @@ class TokenRow(MemberPermissions):
     """When the access of the token's users ends, in seconds since 1970. It is null if the access is permanent."""
 
 
+class OtherToken(TokenTags):
+    id: str
+    state: TokenState
+    expires: int | None
+    """When the token expires, in seconds since 1970. It is null if its admin's version has not published that."""
+    ends: int | None
+    """When the access of the token's users ends. It is null if the access is permanent."""
+
+
 class Tokens(TypedDict):
     tokens: list[TokenRow]
+    other_tokens: list[OtherToken]
+    """Other admins' unused tokens. Only those with an owner, tags or temporary access are known here."""
 
 
 LIST_TOKENS = Command(

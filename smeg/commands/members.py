@@ -216,12 +216,27 @@ class MembersRequest(InMesh):
     state: NotRequired[Annotated[list[MemberState], Constraints(high=5)]]
     """List only the members in these states."""
     owner: NotRequired[Annotated[str, Constraints("name or id", example="ada")] | None]
-    """List only the machines of this person."""
+    """List only the machines of this person, including the absent ones."""
+    absent: NotRequired[bool]
+    """Also list the machines that are absent, but could return."""
 
 
 class ExpiredMember(NodeName, Owned):
     ends: int
     """When the node's access ended, in seconds since 1970."""
+    tags: list[str]
+
+
+class AbsentMachine(Owned):
+    id: str
+    """The id of a node, or the IPv6 address of a device."""
+    name: str
+    peer: NotRequired[str]
+    """For a device, the name of its peer."""
+    state: str
+    """`hidden`, `forgotten`, `left` or `lapsed` for a node, and `unserved` or `removed` for a device."""
+    tags: list[str]
+    ends: int | None
 
 
 class MemberList(TypedDict):
@@ -231,6 +246,8 @@ class MemberList(TypedDict):
     """The devices without a daemon, such as phones."""
     expired: list[ExpiredMember]
     """The nodes whose access has ended, and which an admin can extend. It is empty with the filter `state`."""
+    absent: list[AbsentMachine]
+    """With `absent` or `owner`, and without `state`: all other machines that could regain access."""
 
 
 def _add_empty_tags(answer: MemberList) -> None:

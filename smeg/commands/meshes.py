@@ -65,6 +65,14 @@ class OtherTags(TypedDict):  # A mismatch between the tags of a token and those 
     """The tags that the token would have given to this node."""
 
 
+class OtherExpiry(TypedDict):
+    node: str
+    member: int | None
+    """When this node's access ends, in seconds since 1970. It is null if the access is permanent."""
+    token: int | None
+    """The same for the token's users."""
+
+
 class JoinedMesh(Changed):
     mesh: MeshName
     address: str
@@ -72,6 +80,8 @@ class JoinedMesh(Changed):
     already: NotRequired[bool]  # This node was a member before the request.
     other_tags: NotRequired[OtherTags]
     """Set if this node is a member already, and the token would have given it other tags."""
+    other_expiry: NotRequired[OtherExpiry]
+    """Set if this node is a member already, and a new token would have given it another expiry."""
 
 
 NEW_MESH = Command(

@@ -9,6 +9,10 @@ from smeg.commands.values import InMesh
 class OwnedMachinesRequest(InMesh):
     owner: NotRequired[str]
     """An owner's id. Default: all owners."""
+    departed: NotRequired[bool]
+    """Whether to include the nodes that have left, and the devices that no peer serves."""
+    tokens: NotRequired[bool]
+    """Whether to list the tokens that can still admit a machine."""
 
 
 class OwnedMachine(TypedDict):
@@ -20,10 +24,19 @@ class OwnedMachine(TypedDict):
     owner_id: str
     tags: list[str]
     ends: int | None
+    state: NotRequired[str]
+    """Its state in the inventory of access, such as `present`, `expired` or `left`."""
+
+
+class OwnedToken(TypedDict):
+    id: str
+    owner: str
+    owner_id: str
 
 
 class OwnedMachines(TypedDict):
     machines: list[OwnedMachine]
+    tokens: list[OwnedToken]
 
 
 OWNED_MACHINES = Command(

@@ -18,10 +18,12 @@ from smeg.local.lifecycle import Lifecycle
 from smeg.local.publisher import Publisher
 from smeg.local.setting_signer import SettingSigner
 from smeg.local.startup import Keys
+from smeg.membership.inventory import Inventory
 from smeg.model.devices.device_list import Device
 from smeg.model.mesh_facts import MeshFacts
 from smeg.model.settings.enforced_rules import SETTING as RULES
 from smeg.model.storage.stored_mesh import StoredMesh
+from smeg.replacing import replace
 from smeg.schedule import Schedule
 
 
@@ -65,6 +67,11 @@ class MeshContext:
     def facts(self) -> MeshFacts:
         """The state derived from the mesh's documents, evaluated at the current time even if the clock just jumped."""
         return self.directory.facts.at(self.wall())
+
+    @property
+    def inventory(self) -> Inventory:
+        """Everything that has access now, or could regain it."""
+        return replace(self.directory.inventory, facts=self.facts)
 
 
 class Behaviour:

@@ -21,12 +21,13 @@ from smeg.core import Message
 from smeg.documents.certificates import AdminCertificate, InviteCertificate, Role
 from smeg.documents.endpoints import Endpoint, is_private
 from smeg.documents.keys import NodeKey
-from smeg.documents.records import PREFIX_BYTES, CertifiedNode, Member, Record
+from smeg.documents.records import PREFIX_BYTES, CertifiedNode, Member
 from smeg.documents.removes import AdminDocument
-from smeg.documents.tallies import INVITE_PREFIX_BYTES, Tally, uses_by_invite
 from smeg.documents.tokens import Contact
 from smeg.membership.admins import is_founder
 from smeg.membership.former_members import FormerMembers
+from smeg.membership.inventory import Inventory
+from smeg.membership.known_tokens import use_counts
 from smeg.membership.presence import is_time_limited
 from smeg.membership.retired_tokens import RetiredTokens
 from smeg.model.membership.members import Members
@@ -63,28 +64,30 @@ class MemberDirectory:
         self.admins: tuple[AdminCertificate, ...] = ()
         """The certificates of the current admins. The longest-serving admin comes first."""
         self.facts = MeshFacts.without_documents(mesh)
-        self._credentials: Mapping[bytes, CertifiedNode] = {}  # By the hash of the certificate that admitted the node.
-        self._tallies: tuple[Tally, ...] = ()
-        """Signed counts of token uses, which include ephemeral members that were garbage-collected."""
-        self._records: Mapping[NodeKey, Record] = {}
+        self._membership = m.MembersChanged(mesh, self.members)
+        self._authority = m.AuthorityChanged(mesh, self.issuers, self.admins)
 
     def update(self, message: Message) -> None:
         match message:
             case m.MembersChanged():
                 self.former_members.remember(self.members, message.gone)
                 self.members, self.with_hidden = message.members, message.with_hidden
-                self.quarantined = message.quarantined
+                self._membership, self.quarantined = message, message.quarantined
                 self.forgotten, self.past_end = message.forgotten, message.past_end
                 self.is_catching_up = message.initial_sync.is_awaited
             case m.AuthorityChanged():
                 self.issuers, self.void_invites = message.issuers, message.void_invites
                 self.admins = message.admins
-                self._credentials, self._tallies, self._records = message.credentials, message.tallies, message.records
+                self._authority = message
             case m.FactsChanged():
                 self.facts = message.facts
             case m.LivenessChanged():
                 self._offline = message.offline
                 self._pruned = message.pruned
+
+    @property
+    def inventory(self) -> Inventory:
+        return Inventory(self.facts, self._membership, self._authority)
 
     def documents(self, kind: type[D]) -> list[D]:
         return [each for each in self.facts.settings.documents.values() if isinstance(each, kind)]
@@ -98,18 +101,14 @@ class MemberDirectory:
     def users_by_invite(self) -> dict[bytes, set[NodeKey]]:
         """By invitation hash, the nodes that have joined with it, except garbage-collected ephemeral ones."""
         found: defaultdict[bytes, set[NodeKey]] = defaultdict(set)
-        for certified in self._credentials.values():
+        for certified in self._authority.credentials.values():
             if certified.joined_with is not None:
                 found[certified.joined_with].add(certified.node)
         return found
 
     def use_counts(self) -> dict[bytes, int]:
         """For each invitation, how many nodes have ever joined with it."""
-        users, counted = self.users_by_invite(), uses_by_invite(self._credentials.values(), self._tallies)
-        return {
-            key: counted[key[:INVITE_PREFIX_BYTES]] if issuer.grant.ephemeral else len(users.get(key, ()))
-            for key, issuer in self.issuers.items()
-        }
+        return use_counts(self._authority)
 
     def is_alone(self) -> bool:
         return all(key == self.own for key in self.with_hidden)
@@ -158,11 +157,11 @@ class MemberDirectory:
         return tuple(random.sample(live, min(limit, len(live))))
 
     def all_known_nodes(self) -> set[NodeKey]:
-        return {certified.node for certified in self._credentials.values()}.union(self.former_members.nodes())
+        return {each.node for each in self._authority.credentials.values()}.union(self.former_members.nodes())
 
     def former_names(self) -> set[str]:
         """The names and aliases of former, forgotten and hidden members. Their records survive a restart."""
-        records = (record for key, record in self._records.items() if key not in self.members)
+        records = (record for key, record in self._authority.records.items() if key not in self.members)
         return {name for each in records for name in (each.name, each.profile.alias)} | self.former_members.names()
 
     def names_of_outdated_members(self) -> list[str]:
@@ -205,6 +204,17 @@ class MemberDirectory:
         # Any admin could forge a founder's certificate, so prefer one that this admin signed.
         found = [member for member in founders if member.certified.admin in self.certificates_of(admin)] or founders
         return found[0] if len(found) == 1 else None
+
+    def admin_roles(self, member: Member) -> list[AdminCertificate]:
+        """The admin certificates whose keys a node holds, the newest last. It keeps them when it leaves."""
+
+        def holds(admin: AdminCertificate) -> bool:
+            if admin.key == member.key:
+                return True
+            is_dedicated = is_founder(member.certified, admin) and admin.key not in self.all_known_nodes()
+            return is_dedicated and (self.member_of(admin) or member).key == member.key
+
+        return list(filter(holds, self.admins))
 
     def admin_nodes(self) -> list[NodeKey]:
         """The nodes that are admins, the longest-serving first."""

@@ -1,12 +1,11 @@
-"""Resolves a name, alias, id prefix or mesh address to a node or device, for other commands and for `identify`.
-Nodes that joined with an overused token are *quarantined*, but commands can still name them."""
+"""Resolves a name, alias, id prefix or mesh address to a node, a device or an owner, for other commands and `identify`.
+Commands can name everything in the inventory of access, but what `members` omits never shadows what it shows."""
 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping
-from enum import IntEnum
 from ipaddress import IPv6Address, ip_address
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from smeg.commands.members import IDENTIFY, IdentifyRequest, IdPrefixMatch
 from smeg.commands.values import SHORT_ID_LENGTH
@@ -18,32 +17,23 @@ from smeg.local.changes import Change
 from smeg.local.command_handlers import handles
 from smeg.local.context import MeshContext
 from smeg.local.directory import MemberDirectory
+from smeg.membership.former_members import former_member_error
+from smeg.membership.inventory import LAST_RANK, Inventory, State
 from smeg.model.devices.device_list import Device
-from smeg.model.devices.device_names import Devices, describe_device, device_candidates
 from smeg.model.membership.name_resolution import (
     Candidate,
     NameResolver,
     ambiguous_name_error,
     canonical,
     describe_member,
-    member_candidates,
     names_of,
     unknown_node,
 )
+from smeg.model.settings import owners
+from smeg.model.settings.tags import parse_tags, requested_tags
 
 _DeviceAddress = IPv6Address
 _Match = NodeKey | _DeviceAddress
-
-
-class _Rank(IntEnum):
-    """The lowest rank wins an ambiguous name, so that an unlisted node never shadows one that `members` shows."""
-
-    SHOWN = 0
-    HIDDEN = 1
-    """An offline ephemeral member, or a node whose access has expired."""
-    FORGOTTEN = 2
-    """Removed by `forget` until it returns. Admin keys, which `members` does not list either, share this rank."""
-    GONE = 3
 
 
 class FoundDevice(NamedTuple):
@@ -54,40 +44,42 @@ class FoundDevice(NamedTuple):
 def matching_nodes(directory: MemberDirectory, text: str) -> list[NodeKey]:
     """All nodes and admin keys that a text matches, including forgotten and former nodes. Raises `LocalError` if the
     text is a former member's name that happens to be a prefix of another node's id."""
-    found = NameResolver(_named_nodes(directory)).meanings(text)
-    _check_not_stale(directory, text, found)
+    inventory = directory.inventory
+    found = NameResolver(_named_nodes(directory, inventory)).meanings(text)
+    _check_not_stale(directory, inventory, text, found)
     return found
 
 
 def find_node(directory: MemberDirectory, text: str) -> NodeKey:
     """The only one of the `matching_nodes`. Raises `LocalError`."""
     found = matching_nodes(directory, text)
-    _check_unique(directory, text, found, {})
+    _check_unique(directory, directory.inventory, text, found)
     return found[0]
 
 
 def find_node_or_device(context: MeshContext, text: str) -> NodeKey | FoundDevice:
     """Like `find_node`, but the text may also name a device. Raises `LocalError`."""
-    directory, devices = context.directory, context.facts.devices
-    candidates: list[Candidate[_Match]] = [*_named_nodes(directory), *device_candidates(devices, directory.members)]
+    directory, inventory = context.directory, context.inventory
+    devices = list(inventory.device_candidates())
+    candidates: list[Candidate[_Match]] = [*_named_nodes(directory, inventory), *devices]
     found = NameResolver(candidates).meanings(text)
-    _check_not_stale(directory, text, found)
-    _check_unique(directory, text, found, devices)
+    _check_not_stale(directory, inventory, text, found)
+    _check_unique(directory, inventory, text, found, devices)
     if not isinstance(found[0], _DeviceAddress):
         return found[0]
-    serving, device = devices[found[0]]
-    return FoundDevice(device.primary_peer or serving, device)
+    entry = inventory.devices[found[0]]
+    return FoundDevice(entry.peer, entry.device)
 
 
 @handles(IDENTIFY)
 def identify(context: MeshContext, arguments: IdentifyRequest) -> Change[IdPrefixMatch]:
     """Say which other node a text matches by id prefix, for the user to confirm. None if a name or device matches."""
-    directory, text = context.directory, arguments["node"]
+    directory, inventory, text = context.directory, context.inventory, arguments["node"]
     node = find_node_or_device(context, text) if arguments.get("devices") else find_node(directory, text)
-    if isinstance(node, FoundDevice) or node == directory.own or _has_name(directory, node, text):
+    if isinstance(node, FoundDevice) or node == directory.own or _has_name(inventory, node, text):
         return Change(response={"by_prefix": None})
-    member = directory.all_members().get(node) or directory.forgotten.get(node)
-    return Change(response={"by_prefix": {"node": node_id(node), "name": member.record.name if member else ""}})
+    entry = inventory.nodes.get(node)
+    return Change(response={"by_prefix": {"node": node_id(node), "name": entry.name if entry else ""}})
 
 
 def find_member(directory: MemberDirectory, text: str) -> Member:
@@ -107,9 +99,18 @@ def member_at(context: MeshContext, text: str) -> Member | None:
 
 def as_member(directory: MemberDirectory, text: str, node: NodeKey) -> Member:
     """The member that was found for a text. Raises `LocalError` if the node is no longer a member."""
-    if (member := directory.all_members().get(node)) is None:
-        raise _not_a_member(directory, text, former=node_id(node))
-    return member
+    if (member := directory.all_members().get(node)) is not None:
+        return member
+    if (entry := directory.inventory.nodes.get(node)) is not None:
+        reason = "leave" if entry.state is State.LEFT else entry.state.value
+        raise former_member_error(entry.name, reason, directory.mesh_name)
+    raise _not_a_member(directory, text, former=node_id(node))
+
+
+def as_known_node(directory: MemberDirectory, text: str, node: NodeKey) -> Member:
+    """Like `as_member`, but it may also be a former member that could return."""
+    entry = directory.inventory.nodes.get(node)
+    return entry.member if entry is not None else as_member(directory, text, node)
 
 
 def _not_a_member(directory: MemberDirectory, text: str, former: str, names: Iterable[str] = ()) -> LocalError:
@@ -118,46 +119,71 @@ def _not_a_member(directory: MemberDirectory, text: str, former: str, names: Ite
     return explanation if explanation is not None else unknown_node(text, names=names)
 
 
-def _named_nodes(directory: MemberDirectory) -> Iterable[Candidate[NodeKey]]:
-    """Each known node once, with its lowest rank: the ranks descend, and later entries replace earlier ones."""
+def _named_nodes(directory: MemberDirectory, inventory: Inventory) -> Iterable[Candidate[NodeKey]]:
+    """Each known node and admin key once. Those that the inventory lacks have only an id."""
     in_order = (
-        *(Candidate(key, node_id(key), (), _Rank.GONE) for key in directory.all_known_nodes()),
-        *(Candidate(admin.key, node_id(admin.key), (), _Rank.FORGOTTEN) for admin in directory.admins),
-        *member_candidates(directory.forgotten, _Rank.FORGOTTEN),
-        *member_candidates({**directory.with_hidden, **directory.past_end}, _Rank.HIDDEN),
-        *member_candidates({**directory.members, **directory.quarantined}, _Rank.SHOWN),
+        *(Candidate(key, node_id(key), (), LAST_RANK) for key in directory.all_known_nodes()),
+        *(Candidate(admin.key, node_id(admin.key), (), State.FORGOTTEN.rank) for admin in directory.admins),
+        *inventory.node_candidates(),
     )
     return {each.value: each for each in in_order}.values()
 
 
-def _has_name(directory: MemberDirectory, node: NodeKey, text: str) -> bool:
-    member = directory.all_members().get(node) or directory.forgotten.get(node)
-    return member is not None and canonical(text) in names_of(member)
+def _has_name(inventory: Inventory, node: NodeKey, text: str) -> bool:
+    return node in inventory.nodes and canonical(text) in names_of(inventory.nodes[node].member)
 
 
-def _check_not_stale(directory: MemberDirectory, text: str, found: Collection[_Match]) -> None:
+def _check_not_stale(directory: MemberDirectory, inventory: Inventory, text: str, found: Collection[_Match]) -> None:
     """Refuse a former member's name, which may linger in a script, as an id prefix of another node."""
     if not found or not 0 < len(text) < SHORT_ID_LENGTH:
         return
-    is_name = any(isinstance(each, _DeviceAddress) or _has_name(directory, each, text) for each in found)
+    is_name = any(isinstance(each, _DeviceAddress) or _has_name(inventory, each, text) for each in found)
     if not is_name and canonical(text) in directory.former_names():
         message = f"{canonical(text)!r} was the name of a former member of {directory.mesh_name}"
         raise LocalError("unknown-node", message, "to name a node by the beginning of its id, give more characters")
 
 
-def _check_unique(directory: MemberDirectory, text: str, found: Collection[_Match], devices: Devices) -> None:
+def _check_unique(
+    directory: MemberDirectory,
+    inventory: Inventory,
+    text: str,
+    found: Collection[_Match],
+    devices: Iterable[Candidate[_Match]] = (),
+) -> None:
     if not found:
-        known = (*member_candidates(directory.members), *device_candidates(devices, directory.members))
-        names = (name for each in known for name in each.names)
+        names = (name for each in (*inventory.node_candidates(), *devices) if not each.rank for name in each.names)
         raise _not_a_member(directory, text, former=text, names=names)
     if len(found) > 1:
-        nodes = {**directory.forgotten, **directory.all_members()}
-        raise ambiguous_name_error(text, [_describe(directory, nodes, devices, each) for each in found])
+        raise ambiguous_name_error(text, [_describe(directory, inventory, each) for each in found])
 
 
-def _describe(directory: MemberDirectory, nodes: Mapping[NodeKey, Member], devices: Devices, found: _Match) -> str:
+def _describe(directory: MemberDirectory, inventory: Inventory, found: _Match) -> str:
     if isinstance(found, _DeviceAddress):
-        return describe_device(devices, directory.members, found)
-    if found not in nodes:
+        return inventory.devices[found].label
+    if (entry := inventory.nodes.get(found)) is None:
         return f"{node_id(found)[:SHORT_ID_LENGTH]} (no member)"
-    return describe_member(nodes[found], directory.is_pruned(found) or found in directory.forgotten)
+    if entry.state is State.PRESENT:
+        return describe_member(entry.member, directory.is_pruned(found))
+    return f"{entry.label} ({entry.state})"
+
+
+def resolved_tags(context: MeshContext, arguments: Mapping[str, Any]) -> frozenset[str]:
+    """The `tags` of a request, and those of its `owner`, who may have signed in. Raises `LocalError`.
+
+    People choose their names at a provider, so only her id can give such a person a machine."""
+    found = requested_tags(arguments)
+    if not (text := arguments.get("owner")):
+        return found
+    id_, known = owners.owner_tag(text), dict(sorted(context.inventory.owners(context.wall())))
+    namesakes = [each for each, name in known.items() if owners.NAMED + name == id_]
+    if arguments.get("revoke"):
+        return found if owners.is_owner_id(text) else found.union(namesakes)
+    if id_.startswith(owners.SIGNED_IN):
+        if id_ not in known:
+            raise LocalError("unknown-owner", f"no owner has the id {id_}", "give the person's name to see the id")
+        return parse_tags([*found, owners.NAME + known[id_]])
+    if namesakes and id_ not in known:
+        message = f"{known[namesakes[0]]} is the name of a person who has signed in"
+        hint = f"for that person, give --owner {' or '.join(namesakes)}; for somebody else, choose another name"
+        raise LocalError("ambiguous-owner", message, hint)
+    return found

@@ -41,12 +41,19 @@ def join_again(
         "changed": False,
     }
     member = context.directory.members.get(context.directory.own)
-    # The tags of an expired token no longer matter.
+    # What an expired token offers no longer matters.
     if member is not None and token.invite.deadline >= context.wall():
         settings = context.directory.facts.settings.merged_states
         current, offered = merged_tags(member, settings).tags, tags_of_invitation(token.invite.document.hash, settings)
         if current != offered:
             response["other_tags"] = {"node": node_id(member.key), "member": sorted(current), "token": sorted(offered)}
+        is_new_token = token.invite.document.hash != member.certified.joined_with
+        if is_new_token and member.limit.ends != token.invite.ends:
+            response["other_expiry"] = {
+                "node": node_id(member.key),
+                "member": member.limit.ends,
+                "token": token.invite.ends,
+            }
     return [*out, m.Reply(request.request_id, response)]
 
 

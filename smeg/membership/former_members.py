@@ -56,7 +56,10 @@ class FormerMembers:
         matches = NameResolver(candidates, MIN_ID_PREFIX).meanings(text)
         if not matches:
             return None
-        name, reason = self._former[matches[-1]]
-        phrase = _PHRASES.get(reason, "is no longer in")
-        hint = _HINTS.get(reason, "it can join again with a new token: `smeg-cli invite`")
-        return LocalError("unknown-node", f"{name} {phrase} {mesh}", hint)
+        return former_member_error(*self._former[matches[-1]], mesh)
+
+
+def former_member_error(name: str, reason: str, mesh: str) -> LocalError:
+    phrase = _PHRASES.get(reason, "is no longer in")
+    hint = _HINTS.get(reason, "it can join again with a new token: `smeg-cli invite`")
+    return LocalError("unknown-node", f"{name} {phrase} {mesh}", hint)

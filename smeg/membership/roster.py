@@ -74,10 +74,12 @@ class Roster:
         """Equal replicas agree on the union of `members` and `expired`, whatever their clocks show."""
         self.past_end: Map[NodeKey, Member] = Map()
         """The `expired` nodes whose limits have ended. An admin can extend them."""
+        self.departed: Map[NodeKey, Member] = Map()
+        """The nodes that have left, were evicted or have an expired certificate, unless their admission is void."""
         self.next_end: float = inf
         """No member's limit ends before this time. `expire` has to be called then."""
         self.version = 0
-        """Grows with every change of `members`, `quarantined`, `forgotten`, `expired` or `past_end`."""
+        """Grows with every change of `members`, `quarantined`, `forgotten`, `expired`, `past_end` or `departed`."""
         self._members_past_expiry: frozenset[NodeKey] = frozenset()
         self._next_expiry: float = inf
         self._indexed: Map[NodeKey, CertifiedNode] = Map()
@@ -99,6 +101,7 @@ class Roster:
         self.forgotten = other.forgotten
         self.expired = other.expired
         self.past_end = other.past_end
+        self.departed = other.departed
         self.next_end = other.next_end
         self.version = other.version
         self._members_past_expiry = other._members_past_expiry
@@ -261,12 +264,15 @@ class Roster:
             self.version += 1
 
     def _update_absent(self, verdicts: dict[NodeKey, Verdict], wall: int) -> None:
-        forgotten, past_end = self.forgotten, self.past_end
+        forgotten, past_end, departed = self.forgotten, self.past_end, self.departed
         for node, verdict in verdicts.items():
             has_ended = verdict is Verdict.EXPIRED and self.limits.of(self._indexed[node]).has_ended(wall)
             self.forgotten = self._with_node(self.forgotten, node, is_listed=verdict is Verdict.FORGOTTEN)
             self.past_end = self._with_node(self.past_end, node, is_listed=has_ended)
-        if self.forgotten is not forgotten or self.past_end is not past_end:
+            is_out = verdict in (Verdict.REMOVED, Verdict.EXPIRED) and not has_ended
+            has_departed = is_out and not self.removals.is_orphaned(self._indexed[node])
+            self.departed = self._with_node(self.departed, node, is_listed=has_departed)
+        if self.forgotten is not forgotten or self.past_end is not past_end or self.departed is not departed:
             self.version += 1
 
     def _with_node(self, table: Map[NodeKey, Member], node: NodeKey, is_listed: bool) -> Map[NodeKey, Member]:

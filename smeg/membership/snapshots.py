@@ -149,6 +149,7 @@ class SnapshotPublisher:
             expired=roster.expired,
             forgotten=roster.forgotten,
             past_end=roster.past_end,
+            departed=roster.departed,
             initial_sync=transfer.initial_sync,
             taken_numbers=transfer.taken_host_numbers,
             all_members=members if self.hidden else None,

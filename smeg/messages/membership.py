@@ -39,6 +39,8 @@ class MembersChanged(Struct, frozen=True):
     """Offline nodes that an admin has removed with `forget`. Older releases still treat them as members."""
     past_end: Mapping[NodeKey, Member] = field(default_factory=dict)
     """The `expired` nodes whose limits have ended. An admin can extend them."""
+    departed: Mapping[NodeKey, Member] = field(default_factory=dict)
+    """Nodes that have left, were evicted or have an expired certificate. The inventory says which could return."""
 
     @property
     def with_hidden(self) -> Members:

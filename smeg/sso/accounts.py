@@ -71,7 +71,7 @@ class Accounts:
         with self.people.lock(id_):
             if (person := self.people.get(id_)) is None:
                 return None
-            if person.signed_in + DAY < self._wall() and not self.leases.machines(person):
+            if person.signed_in + DAY < self._wall() and not self.leases.leased(person):
                 self.people.remove(id_)
                 return None
             is_confirmed = False

@@ -59,8 +59,15 @@ class Leases:
     def machines(self, person: Person) -> list[OwnedMachine]:
         return self._ask(OWNED_MACHINES({"mesh": self.mesh, "owner": person.id}))["machines"]
 
+    def leased(self, person: Person) -> list[OwnedMachine]:
+        """Her machines, and those that have left with a running lease. A backup could bring these back."""
+        rows = self._ask(OWNED_MACHINES({"mesh": self.mesh, "owner": person.id, "departed": True}))["machines"]
+        running = (row for row in rows if row["ends"] is None or row["ends"] > self._wall())
+        return list({row["id"]: row for row in (*self.machines(person), *running)}.values())
+
     def owner_names(self) -> dict[str, str]:
-        return {row["owner_id"]: row["owner"] for row in self._ask(OWNED_MACHINES({"mesh": self.mesh}))["machines"]}
+        rows = self._ask(OWNED_MACHINES({"mesh": self.mesh, "departed": True}))["machines"]
+        return {row["owner_id"]: row["owner"] for row in rows}
 
     def is_member(self, node: str) -> bool:
         listed = self._ask(MEMBERS({"mesh": self.mesh}))
@@ -144,7 +151,7 @@ class Leases:
 
         for token in self.unused_tokens(person):
             self._ask(CANCEL_TOKEN({"mesh": self.mesh, "token": token}))
-        _try_all(partial(shorten, machine) for machine in self.machines(person))
+        _try_all(partial(shorten, machine) for machine in self.leased(person))
 
     def _retag(self, machine: OwnedMachine, wanted: frozenset[str]) -> None:
         """A tag without its marker is from an admin, and stays."""

@@ -30,7 +30,7 @@ from smeg.commands.devices import (
     FileTemplate,
 )
 from smeg.commands.exits import EXITS
-from smeg.commands.members import EVICT, DeviceRow
+from smeg.commands.members import EVICT, MEMBERS, DeviceRow
 from smeg.commands.values import Changed
 from smeg.dns_labels import label_or_text
 from smeg.documents.addresses import overlay_address
@@ -250,7 +250,10 @@ def remove_device(ask: Ask, mesh: str, text: str) -> RemovedDevice:
     name = _canonical_identifier(ask, mesh, text)
     if removed := _try_remove_own(ask, mesh, name):
         return removed
-    row = _find_device(ask(LIST_DEVICES({"mesh": mesh}))["devices"], name)
+    rows = ask(LIST_DEVICES({"mesh": mesh}))["devices"]
+    if not any(name in _identifiers(row) for row in rows) and (removed := _try_evict_absent(ask, mesh, name)):
+        return removed
+    row = _find_device(rows, name)
     if row["added_here"] and (removed := _try_remove_own(ask, mesh, row["name"])):
         return removed
     name, address, peer = row["name"], row["address"], row["first_peer"]
@@ -311,6 +314,21 @@ def _try_remove_own(ask: Ask, mesh: str, name: str) -> RemovedDevice | None:
         deleted = ask(DELETE_DEVICE({"mesh": mesh, "name": name}))
         return {"name": deleted["name"], "evicted": False, "changed": deleted["changed"]}
     return None
+
+
+def _try_evict_absent(ask: Ask, mesh: str, name: str) -> RemovedDevice | None:
+    """Evict a device that no peer serves now. Returns None if there is no such device."""
+    rows = [row for row in ask(MEMBERS({"mesh": mesh, "absent": True})).get("absent", ()) if "peer" in row]
+    named = [row for row in rows if row["state"] != "removed" and name in (row["name"], f"{row['name']}.{row['peer']}")]
+    if not (found := named or [row for row in rows if row["id"] == name]):
+        return None
+    if len(found) > 1:
+        hint = f"choose one of {', '.join(row['id'] for row in found)}"
+        raise LocalError("ambiguous-node", f"several absent devices are called {name}", hint)
+    row, evicted = found[0], ask(EVICT({"mesh": mesh, "node": found[0]["id"]}))
+    return RemovedDevice(
+        name=row["name"], evicted=True, address=row["id"], peer=row["peer"], changed=evicted["changed"]
+    )
 
 
 def _find_device(rows: Iterable[DeviceRow], name: str) -> DeviceRow:

@@ -104,4 +104,5 @@ def private_address_note(ask: Ask, code: Code) -> str:
 def fetch_tokens(ask: Ask, mesh: str, everything: bool) -> Tokens:
     result = ask(LIST_TOKENS({"mesh": mesh}))
     rows = [row for row in result.get("tokens", []) if everything or row.get("state") == "valid"]
-    return {**result, "tokens": rows}
+    others = [row for row in result.get("other_tokens", []) if everything or row["state"] == "valid"]
+    return {**result, "tokens": rows, "other_tokens": others}

@@ -1,36 +1,92 @@
-"""Finds and evicts all machines of one person."""
+"""Finds and ends all access of one person: her members, devices and tokens."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from typing import NamedTuple
 
+from smeg.commands.admins import ADMIN_LIST
 from smeg.commands.declaration import Ask
+from smeg.commands.invitations import CANCEL_TOKEN
 from smeg.commands.members import EVICT, Evicted
-from smeg.commands.owners import OWNED_MACHINES, OwnedMachine
+from smeg.commands.owners import OWNED_MACHINES, OwnedMachine, OwnedToken
 from smeg.commands.values import Changed, ProblemRow, problem_row
 from smeg.dns_labels import label_or_text
 from smeg.errors import LocalError, Problem, suppress_codes
-from smeg.model.settings.owners import SIGNED_IN
+from smeg.model.settings.owners import SIGNED_IN, Owner, is_called
 from smeg.replacing import replace
+from smeg.steps.inviting import fetch_tokens
 
 
 class EvictedMachines(Changed):
     evictions: list[Evicted]
     failures: list[ProblemRow]
-    """One for each machine that is still in the mesh."""
+    """One for each machine or token that still has access."""
     warnings: list[ProblemRow]
 
 
-def machines_of(ask: Ask, mesh: str, owner: str) -> list[OwnedMachine]:
+class EvictedOwner(EvictedMachines):
+    cancelled_tokens: list[str]
+
+
+class OwnerAccess(NamedTuple):
+    id: str
+    machines: list[OwnedMachine]
+    tokens: list[OwnedToken]
+
+
+def access_of(ask: Ask, mesh: str, owner: str) -> OwnerAccess:
     """`owner` is a name or an id. Raises `LocalError` unless exactly one person has it."""
-    name, rows = label_or_text(owner.removeprefix("user:")), ask(OWNED_MACHINES({"mesh": mesh}))["machines"]
-    found = [row for row in rows if name in (row["owner"], row["owner_id"])]
-    if not found:
-        raise LocalError("unknown-owner", f"no machine belongs to {name[:60]!r}", "see `smeg-cli members`")
-    if len(examples := {row["owner_id"]: row["name"] for row in found}) > 1:
-        hint = "give " + " or ".join(f"{id_} (the owner of {machine})" for id_, machine in examples.items())
+    name = label_or_text(owner.removeprefix("user:"))
+    listed = ask(OWNED_MACHINES({"mesh": mesh, "departed": True, "tokens": True}))
+    machines = [row for row in listed["machines"] if is_called(Owner(row["owner_id"], row["owner"]), name)]
+    tokens = [row for row in listed.get("tokens", ()) if is_called(Owner(row["owner_id"], row["owner"]), name)]
+    examples = {row["owner_id"]: f"the token {row['id']}" for row in tokens}
+    examples |= {row["owner_id"]: row["name"] for row in machines}
+    if not examples:
+        hint = "see `smeg-cli members --all` and `smeg-cli list-tokens`"
+        raise LocalError("unknown-owner", f"no machine or token belongs to {name[:60]!r}", hint)
+    if len(examples) > 1:
+        hint = "give " + " or ".join(f"{id_} (the owner of {example})" for id_, example in examples.items())
         raise LocalError("ambiguous-owner", f"several people are called {name}", hint)
-    return found
+    return OwnerAccess(next(iter(examples)), machines, tokens)
+
+
+def machines_of(ask: Ask, mesh: str, owner: str) -> list[OwnedMachine]:
+    return access_of(ask, mesh, owner).machines
+
+
+def end_access(ask: Ask, mesh: str, access: OwnerAccess, reason: str) -> EvictedOwner:
+    """Cancel a person's tokens, and then evict her machines, also one that has joined meanwhile."""
+    cancelled, failures = [], []
+    for token in access.tokens:
+        try:
+            cancelled.append(ask(CANCEL_TOKEN({"mesh": mesh, "token": token["id"]}))["id"])
+        except LocalError as error:
+            failures.append(_failure(f"the token {token['id']}", error))
+    listed = ask(OWNED_MACHINES({"mesh": mesh, "owner": access.id, "departed": True}))["machines"]
+    result = evict_machines(
+        ask, mesh, list({each["id"]: each for each in (*access.machines, *listed)}.values()), reason
+    )
+    result["failures"] += failures
+    result["warnings"] += map(problem_row, _remaining_tokens(ask, mesh))
+    return {**result, "cancelled_tokens": cancelled, "changed": result["changed"] or bool(cancelled)}
+
+
+def _remaining_tokens(ask: Ask, mesh: str) -> Iterator[Problem]:
+    listed = fetch_tokens(ask, mesh, everything=False)
+    ids = [row["id"] for row in listed["tokens"] if "owner" not in row]
+    ids += [row["id"] for row in listed.get("other_tokens", ()) if "owner" not in row]
+    known = f": {', '.join(ids)}" if ids else "; this admin knows none, but another may"
+    if ids or not all(admin["self"] for admin in ask(ADMIN_LIST({"mesh": mesh}))["admins"]):
+        hint = "run `smeg-cli list-tokens` on each admin, and cancel those that this person may have"
+        yield Problem("token-still-valid", f"tokens without an owner stay valid{known}", hint)
+
+
+def _failure(subject: str, error: LocalError) -> ProblemRow:
+    if error.problem.code == "not-an-admin":
+        raise error
+    return problem_row(replace(error.problem, message=f"{subject}: {error.problem.message}"))
 
 
 def evict_machines(ask: Ask, mesh: str, machines: Sequence[OwnedMachine], reason: str) -> EvictedMachines:
@@ -41,9 +97,7 @@ def evict_machines(ask: Ask, mesh: str, machines: Sequence[OwnedMachine], reason
             with suppress_codes("unknown-node"):  # An earlier eviction has removed it, too.
                 evictions.append(ask(EVICT({"mesh": mesh, "node": machine["id"], "reason": reason})))
         except LocalError as error:
-            if error.problem.code == "not-an-admin":
-                raise
-            failures.append(problem_row(replace(error.problem, message=f"{machine['name']}: {error.problem.message}")))
+            failures.append(_failure(machine["name"], error))
     if any(machine["owner_id"].startswith(SIGNED_IN) for machine in machines):
         message = "this person can join again while the provider and the sign-on policy accept them"
         warnings.append(problem_row(Problem("may-sign-in", message, "disable the account at the provider")))

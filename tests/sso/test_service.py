@@ -226,6 +226,38 @@ def test_a_rotated_token_is_on_disk_before_the_next_step_can_fail(site):
     assert [file.stat().st_mode & 0o777 for file in (site.folders.state / "people").iterdir()] == [0o600]
 
 
+def test_a_machine_that_has_left_is_neither_counted_nor_extended_but_shortened(site):
+    laptop, ada = site.make_daemon("leaver"), Visitor(site)
+    laptop.start()
+    laptop.ask("join-mesh", token=ada.redeem()["token"])
+    wait_for("the admin lists it", ada.machines, 20)
+    laptop.ask("leave-mesh", mesh="home")
+    wait_for("it has left", lambda: not ada.machines(), 20)
+    site.admin.does("grant", "leaver", "--lasts", "1d")
+
+    def ends_after_check():
+        assert site.check().problems == []
+        rows = site.admin.ask("owned-machines", mesh="home", departed=True)["machines"]
+        return [row["ends"] for row in rows if row["owner"] == ada.name]
+
+    assert ends_after_check() == [in_about(DAY)]
+    site.provider.revoke(ada.name)
+    assert ends_after_check() == [in_about(3600)]
+
+
+def test_only_her_id_gives_a_machine_to_a_person_who_has_signed_in(site):
+    ada, admin = Visitor(site), site.admin
+    id_ = ada.add_phone()["owner_id"]
+    for command in (["invite"], ["device", "add", "travel"], ["grant", "founder"]):
+        assert id_ in admin.refuses(*command, "--owner", ada.name).hint
+    assert admin.refuses("invite", "--owner", "sso--nobody").code == "unknown-owner"
+    admin.does("device", "add", "travel", "--owner", id_)
+    site.provider.revoke(ada.name)
+    site.check()
+    assert [row["ends"] for row in ada.machines()] == [in_about(3600)] * 2
+    assert admin.does("revoke", "travel", "--owner", ada.name)["tags"] == []
+
+
 # Owners without a provider.
 
 

@@ -25,6 +25,7 @@ from smeg.membership.admins import is_founder
 from smeg.model.settings.enforced_rules import read_report
 from smeg.model.settings.merged_state import ChangeVersion
 from smeg.model.settings.owners import owner_of
+from smeg.rules.absent_hosts import expired_hosts, with_absent_hosts
 from smeg.rules.access import SAME_OWNER, Access, indexes
 from smeg.rules.differences import differences, format_names
 from smeg.rules.entities import Entity, Kind, known_entities
@@ -61,6 +62,7 @@ class RulesReport:
     def show(self) -> RulesInForce:
         """The rules in force, the concurrent versions that lost to them (`lost`), and which members enforce them."""
         signed, current, entities = rules_of(self._current), self._current, self._entities
+        expired = expired_hosts(self._view.inventory(self._wall))
         lost = [self._lost_rules(each) for each in self._merged_state.lost]
         # The rules in force may be a re-signed copy. Show who made the original, and when, if its time is known.
         winner = self._merged_state.winner
@@ -76,7 +78,7 @@ class RulesReport:
             "members": self._enforcement_rows(signed),
             "phones": sum(entity.kind is Kind.DEVICE for entity in entities),  # All devices, not only phones.
             "unproven": list(self._spoofing_warnings(signed.access(entities))) if signed.text is not None else [],
-            "gone": stale_names(signed, entities),  # Names that are bound to former members.
+            "gone": stale_names(signed, (*entities, *expired)),  # Names that are bound to former members.
             "lost_by": [each["by"] for each in lost],
             "lost": lost,
         }
@@ -148,21 +150,22 @@ class RulesReport:
     def check(self, text: str, connection: Incoming | None = None) -> CheckedRules:
         """Validate proposed rules, and diff their effect. `connection` is the user's ssh session, to detect lockout."""
         former = map(node_id, self._view.former_members.nodes())
-        checked = check_proposal(text, self._entities, self._meshes, rules_of(self._current), former)
+        entities = with_absent_hosts(self._entities, self._view.inventory(self._wall), text, rules_of(self._current))
+        checked = check_proposal(text, entities, self._meshes, rules_of(self._current), former)
         proposed = checked.signed
         # A node whose database has lost the rules denies all connections.
         enforced = SignedRules("") if self._view.facts.settings.are_rules_lost else rules_of(self._current)
         allows_anything = proposed.rules is not None and bool(proposed.rules.allow)
         changes, version_conflict, locks_out = [], None, False
         if not checked.mistakes:
-            changes = differences(enforced, proposed, self._entities)
+            changes = differences(enforced, proposed, entities)
             version_conflict = base_version_conflict(self._merged_state, read(text).rules.version)
             if connection and self._view.own:
                 locks_out = would_block(connection, self._view.own, enforced, proposed, self._entities)
         return {
             "outdated": version_conflict,  # Why the edited version conflicts with the current rules.
             "mistakes": _mistake_rows(checked.mistakes),
-            "warnings": _mistake_rows(checked.warnings),
+            "warnings": _mistake_rows(sorted([*checked.warnings, *self._absence_warnings(proposed)])),
             "blocks_everything": not allows_anything and not checked.mistakes,
             "moved": list(checked.rebound),  # Names that would be bound to another machine.
             "changes": [
@@ -172,6 +175,11 @@ class RulesReport:
             "unable": [row for row in self._enforcement_rows(proposed) if row["state"] == "cannot"],
             "ends_connection": locks_out,
         }
+
+    def _absence_warnings(self, proposed: SignedRules) -> Diagnostics:
+        lines = proposed.rules.lines if proposed.rules is not None else {}
+        absent = (name for name in stale_names(proposed, self._entities) if proposed.names[name] and name in lines)
+        return [(lines[name], f"{name}: has expired or is absent; its rules apply when it is back") for name in absent]
 
     def why(self, source: str, destination: str, port: str, resolve: Callable[[str], str] = str) -> Allowed:
         """Whether the rules allow a connection, and by which rule. See `ConnectionCheck.answer`."""

@@ -20,6 +20,7 @@ from smeg.answers.routes.shares import ipv6_shares
 from smeg.answers.shared.mesh_view import MeshView
 from smeg.answers.shared.versions import version_of
 from smeg.commands.members import (
+    AbsentMachine,
     Advertisements,
     DeviceRow,
     ExpiredMember,
@@ -41,6 +42,7 @@ from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.documents.records import Member
 from smeg.gossip_versions import Since
 from smeg.local.admin.permission_rows import grant_as_json
+from smeg.membership.inventory import DeviceEntry
 from smeg.model.devices.device_list import Device, backup_peer_of
 from smeg.model.devices.handshake_reports import published_report
 from smeg.model.devices.numbers import why_without_ipv4
@@ -48,7 +50,7 @@ from smeg.model.membership.role_reasons import role_reason
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.route_policy import RoutePolicy
 from smeg.model.routes.shares import Share
-from smeg.model.settings.owners import owner_of
+from smeg.model.settings.owners import is_called, owner_of
 from smeg.model.settings.tags import tags_of_device
 from smeg.model.tunnels.interface import PeerStats
 
@@ -113,7 +115,7 @@ def member_rows(
     def row(member: Member, state: MemberState) -> MemberRow:
         key, certified = member.key, member.certified
         via, standby = _relays(view, member)
-        tags = sorted(facts.settings.tags_of(member)) if key in view.table else []
+        tags = sorted(facts.settings.tags_of(member))
         return {
             "node": node_id(key),
             "name": member.record.name,
@@ -158,10 +160,25 @@ def expired_rows(view: MeshView) -> list[ExpiredMember]:
             "node": node_id(each.key),
             "name": each.record.name,
             "ends": each.limit.ends or 0,
+            "tags": sorted(view.facts.settings.tags_of(each)),
             **_owner_field(view.facts.settings.tags_of(each)),
         }
         for each in in_order
     ]
+
+
+def absent_rows(view: MeshView, wall: int) -> list[AbsentMachine]:
+    inventory, rows = view.inventory(wall), []
+    for entry in inventory.machines:
+        if entry.state.rank:
+            tags, ends = sorted(inventory.tags_of(entry)), inventory.limit_of(entry).ends
+            row = AbsentMachine(id=entry.id, name=entry.name, state=entry.state.value, tags=tags, ends=ends)
+            if owner := owner_of(tags):
+                row["owner"] = owner.name
+            if isinstance(entry, DeviceEntry):
+                row["peer"] = entry.peer_names[0]
+            rows.append(row)
+    return sorted(rows, key=lambda row: (row["name"], row["id"]))
 
 
 def device_rows(view: MeshView, own: NodeKey, wall: int, zone: str, names: DnsNames = NO_NAMES) -> list[DeviceRow]:
@@ -216,11 +233,16 @@ def _owner_field(tags: Collection[str]) -> Owned:
 
 def only_of_owner(listed: MemberList, text: str) -> MemberList:
     name = label_or_text(text.removeprefix("user:"))
+
+    def is_owned(row: MemberRow | DeviceRow | ExpiredMember | AbsentMachine) -> bool:
+        return is_called(owner_of(row.get("tags", ())), name)
+
     return {
         "mesh": listed["mesh"],
-        "members": [row for row in listed["members"] if row.get("owner") == name],
-        "statics": [row for row in listed["statics"] if row.get("owner") == name],
-        "expired": [row for row in listed["expired"] if row.get("owner") == name],
+        "members": list(filter(is_owned, listed["members"])),
+        "statics": list(filter(is_owned, listed["statics"])),
+        "expired": list(filter(is_owned, listed["expired"])),
+        "absent": list(filter(is_owned, listed.get("absent", ()))),
     }
 
 

@@ -23,6 +23,7 @@ from smeg.documents.records import PREFIX_BYTES, Member, Route
 from smeg.errors import Problem
 from smeg.membership.admins import is_founder
 from smeg.membership.former_members import FormerMembers
+from smeg.membership.inventory import Inventory
 from smeg.model.membership.members import Members
 from smeg.model.mesh_facts import MeshFacts
 from smeg.model.settings.rules_value import summary
@@ -205,6 +206,11 @@ class MeshView(Struct):
     def facts(self) -> MeshFacts:
         """The mesh state that follows from the signed documents: settings, devices and shared subnets."""
         return self.snapshot.facts if self.snapshot is not None else MeshFacts.without_documents(self.id)
+
+    def inventory(self, wall: int) -> Inventory:
+        if self.snapshot is None:
+            return Inventory(self.facts, m.MembersChanged(self.id, Members()), m.AuthorityChanged(self.id, {}, ()))
+        return Inventory(self.facts.at(wall), self.snapshot.members, self.snapshot.authority)
 
     @property
     def rules_trial_until(self) -> int:

@@ -9,7 +9,7 @@ from smeg.cli.id_prefixes import confirm_id_prefix
 from smeg.cli.membership.removal_warnings import offer_to_cancel
 from smeg.cli.output import Cell, local_time, name_and_id, short_id, show_rows
 from smeg.cli.parameters import NODE, Duration, mesh_argument
-from smeg.cli.program import report, shared_options, show_done, with_settings
+from smeg.cli.program import report, report_with_hint, shared_options, show_done, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.commands.admins import ADMIN_ADD, ADMIN_LIST, ADMIN_REMOVE, AdminList, AdminRow
 from smeg.steps.inviting import may_be_admin
@@ -85,5 +85,10 @@ def remove(settings: CliSettings, mesh: str, node: str, undo: int | None, yes: b
     if invalidated := result.get("left_out"):
         reason = "it had signed more documents than a removal can keep valid"
         report("warning", f"{reason}, so the {invalidated} least important are now invalid")
+    for machine in result.get("kept_out", ()):
+        report("warning", f"{machine['name']} is kept out, because its earlier tags, permissions or expiry are lost")
+        report("hint", f"grant them again, and extend it: `smeg-cli grant {mesh} {machine['id']} --lasts DURATION`")
+    for warning in result.get("warnings", ()):
+        report_with_hint("warning", warning)
     if tokens := result.get("valid_tokens"):
         offer_to_cancel(settings, mesh, tokens, may_ask=not yes and may_be_admin(settings.ask, mesh))

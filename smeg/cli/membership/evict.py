@@ -21,7 +21,7 @@ from smeg.cli.program import UNHEALTHY, report, report_with_hint, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.commands.members import EVICT, EVICTION_PROGRESS, FORGET, Evicted, EvictionProgress, ForgetRequest, Forgotten
 from smeg.commands.values import NodeName
-from smeg.steps.owners import EvictedMachines, evict_machines, machines_of
+from smeg.steps.owners import EvictedOwner, access_of, end_access
 from smeg.steps.polling import poll_until
 
 APPLY_TIMEOUT_SECONDS = 30.0
@@ -48,7 +48,8 @@ def evict(settings: CliSettings, mesh: str, node: str, reason: str, with_guests:
     """Remove NODE from MESH permanently, on all members.
 
     Run this on an admin. The token with which NODE joined stops working. For a machine that is merely gone, use
-    `smeg-cli forget`. NODE can also be a device: give its name, NAME.PEER or its address.
+    `smeg-cli forget`. NODE can also be a device: give its name, NAME.PEER or its address. A machine that has
+    left can be evicted, too, so that no backup brings it back.
 
     The command lists the members that NODE admitted, and says which of them stay. To remove those later, run it again
     with --with-guests and the id of NODE.
@@ -115,23 +116,27 @@ def _show_guests(mesh: str, result: Evicted) -> None:
 @yes_option
 @with_settings
 def evict_owner(settings: CliSettings, mesh: str, owner: str, reason: str, yes: bool) -> int:
-    """Evict all members and devices of one person.
+    """Evict a person's machines, and cancel their tokens.
 
-    Run this on an admin. At a terminal, it first lists the machines and asks. The exit status is 3 if one stays.
+    Run this on an admin. It covers members and devices, also those that have expired or left, and the tokens and codes
+    of all admins. At a terminal, it first lists them and asks. The exit status is 3 if one stays.
     """
-    machines = machines_of(settings.ask, mesh, owner)
+    access = access_of(settings.ask, mesh, owner)
     if not yes and settings.machine_format is None and sys.stdin.isatty():
-        confirm(f"Evict {', '.join(each['name'] for each in machines)} permanently?", abort=True)
-    for machine in machines:
+        names = [each["name"] for each in access.machines] + [f"the token {each['id']}" for each in access.tokens]
+        confirm(f"End the access of {', '.join(names)} permanently?", abort=True)
+    for machine in access.machines:
         warn_of_losses(settings, mesh, machine["id"], yes)
-    result = evict_machines(settings.ask, mesh, machines, reason)
+    result = end_access(settings.ask, mesh, access, reason)
     settings.show(result, lambda _: _show_evictions(mesh, result))
     tokens = [token for each in result["evictions"] for token in each["valid_tokens"]]
     offer_to_cancel(settings, mesh, tokens, may_ask=not yes)
     return UNHEALTHY if result["failures"] else 0
 
 
-def _show_evictions(mesh: str, result: EvictedMachines) -> None:
+def _show_evictions(mesh: str, result: EvictedOwner) -> None:
+    for token in result["cancelled_tokens"]:
+        report("done", f"cancelled the token {token}")
     for each in result["evictions"]:
         _show_eviction(mesh, each["evicted"], each, progress=None, seconds=0)
     for failure in result["failures"]:

@@ -8,7 +8,9 @@ from __future__ import annotations
 
 import shlex
 import sys
+from collections.abc import Mapping
 from pathlib import Path
+from typing import Any
 
 import click
 from click.core import ParameterSource
@@ -27,12 +29,12 @@ from smeg.commands.invitations import (
     AdmissionArguments,
     InviteRequest,
     NewToken,
-    TokenRow,
     Tokens,
 )
 from smeg.commands.members import RoleName
 from smeg.edges.system.argument_types import BoundedInt
 from smeg.edges.system.user_files import PRIVATE, new_file
+from smeg.model.settings.owners import ordinary_tags
 from smeg.notation import duration_text
 from smeg.steps.inviting import (
     CODE_SECONDS,
@@ -172,25 +174,30 @@ def _print_code(settings: CliSettings, admission: AdmissionArguments, qr: bool) 
 def list_tokens(settings: CliSettings, mesh: str, everything: bool) -> None:
     """List the join tokens of MESH that are still valid.
 
-    Run this on the admin that created them: other nodes know only tokens that have been used. A short code is valid for
-    ten minutes, but is listed for an hour.
+    Another admin's unused token is known here only if it has an owner, tags or temporary access. A short code is valid
+    for ten minutes, but its token is listed for an hour.
     """
     settings.show(fetch_tokens(settings.ask, mesh, everything), _show_tokens)
 
 
 def _show_tokens(result: Tokens) -> None:
-    columns: dict[str, Cell[TokenRow]] = {
+    rows: list[Mapping[str, Any]] = [*result["tokens"], *result.get("other_tokens", ())]
+    columns: dict[str, Cell[Mapping[str, Any]]] = {
         "TOKEN": "id",
         "STATE": "state",
         "EXPIRES": lambda row: local_time(row.get("expires")),
-        "USED": lambda row: f"{row.get('used', len(row.get('used_by') or ()))} of {row.get('uses')}",
+        "USED": lambda row: f"{row.get('used', len(row.get('used_by') or ()))} of {row.get('uses', '?')}",
         "BY": lambda row: ", ".join(row.get("used_by") or ()),
     }
-    if any(row.get("ends") for row in result["tokens"]):
+    if any(row.get("ends") for row in rows):
         columns["ACCESS ENDS"] = lambda row: local_time(row.get("ends"))
-    show_rows(result["tokens"], columns)
-    if not result["tokens"]:
-        report("note", "no valid token is known here; only the admin that created a token knows it before it is used")
+    if any("owner" in row for row in rows):
+        columns["OWNER"] = "owner"
+    if any(ordinary_tags(row.get("tags", ())) for row in rows):
+        columns["TAGS"] = lambda row: ",".join(ordinary_tags(row.get("tags", ())))
+    show_rows(rows, columns)
+    if not rows:
+        report("note", "no valid token is known here; an unused one may be known only to the admin that created it")
 
 
 @click.command()

@@ -20,12 +20,14 @@ import click
 from smeg.cli.membership.mesh_name_conflict import handle_mesh_name_conflict
 from smeg.cli.membership.meshes import show_membership
 from smeg.cli.membership.token_cache import caching_token_on_failure, join_request_for, remove_cached_token
+from smeg.cli.output import local_time
 from smeg.cli.parameters import FileOrText
 from smeg.cli.program import report, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.clock_check import TOLERATED_SKEW_SECONDS, clock_correction_hint, skew_text
 from smeg.commands.declaration import Ask
-from smeg.commands.meshes import JOIN_MESH, OtherTags
+from smeg.commands.meshes import JOIN_MESH, OtherExpiry, OtherTags
+from smeg.commands.values import SHORT_ID_LENGTH
 from smeg.config.foreign_files import detect_foreign_file
 from smeg.documents.pasted_tokens import extract_token, token_length
 from smeg.documents.tokens import read_token
@@ -65,6 +67,8 @@ def join_mesh(settings: CliSettings, file: str | None) -> None:
     settings.show(membership, show_membership)
     if "other_tags" in membership:
         report_other_tags(membership["mesh"]["name"], membership["other_tags"], settings.ask)
+    if "other_expiry" in membership:
+        report_other_expiry(membership["mesh"]["name"], membership["other_expiry"], settings.ask)
     if not membership.get("already"):  # No peer checks the token of an existing member, so it may really have expired.
         report_clock_skew(request["token"])
 
@@ -92,6 +96,17 @@ def report_other_tags(mesh: str, tags: OtherTags | None, ask: Ask) -> None:
         if differing
     ]
     report("hint", hint_with_admins(ask, mesh, f"an admin can change them: {' and '.join(commands)}"))
+
+
+def report_other_expiry(mesh: str, expiry: OtherExpiry | None, ask: Ask) -> None:
+    """Warn if this node was a member already, and its expiry differs from that in the token."""
+    if expiry is None:
+        return
+    state = f"still ends on {local_time(expiry['member'])}" if expiry["member"] else "stays permanent"
+    report("warning", f"an invitation does not extend or shorten a membership, so this machine's access {state}")
+    lasts = f"'{local_time(expiry['token'])}'" if expiry["token"] else "never"
+    command = f"smeg-cli grant {mesh} {expiry['node'][:SHORT_ID_LENGTH]} --lasts {lasts}"
+    report("hint", hint_with_admins(ask, mesh, f"an admin can change that: `{command}`"))
 
 
 def report_clock_skew(token: str) -> None:

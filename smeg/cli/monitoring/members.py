@@ -20,6 +20,7 @@ from smeg.cli.output import (
     ago,
     cell_text,
     local_time,
+    name_and_id,
     names_of,
     print_message,
     relay_names,
@@ -34,7 +35,16 @@ from smeg.cli.output import (
 from smeg.cli.parameters import mesh_argument, one_of
 from smeg.cli.program import with_settings
 from smeg.cli.settings import CliSettings
-from smeg.commands.members import MEMBERS, DeviceRow, MemberList, MemberRow, MemberState, PathFields
+from smeg.commands.members import (
+    MEMBERS,
+    AbsentMachine,
+    DeviceRow,
+    MemberList,
+    MemberRow,
+    MembersRequest,
+    MemberState,
+    PathFields,
+)
 from smeg.model.settings.owners import ordinary_tags
 
 STATES = get_args(MemberState)
@@ -47,10 +57,20 @@ _MIN_WIDTH_FOR_LAST_SEEN = 72
 @mesh_argument
 @click.option("--state", "states", type=one_of(_STATE_CHOICES), multiple=True, metavar="STATE",
               help=f"Show only members in this state: {', '.join(_STATE_CHOICES)}. Can be repeated.")  # fmt: skip
-@click.option("--owner", metavar="NAME", help="Show only the machines of this person.")
+@click.option("--owner", metavar="NAME", help="Show only the machines of this person. Implies --all.")
+@click.option(
+    "--all", "absent", is_flag=True, help="Also show the machines that have left or are hidden, but could return."
+)
 @click.option("--wide", is_flag=True, help="Show all columns, also on a terminal.")
 @with_settings
-def members(settings: CliSettings, mesh: str, states: tuple[str, ...], wide: bool, owner: str | None = None) -> None:
+def members(
+    settings: CliSettings,
+    mesh: str,
+    states: tuple[str, ...],
+    wide: bool,
+    owner: str | None = None,
+    absent: bool = False,
+) -> None:
     """List the members of MESH: online or offline, direct or relayed.
 
     PATH is `direct`, `relay NAME` (through that peer), `tcp` (WireGuard over TCP, where UDP is blocked) or `none`.
@@ -59,16 +79,21 @@ def members(settings: CliSettings, mesh: str, states: tuple[str, ...], wide: boo
     A terminal gets one short line for each member and device, and a pipe gets all columns.
     """
     is_short = sys.stdout.isatty() and not wide
-    settings.show(_members_in(settings, mesh, states, owner), _show_overview if is_short else show_members)
+    if absent and states:
+        raise click.UsageError("--all and --state exclude each other")
+    request = MembersRequest(mesh=mesh, owner=owner)
+    if absent:
+        request["absent"] = True
+    settings.show(_members_in(settings, request, states), _show_overview if is_short else show_members)
 
 
-def _members_in(settings: CliSettings, mesh: str, states: Sequence[str], owner: str | None) -> MemberList:
+def _members_in(settings: CliSettings, request: MembersRequest, states: Sequence[str]) -> MemberList:
     """The daemon filters only by `STATES`. Filtering by presence (online, offline, disabled) is done here."""
     if states and set(states) <= set(STATES):
-        return settings.ask(MEMBERS({"mesh": mesh, "owner": owner, "state": cast("list[MemberState]", list(states))}))
-    result = settings.ask(MEMBERS({"mesh": mesh, "owner": owner}))
+        return settings.ask(MEMBERS({**request, "state": cast("list[MemberState]", list(states))}))
+    result = settings.ask(MEMBERS(request))
     if states:
-        result["expired"] = []
+        result["expired"], result["absent"] = [], []
         result["members"] = [row for row in result["members"] if {row["state"], row.get("presence")} & {*states}]
         result["statics"] = [row for row in result["statics"] if {row["state"], row.get("presence")} & {*states}]
     return result
@@ -78,7 +103,7 @@ def _show_overview(result: MemberList) -> None:
     """Print one line per member and device. STATE and PATH share a cell, so an offline member's state can use both."""
     rows: list[MemberRow | DeviceRow] = [*result.get("members", []), *result.get("statics", [])]
     if not rows:
-        click.echo("no members", err=True)
+        show_members(result)
         return
     rows.sort(key=lambda row: cell_text(row, "name"))
     address_field = "ipv4" if any(row.get("ipv4") for row in rows) else "address"
@@ -102,6 +127,13 @@ def _show_overview(result: MemberList) -> None:
                    ("NAME", 12), ("TAGS", 0), (heading, 7), ("NAME", 6))  # fmt: skip
     show_truncated_table(["NAME", address_field.upper(), heading, "TAGS"], lines, truncations)
     _show_footnotes([*_end_footnotes(rows), *_expired_footnotes(result)])
+    _show_absent(result)
+
+
+def _show_absent(result: MemberList) -> None:
+    if rows := result.get("absent"):
+        click.echo()
+        show_rows_unwrapped(rows, _ABSENT_COLUMNS)
 
 
 def _end_footnotes(rows: Sequence[MemberRow | DeviceRow]) -> Iterator[str]:
@@ -113,7 +145,8 @@ def _end_footnotes(rows: Sequence[MemberRow | DeviceRow]) -> Iterator[str]:
 
 
 def _expired_footnotes(result: MemberList) -> Iterator[str]:
-    return (f"access expired on {local_time(row['ends'])}: {names_of([row])}" for row in result.get("expired", ()))
+    for row in result.get("expired", ()):
+        yield f"access expired on {local_time(row['ends'])}: {name_and_id(row['name'], row['node'])}"
 
 
 def _show_footnotes(footnotes: Sequence[str]) -> None:
@@ -140,7 +173,7 @@ def _short_path(row: MemberRow) -> str:
     return " ".join(_path_words(row)) if "path" in row else relay_names(row)
 
 
-def _tags(row: MemberRow | DeviceRow) -> str:
+def _tags(row: MemberRow | DeviceRow | AbsentMachine) -> str:
     """The owner comes first, as the rules name it."""
     owner = [f"user:{row['owner']}"] if "owner" in row else []
     return ",".join([*owner, *ordinary_tags(row.get("tags", ()))])
@@ -156,12 +189,13 @@ def show_members(result: MemberList) -> None:
     if rows:
         empty = {title for title, field in _OPTIONAL_COLUMNS.items() if not any(row.get(field) for row in rows)}
         show_rows_unwrapped(rows, {title: cell for title, cell in _MEMBER_COLUMNS.items() if title not in empty})
-    else:
+    elif not (result.get("statics") or result.get("expired") or result.get("absent")):
         click.echo("no members", err=True)
     _show_footnotes([*_footnotes(rows), *_end_footnotes(result.get("statics", [])), *_expired_footnotes(result)])
     if devices := result.get("statics", []):
         click.echo()
         show_rows_unwrapped(devices, _DEVICE_COLUMNS)
+    _show_absent(result)
 
 
 def _footnotes(rows: Sequence[MemberRow]) -> Iterator[str]:
@@ -243,4 +277,11 @@ _DEVICE_COLUMNS: Mapping[str, Cell[DeviceRow]] = {
     "RECEIVED": lambda row: size_text(row.get("received")),
     "SENT": lambda row: size_text(row.get("sent")),
     "TAGS": _tags,
+}
+_ABSENT_COLUMNS: Mapping[str, Cell[AbsentMachine]] = {
+    "ABSENT": lambda row: f"{row['name']}.{row['peer']}" if "peer" in row else row["name"],
+    "ID": lambda row: row["id"] if "peer" in row else short_id(row, "id"),
+    "STATE": "state",
+    "TAGS": _tags,
+    "ACCESS ENDS": lambda row: local_time(row["ends"]),
 }

@@ -16,7 +16,7 @@ import click
 
 from smeg.cli.expiry_parameters import lasts_option
 from smeg.cli.network.dns_wait import await_names, dns_names
-from smeg.cli.network_parameters import member_ipv4, prefix, tag
+from smeg.cli.network_parameters import member_ipv4, owner_option, prefix, tag
 from smeg.cli.over_ssh import common
 from smeg.cli.over_ssh.local_setup import bring_up, needs_up
 from smeg.cli.parameters import name as name_type
@@ -30,6 +30,7 @@ from smeg.edges.ssh.connection import log_in
 from smeg.edges.ssh.destinations import with_default_port
 from smeg.edges.ssh.settings import Setting, as_options
 from smeg.errors import SmegError
+from smeg.model.settings.owners import owner_tag
 from smeg.steps.redaction import problem_fields
 from smeg.steps.remote.adding import AddJob, AddRequest, mesh_to_add_to
 from smeg.steps.remote.builds import Builds
@@ -58,6 +59,7 @@ _Results = dict[str, Mapping[str, object]]
 @click.option("--ephemeral", is_flag=True,
               help="For short-lived machines: they leave when stopped, and are hidden while offline.")  # fmt: skip
 @lasts_option
+@owner_option
 @common.package_option
 @with_settings
 def add(
@@ -75,6 +77,7 @@ def add(
     packages: tuple[Path, ...],
     ipv4_address: str | None = None,
     lasts: int | None = None,
+    owner: str | None = None,
 ) -> int:
     """Install smegmesh on other machines over ssh, and add them to the mesh.
 
@@ -89,6 +92,8 @@ def add(
         raise click.UsageError("--name is for one host")
     if ipv4_address is not None and len(hosts) > 1:
         raise click.UsageError("--ipv4-address is for one host")
+    if owner:
+        owner_tag(owner)  # Refuse an invalid name before anything is installed.
     destinations = {host: with_default_port(host, port) for host in hosts}
     results: _Results = {host: {} for host in hosts}
     daemon = common.own_node(settings)
@@ -113,6 +118,8 @@ def add(
                 admission["role"] = role
             if lasts:
                 admission["lasts"] = lasts
+            if owner:
+                admission["owner"] = owner
             request = AddRequest(daemon, target_mesh, admission, name, ipv4_address)
             results |= _run_all(request, {host: AddJob(request, each) for host, each in new_machines.items()})
             _await_names(request, [str(fields["name"]) for fields in results.values() if "name" in fields])

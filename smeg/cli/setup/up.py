@@ -19,7 +19,7 @@ from smeg.cli.daemon.process import (
     NO_AUTOSTART_HINT,
     Running,
 )
-from smeg.cli.membership.join import read_invitation, report_other_tags
+from smeg.cli.membership.join import read_invitation, report_other_expiry, report_other_tags
 from smeg.cli.membership.token_cache import remove_cached_token
 from smeg.cli.network.dns_wait import await_names, await_own_name, dns_names
 from smeg.cli.network_parameters import member_ipv4
@@ -323,6 +323,7 @@ def _show_membership(result: _Result) -> None:
 
 def _show_hints(result: _Result, ask: Ask) -> None:
     report_other_tags(str(result["mesh"]["name"]), result.get("other_tags"), ask)
+    report_other_expiry(str(result["mesh"]["name"]), result.get("other_expiry"), ask)
     for hint in filter(None, (result["confined"], result["namesake"], *result["name_hints"])):
         report("hint", sanitise(hint))
     for mesh_left in result["left"]:

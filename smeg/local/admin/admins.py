@@ -12,25 +12,26 @@ from typing import NamedTuple
 
 from smeg.argument_limits import ADMIN_CERTIFICATE_LIFETIME
 from smeg.commands import admins as commands
-from smeg.commands.values import InMesh
+from smeg.commands.values import InMesh, problem_row
 from smeg.core import Message
 from smeg.documents.addresses import node_id
 from smeg.documents.admin_documents import seal_admin_change, seal_admin_removal
 from smeg.documents.certificates import ALL_PREFIXES, AdminCertificate, Grant, Role, new_admin
 from smeg.documents.keys import KEY_BYTES, NodeKey, Secret, node_key
 from smeg.documents.records import PREFIX_BYTES, Member
-from smeg.documents.removes import AdminChange
+from smeg.documents.removes import AdminChange, read_remove
 from smeg.documents.signing import document_hash
 from smeg.errors import LocalError
 from smeg.local.admin.evicting_devices import preserve_evictions
 from smeg.local.admin.invitations import usable_tokens
 from smeg.local.admin.retained_documents import MAX_RETAINED, documents_in_use
+from smeg.local.admin.undo_guard import UndoGuard
 from smeg.local.authority import Authority
 from smeg.local.changes import Change
 from smeg.local.command_handlers import handles
 from smeg.local.context import MeshContext
 from smeg.local.directory import MemberDirectory
-from smeg.local.lookup import as_member, find_member, find_node
+from smeg.local.lookup import as_known_node, find_member, find_node
 from smeg.replacing import replace
 
 
@@ -111,10 +112,18 @@ def remove_admin(context: MeshContext, arguments: commands.RemoveAdminRequest) -
         hint = "make another member an admin first: `smeg-cli admin add`"
         raise LocalError("last-admin", f"{text} is the only admin", hint)
     row = _admin_row(directory, admin)
-    documents, left_out, tokens = _sign_removal(context, admin, arguments.get("undo") or 0)
+    (documents, left_out, tokens), guard = _sign_removal(context, admin, arguments.get("undo") or 0)
     response = commands.RemovedAdmin(
-        removed=row["name"], node=row["node"], key=row["key"], valid_tokens=tokens, changed=True
+        removed=row["name"],
+        node=row["node"],
+        key=row["key"],
+        valid_tokens=tokens,
+        kept_out=[],
+        warnings=[],
+        changed=True,
     )
+    if guard is not None:
+        response["kept_out"], response["warnings"] = guard.kept_out, list(map(problem_row, guard.warnings))
     return Change(documents=documents, response={**response, "left_out": left_out} if left_out else response)
 
 
@@ -122,8 +131,8 @@ def admin_removals(context: MeshContext, member: Member) -> list[SignedRemoval]:
     """Sign the removal of the admin role of a member that is being evicted. Empty if the member is no admin, or if
     its admin key is the one that signs here."""
     signer, _ = _signer(context.authority)
-    found = (each for each in _newest_certificates(context.directory) if context.directory.member_of(each) == member)
-    return [_sign_removal(context, admin, undo=0) for admin in found if admin.key != signer.key]
+    newest = {each.key: each for each in context.directory.admin_roles(member)}
+    return [_sign_removal(context, admin, undo=0)[0] for admin in newest.values() if admin.key != signer.key]
 
 
 def remove_if_admin(context: MeshContext, member: Member) -> tuple[bytes, ...]:
@@ -136,8 +145,7 @@ def _find_admin(directory: MemberDirectory, text: str) -> AdminCertificate:
     newest_first, key = directory.admins[::-1], find_node(directory, text)
     matches = [admin for admin in newest_first if admin.key == key]
     if not matches:
-        target = as_member(directory, text, key)
-        matches = [admin for admin in newest_first if directory.member_of(admin) == target]
+        matches = directory.admin_roles(as_known_node(directory, text, key))[::-1]
     if not matches:
         raise LocalError("not-an-admin", f"{text} is not an admin", "`smeg-cli admin list` shows who is")
     return matches[0]
@@ -156,21 +164,26 @@ class SignedRemoval(NamedTuple):
     """The ids of the admin's tokens that still work. An invitation has to stay valid while it has users."""
 
 
-def _sign_removal(context: MeshContext, admin: AdminCertificate, undo: int) -> SignedRemoval:
+def _sign_removal(context: MeshContext, admin: AdminCertificate, undo: int) -> tuple[SignedRemoval, UndoGuard | None]:
     """The admin's documents stay valid, except those of the last `undo` seconds. With 0, their dates do not matter."""
     signer, secret = _signer(context.authority)
     directory, wall = context.directory, context.wall()
     certificates = directory.certificates_of(admin)
-    evictions = preserve_evictions(context)
+    safeguards, guard = preserve_evictions(context), None
     in_use = documents_in_use(directory, certificates, wall - undo if undo else inf)
-    if context.authority.admin()[0].key == admin.key:
-        in_use += sorted({document_hash(raw)[:PREFIX_BYTES] for raw in evictions})
     retained = frozenset(in_use[:MAX_RETAINED])
     _refuse_self_removal(directory, certificates, retained)
+    if undo:
+        preview = map(read_remove, seal_admin_removal(context.mesh, admin, signer.document, secret, wall, retained))
+        guard = UndoGuard(context, certificates, retained, (each for each in preview if isinstance(each, AdminChange)))
+        safeguards += tuple(guard.documents)
+    if context.authority.admin()[0].key == admin.key:
+        in_use += sorted({document_hash(raw)[:PREFIX_BYTES] for raw in safeguards})
+        retained = frozenset(in_use[:MAX_RETAINED])
     changes = seal_admin_removal(context.mesh, admin, signer.document, secret, wall, retained)
-    documents = tuple(dict.fromkeys((*evictions, signer.document.raw, *(change.raw for change in changes))))
+    documents = tuple(dict.fromkeys((*safeguards, signer.document.raw, *(change.raw for change in changes))))
     tokens = usable_tokens(context, {key for key in directory.issuers if key[:PREFIX_BYTES] in retained})
-    return SignedRemoval(documents, len(in_use) - len(retained), [row["id"] for row in tokens])
+    return SignedRemoval(documents, len(in_use) - len(retained), [row["id"] for row in tokens]), guard
 
 
 def _refuse_self_removal(directory: MemberDirectory, revoked: frozenset[bytes], retained: frozenset[bytes]) -> None:

@@ -3,7 +3,7 @@
 A member *admits* a joining node by countersigning its certificate. The members that the evicted node had admitted
 ("guests" in the CLI and the API) stay, unless they used the same invitation token or are *quarantined* (they joined
 with an overused token): such a member may be the evicted node under another name. With `with_guests`, all are evicted.
-Offline ephemeral members (*hidden*) and nodes that `forget` has removed (*forgotten*) can be evicted, too.
+Everything in the inventory of access can be evicted, also a node that has left.
 
 Every node then verifies and forwards the documents (`smeg/membership/core.py`), drops the member
 (`smeg/membership/roster.py`) and removes its tunnel. The evicted node stops the mesh with the problem `evicted`.
@@ -31,7 +31,8 @@ from smeg.local.changes import Change
 from smeg.local.command_handlers import handles
 from smeg.local.context import MeshContext
 from smeg.local.directory import MemberDirectory
-from smeg.local.lookup import FoundDevice, as_member, find_node_or_device
+from smeg.local.lookup import FoundDevice, as_known_node, find_node_or_device
+from smeg.membership.inventory import Inventory
 
 MAX_REASON_BYTES = 200
 
@@ -50,12 +51,12 @@ def evict(context: MeshContext, arguments: EvictRequest) -> Change[Evicted]:
     if isinstance(node, FoundDevice):
         return evict_device(context, node.primary_peer, node.device, reason)
     target = _find_target(directory, name, node, may_be_gone=with_admitted)
-    targets = [target] if target is not None else []
+    inventory, targets = context.inventory, [target] if target is not None else []
     if with_admitted:
-        targets += admitted_transitively(directory.all_members(), node, directory.own)
+        targets += admitted_transitively(_all_nodes(inventory), node, directory.own)
 
     evictions = _plan_evictions(directory, targets)
-    documents = [raw for effects in evictions for raw in _sign_eviction(context, effects, reason)]
+    documents = [raw for effects in evictions for raw in _sign_eviction(context, inventory, effects, reason)]
     removals = [each for effects in evictions for each in admin_removals(context, effects.target)]
     documents += [raw for removal in removals for raw in removal.documents]
 
@@ -105,18 +106,20 @@ def check_not_self(directory: MemberDirectory, node: NodeKey) -> None:
 
 
 def _find_target(directory: MemberDirectory, name: str, node: NodeKey, may_be_gone: bool) -> Member | None:
-    """The member or forgotten node to evict. None if `may_be_gone` is set and only members that it had admitted are
-    left. Raises `LocalError`."""
+    """The node to evict. None if `may_be_gone` is set and only nodes that it had admitted are left. Raises
+    `LocalError`."""
     check_not_self(directory, node)
-    if node in directory.forgotten:
-        return directory.forgotten[node]
-    all_members = directory.all_members()
-    if may_be_gone and node not in all_members and admitted_by(all_members, node):
+    nodes = _all_nodes(directory.inventory)
+    if may_be_gone and node not in nodes and admitted_by(nodes, node):
         return None
-    return as_member(directory, name, node)
+    return as_known_node(directory, name, node)
 
 
-def _sign_eviction(context: MeshContext, effects: EvictionEffects, reason: str) -> list[bytes]:
+def _all_nodes(inventory: Inventory) -> dict[NodeKey, Member]:
+    return {key: entry.member for key, entry in inventory.nodes.items()}
+
+
+def _sign_eviction(context: MeshContext, inventory: Inventory, effects: EvictionEffects, reason: str) -> list[bytes]:
     """The admin's certificate, the eviction, and a *permanent* copy that no later eviction of the node replaces."""
     admin, secret = context.authority.admin()
     target = effects.target
@@ -124,7 +127,9 @@ def _sign_eviction(context: MeshContext, effects: EvictionEffects, reason: str) 
         message = f"{target.record.name} has admitted {count} members; an eviction can keep {MAX_LIST_ENTRIES}"
         raise LocalError("too-many-admitted", message, "invite these members again first")
     mesh, wall = context.mesh, context.wall()
-    by, serial, invite = admin.document, target.certified.serial, target.certified.joined_with
+    by, invite = admin.document, target.certified.joined_with
+    # A backup may have taken the node back to an earlier membership.
+    serial = max(each.serial for each in (target.certified, *inventory.memberships(target.key)))
     exempt = key_prefixes(effects.exempt_keys)
     sealed = seal_evict(mesh, target.key, serial, by, secret, staying=exempt, reason=reason, invite=invite, at=wall)
     # Closing the node's invitation requires a list of all its users. If they are too many, it stays open, and peers

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from smeg.commands.members import Evicted
 from smeg.core import Message
-from smeg.documents.addresses import node_id
+from smeg.documents.addresses import node_id, overlay_address
 from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.errors import LocalError
 from smeg.local.changes import Change
@@ -88,8 +88,6 @@ def _sign_setting(context: MeshContext, key: bytes, reason: str = "") -> tuple[b
 
 
 def _device_name(context: MeshContext, key: bytes) -> str:
-    """DEVICE.PEER, with the device's primary peer even if a backup peer serves it. Empty if no peer serves it."""
-    for serving, device in context.facts.devices.values():
-        if device.wireguard == key:
-            return f"{device.name}.{context.directory.members[device.primary_peer or serving].record.name}"
-    return ""
+    """DEVICE.PEER, with the device's primary peer. Empty if the device is unknown."""
+    entry = context.inventory.devices.get(overlay_address(context.mesh, key))
+    return f"{entry.name}.{entry.peer_names[0]}" if entry is not None else ""

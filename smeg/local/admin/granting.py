@@ -29,7 +29,7 @@ from smeg.local.changes import Change
 from smeg.local.command_handlers import method_handles
 from smeg.local.context import MeshContext
 from smeg.local.devices.device_identity import change_tags
-from smeg.local.lookup import FoundDevice, as_member, find_node_or_device
+from smeg.local.lookup import FoundDevice, as_known_node, as_member, find_node_or_device, resolved_tags
 from smeg.model.addressing.ipv4 import parse_mapped, unmapped
 from smeg.model.devices.device_list import NEVER, Device
 from smeg.model.settings import limits, tags
@@ -50,8 +50,8 @@ class GrantCommands:
         found = find_node_or_device(context, arguments["node"])
         if isinstance(found, FoundDevice):
             return grant_to_device(context, found.primary_peer, found.device, arguments)
-        member = context.directory.forgotten.get(found) if _only_limits(arguments) else None
-        member = member or as_member(context.directory, arguments["node"], found)
+        find = as_known_node if _only_limits(arguments) else as_member
+        member = find(context.directory, arguments["node"], found)
         if member.record.protocol < Since.RENEWALS and not _only_limits(arguments):
             hint = "upgrade smeg-node there, or let it join again with a new token"
             raise LocalError("old-version", f"{member.record.name} runs version 0.1.0, which cannot change this", hint)
@@ -96,7 +96,7 @@ def _only_limits(arguments: GrantRequest) -> bool:
 
 
 def _changed_limit(context: MeshContext, member: Member, wanted: Grant, arguments: GrantRequest) -> Limit:
-    if arguments.get("lasts") and member.key in context.directory.admin_nodes():
+    if arguments.get("lasts") and context.directory.admin_roles(member):
         hint = f"first run `smeg-cli admin remove {context.directory.mesh_name} {arguments['node']}`"
         raise LocalError("bad-argument", f"{member.record.name} is an admin, so it could extend its own access", hint)
     limit = limiting.with_requested_permissions(member.limit, wanted, arguments)
@@ -115,6 +115,9 @@ def _warnings(context: MeshContext, member: Member, arguments: GrantRequest) -> 
             message = f"the token of {name} has uses left, so its owner could join again as another member"
             hint = f"run `smeg-cli cancel-token {directory.mesh_name} {token['id']}`"
             yield Problem("token-still-valid", message, hint)
+    if member.key not in directory.members and directory.inventory.nodes[member.key].state.is_departed:
+        message = f"{name} is no longer a member, so this applies only if that membership returns, as from a backup"
+        yield Problem("unknown-node", message, "it can join again with a new token: `smeg-cli invite`")
     if member.key in directory.past_end and member.certified.expires <= context.wall():
         hint = "if it does not return, let it join again with a new token"
         yield Problem("membership-expired", f"the certificate of {name} has expired, too", hint)
@@ -131,7 +134,7 @@ def grant_to_device(
     limit = limiting.with_requested_end(context, before, arguments)
     warnings = list(_check_device_end(context, peer, device, limit)) if limiting.changes_end(arguments) else []
     documents, all_tags = change_tags(
-        context, peer, device, tags.requested_tags(arguments), arguments.get("revoke") is True
+        context, peer, device, resolved_tags(context, arguments), arguments.get("revoke") is True
     )
     if limiting.changes_end(arguments):
         documents += limiting.sign_limit(context, limits.device_setting_name(device), before, limit)
@@ -161,7 +164,7 @@ def _retag_member(context: MeshContext, member: Member, arguments: GrantRequest)
     """Sign the change of a member's tags. Returns the documents and the resulting tags. Unchanged tags are signed only
     to resolve a conflict in which one admin's grant was `overruled` by another's concurrent revocation."""
     before = tags.merged_tags(member, context.directory.facts.settings.merged_states)
-    requested = tags.requested_tags(arguments)
+    requested = resolved_tags(context, arguments)
     after = tags.apply_change(before.tags, requested, arguments.get("revoke") is True)
     if not requested or (after == before.tags and not before.overruled):
         return (), sorted(after)

@@ -1,7 +1,7 @@
 """Creates, lists and cancels a mesh's invitation tokens, and closes those that have expired.
 
 A token holds a secret key, which no node stores, and an *invitation*: the certificate for that key, whose `serial` is
-its creation time. Every node knows the invitations that were used, and an admin also those that it has issued.
+its creation time. `smeg/membership/known_tokens.py` says which tokens a node knows.
 
 An admin *closes* a cancelled or expired token by signing the list of the nodes that have joined with it. So nobody
 can join with it later, even if the admitting peer backdates its countersignature. When the last user is gone, a signed
@@ -11,20 +11,19 @@ cutoff time *retires* (garbage-collects) the token; `exempt_new_token` lists a n
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterable
 
 from smeg import messages as m
 from smeg.commands import invitations as commands
-from smeg.commands.invitations import CancelledToken, NewToken, TokenRow, Tokens, TokenState
+from smeg.commands.invitations import CancelledToken, NewToken, TokenRow, Tokens
 from smeg.commands.values import InMesh, problem_row
 from smeg.core import Message
-from smeg.documents.addresses import node_id
 from smeg.documents.admin_documents import seal_invite_revocation
 from smeg.documents.certificates import InviteCertificate
 from smeg.documents.keys import NodeKey, x25519_public
 from smeg.documents.limits import Limit, write_limit
 from smeg.documents.records import MAX_LIST_ENTRIES, Member
-from smeg.documents.removes import Revocation, is_expiry
+from smeg.documents.removes import Revocation
 from smeg.documents.token_summary import TokenSummary
 from smeg.documents.tokens import MAX_CONTACTS, Contact
 from smeg.errors import LocalError
@@ -35,11 +34,13 @@ from smeg.local.changes import Change
 from smeg.local.command_handlers import handles
 from smeg.local.context import Behaviour, MeshContext
 from smeg.local.directory import MemberDirectory
+from smeg.local.lookup import resolved_tags
+from smeg.membership.known_tokens import KnownToken, token_id
 from smeg.model.settings import tags
 from smeg.model.settings.limits import Holder
+from smeg.model.settings.owners import owner_of
 from smeg.schedule import Schedule
 
-ID_LENGTH = 12
 _MIN_ID_PREFIX = 4
 EXPIRY_GRACE = 10
 """Seconds to wait after a token expires, so that nodes which joined at the last moment become known."""
@@ -61,12 +62,10 @@ def invite(context: MeshContext, arguments: commands.InviteRequest) -> Change[Ne
     assert isinstance(invitation, InviteCertificate)
     summary = TokenSummary.of(invitation)
     documents += exempt_new_token(context, summary)
-    if token_tags := tags.requested_tags(arguments):
+    if token_tags := resolved_tags(context, arguments):
         setting = tags.invitation_setting_name(invitation.document.hash)
         documents += context.setting_signer.sign_for_token(setting, tags.invitation_value(token_tags), summary)
-    response = NewToken(
-        token=token.reveal().decode(), id=_token_id(invitation.document.hash), warnings=[], changed=True
-    )
+    response = NewToken(token=token.reveal().decode(), id=token_id(invitation.document.hash), warnings=[], changed=True)
     if ends is not None:
         setting, value = Holder(invitation.document.hash).setting, write_limit(Limit(ends=ends, since=now))
         documents += context.setting_signer.sign_for_token(setting, value, summary)
@@ -77,43 +76,53 @@ def invite(context: MeshContext, arguments: commands.InviteRequest) -> Change[Ne
 
 @handles(commands.LIST_TOKENS)
 def list_tokens(context: MeshContext, arguments: InMesh) -> Change[Tokens]:
-    return Change(response={"tokens": _token_rows(context, _invitations(context.directory))})
+    tokens = context.inventory.tokens.values()
+    others: list[commands.OtherToken] = [
+        {
+            "id": each.id,
+            "state": each.state(context.wall()),
+            "expires": each.summary.deadline if each.summary is not None else None,
+            "ends": each.ends,
+            **_tag_fields(each),
+        }
+        for each in sorted(tokens, key=lambda each: each.id)
+        if each.invitation is None
+    ]
+    return Change(response={"tokens": _token_rows(context, tokens), "other_tokens": others})
 
 
 def usable_tokens(context: MeshContext, invites: Collection[bytes | None]) -> list[TokenRow]:
     """The valid tokens among those whose invitations have the hashes in `invites`."""
-    selected = {hash_: each for hash_, each in _invitations(context.directory).items() if hash_ in invites}
+    selected = (each for hash_, each in context.inventory.tokens.items() if hash_ in invites)
     return [row for row in _token_rows(context, selected) if row["state"] == "valid"]
 
 
-def _token_rows(context: MeshContext, invites: Mapping[bytes, InviteCertificate]) -> list[TokenRow]:
+def _token_rows(context: MeshContext, tokens: Iterable[KnownToken]) -> list[TokenRow]:
     """`used_by` leaves out ephemeral members that have been offline for long (`is_hidden`)."""
-    directory = context.directory
-    users, uses, cancelled = _current_users(directory), directory.use_counts(), _cancelled(directory)
+    users, is_hidden = _current_users(context.directory), context.directory.is_hidden
     rows: list[TokenRow] = [
         {
-            "id": _token_id(hash_),
-            "state": "cancelled" if hash_ in cancelled else _token_state(context, invitation, uses[hash_]),
+            "id": token.id,
+            "state": token.state(context.wall()),
             "made": invitation.serial,
             "expires": invitation.deadline,
             "uses": invitation.uses,
-            "used": uses[hash_],
-            "used_by": sorted(each.record.name for each in users.get(hash_, ()) if not directory.is_hidden(each.key)),
+            "used": token.used,
+            "used_by": sorted(each.record.name for each in users.get(token.hash, ()) if not is_hidden(each.key)),
             "ephemeral": invitation.grant.ephemeral,
-            "ends": invitation.ends,
+            "ends": token.ends,
             **grant_as_json(invitation.grant),
+            **_tag_fields(token),
         }
-        for hash_, invitation in invites.items()
+        for token in tokens
+        if (invitation := token.invitation) is not None
     ]
     return sorted(rows, key=lambda row: (row["made"], row["id"]))
 
 
-def _token_state(context: MeshContext, invitation: InviteCertificate, used: int) -> TokenState:
-    if invitation.document.hash in context.directory.void_invites:
-        return "cancelled"
-    if used >= invitation.uses:
-        return "used up"
-    return "expired" if invitation.deadline < context.wall() else "valid"
+def _tag_fields(token: KnownToken) -> commands.TokenTags:
+    owner = owner_of(token.tags)
+    return {"tags": sorted(token.tags), "owner": owner.name} if owner else {"tags": sorted(token.tags)}
 
 
 @handles(commands.CANCEL_TOKEN)
@@ -121,11 +130,12 @@ def cancel_token(context: MeshContext, arguments: commands.CancelTokenRequest) -
     directory = context.directory
     hash_ = find_invitation(directory, arguments["token"])
     users = _current_users(directory).get(hash_, [])
-    response = CancelledToken(id=_token_id(hash_), used_by=sorted(each.record.name for each in users), changed=True)
-    if hash_ in _cancelled(directory) or TokenSummary.of(_invitations(directory)[hash_]) in directory.retired_tokens():
+    response = CancelledToken(id=token_id(hash_), used_by=sorted(each.record.name for each in users), changed=True)
+    token = context.inventory.tokens[hash_]
+    if token.is_cancelled or token.summary in directory.retired_tokens():
         context.authority.require_admin()
         return Change(response={**response, "changed": False})
-    return Change(documents=_sign_closing(context, hash_, _users_to_keep(directory, hash_)), response=response)
+    return Change(documents=_sign_closing(context, token, _users_to_keep(directory, hash_)), response=response)
 
 
 class TokenExpiry(Behaviour):
@@ -177,13 +187,13 @@ class TokenExpiry(Behaviour):
 
     def _close(self, hashes: list[bytes]) -> None:
         """Close these invitations, except those with more current members than a list can hold."""
-        users = self._context.directory.users_by_invite()
+        users, tokens = self._context.directory.users_by_invite(), self._context.inventory.tokens
         for hash_ in hashes:
             staying = users.get(hash_, set())
             if len(staying) > MAX_LIST_ENTRIES:
                 staying = _users_to_keep(self._context.directory, hash_)
             if len(staying) <= MAX_LIST_ENTRIES:
-                self._context.committer.commit(Change(documents=_sign_closing(self._context, hash_, staying)))
+                self._context.committer.commit(Change(documents=_sign_closing(self._context, tokens[hash_], staying)))
 
     def _close_at(self, invitation: InviteCertificate, now: float) -> float:
         """When to close an invitation, by the monotonic clock."""
@@ -206,8 +216,8 @@ def _users_to_keep(directory: MemberDirectory, hash_: bytes) -> set[NodeKey]:
     return users | {each.node for each in credentials if each.invite == hash_}
 
 
-def _sign_closing(context: MeshContext, hash_: bytes, staying: Collection[NodeKey]) -> tuple[bytes, ...]:
-    """Sign the closing of the invitation with this hash. Of its users, only `staying` remain members."""
+def _sign_closing(context: MeshContext, token: KnownToken, staying: Collection[NodeKey]) -> tuple[bytes, ...]:
+    """Sign the closing of a token. Of its users, only `staying` remain members."""
     admin, secret = context.authority.admin()
     if len(staying) > MAX_LIST_ENTRIES:
         message = (
@@ -215,14 +225,15 @@ def _sign_closing(context: MeshContext, hash_: bytes, staying: Collection[NodeKe
             "cannot be cancelled, and only expires"
         )
         raise LocalError("too-many-admitted", message, "remove unwanted members with `smeg-cli evict`")
-    token = TokenSummary.of(_invitations(context.directory)[hash_])
-    closing = seal_invite_revocation(context.mesh, hash_, admin.document, secret, staying, context.wall(), token)
+    closing = seal_invite_revocation(
+        context.mesh, token.hash, admin.document, secret, staying, context.wall(), token.summary
+    )
     return admin.document.raw, closing.raw
 
 
 def find_invitation(directory: MemberDirectory, text: str) -> bytes:
-    candidates = _invitations(directory) if len(text) >= _MIN_ID_PREFIX else {}
-    found = [hash_ for hash_ in candidates if _token_id(hash_).startswith(text.lower())]
+    candidates = directory.inventory.tokens if len(text) >= _MIN_ID_PREFIX else {}
+    found = [hash_ for hash_ in candidates if token_id(hash_).startswith(text.lower())]
     if len(found) != 1:
         message = f"{text!r} could be any of {len(found)} tokens" if found else f"no token has the id {text!r}"
         raise LocalError("unknown-token", message, "`smeg-cli list-tokens --all` shows the ids")
@@ -233,20 +244,9 @@ def _invitations(directory: MemberDirectory) -> dict[bytes, InviteCertificate]:
     return {hash_: each for hash_, each in directory.issuers.items() if isinstance(each, InviteCertificate)}
 
 
-def _cancelled(directory: MemberDirectory) -> set[bytes]:
-    """The hashes of the invitations that were closed before their expiry."""
-    invites = _invitations(directory)
-    closings = (each for each in directory.documents(Revocation) if each.invite in invites)
-    return {each.invite for each in closings if not is_expiry(each, invites[each.invite])}
-
-
 def _current_users(directory: MemberDirectory) -> dict[bytes, list[Member]]:
     found: defaultdict[bytes, list[Member]] = defaultdict(list)
     for member in directory.all_members().values():
         if member.certified.joined_with is not None:
             found[member.certified.joined_with].append(member)
     return found
-
-
-def _token_id(hash_: bytes) -> str:
-    return node_id(NodeKey(hash_))[:ID_LENGTH]

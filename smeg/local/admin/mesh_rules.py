@@ -24,6 +24,7 @@ from smeg.model.settings import enforced_rules
 from smeg.model.settings.enforced_rules import SETTING
 from smeg.model.settings.merged_state import ChangeVersion, MergedState
 from smeg.replacing import replace
+from smeg.rules.absent_hosts import with_absent_hosts
 from smeg.rules.entities import known_entities
 from smeg.rules.parser import read
 from smeg.rules.signed_rules import NO_RULES, SignedRules, check_proposal, pack, rules_of
@@ -98,7 +99,8 @@ class MeshRules(Behaviour):
 
     def _checked_rules(self, state: MergedState, text: str, meshes: Mapping[str, str]) -> SignedRules:
         """Raises `LocalError` if the rules have errors. `meshes` has the names of this node's meshes by id."""
-        entities = known_entities(self._directory.facts.at(self._wall()))
+        inventory = replace(self._directory.inventory, facts=self._directory.facts.at(self._wall()))
+        entities = with_absent_hosts(known_entities(inventory.facts), inventory, text, rules_of(state.setting))
         past_and_present_ids = map(node_id, self._directory.all_known_nodes())
         checked = check_proposal(text, entities, meshes, rules_of(state.setting), past_and_present_ids)
         if checked.mistakes:

@@ -60,9 +60,9 @@ class _Ranker:
 
     def node_certificates(self) -> Iterator[tuple[_Rank, int, bytes]]:
         """The `serial` of a certificate is the time at which its node joined."""
-        for key, member in self._directory.all_members().items():
+        for key, entry in self._directory.inventory.nodes.items():
             rank = _Rank.OWN_CERTIFICATE if key == self._directory.own else _Rank.CERTIFICATE
-            for each in member.certified.with_ancestors():
+            for each in () if entry.state.is_departed else entry.member.certified.with_ancestors():
                 if each.admin in self._certificates and each.serial <= self._until:
                     yield rank, each.serial, each.admin_signed_hash
 

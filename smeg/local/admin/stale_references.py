@@ -17,6 +17,7 @@ from smeg.local.directory import MemberDirectory
 from smeg.model.mesh_facts import MeshFacts
 from smeg.model.settings.dns_records import DnsRecord, SubnetHost, full_name
 from smeg.model.settings.owners import without_owner
+from smeg.rules.absent_hosts import expired_hosts
 from smeg.rules.entities import Kind, known_entities
 from smeg.rules.rebinding import command_to_rebind, stale_names
 from smeg.rules.signed_rules import rules_of
@@ -47,6 +48,7 @@ class _StaleReferences:
         if not signed.names:
             return
         hosts = [each for each in known_entities(facts) if each.kind in (Kind.MEMBER, Kind.DEVICE)]
+        hosts += expired_hosts(self._directory.inventory)
         # `via` has the nodes through which a host is reached: a member itself, or the peers of a device.
         staying = [each for each in hosts if each.via.isdisjoint(self._removed)]
         stale = stale_names(signed, staying)

@@ -28,12 +28,12 @@ from smeg.local.devices.device_files import prepare_config, with_config_file
 from smeg.local.devices.device_identity import change_tags, with_address, with_verified_key
 from smeg.local.devices.device_renewal import carry_over, inherit_details
 from smeg.local.devices.served_devices import ServedDevices
+from smeg.local.lookup import resolved_tags
 from smeg.model.addressing.ipv4 import exported_device_address
 from smeg.model.devices import device_list
 from smeg.model.devices.details import DeviceDetails
 from smeg.model.devices.device_list import NEVER, Device, backup_peer_of, still_valid, with_device, without_device
 from smeg.model.devices.numbers import address_in_file
-from smeg.model.settings.tags import requested_tags
 from smeg.replacing import replace
 
 _PEERS_SHOWN = 8
@@ -68,7 +68,8 @@ class DeviceCommands:
     def add_device(self, arguments: AddDeviceRequest) -> Change[AddedDevice]:
         others, added = self._new_device(arguments, self._expiry(arguments, default=NEVER))
         added = replace(added, details=with_address(self._context, self._details(added, arguments)))
-        tags = () if arguments.get("remote") else requested_tags(arguments)  # A remote admin signs them itself.
+        # A remote admin signs the tags itself.
+        tags = () if arguments.get("remote") else resolved_tags(self._context, arguments)
         documents, _ = change_tags(self._context, self._context.directory.own, added, tags)
         return self._save_new(others, added, documents)
 
@@ -91,7 +92,7 @@ class DeviceCommands:
         if new.wireguard == old.wireguard:
             raise LocalError("key-taken", f"{old.name} has this key now, and it needs a new key", "make another key")
         new = replace(new, details=inherit_details(context, self._details(new, arguments, old), old))
-        documents = () if arguments.get("remote") else carry_over(context, old, new, requested_tags(arguments))
+        documents = () if arguments.get("remote") else carry_over(context, old, new, resolved_tags(context, arguments))
         return self._save_new(others, new, documents)
 
     def _expiry(self, arguments: AddDeviceRequest, default: int) -> int:

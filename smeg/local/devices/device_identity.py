@@ -52,6 +52,5 @@ def change_tags(
     # Equal tags are signed again to resolve a conflict, in which a revocation has overruled a concurrent grant.
     if not checked or (after == before.tags and not before.overruled):
         return (), sorted(after)
-    # The id ties the tags to this addition of the device, so that they do not apply if it is added again.
-    value = before.next_value(after, tags.device_admission_id(device))
+    value = tags.device_value(device, state, after)
     return context.setting_signer.sign_change(state, lambda _: value).documents, sorted(after)

@@ -39,9 +39,8 @@ from smeg.local.devices.remote_protocol import (
     read_response,
     remote_command,
 )
-from smeg.local.lookup import find_member, member_at
+from smeg.local.lookup import find_member, member_at, resolved_tags
 from smeg.model.devices.device_list import Device, published_devices
-from smeg.model.settings import tags
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 from smeg.wire import PayloadKind, expect, unpack
@@ -109,7 +108,7 @@ class RemoteCommands(Behaviour):
         _, admin_key = context.authority.admin()
         peer = self._usable_peer(request.arguments["node"])
         arguments = validate_arguments(command, request.arguments["arguments"])
-        tags.requested_tags(arguments)  # Refuse invalid tags before the peer changes anything.
+        resolved_tags(context, arguments)  # Refuse invalid tags before the peer changes anything.
         renewed = self._renewed(peer.key, arguments) if command is commands.RENEW_DEVICE else None
         body = control_protocol.encode_request(control_protocol.Command(command.name, arguments))
         if len(body) > MAX_BODY:
@@ -134,7 +133,7 @@ class RemoteCommands(Behaviour):
         if (old := self._listed(peer, arguments.get("replaces"))) is None:
             message = f"nothing was changed: {arguments['name']} has got a new file meanwhile"
             raise LocalError("device-changed", message, "to revoke that file too, run this again")
-        check_renewable(self._context, peer, old, tags.requested_tags(arguments))
+        check_renewable(self._context, peer, old, resolved_tags(self._context, arguments))
         return old
 
     def _devices_of(self, peer: NodeKey) -> tuple[Device, ...]:
@@ -201,7 +200,7 @@ class RemoteCommands(Behaviour):
         return []
 
     def _sign_for_new_key(self, call: _Call) -> tuple[bytes, ...]:
-        peer, new_tags = call.request.peer, tags.requested_tags(call.arguments)
+        peer, new_tags = call.request.peer, resolved_tags(self._context, call.arguments)
         new = self._listed(peer, call.arguments["wireguard"])
         assert new is not None, "it has arrived"
         if call.renewed is not None:

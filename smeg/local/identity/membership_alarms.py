@@ -12,10 +12,12 @@ from smeg.documents.addresses import node_id
 from smeg.documents.presence_reports import DAY
 from smeg.errors import LocalError, Problem
 from smeg.local.context import Behaviour, MeshContext
+from smeg.membership.inventory import State
 from smeg.membership.roster import Verdict
 from smeg.model.settings import owners
 from smeg.problems import members as kinds
 from smeg.problems.kind import DEFAULT_REMEDY
+from smeg.replacing import replace
 from smeg.schedule import Schedule
 
 WARNING_PERIOD = 30 * DAY
@@ -95,6 +97,9 @@ class MembershipAlarms(Behaviour):
         it can use a new token. A `removed` node needs no check, because it stops the mesh."""
         if (problem := problem_of(self._verdict, self._name)) is not None:
             hint = f"run `smeg-cli leave-mesh {self._name}`, then join again with the new token"
+            if self._verdict is Verdict.EXPIRED and (expiry := self._end_problem) is not None:
+                problem = replace(expiry, message=f"{expiry.message}, and an invitation does not extend it")
+                hint = f"{expiry.hint}; or {hint}"
             raise LocalError(problem.code, problem.message, hint)
 
     def why_removed(self) -> Problem | None:
@@ -104,6 +109,10 @@ class MembershipAlarms(Behaviour):
         if self._verdict is Verdict.ENDED:
             message = f"this node was an ephemeral member of {self._name}, and was offline for too long"
             return kinds.EPHEMERAL_MEMBERSHIP_ENDED.problem(message)
+        directory = self._context.directory
+        if (entry := directory.inventory.nodes.get(directory.own)) is not None and entry.state is State.LEFT:
+            message = f"a backup of this node was restored, from a membership of {self._name} that has ended"
+            return kinds.REPLACED_BY_RESTORE.problem(message)
         return kinds.EVICTED.problem(f"an admin evicted this node from {self._name}")
 
     def act(self, schedule: Schedule) -> list[Message]:

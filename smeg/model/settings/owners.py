@@ -51,9 +51,16 @@ def owner_of(tags: Collection[str]) -> Owner | None:
     return Owner(id_, min(names, default=id_.removeprefix(NAMED)))
 
 
+def is_called(owner: Owner | None, label: str) -> bool:
+    """Whether a label is this owner's id or name. Nobody can pose as another by taking an id as a name."""
+    return owner is not None and label == (owner.id if is_owner_id(label) else owner.name)
+
+
 def owner_tag(name: str) -> str:
-    """The id of the owner that an admin calls `name`. Raises `LocalError`."""
+    """The id of the owner that an admin calls `name`, which may be an id. Raises `LocalError`."""
     label = label_or_text(name.removeprefix("user:"))
+    if is_owner_id(label) and is_label(label) and label != SELF:
+        return label
     if not is_label(label) or not is_label(NAMED + label) or NAMED + label == SELF:
         hint = "give a short name of letters, digits and -, such as ada"
         raise LocalError("bad-argument", f"{name[:60]!r} cannot be the name of an owner", hint)

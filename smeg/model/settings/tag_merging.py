@@ -43,13 +43,13 @@ class MergedTags(Struct, frozen=True):
     def tags(self) -> frozenset[str]:
         return frozenset(self.granted)
 
-    def next_value(self, tags: frozenset[str], admission_id: bytes | None) -> bytes:
+    def next_value(self, tags: frozenset[str], admission_id: bytes | None, **more: object) -> bytes:
         """The value of a version that changes the member's tags to these."""
         tombstones = self._next_tombstones(tags)
         unchanged = {tag: self.granted[tag] for tag in tags & self.tags}
         unchanged |= {tag: self.revoked[tag] for tag in tombstones if tag in self.revoked}
         as_json = {tag: [[by.hex(), number] for by, number in sorted(ids)] for tag, ids in sorted(unchanged.items())}
-        return write_tags(tags, admission_id, taken=tombstones, earlier=as_json)
+        return write_tags(tags, admission_id, taken=tombstones, earlier=as_json, **more)
 
     def _next_tombstones(self, tags: frozenset[str]) -> list[str]:
         """The `MAX_TOMBSTONES` most recently revoked tags after a change to these `tags`, the oldest first."""

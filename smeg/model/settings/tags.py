@@ -14,18 +14,23 @@ from __future__ import annotations
 
 from base64 import b32decode
 from collections.abc import Iterable, Iterator, Mapping
+from contextlib import suppress
 from typing import Any
+
+import msgspec
 
 from smeg.dns_labels import LABEL_RULE, did_you_mean, is_label, label_or_text
 from smeg.documents.addresses import node_id
-from smeg.documents.keys import NodeKey, base32
+from smeg.documents.keys import KEY_BYTES, NodeKey, base32
 from smeg.documents.records import PREFIX_BYTES, Member
 from smeg.documents.removes import AdminChange, AdminDocument, SettingPart
 from smeg.errors import LocalError
-from smeg.model.devices.device_list import Device
+from smeg.model.devices.details import DeviceDetails
+from smeg.model.devices.device_list import NEVER, Device
 from smeg.model.settings import owners
 from smeg.model.settings.merged_state import MergedState
 from smeg.model.settings.tag_merging import MergedTags, merge, read_tags, write_tags
+from smeg.untrusted_json import parse_json
 
 PREFIX = "tags:"
 _DEVICE_PREFIX = PREFIX + "device:"
@@ -46,6 +51,20 @@ def invitation_setting_name(invite: bytes) -> str:
 
 def is_invitation_setting(setting: str) -> bool:
     return setting.startswith(_INVITATION_PREFIX)
+
+
+def invite_in(setting: str) -> bytes | None:
+    """The inverse of `invitation_setting_name`. None for any other name."""
+    found = _decode(setting.removeprefix(_INVITATION_PREFIX)) if is_invitation_setting(setting) else b""
+    return found if len(found) == KEY_BYTES else None
+
+
+def _decode(text: str) -> bytes:
+    """Empty unless the text is base32."""
+    try:
+        return b32decode(text + "=" * (-len(text) % 8), casefold=True)
+    except ValueError:
+        return b""
 
 
 def device_setting_name(peer: NodeKey, device: Device) -> str:
@@ -72,16 +91,35 @@ def tags_of_device(peer: NodeKey, device: Device, settings: Mapping[str, MergedS
     return merged_device_tags(device, settings.get(device_setting_name(peer, device))).tags
 
 
+def device_value(device: Device, state: MergedState, tags: frozenset[str]) -> bytes:
+    """The value that changes a device's tags to these. It has the name, which is otherwise lost if the peer leaves."""
+    return merged_device_tags(device, state).next_value(tags, device_admission_id(device), name=device.name)
+
+
+class _DeviceValue(msgspec.Struct):
+    entrance: str
+    name: str = "unnamed"  # Release 1.7 and older sign none.
+
+
+def tagged_devices(settings: Mapping[str, MergedState]) -> Iterator[tuple[NodeKey, Device]]:
+    """The devices that have tags, with their peers, as far as the settings alone describe them."""
+    for name in sorted(filter(is_device_setting, settings)):
+        with suppress(ValueError):  # A malformed setting gives nobody a tag.
+            key, peer = map(_decode, name.removeprefix(_DEVICE_PREFIX).split(":"))
+            version = settings[name].setting
+            value = msgspec.convert(parse_json(version.value if version else b""), _DeviceValue)
+            device = Device(value.name, key, NEVER, DeviceDetails(key, added=int(_decode(value.entrance))))
+            if len(peer) == KEY_BYTES and tags_of_device(NodeKey(peer), device, settings):
+                yield NodeKey(peer), device
+
+
 def audit_subject_of(setting: str) -> bytes:
     """The subject under which the audit log files a tag setting: the key of the member, or of the device's peer, or
     the prefix of the invitation's hash. Empty if the name is not that of a tag setting."""
     if not setting.startswith(PREFIX):
         return b""
     qualifier, _, text = setting.removeprefix(PREFIX).rpartition(":")
-    try:
-        found = b32decode(text + "=" * (-len(text) % 8), casefold=True)
-    except ValueError:
-        return b""
+    found = _decode(text)
     is_for_invitation = bool(qualifier) and not is_device_setting(setting)
     return found[:PREFIX_BYTES] if is_for_invitation else found
 

@@ -20,6 +20,7 @@ from typing import Annotated, TypedDict
 
 from msgspec import Meta, Struct, convert
 
+from smeg.clock_check import utc_text
 from smeg.commands.admins import ADMIN_LIST
 from smeg.commands.invitations import CANCEL_TOKEN, AdmissionArguments
 from smeg.commands.members import MEMBERS, MemberRow
@@ -31,6 +32,7 @@ from smeg.edges.ssh.logins import read_login, save_login
 from smeg.edges.underlay.addresses import may_be_overlay
 from smeg.edges.underlay.remote_hosts import connect
 from smeg.errors import LocalError, SmegError, suppress_codes
+from smeg.model.settings.owners import owner_tag
 from smeg.ports import DEFAULT_WIREGUARD_PORT, in_words, peer_ports
 from smeg.steps.configuring import load_config
 from smeg.steps.granting import name_for_command, not_an_admin
@@ -312,6 +314,8 @@ class AddJob:
             yield from _firewall_advice(up)
         if member.get("path") == "tcp":
             yield "its tunnel runs over TCP for now, which is slower; `smeg-cli doctor` on that machine tests UDP"
+        if ends := member.get("ends"):
+            yield f"its access ends on {utc_text(ends)}"
         if not up.at_boot:
             yield "smeg-node will not start at boot there: run `smeg-cli up` on that machine after every boot"
         if up.already and (missing := _missing_grant_options(self._request.admission, member)):
@@ -337,11 +341,12 @@ def _firewall_advice(up: _UpOutput) -> list[str]:
 
 def _missing_grant_options(wanted: AdmissionArguments, member: MemberRow) -> list[str]:
     """The options of `smeg-cli grant` for the requested tags and permissions that the member lacks."""
-    rights = member["rights"]
+    rights, owner = member["rights"], wanted.get("owner")
     return [
         *(f"--tag {tag}" for tag in wanted.get("tags", ()) if tag not in member["tags"]),
         *(f"--prefix {prefix}" for prefix in wanted.get("prefixes", ()) if prefix not in rights["prefixes"]),
         *(["--exit"] if wanted.get("exit") and not rights["exit"] else []),
         *([f"--role {wanted['role']}"] if wanted.get("role", rights["role"]) != rights["role"] else []),
         *([f"--lasts {wanted['lasts']}s"] if "lasts" in wanted else []),
+        *([f"--owner {owner}"] if owner and owner_tag(owner) not in member["tags"] else []),
     ]

@@ -1,0 +1,149 @@
+"""Keeps `admin remove --undo` from widening access in silence.
+
+Replicas keep only an admin's last two versions of a setting. After two undone changes, the value from before them is
+therefore *lost*, and an older one would apply. A machine whose tags or limit are lost is kept out by an expiry. All
+other access that the undo brings back gets a warning.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable
+
+from smeg.commands.admins import KeptOut
+from smeg.documents.certificates import InviteCertificate
+from smeg.documents.limits import NO_ACCESS, Limit, write_limit
+from smeg.documents.records import PREFIX_BYTES
+from smeg.documents.removes import AdminChange
+from smeg.documents.version_vectors import has_seen
+from smeg.errors import Problem
+from smeg.local.context import MeshContext
+from smeg.membership.inventory import DeviceEntry, Entry, NodeEntry, State
+from smeg.model.settings import limits, tags
+from smeg.model.settings.setting_versions import vector_of
+from smeg.replacing import replace
+
+
+class UndoGuard:
+    """Compares the inventory before and after a `removal`, which voids what the admin `certificates` have signed,
+    except for the hash prefixes in `retained`. The results are in the public attributes."""
+
+    def __init__(
+        self,
+        context: MeshContext,
+        certificates: Collection[bytes],
+        retained: Collection[bytes],
+        removal: Iterable[AdminChange],
+    ) -> None:
+        self.documents: list[bytes] = []
+        self.kept_out: list[KeptOut] = []
+        self.warnings: list[Problem] = []
+        self._context, self._certificates, self._retained = context, certificates, retained
+        self._mesh, self._before = context.directory.mesh_name, context.inventory
+        self._old = self._before.facts.settings
+        valid = {key: each for key, each in self._old.documents.items() if self._stays(each.by, each.hash)}
+        self._new = replace(self._old, documents=valid | {each.node: each for each in removal})
+        facts = self._before.facts
+        removed = [(each.key, each.serial) for each in context.directory.admins if each.document.hash in certificates]
+        facts = replace(facts, settings=self._new, removed_admins=(*facts.removed_admins, *removed))
+        self._after = replace(self._before, facts=facts)
+        self._check_machines()
+        self._check_tokens()
+        self._check_rules()
+
+    def _stays(self, admin: bytes, document: bytes) -> bool:
+        return admin not in self._certificates or document[:PREFIX_BYTES] in self._retained
+
+    def _is_lost(self, setting: str) -> bool:
+        """Whether an undone change has replaced one that is neither stored, nor superseded by a valid one."""
+        stored, valid = self._old.merged_state(setting).changes, vector_of(self._new.merged_state(setting).versions)
+        replaced = (id_ for each in stored.values() for id_ in each.change.seen.items())
+        return any(id_[0] in self._certificates and id_ not in stored and not has_seen(valid, id_) for id_ in replaced)
+
+    def _check_machines(self) -> None:
+        known = {entry.id for entry in self._before.machines}
+        for entry in sorted(self._after.machines, key=lambda each: each.label):
+            chain = entry.member.certified.with_ancestors() if isinstance(entry, NodeEntry) else ()
+            if entry.state is State.REMOVED or not all(
+                self._stays(each.admin, each.admin_signed_hash) for each in chain
+            ):
+                continue
+            if entry.id not in known:
+                self._warn(f"the eviction of {entry.label} is undone", f"evict {self._mesh} {entry.id}")
+            if self._is_lost(entry.tag_setting) or self._is_lost(entry.limit_setting):
+                self._keep_out(entry)
+            elif gains := self._gains(entry):
+                message = f"{entry.label} gets back {' and '.join(gains)}"
+                self.warnings.append(Problem("access-restored", message, "if that is wrong, use `revoke` or `grant`"))
+
+    def _gains(self, entry: Entry) -> list[str]:
+        old, new = self._before.limit_of(entry), self._limit_after(entry)
+        gains = [f"the tag {tag}" for tag in sorted(self._after.tags_of(entry) - self._before.tags_of(entry))]
+        both = old & new
+        if both.ends != new.ends:
+            gains.append("permanent access" if new.ends is None else "a later expiry")
+        if both.exit != new.exit or not all(any(map(each.subnet_of, old.prefixes)) for each in new.prefixes):
+            gains.append("revoked permissions")
+        return gains
+
+    def _limit_after(self, entry: Entry) -> Limit:
+        state = self._new.merged_state(entry.limit_setting)
+        if isinstance(entry, NodeEntry) and not state.settings:
+            invitation = self._before.authority.issuers.get(entry.member.certified.joined_with or b"")
+            if isinstance(invitation, InviteCertificate) and invitation.ends is not None:
+                return Limit(ends=invitation.ends, since=invitation.serial)
+        return limits.merged_limit(state)
+
+    def _keep_out(self, entry: Entry) -> None:
+        """It keeps only what it has both with and without the undone changes, so an extension widens nothing."""
+        self._sign(entry.tag_setting, self._tag_value(entry, self._before.tags_of(entry) & self._after.tags_of(entry)))
+        limit = self._limit_after(entry) & self._before.limit_of(entry)
+        if self._is_lost(entry.limit_setting):
+            limit &= replace(NO_ACCESS, ends=None)
+        if self._may_expire(entry):
+            now = self._context.setting_signer.mesh_time()
+            limit &= Limit(ends=now, since=now)
+            self.kept_out.append({"id": entry.id, "name": entry.name})
+        else:
+            message = f"the earlier tags or permissions of {entry.label} are lost, and it cannot be given an expiry"
+            self.warnings.append(Problem("value-lost", message, f"check them with `smeg-cli show {entry.id}`"))
+        self._sign(entry.limit_setting, write_limit(limit))
+
+    def _may_expire(self, entry: Entry) -> bool:
+        """Neither a remaining admin can, nor a device from `export --static`."""
+        if isinstance(entry, DeviceEntry):
+            return entry.device.details is not None
+        directory = self._context.directory
+        is_admin = any(each.document.hash not in self._certificates for each in directory.admin_roles(entry.member))
+        return not is_admin and entry.member.key != directory.own
+
+    def _tag_value(self, entry: Entry, wanted: frozenset[str]) -> bytes:
+        if isinstance(entry, DeviceEntry):
+            return tags.device_value(entry.device, self._new.merged_state(entry.tag_setting), wanted)
+        merged = tags.merged_tags(entry.member, self._new.merged_states)
+        return merged.next_value(wanted, entry.member.certified.joined_with)
+
+    def _check_tokens(self) -> None:
+        for token in self._after.open_tokens(self._context.wall()):
+            issuers = (each for each in self._certificates if token.summary and each.startswith(token.summary.issuer))
+            if self._before.tokens[token.hash].is_cancelled and self._stays(next(issuers, b""), token.hash):
+                self._warn(f"the token {token.id} works again", f"cancel-token {self._mesh} {token.id}")
+
+    def _check_rules(self) -> None:
+        """Without rules, all members reach each other. So the last rules stay if all earlier ones are lost."""
+        old, new = (state.setting.value if state.setting else b"" for state in (self._old.rules, self._new.rules))
+        hint = f"check them with `smeg-cli rules show {self._mesh}`"
+        if self._is_lost(self._old.rules.name):
+            if old and not new:
+                self._sign(self._old.rules.name, old)
+            outcome = "older ones apply" if new else "that admin's last ones stay" if old else "there are none"
+            self.warnings.append(Problem("value-lost", f"the earlier access rules are lost, so {outcome}", hint))
+        elif old != new:
+            message = "the earlier access rules apply again" if new else "the mesh has no access rules any more"
+            self.warnings.append(Problem("access-restored", message, hint))
+
+    def _sign(self, setting: str, value: bytes) -> None:
+        signed = self._context.setting_signer.sign_change(self._old.merged_state(setting), lambda _: value)
+        self.documents += signed.documents
+
+    def _warn(self, message: str, command: str) -> None:
+        self.warnings.append(Problem("access-restored", message, f"if that is wrong, run `smeg-cli {command}`"))

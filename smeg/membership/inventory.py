@@ -1,0 +1,225 @@
+"""Lists everything that has access to a mesh or could regain it: nodes, devices and tokens.
+
+Commands that name, change or remove access use this list instead of the member table, because only an admin ends
+access for good. A node that has left returns with a backup, and its devices return with it.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator, Mapping
+from enum import StrEnum
+from functools import cached_property
+from ipaddress import IPv6Address
+
+from msgspec import Struct
+
+from smeg import messages as m
+from smeg.commands.values import SHORT_ID_LENGTH
+from smeg.documents.addresses import node_id, overlay_address
+from smeg.documents.keys import NodeKey
+from smeg.documents.limits import Limit
+from smeg.documents.records import CertifiedNode, Member
+from smeg.documents.removes import NodeEviction
+from smeg.membership.known_tokens import KnownToken, known_tokens
+from smeg.model.devices import device_list
+from smeg.model.devices.device_list import Device
+from smeg.model.membership.annex_table import annexes_with_label
+from smeg.model.membership.name_resolution import Candidate, names_of
+from smeg.model.mesh_facts import MeshFacts
+from smeg.model.settings import limits, tags
+from smeg.model.settings.owners import Owner, owner_of
+from smeg.replacing import replace
+
+
+class State(StrEnum):
+    PRESENT = "present"
+    QUARANTINED = "quarantined"
+    EXPIRED = "expired"
+    HIDDEN = "hidden"
+    """An offline ephemeral member."""
+    FORGOTTEN = "forgotten"
+    LAPSED = "lapsed"
+    """A node whose certificate has expired."""
+    LEFT = "left"
+    UNSERVED = "unserved"
+    """A device that no present peer serves, usually because its peer is absent."""
+    REMOVED = "removed"
+    """A device that has tags, but that its peer lists no more. An old backup of the peer still has it."""
+
+    @property
+    def rank(self) -> int:
+        """Among namesakes, a name means those with the lowest rank. It is 0 for all that `members` shows."""
+        return _RANKS.get(self, LAST_RANK)
+
+    @property
+    def is_departed(self) -> bool:
+        return self.rank == LAST_RANK
+
+
+_RANKS = {State.PRESENT: 0, State.QUARANTINED: 0, State.EXPIRED: 0, State.HIDDEN: 1, State.FORGOTTEN: 2}
+LAST_RANK = 3
+
+
+class NodeEntry(Struct, frozen=True):
+    state: State
+    member: Member
+
+    @property
+    def id(self) -> str:
+        return node_id(self.member.key)
+
+    @property
+    def name(self) -> str:
+        return self.member.record.name
+
+    @property
+    def label(self) -> str:
+        return f"{self.name} {self.id[:SHORT_ID_LENGTH]}"
+
+    @property
+    def tag_setting(self) -> str:
+        return tags.member_setting_name(self.member.key)
+
+    @property
+    def limit_setting(self) -> str:
+        return limits.Holder.of(self.member.certified).setting
+
+
+class DeviceEntry(Struct, frozen=True):
+    state: State
+    device: Device
+    address: IPv6Address
+    peer: NodeKey
+    """Its primary peer."""
+    peer_names: tuple[str, ...]
+    """That peer's name and alias, if they are known, and its short and its full id."""
+
+    @property
+    def id(self) -> str:
+        return str(self.address)
+
+    @property
+    def name(self) -> str:
+        return self.device.name
+
+    @property
+    def label(self) -> str:
+        return f"the device {self.name}.{self.peer_names[0]} {self.address}"
+
+    @property
+    def tag_setting(self) -> str:
+        return tags.device_setting_name(self.peer, self.device)
+
+    @property
+    def limit_setting(self) -> str:
+        return limits.device_setting_name(self.device)
+
+
+Entry = NodeEntry | DeviceEntry
+
+
+class Inventory(Struct, frozen=True, eq=False, dict=True):
+    """Each part is computed when it is first used."""
+
+    facts: MeshFacts
+    members: m.MembersChanged
+    authority: m.AuthorityChanged
+
+    @cached_property
+    def nodes(self) -> Mapping[NodeKey, NodeEntry]:
+        tables = {
+            State.FORGOTTEN: self.members.forgotten,
+            State.HIDDEN: self.members.with_hidden,
+            State.EXPIRED: self.members.past_end,
+            State.QUARANTINED: self.members.quarantined,
+            State.PRESENT: self.members.members,
+        }
+        found = {key: NodeEntry(state, member) for state, table in tables.items() for key, member in table.items()}
+        for key, member in self.members.departed.items():
+            if memberships := self.memberships(key):
+                # After the restore of an old backup, the node's record is not that of its latest membership.
+                if memberships[-1].joined_with != member.certified.joined_with:
+                    member = replace(member, certified=memberships[-1])
+                found[key] = NodeEntry(State.LAPSED if key in self.members.expired else State.LEFT, member)
+        return found
+
+    def memberships(self, node: NodeKey) -> list[CertifiedNode]:
+        """The node's certificates that no eviction has revoked, the latest last."""
+        return self._memberships.get(node, [])
+
+    @cached_property
+    def _memberships(self) -> Mapping[NodeKey, list[CertifiedNode]]:
+        evictions: defaultdict[NodeKey, list[NodeEviction]] = defaultdict(list)
+        for document in self.facts.settings.documents.values():
+            if isinstance(document, NodeEviction):
+                evictions[document.subject].append(document)
+        found: defaultdict[NodeKey, list[CertifiedNode]] = defaultdict(list)
+        for certified in sorted(self.authority.credentials.values(), key=lambda each: (each.serial, each.credential)):
+            if not any(eviction.revokes(certified) for eviction in evictions.get(certified.node, ())):
+                found[certified.node].append(certified)
+        return found
+
+    @cached_property
+    def devices(self) -> Mapping[IPv6Address, DeviceEntry]:
+        found: dict[IPv6Address, DeviceEntry] = {}
+        for state, peer, device in self._listings():
+            address = overlay_address(self.facts.mesh, device.wireguard)
+            if address not in found and device.wireguard not in self.facts.evicted_devices:
+                names = names_of(self.nodes[peer].member) if peer in self.nodes else ()
+                ids = node_id(peer)[:SHORT_ID_LENGTH], node_id(peer)
+                found[address] = DeviceEntry(state, device, address, peer, (*names, *ids))
+        return found
+
+    def _listings(self) -> Iterator[tuple[State, NodeKey, Device]]:
+        """The first listing of a key counts. A leave deletes the peer's list, so only tags still name its devices."""
+        facts = self.facts
+        for serving, device in facts.devices.values():
+            yield State.PRESENT, device.primary_peer or serving, device
+        for peer in sorted(set(annexes_with_label(facts.annexes, device_list.LABEL)).intersection(self.nodes)):
+            for device in device_list.still_valid(device_list.published_devices(facts.annexes[peer]), facts.wall):
+                yield State.UNSERVED, peer, device
+        for peer, device in tags.tagged_devices(facts.settings.merged_states):
+            entry = self.nodes.get(peer)
+            has_left = entry is not None and entry.state is State.LEFT
+            yield State.UNSERVED if has_left else State.REMOVED, peer, device
+
+    @property
+    def machines(self) -> list[Entry]:
+        return [*self.nodes.values(), *self.devices.values()]
+
+    @cached_property
+    def tokens(self) -> Mapping[bytes, KnownToken]:
+        """By the hash of the invitation. It includes the tokens that have ended."""
+        return known_tokens(self.authority, self.facts.settings)
+
+    def open_tokens(self, wall: int) -> list[KnownToken]:
+        """The tokens that can admit a node. One that was spent by a node which has not appeared yet can, too."""
+        seen = {*self.nodes, *self.members.departed, *self.authority.records}
+        unfinished = {each.invite for each in self.authority.credentials.values() if each.node not in seen}
+        states = ((token, token.state(wall)) for token in self.tokens.values())
+        return [
+            token for token, state in states if state == "valid" or (state == "used up" and token.hash in unfinished)
+        ]
+
+    def tags_of(self, entry: Entry) -> frozenset[str]:
+        if isinstance(entry, NodeEntry):
+            return self.facts.settings.tags_of(entry.member)
+        return tags.tags_of_device(entry.peer, entry.device, self.facts.settings.merged_states)
+
+    def limit_of(self, entry: Entry) -> Limit:
+        return entry.member.limit if isinstance(entry, NodeEntry) else self.facts.settings.limit_of_device(entry.device)
+
+    def owners(self, wall: int) -> set[Owner]:
+        all_tags = (*map(self.tags_of, self.machines), *(token.tags for token in self.open_tokens(wall)))
+        return set(filter(None, map(owner_of, all_tags)))
+
+    def node_candidates(self) -> Iterator[Candidate[NodeKey]]:
+        return (Candidate(key, each.id, names_of(each.member), each.state.rank) for key, each in self.nodes.items())
+
+    def device_candidates(self) -> Iterator[Candidate[IPv6Address]]:
+        """A device is called NAME, NAME.PEER, or by its address. A removed one has only its address."""
+        for address, each in self.devices.items():
+            qualified = (f"{each.name}.{peer}" for peer in each.peer_names)
+            names = () if each.state is State.REMOVED else (each.name, *qualified)
+            yield Candidate(address, "", (*names, each.id), each.state.rank)

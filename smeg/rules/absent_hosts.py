@@ -1,0 +1,49 @@
+"""Finds the absent members and devices that new access rules may name, so that their rules apply when they return."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from ipaddress import IPv6Network
+
+from smeg.documents.keys import wireguard_text
+from smeg.membership.inventory import Entry, Inventory, NodeEntry, State
+from smeg.model.settings.owners import owner_of
+from smeg.rules.entities import ID_LENGTH, Entity, Kind, host_name_resolver
+from smeg.rules.parser import read
+from smeg.rules.signed_rules import SignedRules
+from smeg.rules.users import PREFIX as USER
+
+
+def expired_hosts(inventory: Inventory) -> list[Entity]:
+    return [_entity(inventory, each) for each in inventory.nodes.values() if each.state is State.EXPIRED]
+
+
+def with_absent_hosts(present: Sequence[Entity], inventory: Inventory, text: str, current: SignedRules) -> list[Entity]:
+    """The entities against which `text` is checked. An expired member counts like a present one. Another absent
+    machine counts only if the text has a name that nothing of a lower rank has, so it shadows nobody."""
+    found, names = [*expired_hosts(inventory), *present], read(text).rules.lines
+    absent = [each for each in inventory.machines if each.state not in (State.PRESENT, State.EXPIRED, State.REMOVED)]
+    for rank in sorted({each.state.rank for each in absent}):
+        hosts = [_entity(inventory, each) for each in absent if each.state.rank == rank]
+        taken, resolver = host_name_resolver(found), host_name_resolver(hosts)
+        named = {host.id for name in names if not taken.meanings(name) for host in resolver.meanings(name) if host}
+        owners = set(filter(None, (owner_of(each.tags) for each in found)))
+        owner_names = {each.name for each in owners}
+        for host in hosts:
+            # The current rules stay bound to a person while all of her machines are absent.
+            if (owner := owner_of(host.tags)) and owner not in owners and (user := USER + owner.name) in names:
+                is_meant = owner.name not in owner_names or owner.id in current.names.get(user, ())
+                named |= {host.id} if is_meant else set()
+        found = [*(host for host in hosts if host.id in named), *found]
+    return found
+
+
+def _entity(inventory: Inventory, entry: Entry) -> Entity:
+    if isinstance(entry, NodeEntry):
+        member = entry.member
+        kind, id_, alias = Kind.MEMBER, entry.id[:ID_LENGTH], member.record.profile.alias
+        address, via = member.address, member.key
+    else:
+        kind, id_, alias = Kind.DEVICE, wireguard_text(entry.device.wireguard), f"{entry.name}.{entry.peer_names[0]}"
+        address, via = entry.address, entry.peer
+    return Entity(kind, id_, entry.name, (IPv6Network(address),), frozenset([via]), alias, inventory.tags_of(entry))
