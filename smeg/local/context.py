@@ -23,7 +23,6 @@ from smeg.model.devices.device_list import Device
 from smeg.model.mesh_facts import MeshFacts
 from smeg.model.settings.enforced_rules import SETTING as RULES
 from smeg.model.storage.stored_mesh import StoredMesh
-from smeg.replacing import replace
 from smeg.schedule import Schedule
 
 
@@ -71,7 +70,7 @@ class MeshContext:
     @property
     def inventory(self) -> Inventory:
         """Everything that has access now, or could regain it."""
-        return replace(self.directory.inventory, facts=self.facts)
+        return self.directory.inventory.at(self.wall())
 
 
 class Behaviour:

@@ -66,6 +66,7 @@ class MemberDirectory:
         self.facts = MeshFacts.without_documents(mesh)
         self._membership = m.MembersChanged(mesh, self.members)
         self._authority = m.AuthorityChanged(mesh, self.issuers, self.admins)
+        self._inventory = Inventory(self.facts, self._membership, self._authority)
 
     def update(self, message: Message) -> None:
         match message:
@@ -87,7 +88,11 @@ class MemberDirectory:
 
     @property
     def inventory(self) -> Inventory:
-        return Inventory(self.facts, self._membership, self._authority)
+        """The same object, with its caches, until an input changes."""
+        last = self._inventory
+        if not (last.facts is self.facts and last.members is self._membership and last.authority is self._authority):
+            self._inventory = Inventory(self.facts, self._membership, self._authority)
+        return self._inventory
 
     def documents(self, kind: type[D]) -> list[D]:
         return [each for each in self.facts.settings.documents.values() if isinstance(each, kind)]

@@ -126,6 +126,10 @@ class Inventory(Struct, frozen=True, eq=False, dict=True):
     members: m.MembersChanged
     authority: m.AuthorityChanged
 
+    def at(self, wall: int) -> Inventory:
+        """The inventory at this time. Usually that is the same object."""
+        return self if self.facts.is_valid_at(wall) else replace(self, facts=self.facts.at(wall))
+
     @cached_property
     def nodes(self) -> Mapping[NodeKey, NodeEntry]:
         tables = {

@@ -270,8 +270,10 @@ class Roster:
             self.forgotten = self._with_node(self.forgotten, node, is_listed=verdict is Verdict.FORGOTTEN)
             self.past_end = self._with_node(self.past_end, node, is_listed=has_ended)
             is_out = verdict in (Verdict.REMOVED, Verdict.EXPIRED) and not has_ended
-            has_departed = is_out and not self.removals.is_orphaned(self._indexed[node])
-            self.departed = self._with_node(self.departed, node, is_listed=has_departed)
+            if is_out and not self.removals.is_orphaned(self._indexed[node]):
+                self.departed = self.departed.set(node, self._entry(node, self.departed.get(node)))
+            elif node in self.departed:
+                self.departed = self.departed.delete(node)
         if self.forgotten is not forgotten or self.past_end is not past_end or self.departed is not departed:
             self.version += 1
 
@@ -287,16 +289,22 @@ class Roster:
         return table.change(changed) if changed else table
 
     def _track_member(self, node: NodeKey) -> Member:
-        """Reuse the entry of a node, or build a new one and schedule its expiry. Only this applies its limit."""
+        """The entry of a node. Schedules its expiry."""
+        existing = self.members.get(node) or self.quarantined.get(node)
+        member = self._entry(node, existing)
+        if member.limit.ends is not None:
+            self.next_end = min(self.next_end, member.limit.ends)
+        if member is not existing:
+            self._next_expiry = min(self._next_expiry, member.certified.expires)
+        return member
+
+    def _entry(self, node: NodeKey, existing: Member | None) -> Member:
+        """Reuse the entry of a node, or build a new one. Only this applies its limit."""
         record = self._replica.records[node]
         certified = self._chain.credentials[record.credential]
         limit = self.limits.of(certified)
-        if limit.ends is not None:
-            self.next_end = min(self.next_end, limit.ends)
-        existing = self.members.get(node) or self.quarantined.get(node)
         if existing is not None and existing.record is record and existing.limit == limit:
             return existing
-        self._next_expiry = min(self._next_expiry, certified.expires)
         if limit is not UNLIMITED:
             certified = replace(certified, grant=limit.narrow(certified.grant))
         address = overlay_address(self._mesh, certified.wireguard, record.collision)

@@ -162,13 +162,15 @@ def test_peers_and_clients_block_the_expired_device_of_an_older_peer():
     [
         (["evict", "host3"], "the eviction of host3"), (["revoke", "host3", "--tag", "dev"], "the tag dev"),
         (["grant", "host3", "--lasts", "1s"], "permanent access"), (["evict-owner", "bob"], "works again"),
-        (["revoke", "host3", "--exit"], "revoked permissions"),
+        (["revoke", "host3", "--exit"], "revoked permissions"), (["admin", "remove", "host3"], "the admin host3"),
     ],
 )  # fmt: skip
 def test_an_undo_names_the_access_that_it_brings_back(command, warning):
     world, admin, deputy, laptop = with_deputy()
     admin.does("invite", "--owner", "bob")
     world.hire(laptop, "--tag", "dev", "--exit")
+    if command[0] == "admin":
+        admin.does("admin", "add", "host3")
     deputy.does(*command)
     answer = admin.does("admin", "remove", deputy.name, "--undo", "4s")
     assert ([warning in each["message"] for each in answer["warnings"]], answer["kept_out"]) == ([True], [])

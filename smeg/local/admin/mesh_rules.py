@@ -99,7 +99,7 @@ class MeshRules(Behaviour):
 
     def _checked_rules(self, state: MergedState, text: str, meshes: Mapping[str, str]) -> SignedRules:
         """Raises `LocalError` if the rules have errors. `meshes` has the names of this node's meshes by id."""
-        inventory = replace(self._directory.inventory, facts=self._directory.facts.at(self._wall()))
+        inventory = self._directory.inventory.at(self._wall())
         entities = with_absent_hosts(known_entities(inventory.facts), inventory, text, rules_of(state.setting))
         past_and_present_ids = map(node_id, self._directory.all_known_nodes())
         checked = check_proposal(text, entities, meshes, rules_of(state.setting), past_and_present_ids)

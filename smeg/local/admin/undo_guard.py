@@ -10,7 +10,8 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 
 from smeg.commands.admins import KeptOut
-from smeg.documents.certificates import InviteCertificate
+from smeg.documents.addresses import node_id
+from smeg.documents.certificates import AdminCertificate, InviteCertificate
 from smeg.documents.limits import NO_ACCESS, Limit, write_limit
 from smeg.documents.records import PREFIX_BYTES
 from smeg.documents.removes import AdminChange
@@ -47,6 +48,7 @@ class UndoGuard:
         facts = replace(facts, settings=self._new, removed_admins=(*facts.removed_admins, *removed))
         self._after = replace(self._before, facts=facts)
         self._check_machines()
+        self._check_admins()
         self._check_tokens()
         self._check_rules()
 
@@ -121,6 +123,15 @@ class UndoGuard:
             return tags.device_value(entry.device, self._new.merged_state(entry.tag_setting), wanted)
         merged = tags.merged_tags(entry.member, self._new.merged_states)
         return merged.next_value(wanted, entry.member.certified.joined_with)
+
+    def _check_admins(self) -> None:
+        directory = self._context.directory
+        undone = (each for each in directory.documents(AdminChange) if not self._stays(each.by, each.hash))
+        for admin in map(self._context.verifier.read, sorted({each.admin for each in undone if not each.appoints})):
+            if isinstance(admin, AdminCertificate) and admin not in directory.admins:
+                holder, id_ = directory.member_of(admin), node_id(admin.key)
+                message = f"its removal of the admin {holder.record.name if holder else id_} is undone"
+                self._warn(message, f"admin remove {self._mesh} {id_}")
 
     def _check_tokens(self) -> None:
         for token in self._after.open_tokens(self._context.wall()):
