@@ -12,6 +12,7 @@ import click
 
 from smeg.argument_limits import ADMIN_CERTIFICATE_LIFETIME
 from smeg.cli.parameters import Duration
+from smeg.errors import LocalError
 from smeg.model.devices.device_list import NEVER
 
 _YEAR = 365 * 24 * 3600
@@ -34,6 +35,9 @@ class Expiry(Duration):
                 self.fail(f"{text!r} is not a time such as '2030-01-31 18:00'", param, ctx)
             if seconds < 1:
                 self.fail(f"{text} is in the past", param, ctx)
+            if seconds > self._longest_seconds:
+                hint = f"give a time within {self._longest_seconds // _YEAR} years, or `never`"
+                raise LocalError("bad-argument", f"{text} is too far away", hint)
             value = f"{seconds}s"
         elif text and (match := _YEARS_AND_MONTHS.fullmatch(text)):
             months, most_years = 12 * int(match[1] or 0) + int(match[2] or 0), self._longest_seconds // _YEAR
@@ -42,6 +46,8 @@ class Expiry(Duration):
             return min(
                 _seconds_until(_months_later(datetime.fromtimestamp(time.time()), months)), self._longest_seconds
             )
+        elif match := re.fullmatch("([0-9]+) *M", text):
+            self.fail(f"{text!r} could be minutes or months (write {match[1]}m or {match[1]}mo)", param, ctx)
         elif re.search("[0-9] *(y|mo)", text, re.IGNORECASE):
             self.fail(f"{text!r} is not a whole number of years and months, such as 6mo, 1y or 1y6mo", param, ctx)
         return super().convert(value, param, ctx)

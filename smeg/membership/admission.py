@@ -194,6 +194,9 @@ class Admission:
         if self._count_other_users(certificate.key, invite) >= invite.uses:
             message = f"this token has no uses left ({invite.uses} of {invite.uses})"
             raise RemoteError("token-used", message, _GET_NEW_TOKEN)
+        earlier = self._roster.certified(certificate.key)
+        if earlier and earlier.joined_with == invite.document.hash and self._roster.limits.of(earlier).has_ended(wall):
+            raise RemoteError("grant-expired", "the access that this token gave this node has expired", _GET_NEW_TOKEN)
 
     def _count_other_users(self, node: NodeKey, invite: InviteCertificate) -> int:
         """The number of other nodes that have used an invitation. Garbage-collected ephemeral users survive only as

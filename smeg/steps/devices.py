@@ -319,9 +319,11 @@ def _try_remove_own(ask: Ask, mesh: str, name: str) -> RemovedDevice | None:
 def _try_evict_absent(ask: Ask, mesh: str, name: str) -> RemovedDevice | None:
     """Evict a device that no peer serves now. Returns None if there is no such device."""
     rows = [row for row in ask(MEMBERS({"mesh": mesh, "absent": True})).get("absent", ()) if "peer" in row]
-    named = [row for row in rows if row["state"] != "removed" and name in (row["name"], f"{row['name']}.{row['peer']}")]
-    if not (found := named or [row for row in rows if row["id"] == name]):
+    if not (named := [row for row in rows if name in (row["id"], row["name"], f"{row['name']}.{row['peer']}")]):
         return None
+    if not (found := [row for row in named if row["state"] != "removed" or row["id"] == name]):
+        hint = f"to ban its key too, give its address: {', '.join(row['id'] for row in named)}"
+        raise LocalError("unknown-static", f"the device {name} was removed already", hint)
     if len(found) > 1:
         hint = f"choose one of {', '.join(row['id'] for row in found)}"
         raise LocalError("ambiguous-node", f"several absent devices are called {name}", hint)

@@ -9,6 +9,7 @@ from smeg.errors import LocalError
 from smeg.gossip_versions import Since
 from smeg.model.routes.route_policy import MeshPolicy, RoutePolicy
 from tests.access.company import Company
+from tests.local.added_devices import KEY
 
 pytestmark = pytest.mark.slow
 
@@ -185,3 +186,37 @@ def test_an_undo_never_leaves_a_mesh_open_because_its_rules_are_lost():
     world.run(2)
     assert "rules are lost" in admin.does("admin", "remove", stolen.name, "--undo", "10s")["warnings"][0]["message"]
     assert admin.ports_for(address) == {2}
+
+
+def test_an_undo_returns_a_machine_to_its_owner_and_names_the_thiefs_device():
+    world, admin, stolen, laptop = with_deputy()
+    world.hire(laptop, "--owner", "ada")
+    for options in (["--tag", "dev"], ["--owner", "eve"], ["--tag", "loot"]):
+        stolen.does("grant", "host3", *options)
+    admin.do("add-device", name="backdoor", wireguard=KEY, remote=True)  # As a peer runs an admin's request.
+    answer = admin.does("admin", "remove", stolen.name, "--undo", "6s")
+    assert "backdoor" in answer["warnings"][0]["message"]
+    assert [row["tags"] for row in admin.does("members", "--owner", "ada")["expired"]] == [["user--ada"]]
+
+
+def test_why_and_a_second_join_say_that_access_has_expired():
+    admin, laptop = Company(2).hosts
+    laptop.join(token := admin.does("invite", "--uses", "2", "--tag", "dev")["token"])
+    admin.add_device("phone")
+    for name in ("phone", "host2"):
+        admin.does("grant", name, "--tag", "dev", "--lasts", "1s")
+        assert f"the access of {name} has expired" in admin.cli("why", name, "host1", "--port", "1").output
+    laptop.leave()
+    with pytest.raises(LocalError, match="has expired"):
+        laptop.join(token)
+
+
+def test_evictions_name_the_rules_and_the_devices_that_they_affect():
+    world = Company(2)
+    admin, peer = world.hosts
+    world.hire(peer)
+    for name in ("phone", "tablet"):
+        peer.add_device(name)
+    admin.do("rules-apply", text="allow: [{from: phone}]")
+    assert admin.does("evict", "phone")["warnings"][0]["message"].endswith("refer to phone")
+    assert admin.does("evict", "host2")["warnings"][-1]["message"].endswith("access: tablet")

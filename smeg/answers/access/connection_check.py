@@ -34,7 +34,9 @@ class ConnectionCheck:
         mesh: str,
         meshes: Mapping[str, str],
         offline: frozenset[NodeKey] = frozenset(),
+        expired: frozenset[str] = frozenset(),
     ) -> None:
+        self._expired = expired  # Ids of entities.
         self._signed = signed
         self._offline = offline
         self._access = signed.access(entities)  # The rules, with their names resolved to entities.
@@ -51,7 +53,11 @@ class ConnectionCheck:
         evaluator = Evaluator(self._access, names)
         sender = self._find(evaluator, names[0], is_source=True)
         receiver = self._find(evaluator, names[1], is_source=False)
-        return self._response(evaluator, sender, receiver, evaluator.verdict(sender, receiver, services))
+        response = self._response(evaluator, sender, receiver, evaluator.verdict(sender, receiver, services))
+        if expired := next((each.entity for each in (sender, receiver) if each.entity.id in self._expired), None):
+            reason = f"the access of {expired.name} has expired"
+            return {**response, "allowed": False, "line": None, "rule": "", "services": "nothing", "reason": reason}
+        return response
 
     def _response(self, evaluator: Evaluator, sender: Side, receiver: Side, verdict: Verdict) -> AccessVerdict:
         unassigned = dict.fromkeys(each.entity.id for each in (sender, receiver) if evaluator.is_placeholder(each))

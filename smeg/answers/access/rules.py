@@ -18,7 +18,7 @@ from smeg.answers.shared.wording import with_admin_names
 from smeg.commands.rules import Allowed, CheckedRules, EnforcingMember, LostRules, RulesInForce, RulesMistake
 from smeg.documents.addresses import node_id
 from smeg.documents.certificates import AdminCertificate
-from smeg.documents.keys import NodeKey
+from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.errors import LocalError
 from smeg.gossip_versions import Since
 from smeg.membership.admins import is_founder
@@ -185,11 +185,23 @@ class RulesReport:
         """Whether the rules allow a connection, and by which rule. See `ConnectionCheck.answer`."""
         signed = rules_of(self._current)
         meshes = {self._view.id: self._view.name, **self._meshes}
-        check = ConnectionCheck(signed, self._entities, self._view.id, meshes, self._view.pruned)
+        members, expired = self._expired(source, destination)
+        check = ConnectionCheck(signed, (*members, *self._entities), self._view.id, meshes, self._view.pruned, expired)
         version = self._current.version if self._current is not None and signed.text is not None else 0
         verdict = check.answer(source, destination, port, resolve)
         verdict["notes"] = [with_admin_names(each, self._view.admin_names) for each in verdict["notes"]]
         return {"mesh": self._view.name, **verdict, "version": version}
+
+    def _expired(self, *names: str) -> tuple[list[Entity], frozenset[str]]:
+        """The expired members that these names mean, and the ids of these and of all expired devices."""
+        facts, members = self._view.facts.at(self._wall), []
+        if self._view.past_end:
+            hosts = expired_hosts(self._view.inventory(self._wall))
+            unknown = (name for name in dict.fromkeys(names) if not find_hosts(self._entities, name))
+            members = [host for name in unknown for host in find_hosts(hosts, name)]
+        limits = ((device, facts.settings.limit_of_device(device)) for _, device in facts.devices.values())
+        devices = (wireguard_text(device.wireguard) for device, limit in limits if limit.has_ended(self._wall))
+        return members, frozenset((*devices, *(each.id for each in members)))
 
     def address_of(self, name: str) -> str:
         """The address of a member or a device. Empty unless exactly one has this name."""

@@ -217,6 +217,11 @@ def _unknown_node_error(views: Views, members: Mapping[NodeKey, Member], text: s
     for view in views.values():
         if error := view.former_members.explain(text, view.name):
             return error
+    for view in views.values():
+        for entry in view.inventory(view.facts.wall).machines:
+            if entry.state.rank and entry.name == canonical(text):
+                message = f"{entry.label} is absent from {view.name} ({entry.state})"
+                return LocalError("unknown-node", message, "see `smeg-cli members --all`")
     if not members:
         return unknown_node(text, "this node is not in a mesh: join one with `smeg-cli up CODE`")
     names = [name for member in members.values() for name in names_of(member)]

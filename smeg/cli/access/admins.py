@@ -86,8 +86,8 @@ def remove(settings: CliSettings, mesh: str, node: str, undo: int | None, yes: b
         reason = "it had signed more documents than a removal can keep valid"
         report("warning", f"{reason}, so the {invalidated} least important are now invalid")
     for machine in result.get("kept_out", ()):
-        report("warning", f"{machine['name']} is kept out, because its earlier tags, permissions or expiry are lost")
-        report("hint", f"grant them again, and extend it: `smeg-cli grant {mesh} {machine['id']} --lasts DURATION`")
+        report("warning", f"{machine['name']} is kept out, because its earlier owner, tags or limits are lost")
+        report("hint", f"set them again, and extend it: `smeg-cli grant {mesh} {machine['id']} --lasts DURATION`")
     for warning in result.get("warnings", ()):
         report_with_hint("warning", warning)
     if tokens := result.get("valid_tokens"):

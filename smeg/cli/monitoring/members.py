@@ -159,6 +159,8 @@ def presence_text(row: MemberRow | DeviceRow, in_full: bool = True) -> str:
     presence, condition = row.get("presence"), row.get("condition")
     if presence == "offline" and (last_seen := row.get("last_seen")):
         return f"offline, {'last seen ' if in_full else ''}{rough_duration(time.time() - last_seen)} ago"
+    if presence == "disabled" and (ends := row.get("ends")) and ends <= time.time():
+        return "expired"
     if presence == "online" and condition == "unreachable":
         return "unreachable"
     # The state of a device is that of its peer. An older daemon reports no presence.

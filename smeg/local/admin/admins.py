@@ -175,7 +175,8 @@ def _sign_removal(context: MeshContext, admin: AdminCertificate, undo: int) -> t
     _refuse_self_removal(directory, certificates, retained)
     if undo:
         preview = map(read_remove, seal_admin_removal(context.mesh, admin, signer.document, secret, wall, retained))
-        guard = UndoGuard(context, certificates, retained, (each for each in preview if isinstance(each, AdminChange)))
+        removal = (each for each in preview if isinstance(each, AdminChange))
+        guard = UndoGuard(context, certificates, retained, removal, since=wall - undo)
         safeguards += tuple(guard.documents)
     if context.authority.admin()[0].key == admin.key:
         in_use += sorted({document_hash(raw)[:PREFIX_BYTES] for raw in safeguards})

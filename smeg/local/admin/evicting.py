@@ -17,12 +17,13 @@ from collections.abc import Mapping
 from msgspec import Struct
 
 from smeg.commands.members import EVICT, Evicted, EvictRequest, Guest
+from smeg.commands.values import ProblemRow, problem_row
 from smeg.documents.addresses import node_id
 from smeg.documents.admin_documents import seal_evict, seal_permanent_eviction
 from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.documents.records import MAX_LIST_ENTRIES, CertifiedNode, Member
 from smeg.documents.removes import NodeEviction, PermanentEviction, key_prefixes, read_as_eviction
-from smeg.errors import LocalError
+from smeg.errors import LocalError, Problem
 from smeg.local.admin.admins import admin_removals
 from smeg.local.admin.evicting_devices import evict_device
 from smeg.local.admin.invitations import usable_tokens
@@ -32,7 +33,8 @@ from smeg.local.command_handlers import handles
 from smeg.local.context import MeshContext
 from smeg.local.directory import MemberDirectory
 from smeg.local.lookup import FoundDevice, as_known_node, find_node_or_device
-from smeg.membership.inventory import Inventory
+from smeg.membership.inventory import Inventory, State
+from smeg.model.settings.setting_kinds import abridged_list
 
 MAX_REASON_BYTES = 200
 
@@ -70,10 +72,18 @@ def evict(context: MeshContext, arguments: EvictRequest) -> Change[Evicted]:
         "guests": _admitted_rows(evictions, node),
         "ended_tokens": ended_tokens,
         "valid_tokens": [token for each in removals for token in each.valid_tokens if token not in ended_tokens],
-        "warnings": stale_reference_warnings(directory, removed, context.wall()),
+        "warnings": stale_reference_warnings(directory, removed, context.wall()) + _lost_devices(inventory, removed),
         "changed": bool(documents),
     }
     return Change(documents=tuple(dict.fromkeys(documents)), response=response)
+
+
+def _lost_devices(inventory: Inventory, removed: list[Member]) -> list[ProblemRow]:
+    peers = {member.key for member in removed}
+    names = [each.name for each in inventory.devices.values() if each.peer in peers and each.state is State.PRESENT]
+    message = f"these devices have lost their peer, and so their access: {abridged_list(names)}"
+    hint = "add those that are still needed to another peer, with `smeg-cli device add`"
+    return [problem_row(Problem("peer-evicted", message, hint))] if names else []
 
 
 def _plan_evictions(directory: MemberDirectory, targets: list[Member]) -> list[EvictionEffects]:

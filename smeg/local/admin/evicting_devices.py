@@ -12,6 +12,7 @@ from smeg.core import Message
 from smeg.documents.addresses import node_id, overlay_address
 from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.errors import LocalError
+from smeg.local.admin.stale_references import stale_device_warnings
 from smeg.local.changes import Change
 from smeg.local.context import Behaviour, MeshContext
 from smeg.model.devices.device_list import Device
@@ -29,7 +30,7 @@ def evict_device(context: MeshContext, peer: NodeKey, device: Device, reason: st
         "guests": [],  # A device admits no members.
         "ended_tokens": [],
         "valid_tokens": [],
-        "warnings": [],
+        "warnings": stale_device_warnings(context.directory, device),
         "changed": True,
     }
     already_evicted, _ = read_evictions(mesh, annexes.body(LABEL))

@@ -9,11 +9,12 @@ import shlex
 from collections.abc import Iterator, Sequence
 
 from smeg.commands.values import ProblemRow, problem_row
-from smeg.documents.keys import NodeKey
+from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.documents.records import Member
 from smeg.domains import DEFAULT_ZONE
 from smeg.errors import Problem
 from smeg.local.directory import MemberDirectory
+from smeg.model.devices.device_list import Device
 from smeg.model.mesh_facts import MeshFacts
 from smeg.model.settings.dns_records import DnsRecord, SubnetHost, full_name
 from smeg.model.settings.owners import without_owner
@@ -32,6 +33,13 @@ def stale_reference_warnings(directory: MemberDirectory, removed: Sequence[Membe
     references = _StaleReferences(directory, removed)
     found = (*references.rules(directory.facts.at(wall)), *references.tags(), *references.dns_records())
     return list(map(problem_row, found[:MAX_WARNINGS]))
+
+
+def stale_device_warnings(directory: MemberDirectory, device: Device) -> list[ProblemRow]:
+    bound = rules_of(directory.facts.settings.rules.setting).names.items()
+    hint = f"remove it with `smeg-cli rules edit {directory.mesh_name}`"
+    names = (name for name, ids in bound if wireguard_text(device.wireguard) in ids)
+    return [problem_row(Problem("stale-rules", f"the access rules still refer to {name}", hint)) for name in names]
 
 
 class _StaleReferences:

@@ -20,13 +20,15 @@ from smeg.errors import Problem
 from smeg.local.context import MeshContext
 from smeg.membership.inventory import DeviceEntry, Entry, NodeEntry, State
 from smeg.model.settings import limits, tags
+from smeg.model.settings.owners import ordinary_tags
 from smeg.model.settings.setting_versions import vector_of
 from smeg.replacing import replace
 
 
 class UndoGuard:
     """Compares the inventory before and after a `removal`, which voids what the admin `certificates` have signed,
-    except for the hash prefixes in `retained`. The results are in the public attributes."""
+    except for the hash prefixes in `retained`. It undoes the changes `since` that time. The results are in the public
+    attributes."""
 
     def __init__(
         self,
@@ -34,6 +36,7 @@ class UndoGuard:
         certificates: Collection[bytes],
         retained: Collection[bytes],
         removal: Iterable[AdminChange],
+        since: int,
     ) -> None:
         self.documents: list[bytes] = []
         self.kept_out: list[KeptOut] = []
@@ -48,6 +51,7 @@ class UndoGuard:
         facts = replace(facts, settings=self._new, removed_admins=(*facts.removed_admins, *removed))
         self._after = replace(self._before, facts=facts)
         self._check_machines()
+        self._check_new_devices(since)
         self._check_admins()
         self._check_tokens()
         self._check_rules()
@@ -65,12 +69,12 @@ class UndoGuard:
         known = {entry.id for entry in self._before.machines}
         for entry in sorted(self._after.machines, key=lambda each: each.label):
             chain = entry.member.certified.with_ancestors() if isinstance(entry, NodeEntry) else ()
-            if entry.state is State.REMOVED or not all(
-                self._stays(each.admin, each.admin_signed_hash) for each in chain
-            ):
+            if not all(self._stays(each.admin, each.admin_signed_hash) for each in chain):
                 continue
             if entry.id not in known:
                 self._warn(f"the eviction of {entry.label} is undone", f"evict {self._mesh} {entry.id}")
+            if entry.state is State.REMOVED:
+                continue
             if self._is_lost(entry.tag_setting) or self._is_lost(entry.limit_setting):
                 self._keep_out(entry)
             elif gains := self._gains(entry):
@@ -96,8 +100,11 @@ class UndoGuard:
         return limits.merged_limit(state)
 
     def _keep_out(self, entry: Entry) -> None:
-        """It keeps only what it has both with and without the undone changes, so an extension widens nothing."""
-        self._sign(entry.tag_setting, self._tag_value(entry, self._before.tags_of(entry) & self._after.tags_of(entry)))
+        """It keeps only what it has both with and without the undone changes, so an extension widens nothing.
+        But it gets its earlier owner back, or `evict-owner` would miss it."""
+        earlier = self._after.tags_of(entry)
+        doubtful = ordinary_tags(earlier - self._before.tags_of(entry))
+        self._sign(entry.tag_setting, self._tag_value(entry, earlier.difference(doubtful)))
         limit = self._limit_after(entry) & self._before.limit_of(entry)
         if self._is_lost(entry.limit_setting):
             limit &= replace(NO_ACCESS, ends=None)
@@ -106,7 +113,9 @@ class UndoGuard:
             limit &= Limit(ends=now, since=now)
             self.kept_out.append({"id": entry.id, "name": entry.name})
         else:
-            message = f"the earlier tags or permissions of {entry.label} are lost, and it cannot be given an expiry"
+            message = (
+                f"the earlier owner, tags or permissions of {entry.label} are lost, and it cannot be given an expiry"
+            )
             self.warnings.append(Problem("value-lost", message, f"check them with `smeg-cli show {entry.id}`"))
         self._sign(entry.limit_setting, write_limit(limit))
 
@@ -123,6 +132,13 @@ class UndoGuard:
             return tags.device_value(entry.device, self._new.merged_state(entry.tag_setting), wanted)
         merged = tags.merged_tags(entry.member, self._new.merged_states)
         return merged.next_value(wanted, entry.member.certified.joined_with)
+
+    def _check_new_devices(self, since: int) -> None:
+        """A device is in its peer's list, which does not say which admin has asked for it."""
+        for entry in self._before.devices.values():
+            if (details := entry.device.details) is not None and details.remote and details.added >= since:
+                message = f"{entry.label} stays, although an admin has added it in that time"
+                self._warn(message, f"evict {self._mesh} {entry.id}")
 
     def _check_admins(self) -> None:
         directory = self._context.directory
