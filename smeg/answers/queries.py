@@ -91,7 +91,7 @@ def _converge(query: Query, arguments: InMesh) -> meshes.Convergence:
 @handles(members.MEMBERS)
 def _members(query: Query, arguments: members.MembersRequest) -> members.MemberList:
     listed = query.cache.members(arguments["mesh"], arguments.get("state", ()), query.wall, query.now)
-    if (arguments.get("absent") or arguments.get("owner")) and not arguments.get("state"):
+    if (arguments.get("all") or arguments.get("owner")) and not arguments.get("state"):
         listed["absent"] = absent_rows(query.cache.find(arguments["mesh"]), query.wall)
     return only_of_owner(listed, owner) if (owner := arguments.get("owner")) else listed
 

@@ -217,7 +217,7 @@ class MembersRequest(InMesh):
     """List only the members in these states."""
     owner: NotRequired[Annotated[str, Constraints("name or id", example="ada")] | None]
     """List only the machines of this person, including the absent ones."""
-    absent: NotRequired[bool]
+    all: NotRequired[bool]
     """Also list the machines that are absent, but could return."""
 
 
@@ -247,7 +247,7 @@ class MemberList(TypedDict):
     expired: list[ExpiredMember]
     """The nodes whose access has ended, and which an admin can extend. It is empty with the filter `state`."""
     absent: list[AbsentMachine]
-    """With `absent` or `owner`, and without `state`: all other machines that could regain access."""
+    """With `all` or `owner`, and without `state`: all other machines that could regain access."""
 
 
 def _add_empty_tags(answer: MemberList) -> None:

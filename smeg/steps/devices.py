@@ -318,7 +318,7 @@ def _try_remove_own(ask: Ask, mesh: str, name: str) -> RemovedDevice | None:
 
 def _try_evict_absent(ask: Ask, mesh: str, name: str) -> RemovedDevice | None:
     """Evict a device that no peer serves now. Returns None if there is no such device."""
-    rows = [row for row in ask(MEMBERS({"mesh": mesh, "absent": True})).get("absent", ()) if "peer" in row]
+    rows = [row for row in ask(MEMBERS({"mesh": mesh, "all": True})).get("absent", ()) if "peer" in row]
     if not (named := [row for row in rows if name in (row["id"], row["name"], f"{row['name']}.{row['peer']}")]):
         return None
     if not (found := [row for row in named if row["state"] != "removed" or row["id"] == name]):

@@ -13,7 +13,7 @@ pytestmark = pytest.mark.slow
 COMMANDS = {"evict": {}, "forget": {}, "grant": {"tags": ["red"]}, "admin-add": {}, "admin-remove": {}, "identify": {}}
 
 
-@pytest.mark.parametrize(("ending", "length"), [("evict", 2), ("leave", 3), ("evict", 5)])
+@pytest.mark.parametrize(("ending", "length"), [("evict", 2), ("leave", 4), ("evict", 5)])
 def test_a_former_name_is_no_prefix_of_an_id(ending: str, length: int) -> None:
     world = UntracedWorld(7, 3)
     admin, former, other = world.hosts
@@ -33,3 +33,14 @@ def test_a_former_name_is_no_prefix_of_an_id(ending: str, length: int) -> None:
         admin.start()
     world.run(3.0)
     assert admin.ask("evict", mesh="demo", node=node_id(other.key)[: length + 1])["evicted"] == other.name
+
+
+def test_a_short_name_of_a_machine_that_has_left_means_that_machine() -> None:
+    world = UntracedWorld(7, 3)
+    admin, former, other = world.hosts
+    former.configured_name = node_id(other.key)[:3]
+    world.start()
+    world.form()
+    former.ask("leave-mesh", mesh="demo")
+    world.run(3.0)
+    assert admin.ask("evict", mesh="demo", node=former.configured_name)["node"] == node_id(former.key)

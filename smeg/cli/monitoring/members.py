@@ -83,7 +83,7 @@ def members(
         raise click.UsageError("--all and --state exclude each other")
     request = MembersRequest(mesh=mesh, owner=owner)
     if absent:
-        request["absent"] = True
+        request["all"] = True
     settings.show(_members_in(settings, request, states), _show_overview if is_short else show_members)
 
 

@@ -88,7 +88,8 @@ def test_access_ends_without_an_admin_and_an_extension_brings_the_member_back(ro
     assert "access-ending" in notes(team.guest)
     team.world.run(2)
     assert not has_tunnel(team.server, team.guest)
-    assert team.server.dashboard.members("demo")["expired"] == [{key: before[key] for key in ("node", "name", "ends")}]
+    expired = {key: before[key] for key in ("node", "name", "ends")} | {"tags": []}
+    assert team.server.dashboard.members("demo")["expired"] == [expired]
     restart(team.guest)
     team.admin.start()
     team.world.run(20)
