@@ -41,7 +41,7 @@ def join_again(
         "changed": False,
     }
     member = context.directory.members.get(context.directory.own)
-    # What an expired token offers no longer matters.
+    # The tags and the expiry in an expired token no longer matter.
     if member is not None and token.invite.deadline >= context.wall():
         settings = context.directory.facts.settings.merged_states
         current, offered = merged_tags(member, settings).tags, tags_of_invitation(token.invite.document.hash, settings)

@@ -71,7 +71,7 @@ class Commands(RuleBasedStateMachine):
         return self.pick(host for host in self.others if self.access[host].state in ("left", "gone"))
 
     def target(self):
-        """What an admin types, and what that means."""
+        """A name or an id for a command, and the machine that it means. An ambiguous name means None."""
         one = self.pick(self.model.may_return())
         if self.pick(["by id", "by name"]) == "by id":
             return self.ids[one], one

@@ -1,4 +1,4 @@
-"""What the model leaves out: the lists that an admin sees, the ACL's names, routes, and what an undo reports."""
+"""Tests the admin's lists, the ACL's names, routes and the warnings of an undo, which the model leaves out."""
 
 from ipaddress import IPv6Network
 

@@ -69,7 +69,7 @@ def describe(path: str) -> Signature:
 
 
 def breaks(recorded: Mapping[str, Signature]) -> dict[str, str]:
-    """What is wrong with each broken path. The members of a class that is gone are omitted."""
+    """Each broken path with the reason. The members of a class that is gone are omitted."""
     found: dict[str, str] = {}
     for path, before in sorted(recorded.items()):
         try:

@@ -91,7 +91,7 @@ def _sign_in(site: Site) -> None:
 
 
 def read_service(folders: Folders) -> dict[str, Any]:
-    """What the service reads from its files, and its routes."""
+    """The service's parsed files, and its routes."""
     settings = load_settings(folders.settings)
     accounts = open_accounts(settings, folders)
     routes = make_app(settings, accounts).routes
