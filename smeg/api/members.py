@@ -14,7 +14,7 @@ from smeg.commands.members import MEMBERS
 from smeg.commands.values import Constraints, InMesh
 from smeg.steps import inventories
 from smeg.steps.member_query import MAX_EXPRESSION_CHARACTERS
-from smeg.steps.owners import EvictedMachines, evict_machines, machines_of
+from smeg.steps.owners import EvictedOwner, access_of, end_access
 
 router = APIRouter()
 
@@ -64,7 +64,7 @@ class EvictOwnerRequest(InMesh):
 
 
 @operation(router, Http("POST /meshes/{mesh}/owners/{owner}/evictions", status=201))
-def evict_owner(daemon: Daemon, arguments: EvictOwnerRequest) -> EvictedMachines:
-    """Evict all members and devices of one person. Needs an admin key on this node."""
-    machines = machines_of(daemon.ask, arguments["mesh"], arguments["owner"])
-    return evict_machines(daemon.ask, arguments["mesh"], machines, arguments.get("reason", ""))
+def evict_owner(daemon: Daemon, arguments: EvictOwnerRequest) -> EvictedOwner:
+    """Cancel one person's tokens, and evict her members and devices. Needs an admin key on this node."""
+    access = access_of(daemon.ask, arguments["mesh"], arguments["owner"])
+    return end_access(daemon.ask, arguments["mesh"], access, arguments.get("reason", ""))

@@ -396,3 +396,9 @@ def test_a_trial_of_rules_is_undone_or_confirmed(api: Service) -> None:
     wait_for("the new rules stay", lambda: "allow: []" in api.get(RULES)["text"], 20)
     api.does("DELETE", RULES)
     wait_for("they are removed", lambda: api.get(RULES)["text"] is None, 20)
+
+
+def test_evicting_an_owner_cancels_her_tokens(api, daemons):
+    token = daemons[0].ask("invite", mesh="paris", owner="ada")["id"]
+    status, answer = api.ask("POST", f"{MESH}/owners/ada/evictions", {})
+    assert (status, answer["cancelled_tokens"]) == (201, [token])
