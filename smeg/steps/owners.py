@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
-from smeg.commands.admins import ADMIN_LIST
+from smeg.commands.admins import ADMIN_LIST, ADMIN_REMOVE
 from smeg.commands.declaration import Ask
 from smeg.commands.invitations import CANCEL_TOKEN
 from smeg.commands.members import EVICT, Evicted
@@ -65,9 +65,16 @@ def end_access(ask: Ask, mesh: str, access: OwnerAccess, reason: str) -> Evicted
         except LocalError as error:
             failures.append(_failure(f"the token {token['id']}", error))
     listed = ask(OWNED_MACHINES({"mesh": mesh, "owner": access.id, "departed": True}))["machines"]
-    result = evict_machines(
-        ask, mesh, list({each["id"]: each for each in (*access.machines, *listed)}.values()), reason
-    )
+    machines = {each["id"]: each for each in (*access.machines, *listed)}
+    result = evict_machines(ask, mesh, list(machines.values()), reason)
+    # Cancelling a token ends the membership of an admin that has left. No eviction follows to remove its role.
+    for admin in ask(ADMIN_LIST({"mesh": mesh}))["admins"]:
+        if admin["key"] in machines and not admin["node"]:
+            name = machines[admin["key"]]["name"]
+            try:
+                ask(ADMIN_REMOVE({"mesh": mesh, "node": admin["key"]}))
+            except LocalError as error:
+                failures.append(_failure(f"the admin role of {name}", error))
     result["failures"] += failures
     result["warnings"] += map(problem_row, _remaining_tokens(ask, mesh))
     return {**result, "cancelled_tokens": cancelled, "changed": result["changed"] or bool(cancelled)}

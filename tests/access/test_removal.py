@@ -220,3 +220,12 @@ def test_evictions_name_the_rules_and_the_devices_that_they_affect():
     admin.do("rules-apply", text="allow: [{from: phone}]")
     assert admin.does("evict", "phone")["warnings"][0]["message"].endswith("refer to phone")
     assert admin.does("evict", "host2")["warnings"][-1]["message"].endswith("access: tablet")
+
+
+def test_an_admin_that_has_left_loses_its_role_with_its_owner():
+    admin, laptop = Company(2).hosts
+    laptop.join(admin.does("invite", "--owner", "ada", "--uses", "2")["token"])
+    admin.does("admin", "add", laptop.name)
+    laptop.leave()
+    admin.does("evict-owner", "ada")
+    assert [row["name"] for row in admin.does("admin", "list")["admins"]] == [admin.name]
