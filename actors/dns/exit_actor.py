@@ -22,6 +22,7 @@ from actors.runtimes.address import ActorKind
 from actors.runtimes.base import Actor
 from actors.runtimes.runtime import Runtime
 from smeg import messages as m
+from smeg.config.values import PUBLIC_DNS_SERVER
 from smeg.core import Message
 from smeg.documents.addresses import node_id, overlay_address
 from smeg.documents.endpoints import Endpoint
@@ -33,7 +34,7 @@ from smeg.edges.serving.exit_dns import ExitDnsListener, PendingQueries, Redirec
 from smeg.edges.serving.tcp_server import Address
 from smeg.errors import LocalError, Problem
 from smeg.local.startup import Keys
-from smeg.model.devices.details import DeviceDetails
+from smeg.model.devices import device_list
 from smeg.model.host_setup.firewall_openings import DNS_LISTENER_PORT
 from smeg.model.host_setup.kernel_routing import Network, Packet
 from smeg.model.membership.members import Members
@@ -41,12 +42,20 @@ from smeg.model.mesh_facts import MeshFacts
 from smeg.names.device_names import NamesForDevices
 from smeg.names.dns_messages import fresh_query
 from smeg.names.exit_queries import HiddenMeshes, hidden_meshes
-from smeg.names.forwarding import ForwardedQuery, ToDeviceDns, ToExit, ToOriginalServer, ToResolvers, ToSplitDns
+from smeg.names.forwarding import (
+    ForwardedQuery,
+    ToDeviceDns,
+    ToExit,
+    ToOriginalServer,
+    ToPublicDns,
+    ToResolvers,
+    ToSplitDns,
+)
 from smeg.names.query_routing import Device, ExitUser, FromZone, Reply, route_query
 from smeg.names.upstream_health import UpstreamHealth
 from smeg.names.zone import Zone
 from smeg.problems.exits import EXIT_DNS_UNUSABLE, EXIT_NO_RESOLVER
-from smeg.problems.names import DEVICE_DNS_UNUSABLE
+from smeg.problems.names import DEVICE_DNS_UNUSABLE, PUBLIC_DNS_UNUSABLE
 from smeg.rate_limits import TokenBucket, TokenBuckets
 from smeg.replacing import replace
 from smeg.schedule import Schedule
@@ -63,6 +72,11 @@ class _BoundInterface(Struct):
     listener: ExitDnsListener
 
 
+class _Upstream(Struct):
+    server: Server
+    health: UpstreamHealth
+
+
 class ExitDnsActor(Actor):
     kind = ActorKind.EXIT_DNS
 
@@ -75,9 +89,12 @@ class ExitDnsActor(Actor):
         resolvers: Callable[[], Sequence[Server]] = libc_servers,
         is_exit: bool = True,
         device_server: Server | None = None,
+        public_server: Server | None = None,
+        trusts_other_peers: bool = True,
     ) -> None:
         """`node`: this node's id. `zone`: the meshes' DNS zone. Without `is_exit`, only devices are answered.
-        `device_server` (the key `deviceDns`) resolves the queries of devices instead of the host's resolvers."""
+        `device_server` (the key `deviceDns`) resolves the queries of devices instead of the host's resolvers, and
+        `public_server` (`publicDns`) those of remote devices. `trusts_other_peers` is the key `remoteDevices`."""
         super().__init__(runtime)
         self._node = node
         self._port = port
@@ -87,15 +104,18 @@ class ExitDnsActor(Actor):
         """The meshes whose names a client must not resolve, cached by the ids of the meshes that it may see."""
         self._is_exit = is_exit
         self._device_names = NamesForDevices(self._zone.apex)
-        self._device_details: dict[str, dict[Address, DeviceDetails]] = {}
+        self._devices: dict[str, dict[Address, device_list.Device]] = {}
+        self._members: dict[str, Members] = {}
+        self._trusts_other_peers = trusts_other_peers
         self._device_services: dict[str, m.DeviceServices] = {}  # What this host offers devices: DNS, internet.
         self._resolvers = resolvers
         self._forwarder = DnsForwarder(resolvers)
         self._denied_networks: tuple[Network, ...] | None = None  # Until these are known, all networks are denied.
         self._logged_errors: set[int | None] = set()
         self._resolver_health = UpstreamHealth()
-        self._device_server = device_server
-        self._device_server_health = UpstreamHealth()
+        self._device_dns = _Upstream(device_server, UpstreamHealth()) if device_server else None
+        self._public_dns = _Upstream(public_server or (PUBLIC_DNS_SERVER, PORT), UpstreamHealth())
+        self._upstreams = [each for each in (self._device_dns, self._public_dns) if each is not None]
         self._ready_interfaces: dict[str, m.InterfaceReady] = {}
         self._bound: dict[int, _BoundInterface] = {}
         """By interface index, which changes when an interface is recreated."""
@@ -115,15 +135,17 @@ class ExitDnsActor(Actor):
                 self._ready_interfaces[mesh] = message
                 self._check_at = now
             case m.MeshStopped(mesh):
-                for by_mesh in (self._ready_interfaces, self._device_details, self._device_services):
+                for by_mesh in (self._ready_interfaces, self._devices, self._members, self._device_services):
                     by_mesh.pop(mesh, None)
                 self._check_at = now
             case m.DevicesServed(mesh, devices):
-                details = (device.details for device in devices if device.details is not None)
-                self._device_details[mesh] = {overlay_address(mesh, each.wireguard): each for each in details}
+                self._devices[mesh] = {overlay_address(mesh, each.wireguard): each for each in devices if each.details}
+            case m.FactsChanged(mesh, facts):
+                self._members[mesh] = facts.members
             case m.SleptOrMoved():
                 self._resolver_health.reset()
-                self._device_server_health.reset()
+                for upstream in self._upstreams:
+                    upstream.health.reset()
                 self._forwarder.split_dns_health.reset()
             case m.DnsDeniedNetworks(networks):
                 self._denied_networks = networks
@@ -146,8 +168,9 @@ class ExitDnsActor(Actor):
         for query in self._resolver_health.take_due_probes(schedule):
             record = partial(self._record_health, self._resolver_health, query, schedule.now)
             self._forwarder.ask(query, fresh_query(query), tcp=False, done=record, now=schedule.now)
-        for query in self._device_server_health.take_due_probes(schedule):
-            self._ask_device_dns(query, fresh_query(query), tcp=False, done=lambda answer: None, now=schedule.now)
+        for upstream in self._upstreams:
+            for query in upstream.health.take_due_probes(schedule):
+                self._ask(upstream, query, fresh_query(query), tcp=False, done=lambda answer: None, now=schedule.now)
         for bound in self._bound.values():
             bound.listener.act(schedule)
         reason = "its DNS servers resolve no names" if self._is_exit and self._resolver_health.is_down else ""
@@ -164,9 +187,12 @@ class ExitDnsActor(Actor):
             clients_text = "the users of this exit node" if self._is_exit else "devices"
             message = f"no DNS server of this host resolves the queries of {clients_text}: {servers}"
             yield EXIT_NO_RESOLVER.problem(message)
-        if self._device_server is not None and self._device_server_health.is_down:
-            message = f"the DNS server {Endpoint(*self._device_server)} does not resolve the queries of devices"
+        if self._device_dns is not None and self._device_dns.health.is_down:
+            message = f"the DNS server {Endpoint(*self._device_dns.server)} does not resolve the queries of devices"
             yield DEVICE_DNS_UNUSABLE.problem(message, "server")
+        if self._public_dns.health.is_down:
+            server = Endpoint(*self._public_dns.server)
+            yield PUBLIC_DNS_UNUSABLE.problem(f"the DNS server {server} does not resolve the queries of remote devices")
 
     def close(self) -> None:
         self._forwarder.close()
@@ -215,18 +241,26 @@ class ExitDnsActor(Actor):
 
     def _admit_client(self, received: RedirectedQuery, mesh: str, now: float) -> Device | ExitUser | None:
         """Classify the sender, and charge its rate limit. None if the query is dropped."""
-        device = self._device_details.get(mesh, {}).get(received.client)
+        device = self._devices.get(mesh, {}).get(received.client)
         may_ask = device is not None or self._is_exit
         if not may_ask or not self._rate_limit.take(received.client.packed, now):
             return None
-        if device is None:
+        if device is None or device.details is None:
             return ExitUser(self._hidden_meshes(mesh), self._node, partial(self._public_server, received))
         if (names := self._device_names.refresh_names(mesh)) is None:
             return None
         hidden = self._hidden_meshes(*(each.mesh for each in names.meshes))
         services = self._device_services.get(mesh) or m.DeviceServices(mesh)
-        is_mesh_only = device.remote and not (self._is_exit and services.may_be_exit)
-        return Device(names, hidden, self._node, services, device.exit, self._device_server is not None, is_mesh_only)
+        is_remote = device.details.remote or self._has_untrusted_peer(mesh, device)
+        is_mesh_only = is_remote and not (self._is_exit and services.may_be_exit)
+        return Device(names, hidden, self._node, services, device.details.exit, bool(self._device_dns), is_mesh_only)
+
+    def _has_untrusted_peer(self, mesh: str, device: device_list.Device) -> bool:
+        """Any peer can name this node as the spare of its devices. This node's own devices have no `primary_peer`."""
+        if device.primary_peer is None:
+            return False
+        peer = self._members[mesh].get(device.primary_peer) if mesh in self._members else None
+        return peer is None or peer.is_temporary or not self._trusts_other_peers
 
     def _forward(self, to: ForwardedQuery, received: RedirectedQuery, now: float) -> None:
         raw, tcp, reply = received.raw, received.tcp, partial(self._pending.reply, received)
@@ -245,17 +279,19 @@ class ExitDnsActor(Actor):
             case ToExit():
                 self._forwarder.ask(to.query, raw, tcp, done, now, to.interface)
             case ToDeviceDns():
-                self._ask_device_dns(to.query, raw, tcp, done, now)
+                assert self._device_dns is not None
+                self._ask(self._device_dns, to.query, raw, tcp, done, now)
+            case ToPublicDns():
+                self._ask(self._public_dns, to.query, raw, tcp, done, now)
             case ToOriginalServer():
                 self._forwarder.ask_server(to.server, to.query, raw, tcp, done, now)
 
-    def _ask_device_dns(self, query: Query, raw: bytes, tcp: bool, done: OnAnswer, now: float) -> None:
+    def _ask(self, upstream: _Upstream, query: Query, raw: bytes, tcp: bool, done: OnAnswer, now: float) -> None:
         def record(answer: bytes | None) -> None:
-            self._record_health(self._device_server_health, query, now, answer)
+            self._record_health(upstream.health, query, now, answer)
             done(answer)
 
-        assert self._device_server is not None
-        self._forwarder.ask_server(self._device_server, query, raw, tcp, record, now)
+        self._forwarder.ask_server(upstream.server, query, raw, tcp, record, now)
 
     def _hidden_meshes(self, *visible: str) -> HiddenMeshes:
         if visible not in self._hidden:
@@ -282,8 +318,19 @@ class ExitDnsActor(Actor):
             return None
 
 
-def make_exit_dns(runtime: Runtime, keys: Keys, zone: str, is_exit: bool, device_server: Server | None) -> ExitDnsActor:
-    return ExitDnsActor(runtime, node_id(node_key(keys.identity)), zone, is_exit=is_exit, device_server=device_server)
+def make_exit_dns(
+    runtime: Runtime,
+    keys: Keys,
+    zone: str,
+    is_exit: bool,
+    device_server: Server | None,
+    public_server: Server | None = None,
+    trusts_other_peers: bool = True,
+) -> ExitDnsActor:
+    node = node_id(node_key(keys.identity))
+    return ExitDnsActor(
+        runtime, node, zone, DNS_LISTENER_PORT, libc_servers, is_exit, device_server, public_server, trusts_other_peers
+    )
 
 
 def check_port(interface: str) -> None:

@@ -116,7 +116,8 @@ def _exit_dns_actor(runtime: Runtime, config: Config) -> OptionalActor:
     """The DNS forwarder for members and devices. It always runs on an exit node, and elsewhere only for devices."""
     is_exit = bool(config.exit_in_force.offer)
     device_server = next(((each.host, each.port) for each in config.device_dns if each.port), None)
-    settings = (config.dns_zone, is_exit, device_server)
+    public_server = next(((each.host, each.port) for each in config.public_dns if each.port), None)
+    settings = (config.dns_zone, is_exit, device_server, public_server, config.remote_devices)
 
     def make(keys: Keys) -> Actor:
         from actors.dns.exit_actor import make_exit_dns

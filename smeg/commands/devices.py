@@ -150,6 +150,8 @@ class PeerHost(TypedDict):  # The network settings of the peer's host.
     has_public_port: bool
     """Whether the key `publicEndpoint` has a port."""
     offers_exit: bool
+    forwards_public_names: NotRequired[bool]
+    """Whether remote devices resolve public names even without an exit node. Absent before 1.8.0."""
 
 
 class PeerHostRequest(InMesh, _MayBeRemote):

@@ -24,6 +24,7 @@ from smeg.config.legacy_arguments import accepts_legacy_arguments
 from smeg.config.proxy_url import ProxyUrl, proxy_url
 from smeg.config.values import (
     MAX_SOCKET_PATH,
+    PUBLIC_DNS_SERVER,
     HostPort,
     absolute_path,
     accepted_domain,
@@ -329,8 +330,13 @@ class FileConfig:
         ValueType("an IP address, with or without a port ([address]:port for IPv6)", dns_server),
         "The DNS server, such as a Pi-hole, that this peer asks when its devices look up names outside the meshes.",
         default="the servers of this host", max_values=1)] = field(default=(), kw_only=True)
+    public_dns: Annotated[tuple[HostPort, ...], Key(
+        ValueType("an IP address, with or without a port ([address]:port for IPv6)", dns_server),
+        "The public DNS server that this peer asks for remote devices, which may not use the host's own servers.",
+        default=PUBLIC_DNS_SERVER, max_values=1)] = field(default=(), kw_only=True)
     remote_devices: Annotated[bool, Key(
-        BOOLEAN, "Whether admins may add, renew, disable and enable this peer's devices from their own machines.",
+        BOOLEAN, "Whether admins may add, renew, disable and enable this peer's devices from their own machines, and "
+        "whether other peers' devices may use this host's DNS servers when it is their spare.",
     )] = field(default=True, kw_only=True)
     container_dns: Annotated[bool, Key(
         BOOLEAN, f"Whether to answer the DNS queries that the containers of this host send to {CONTAINER_DNS}.",

@@ -26,6 +26,8 @@ from smeg.notation import short_repr
 from smeg.text_decoding import one_line_problem
 
 _Number = TypeVar("_Number", int, float)
+PUBLIC_DNS_SERVER = "9.9.9.9"
+"""Quad9. A peer's own resolvers will not do for a remote device: they may know private names."""
 MAX_SOCKET_PATH = 107
 """In bytes. This is the length of Linux's `sun_path` without the terminating zero, see unix(7)."""
 _EMPTY = "is empty (leave the line out to keep the default)"

@@ -35,6 +35,7 @@ def read_peer_host(config: Config, mesh: StoredMesh, forwards_ipv6: bool, offers
             "has_outside_domains": bool(config.domains_in_force({mesh.id: mesh.name})),
             "forwards_ipv6": forwards_ipv6,
             "offers_exit": offers_exit,
+            "forwards_public_names": True,
             "has_public_port": any(endpoint.port is not None for endpoint in config.public_endpoint),
         }
     except OSError as error:

@@ -71,6 +71,10 @@ class ToDeviceDns(_FilteredQuery, frozen=True):
     """Forwards to the server configured as `deviceDns`."""
 
 
+class ToPublicDns(_FilteredQuery, frozen=True):
+    """Forwards to the server configured as `publicDns`."""
+
+
 class ToExit(_FilteredQuery, frozen=True, kw_only=True):
     """Forwards to the exit node that this host uses, through `interface`."""
 
@@ -129,7 +133,7 @@ class ToSplitDns(Struct, frozen=True):
         return None if record.rdtype in _DNSSEC_TYPES else record
 
 
-ForwardedQuery = ToSplitDns | ToUpstream | ToResolvers | ToDeviceDns | ToExit | ToOriginalServer
+ForwardedQuery = ToSplitDns | ToUpstream | ToResolvers | ToDeviceDns | ToPublicDns | ToExit | ToOriginalServer
 
 
 def _without_address_hints(record: SVCBBase) -> Rdata:

@@ -20,7 +20,7 @@ of this host that the requester must not see. The first matching row applies:
 | a container | any other | `ToResolvers` |
 | a device | for a name in its mesh, or in a bridged mesh | `FromZone` |
 | a device | below `.local` | `Reply`: NXDOMAIN |
-| a device that an admin added remotely | any other, unless this host is an exit node | `Reply`: REFUSED |
+| a remote device | any other, unless this host is an exit node | `ToPublicDns` |
 | a device with `--exit` | any other, while this host uses an exit node | `ToExit` |
 | a device with `--exit` | any other, while the kill switch blocks its traffic | `Reply`: SERVFAIL |
 | a device | any other | `ToDeviceDns` if `deviceDns` is set, or `ToResolvers` |
@@ -48,6 +48,7 @@ from smeg.names.forwarding import (
     ToDeviceDns,
     ToExit,
     ToOriginalServer,
+    ToPublicDns,
     ToResolvers,
     ToSplitDns,
     ToUpstream,
@@ -159,9 +160,9 @@ def _for_device(raw: bytes, device: Device) -> Choice:
         return FromZone()
     if _is_mdns_name(query):
         return _error(query, dns.rcode.NXDOMAIN)
-    if device.is_mesh_only:
-        return _error(query, dns.rcode.REFUSED)
     has_record = choice is not None and choice.has_record
+    if device.is_mesh_only:
+        return ToPublicDns(query, hidden, has_record)
     must_use_exit_node = device.has_exit and not host.is_direct  # Direct: no exit node and no kill switch applies.
     if must_use_exit_node and host.exit_interface:
         return ToExit(query, hidden, has_record, interface=host.exit_interface)

@@ -19,6 +19,12 @@ DEVICE_DNS_UNUSABLE = nft_problem_kind(
     port="`ss -lntup 'sport = {port}'` shows which process has that port",
     server="start that server and let it answer this host, or change `deviceDns` and run `smeg-cli reload`",
 )
+PUBLIC_DNS_UNUSABLE = ProblemKind(
+    "public-dns-unusable",
+    Severity.NOTE,
+    "The public DNS server for remote devices does not answer.",
+    "allow this host to reach that server, or change `publicDns` and run `smeg-cli reload`",
+)
 CONTAINER_DNS_UNUSABLE = nft_problem_kind(
     "container-dns-unusable",
     Severity.PROBLEM,
@@ -56,8 +62,8 @@ HOSTS_FILE_UNWRITABLE = ProblemKind(
 ALIAS_TAKEN = ProblemKind(
     "alias-taken",
     Severity.PROBLEM,
-    "The node's alias resolves to another member.",
-    "the name resolves to that member; choose another alias with `smeg-cli put-alias {mesh} ALIAS`",
+    "The node's alias resolves to another machine.",
+    "the name resolves to that machine; choose another alias with `smeg-cli put-alias {mesh} ALIAS`",
 )
 NAME_TAKEN = ProblemKind(
     "name-taken",
@@ -74,8 +80,19 @@ MEMBER_RECORD_FULL = ProblemKind(
 NAME_SHARED = ProblemKind(
     "name-shared",
     Severity.NOTE,
-    "Another online member has the node's name.",
+    "Another online member has the node's name, or the node is temporary and has lost its name.",
     "give this one another name with `smeg-cli rename NAME`",
+    reinstalled="if {holder} is this host before a reinstallation, ask an admin to run "
+    "`smeg-cli evict {mesh} {holder}`; otherwise give this one another name with `smeg-cli rename NAME`",
+)
+NAME_CONFLICT = ProblemKind(
+    "name-conflict",
+    Severity.NOTE,
+    "Several machines claim one name. Admins show this, and so does the peer of a device that has lost its name.",
+    "rename or evict one of them, or pin the name with `smeg-cli name add {mesh} {name} ID`",
+    offline="if {offline} was reinstalled or is gone for good, run `smeg-cli evict {mesh} {offline}`; otherwise rename "
+    "one of them, or pin the name with `smeg-cli name add {mesh} {name} ID`",
+    device="give one of them another name, or use DEVICE.PEER for a device",
 )
 ALIAS_SHARED = ProblemKind(
     "alias-shared",

@@ -9,7 +9,7 @@ from ipaddress import ip_network
 from msgspec import Struct
 
 from smeg.commands.devices import MIN_DEVICE_MTU, DeviceOptions, FileTemplate, PeerHost, PreparedDevice
-from smeg.config.values import parse_public_endpoint
+from smeg.config.values import PUBLIC_DNS_SERVER, parse_public_endpoint
 from smeg.documents.endpoints import Endpoint, is_private, parse_endpoint
 from smeg.errors import LocalError
 from smeg.model.devices.files import MAX_NETWORKS, MESH_DNS, NO_DNS, RANGES, FileOptions, best_endpoint
@@ -19,8 +19,6 @@ from smeg.steps.device_options import read_options
 EVERYTHING = ("0.0.0.0/0", "::/0")
 MAX_SEARCH_DOMAINS = 3
 """Search domains that are copied from the peer. Each makes the QR code larger."""
-PUBLIC_DNS_SERVER = "9.9.9.9"
-"""Quad9. The peer's own resolvers will not do for an admin's device: most answer only in their own network."""
 Resolve = Callable[[str], Collection[str]]
 """Returns the addresses of a host name."""
 
@@ -79,8 +77,8 @@ class FilePlan(Struct, frozen=True, dict=True):
 
     @property
     def resolves_only_mesh(self) -> bool:
-        """Whether the peer refuses the device's queries for other names."""
-        return self.is_remote and not self.host["offers_exit"]
+        """Whether the peer refuses the device's queries for other names, as 1.7.0 does."""
+        return self.is_remote and not self.host["offers_exit"] and not self.host.get("forwards_public_names")
 
     @property
     def mtu(self) -> int:
@@ -172,7 +170,7 @@ class FilePlan(Struct, frozen=True, dict=True):
         dynamic address), and never if it would bypass a DNS filter (a local server, or one that is set for devices) or
         receive the queries for split DNS domains outside the mesh's zone.
 
-        A device that is added remotely needs a second server whenever its peer offers no exit, now or later.
+        A device that is added remotely needs a second server whenever a peer or spare with 1.7.0 offers no exit.
         """
         host = self.host
         if self.is_remote:

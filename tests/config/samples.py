@@ -34,6 +34,7 @@ dnsResolved: false
 dnsZone: .Mesh.Internal.
 dnsUpstream: [192.0.2.53, "[::1]:5335"]
 deviceDns: 127.0.0.1
+publicDns: 192.0.2.53
 remoteDevices: false
 socksPort: 1055
 socksUsers: [0, 1000]
@@ -104,6 +105,7 @@ WRONG = {
     "dnsZone": "home.local",
     "dnsUpstream": "dns.example.org",
     "deviceDns": "pi.hole",
+    "publicDns": "dns.example",
     "remoteDevices": "admins",
     "socksPort": "0",
     "socksUsers": "root",

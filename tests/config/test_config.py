@@ -72,6 +72,7 @@ def test_every_key_takes_effect() -> None:
         dns_resolved=False,
         dns_zone="mesh.internal",
         dns_upstream=(HostPort("192.0.2.53", 53), HostPort("::1", 5335)),
+        public_dns=(HostPort("192.0.2.53", 53),),
         device_dns=(HostPort("127.0.0.1", 53),),
         remote_devices=False,
         proxy=ProxyUrl(Endpoint("proxy.example", 3128)),

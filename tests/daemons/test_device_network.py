@@ -26,6 +26,7 @@ pytestmark = pytest.mark.long
 
 HOME, WORK, SECRET, CLUB = "home", "work", "secret", "club"
 NEIGHBOUR, PEER_IN_LAN = "192.168.50.9", "192.168.50.1"
+FROM_PUBLIC_DNS = "192.0.2.9"
 FIREWALL = """
 table inet owner {
   chain in {
@@ -97,9 +98,10 @@ class Hosts:
 
 
 def member(world: World, name: str) -> Node:
-    node = Node(world.host(name), world.wireguard())
+    node = Node(world.host(name), world.wireguard(), publicDns="127.0.0.1:5353")
     route_to_internet(world, node.host)
     serve(node.host)
+    node.host.start([*DNSMASQ.split(), "--port=5353", f"--address=/test/{FROM_PUBLIC_DNS}"])
     return node
 
 
@@ -145,20 +147,34 @@ def test_the_peer_answers_the_names_of_the_mesh_and_all_others(hosts: Hosts) -> 
 
 
 def test_a_device_from_a_remote_admin_gets_the_peers_resolvers_only_with_its_exit(hosts: Hosts) -> None:
-    second_server = str(hosts.internet.address(4))
-    made = hosts.peer.ask_in_process("device", "add", HOME, "guest", "--peer", "far", "--dns", f"mesh,{second_server}")
+    made = hosts.peer.ask_in_process("device", "add", HOME, "guest", "--peer", "far", "--dns", "mesh")
     hosts.phone.up(made["configuration"])
     at_far = f"@{hosts.far.address(HOME)}"
     for family, address in (("-6", made["address"]), ("-4", made["ipv4"])):
         hosts.gets("peer", f"peer sees {address}", family)
-    assert "REFUSED" in hosts.dig("guest.test", at_far)
-    assert WEB_4 in hosts.phone.host.run(["getent", "ahostsv4", "guest.test"]).stdout
+    hosts.finds("guest.test", "A", FROM_PUBLIC_DNS)
     assert str(hosts.far.host.address(4)) not in hosts.askers("guest.test")
     hosts.far.cli_in_process("exit", "offer")
     hosts.finds("guest.test", "A", WEB_4, at_far)
     hosts.far.cli_in_process("exit", "offer", "--stop")
     hosts.peer.cli_in_process("device", "remove", HOME, "guest")
     hosts.phone.up(hosts.plain["configuration"])
+
+
+def test_a_spare_opens_its_resolvers_only_to_the_devices_of_trusted_peers(hosts: Hosts) -> None:
+    made = hosts.far.ask_in_process("device", "add", HOME, "visitor", "--spare", "peer")
+    hosts.phone.up(made["spare_configuration"])
+    hosts.finds("www.test", "A", WEB_4)
+    hosts.peer.cli_in_process("grant", HOME, "far", "--lasts", "1d")
+    hosts.finds("www.test", "A", FROM_PUBLIC_DNS)
+    hosts.peer.cli_in_process("grant", HOME, "far", "--lasts", "never")
+    hosts.finds("www.test", "A", WEB_4)
+    hosts.peer.reconfigure(remoteDevices=False)
+    hosts.finds("www.test", "A", FROM_PUBLIC_DNS, "+tcp")
+    hosts.far.cli_in_process("device", "remove", HOME, "visitor")
+    hosts.phone.up(hosts.plain["configuration"])
+    hosts.finds("www.test", "A", WEB_4)
+    hosts.peer.reconfigure(remoteDevices=None)
 
 
 def test_members_and_old_files_still_get_to_the_dns_server_of_the_host(hosts: Hosts) -> None:
