@@ -109,7 +109,7 @@ LISTENERS: Mapping[type[Message], tuple[ActorKind, ...]] = {
         ActorKind.USERSPACE,
     ),
     m.Ipv4MtusChanged: (ActorKind.HOST, ActorKind.USERSPACE),
-    m.Ipv4Routed: (ActorKind.DNS, ActorKind.CONTAINER_DNS),
+    m.Ipv4Routed: (ActorKind.DNS, ActorKind.CONTAINER_DNS, ActorKind.CONTROL),
     m.IsolationChanged: (ActorKind.CONTROL, ActorKind.GOSSIP, ActorKind.PATHS),
     m.KeyQueried: (ActorKind.MESH,),
     m.KeysWithoutBackup: (ActorKind.CONTROL,),

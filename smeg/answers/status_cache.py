@@ -23,15 +23,17 @@ from smeg.answers.names.dns_view import DnsView
 from smeg.answers.names.short_names import clashes_of_others, fqdn_only_names, short_name_notes, unserved_short_names
 from smeg.answers.paths.isolation import isolation_problems, with_dialled_endpoints
 from smeg.answers.paths.plan_reports import describe_interface, pending_operations
+from smeg.answers.routes.duplicate_subnets import duplicate_subnet_notes
 from smeg.answers.routes.exits import exit_status, forbidden_exit_problem
 from smeg.answers.routes.forecast import forecast_routes
 from smeg.answers.routes.route_reports import RouteReports
 from smeg.answers.routes.withheld_offers import with_withheld_reasons, withheld_notes
 from smeg.answers.shared.lookup import Lookup, find_memberships, find_mesh
 from smeg.answers.shared.mesh_view import MeshView
+from smeg.answers.status.conflicts import name_conflicts
 from smeg.answers.status.notes import general_notes, tcp_fallback_notes, unreachable_member_notes
 from smeg.answers.status.offline_members import offline_member_notes
-from smeg.answers.status.problems import name_conflicts, path_problems
+from smeg.answers.status.problems import path_problems
 from smeg.answers.why.trace import Tracer
 from smeg.commands.members import MemberList, MemberState
 from smeg.commands.meshes import MeshList
@@ -80,6 +82,7 @@ class StatusCache:
         self._started = started
         self._supervision = m.SupervisorReport(())
         self._gossip_counters: dict[str, int] = {}
+        self._with_ipv4: frozenset[str] | None = None  # The meshes whose IPv4 routes the host has.
         self._uplink: m.UplinkChanged | None = None
         self._unrouted: frozenset[IPv6Network] = frozenset()
         """Networks that this node is configured to advertise, but to which its host has no route."""
@@ -112,6 +115,8 @@ class StatusCache:
                 ended = {actor.name for actor in self._supervision.actors} - {actor.name for actor in message.actors}
                 self._supervision = message
                 self._forget_actors(ended)
+            case m.Ipv4Routed(networks):
+                self._with_ipv4 = frozenset(networks)
             case m.Reconfigured():
                 self._name = message.name
                 self._keepalive = message.keepalive
@@ -291,6 +296,7 @@ class StatusCache:
                 found += map(view.with_admin_hint, offline)
         found += general_notes(views, self.node, self._keys_without_backup, self.policy)
         found += withheld_notes(views, self.node, self.policy)  # Routes that are configured, but not advertised.
+        found += duplicate_subnet_notes(self.meshes.values(), self.node, self.policy, self._with_ipv4)
         found += short_name_notes(self._dns.short_names, self._name)
         found += unserved_short_names(self._dns.short_names, self._dns.services)
         return problems_and_notes(with_dialled_endpoints(found))

@@ -9,9 +9,11 @@ from datetime import datetime
 from typing import Any
 
 import click
+from click.core import ParameterSource
 
 from smeg.argument_limits import ADMIN_CERTIFICATE_LIFETIME
 from smeg.cli.parameters import Duration
+from smeg.cli.program import report
 from smeg.errors import LocalError
 from smeg.model.devices.device_list import NEVER
 
@@ -68,3 +70,10 @@ lasts_option = click.option(
     "--lasts", type=LASTS, callback=lambda context, option, value: None if value == NEVER else value,
     help="End the access of new members after this time, counted from now, such as 30d, 6mo or 1y, or on a date.",
 )  # fmt: skip
+
+
+def warn_of_default_role() -> None:
+    """Warn that a guest from `--lasts` may be a peer, unless the user has chosen its `--role`."""
+    if click.get_current_context().get_parameter_source("role") is ParameterSource.DEFAULT:
+        report("warning", "the guest can become a peer, which relays for others and adds devices")
+        report("hint", "an invitation with `--role client` rules that out")

@@ -210,6 +210,11 @@ class Member(Struct, frozen=True):
         return self.certified.grant.ephemeral
 
     @property
+    def is_temporary(self) -> bool:
+        """Whether its access expires, or it is ephemeral. Admins sign both."""
+        return self.limit.ends is not None or self.is_ephemeral
+
+    @property
     def is_undiallable_peer(self) -> bool:
         """Whether it is a peer that has to initiate its tunnels itself, and send keepalives, as a client does."""
         return not self.record.diallable and self.role is Role.PEER

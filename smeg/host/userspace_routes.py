@@ -47,7 +47,7 @@ class UserspaceRoutes:
 
     def by_address(self, addresses: Iterable[Address]) -> Destinations:
         """A mesh's own networks come before another mesh's routes. Addresses outside all meshes are left out."""
-        found, meshes = [], self._zone.started.values()
+        found, meshes = [], [mesh for _, mesh in sorted(self._zone.started.items())]  # As with a TUN interface.
         for address in addresses:
             routed = (mesh for has in (_is_inside, NamedMesh.has_route_to) for mesh in meshes if has(mesh, address))
             if (mesh := next(routed, None)) is not None:

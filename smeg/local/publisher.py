@@ -26,7 +26,7 @@ from smeg.local.annexes import OwnAnnexes
 from smeg.local.changes import Change, Committer
 from smeg.local.directory import MemberDirectory
 from smeg.local.record import OwnRecordWriter
-from smeg.membership.name_conflicts import NameConflictCheck
+from smeg.membership.name_conflicts import NameConflictCheck, without_renamed
 from smeg.membership.reused_counters import COUNTER_SKIP
 from smeg.problems.members import DUPLICATE_IDENTITY
 from smeg.schedule import Schedule
@@ -127,6 +127,8 @@ class Publisher:
         holders = self._name_check.poll(name, directory.members, schedule, directory.is_catching_up, directory.absent)
         if holders is not None:
             self.writer.set_earlier_holders(holders)
+        elif listed := self.writer.wanted.earlier_holders:
+            self.writer.set_earlier_holders(without_renamed(directory.members, name, listed))
 
     def _publish_annexes(self, schedule: Schedule) -> None:
         # Commands wait for annexes with new contents, but not for those that are only signed again.

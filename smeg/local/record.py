@@ -136,7 +136,7 @@ class OwnRecordWriter:
             self.set_lease_and_tally(own.record.lease_end, own.record.tally or None)
         self.raise_floor(own.record.floor)
         if members.at(own.address) != self.certified.node:
-            # A member with a lower key has the same address, so this node moves to its next one.
+            # Another member keeps the same address, so this node moves to its next one.
             self.wanted = replace(self.wanted, collision=min(own.record.collision + 1, MAX_COLLISION))
         return is_unexpected
 

@@ -1,7 +1,7 @@
 """Resolves name conflicts: of several members with the same name (*namesakes*), the one that had it first keeps it.
 
 Clocks are not used, since they may be wrong. Instead, each node lists in its signed record the members that had its
-name before it (`earlier_holders`), and all nodes read the same records.
+name before it, as a name or an alias (`earlier_holders`), and all nodes read the same records.
 
 A node that has left, or is no longer listed because it was dead, has no name, so a newcomer gets the name at once. A
 dead node may return, so the newcomer lists it, too, and the name never resolves to two machines.
@@ -14,11 +14,29 @@ from collections.abc import Callable, Collection, Mapping
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import MAX_EARLIER_HOLDERS, Member
 from smeg.model.membership.members import Members
+from smeg.model.membership.name_resolution import names_of
+from smeg.model.membership.precedence import prefer_permanent, tenure_of
 from smeg.schedule import Schedule
 
 CHECK_DELAYS = (1.0, 5.0)
 """Seconds after a name change at which a node looks for namesakes. The last check waits for the initial sync. The node
 also checks as soon as it knows all members, so that its namesakes soon learn that it came later."""
+
+
+def label_contenders(members: Mapping[NodeKey, Member], label: str, claimants: Collection[NodeKey]) -> set[NodeKey]:
+    """The claimants of a name or alias that can win it. Beside permanent ones, a temporary member can win only if all
+    of them say that it had their name first. Its own record has no say."""
+    best = prefer_permanent(claimants, lambda key: tenure_of(members[key]))
+    earlier = set(claimants).difference(best)
+    for key in best if earlier else ():
+        record = members[key].record
+        earlier.intersection_update(record.earlier_holders if record.profile.alias != label else ())
+    return earlier.union(best)
+
+
+def without_renamed(members: Mapping[NodeKey, Member], name: str, holders: tuple[NodeKey, ...]) -> tuple[NodeKey, ...]:
+    """Drop the earlier holders that have given the name up, so that they cannot take it back."""
+    return tuple(key for key in holders if key not in members or name in names_of(members[key]))
 
 
 def name_keepers(members: Mapping[NodeKey, Member], namesakes: Collection[NodeKey]) -> list[NodeKey]:
@@ -85,8 +103,8 @@ class NameConflictCheck:
         return (*self._holders_among(members.table, name), *self._holders_among(absent(), name))[:MAX_EARLIER_HOLDERS]
 
     def _holders_among(self, nodes: Mapping[NodeKey, Member], name: str) -> list[NodeKey]:
-        namesakes = [key for key, member in nodes.items() if member.record.name == name and self._is_earlier(member)]
-        return sorted(name_keepers(nodes, namesakes))
+        claimants = [key for key, member in nodes.items() if name in names_of(member) and self._is_earlier(member)]
+        return sorted(name_keepers(nodes, label_contenders(nodes, name, claimants)))
 
     def _is_earlier(self, member: Member) -> bool:
         """Whether a member had the name before this node. A member is later if it lists this node as earlier, has

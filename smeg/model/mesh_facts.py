@@ -21,6 +21,7 @@ from smeg.model.devices.device_list import Listing
 from smeg.model.devices.numbers import device_addresses
 from smeg.model.membership.annex_table import Annexes, AnnexTable, annexes_with_label
 from smeg.model.membership.members import Members
+from smeg.model.membership.precedence import Tenure, tenure_of
 from smeg.model.routes.shares import Share, allowed_shares, first_sites, held_range, is_ipv4_wanted, range_holders
 from smeg.model.routes.sites import Sites
 from smeg.model.settings.dns_records import SubnetHost
@@ -99,7 +100,8 @@ class MeshFacts(Struct, frozen=True, eq=False, dict=True):
     @cached_property
     def sites(self) -> Sites:
         with_range = (share for of_member in self.shares.values() for share in of_member if share in self.ranges)
-        return Sites({share.location: self.ranges[share] for share in with_range}, first_sites(self.shares))
+        permanent_last = sorted(with_range, key=lambda share: -share.tenure)  # The last range of a location wins.
+        return Sites({share.location: self.ranges[share] for share in permanent_last}, first_sites(self.shares))
 
     @cached_property
     def listings_with_evicted(self) -> Mapping[bytes, list[Listing]]:
@@ -128,7 +130,16 @@ class MeshFacts(Struct, frozen=True, eq=False, dict=True):
 
     @cached_property
     def device_ipv4(self) -> Mapping[IPv6Address, IPv4Address]:
-        return device_addresses(self.network, self.devices)
+        return device_addresses(self.network, self.devices, self.device_tenures)
+
+    @cached_property
+    def device_tenures(self) -> Mapping[IPv6Address, Tenure]:
+        return {address: self.tenure_of_device(*listing) for address, listing in self.devices.items()}
+
+    def tenure_of_device(self, peer: NodeKey, device: device_list.Device) -> Tenure:
+        has_expiry = device.expires < device_list.NEVER or self.settings.limit_of_device(device).ends is not None
+        own = Tenure.TEMPORARY_DEVICE if has_expiry else Tenure.PERMANENT
+        return max(own, tenure_of(self.members[device.primary_peer or peer]))
 
     @cached_property
     def validity(self) -> tuple[float, float]:

@@ -8,7 +8,8 @@ Four kinds of labels resolve to a member, in this order of precedence:
   `aliases.py` has the exception for ephemeral members.
 - Its name, which it chooses freely. The name resolves to the live member that had it first.
 
-A label resolves to a device only if it resolves to no member.
+A label resolves to a device only if it resolves to no member. Before aliases and names are compared, a permanent member
+or any device of a permanent peer excludes the temporary claimants (`MeshNames.contenders`), even while it is offline.
 """
 
 from __future__ import annotations
@@ -16,6 +17,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterator, Mapping
 from functools import cache
 from ipaddress import IPv6Address
+from itertools import chain
 from typing import Any
 
 from smeg.dns_labels import LABEL
@@ -23,9 +25,10 @@ from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
 from smeg.documents.profile import Service
 from smeg.documents.records import Member
-from smeg.membership.name_conflicts import name_keepers
+from smeg.membership.name_conflicts import label_contenders, name_keepers
 from smeg.model.devices.device_names import Devices
 from smeg.model.membership.members import Members
+from smeg.model.membership.precedence import Tenure, prefer_permanent
 from smeg.model.settings.dns_records import DnsRecord, SubnetHost
 from smeg.names.aliases import alias_holder
 
@@ -41,12 +44,14 @@ class DeviceIndex:
     def __init__(self) -> None:
         self._devices: Devices = {}
         self._by_name: dict[str, dict[NodeKey, IPv6Address]] = {}
+        self._tenures: Mapping[IPv6Address, Tenure] = {}
 
-    def replace_all(self, devices: Devices) -> bool:
+    def replace_all(self, devices: Devices, tenures: Mapping[IPv6Address, Tenure] | None = None) -> bool:
         """Returns whether anything has changed."""
-        if devices == self._devices:
+        tenures = tenures or dict.fromkeys(devices, Tenure.PERMANENT)
+        if (devices, tenures) == (self._devices, self._tenures):
             return False
-        self._devices = devices
+        self._devices, self._tenures = devices, tenures
         self._by_name = {}
         for address, (peer, device) in devices.items():
             # A peer never gives one name to two devices.
@@ -62,6 +67,14 @@ class DeviceIndex:
     def addresses_named(self, label: str) -> Mapping[NodeKey, IPv6Address]:
         """The addresses of all devices with this name, by the keys of their peers."""
         return self._by_name.get(label, {})
+
+    def contenders(self, label: str) -> list[NodeKey]:
+        """The peers of those devices with this name that no other device outranks."""
+        found = self.addresses_named(label)
+        return prefer_permanent(found, lambda peer: self._tenures[found[peer]])
+
+    def has_permanent_peer(self, label: str) -> bool:
+        return any(self._tenures[each] < Tenure.TEMPORARY for each in self.addresses_named(label).values())
 
     def at(self, address: IPv6Address) -> tuple[NodeKey, str] | None:
         """The peer of the device with this address, and the name that it gave the device."""
@@ -107,11 +120,29 @@ class MeshNames:
         if label in self.dns_records:
             target = self.dns_records[label].target
             return (target,) if not isinstance(target, SubnetHost) and target in self.members else ()
-        if claimants := self._aliases.get(label):
-            return (alias_holder(self.members, claimants, self._pruned),)
-        named = self._prefer_alive(self._names.get(label, ()))
-        earliest_holders = name_keepers(self.members, named)
+        contenders = self.contenders(label)
+        if with_alias := contenders.intersection(self._aliases.get(label, ())):
+            return (alias_holder(self.members, with_alias, self._pruned),)
+        earliest_holders = name_keepers(self.members, self._prefer_alive(contenders))
         return tuple(sorted(earliest_holders)[:MAX_MEMBERS])
+
+    def claimants(self, label: str) -> set[NodeKey]:
+        """The members that have this name or alias."""
+        return {*self._names.get(label, ()), *self._aliases.get(label, ())}
+
+    def contenders(self, label: str) -> set[NodeKey]:
+        """The claimants that are not excluded for being temporary."""
+        if self.devices.has_permanent_peer(label):
+            return {key for key in self.claimants(label) if not self.members[key].is_temporary}
+        return label_contenders(self.members, label, self.claimants(label))
+
+    def contested_labels(self) -> list[str]:
+        """The labels that several machines claim, unless an admin's record decides."""
+        shared_names = (label for label, keys in self._names.items() if len(keys) > 1)
+        labels = set(chain(shared_names, self._aliases, self.devices.labels())) - self.dns_records.keys()
+        return sorted(
+            each for each in labels if len(self.claimants(each)) + len(self.devices.addresses_named(each)) > 1
+        )
 
     def is_dead(self, key: NodeKey) -> bool:
         return key in self._pruned
@@ -140,7 +171,7 @@ class MeshNames:
 
     def _sole_holder(self, name: str) -> NodeKey | None:
         """The member that had a name first, if the name resolves to it alone."""
-        keepers = name_keepers(self.members, self._names.get(name, ()))
+        keepers = name_keepers(self.members, self.contenders(name).intersection(self._names.get(name, ())))
         return keepers[0] if len(keepers) == 1 and self.members_named(name) == (keepers[0],) else None
 
     def devices_named(self, label: str) -> tuple[IPv6Address, ...]:
@@ -148,7 +179,7 @@ class MeshNames:
         if self.members_named(label) or label in self.dns_records:
             return ()
         found = self.devices.addresses_named(label)
-        return tuple(found[peer] for peer in self._prefer_alive(found)[:MAX_MEMBERS])
+        return tuple(found[peer] for peer in self._prefer_alive(self.devices.contenders(label))[:MAX_MEMBERS])
 
     def devices_of(self, label: str, peers: Collection[NodeKey]) -> tuple[IPv6Address, ...]:
         found = self.devices.addresses_named(label)
@@ -160,7 +191,7 @@ class MeshNames:
         if (found := self.devices.at(address)) is None:
             return ()
         peer, name = found
-        is_unique = len(self.devices.addresses_named(name)) == 1 and self.devices_named(name)
+        is_unique = self.devices.contenders(name) == [peer] and self.devices_named(name)
         return (name,) if is_unique else (name, self.canonical(peer))
 
     def services(self, key: NodeKey) -> tuple[Service, ...]:

@@ -37,7 +37,7 @@ class NamedMesh:
         before, self.facts = self.facts, facts
         self.index.dns_records = self.dns_records.labels
         changed = self.index.set_members(facts.members)
-        changed |= self.index.devices.replace_all(facts.devices)
+        changed |= self.index.devices.replace_all(facts.devices, facts.device_tenures)
         old_addressing = (before.network, before.shown_host_numbers, before.sites)
         return changed or old_addressing != (facts.network, facts.shown_host_numbers, facts.sites)
 

@@ -139,10 +139,11 @@ class ZoneMeshes:
         """For the hosts file, each label that a user has chosen: the label, its mesh's label, and the addresses."""
         for mesh in self.started.values():
             index, mesh_label = mesh.index, self._mesh_label(mesh)
-            for label in index.chosen_labels():
+            chosen = index.chosen_labels()
+            for label in chosen:
                 if addresses := mesh.label_addresses(label):
                     yield label, mesh_label, addresses
-            for label in sorted(index.devices.labels()):
+            for label in sorted(set(index.devices.labels()).difference(chosen)):
                 if found := index.devices_named(label):
                     yield label, mesh_label, mesh.device_addresses(found)
 

@@ -35,6 +35,22 @@ IPV4_CHANGED = ProblemKind(
     "The node has lost its IPv4 address to another member.",
     "`smeg-cli members` shows the new one; DNS already has it",
 )
+ADDRESS_CONFLICT = ProblemKind(
+    "address-conflict",
+    Severity.NOTE,
+    "Two machines claim one IPv4 address or mapped subnet, or one has lost it in the last day. Only admins show this.",
+    "an online member gives up such a claim within seconds; if it does not, run `smeg-cli evict {mesh} ID`",
+    device="give it another address with `smeg-cli device renew`, or evict its peer if you distrust that",
+    lost="`smeg-cli members` and `shares` show the new holder; evict that if you distrust it",
+)
+SUBNET_IN_TWO_MESHES = ProblemKind(
+    "subnet-in-two-meshes",
+    Severity.NOTE,
+    "Different routers share the same subnet in two meshes of the node.",
+    'to reach the other one instead, set `importRoutes: ["!{subnet}"]` for {mesh} under `meshes` in the configuration',
+    mapped='reach the other one at its mapped subnet, {mapped}; or set `importRoutes: ["!{subnet}"]` for {mesh} under '
+    "`meshes` in the configuration",
+)
 IPV4_TAKEN = ProblemKind(
     "ipv4-taken",
     Severity.PROBLEM,

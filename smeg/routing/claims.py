@@ -5,8 +5,11 @@ is the claimant to which the other members route. The first row that applies dec
 
 | If | This node |
 |---|---|
+| it is permanent, and all competitors are temporary members that joined after its claim | keeps the claim |
 | its claim is tentative: just made, or made before it had all documents of the mesh | yields |
-| a competitor publishes a greater age for the claim, or the same age and has a lower key | yields |
+| it is temporary, and a competitor is permanent | yields once that one publishes an age, or after `YIELD_TIMEOUT` |
+| it is permanent, and all competitors are temporary | keeps the claim |
+| an equal competitor publishes a greater age for the claim, or the same age and has a lower key | yields |
 | it is the holder | keeps the claim |
 | the holder is of release 1.2, which never yields to a higher key | yields |
 | another competitor is the holder, which happens only while a node runs release 1.2 | yields after `YIELD_TIMEOUT` |
@@ -14,7 +17,7 @@ is the claimant to which the other members route. The first row that applies dec
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Container, Mapping
 
 from msgspec import Struct
 
@@ -22,6 +25,7 @@ from smeg.documents.annexes import Annex
 from smeg.documents.keys import NodeKey
 from smeg.model.addressing import seniority
 from smeg.model.membership.members import Members
+from smeg.model.membership.precedence import prefer_permanent, tenure_of
 
 TENTATIVE_SECONDS = 3.0
 """How long a claim is tentative. An earlier claim that was still in transit has arrived by then."""
@@ -42,13 +46,24 @@ class _Claim(Struct):
     """Since when a competitor has been the holder."""
     configured_at: int = 0
     """When the user configured the claim, in seconds since 1970; 0 if the node chose it automatically."""
+    earlier_members: Container[NodeKey] | None = None
+    """The members at `since`, while the claim is tentative."""
 
     def refresh_published_age(self, age: int, competitor_age: int) -> None:
         # A competitor that was offline has kept counting, while this node's published age stood still.
         is_overtaken = self.published_age <= competitor_age
         is_really_older = age > competitor_age + MARGIN
-        if not self.published_age or (is_overtaken and is_really_older):
+        if self.published_age in (0, seniority.MAX_SECONDS) or (is_overtaken and is_really_older):
             self.published_age = age
+
+    def predates(self, nodes: Collection[NodeKey]) -> bool:
+        return self.earlier_members is not None and not any(node in self.earlier_members for node in nodes)
+
+    def wait_for_yield(self, now: float) -> bool:
+        """Start the timeout for a competitor to yield, unless it runs. Returns whether time is left."""
+        if self.outranked_since is None:
+            self.outranked_since = now
+        return now < self.outranked_since + YIELD_TIMEOUT
 
 
 class Conflict(Struct, frozen=True):
@@ -85,12 +100,14 @@ class OwnClaims:
             age = UNKNOWN_AGE
         self._claims[claim] = _Claim(since=now - max(age, TENTATIVE_SECONDS), configured_at=configured_at)
 
-    def set_claims(self, claims: Collection[str], is_synced: bool, now: float) -> None:
+    def set_claims(self, claims: Collection[str], is_synced: bool, now: float, members: Members | None = None) -> None:
         """Replace the set of current claims. `is_synced`: whether this node has all documents of the mesh."""
         self._claims = {claim: self._claims.get(claim) or _Claim(since=None) for claim in claims}
-        for state in self._claims.values():
+        for claim, state in self._claims.items():
             if state.since is None and is_synced:
-                state.since = now
+                state.since, state.earlier_members = now, members
+            elif not self.is_tentative(claim, now):
+                state.earlier_members = None
 
     def is_tentative(self, claim: str, now: float) -> bool:
         since = self._claims[claim].since
@@ -104,9 +121,19 @@ class OwnClaims:
         if not conflict.competitors:
             state.published_age, state.outranked_since = 0, None
             return True
-        if state.since is None or self.is_tentative(conflict.claim, now):
+        contenders = prefer_permanent([self._own, *conflict.competitors], lambda key: tenure_of(members[key]))
+        is_first = contenders == [self._own] and state.predates(conflict.competitors)
+        if state.since is None or (self.is_tentative(conflict.claim, now) and not is_first):
             return False
-        ages = {key: seniority.held_for(annexes[key], conflict.claim) for key in conflict.competitors}
+        ages = {key: seniority.held_for(annexes[key], conflict.claim) for key in contenders if key != self._own}
+        if self._own not in contenders:
+            # A competitor without an age may be a newcomer, which is about to yield.
+            state.published_age = 0
+            return not any(ages.values()) and state.wait_for_yield(now)
+        if not ages:
+            # Up to 1.7.0, members compare only ages. The greatest one makes them choose this node too.
+            state.published_age, state.outranked_since = seniority.MAX_SECONDS, None
+            return True
         senior = max(sorted(ages), key=ages.__getitem__)  # The lowest key wins a tie.
         state.refresh_published_age(int(now - state.since), ages[senior])
         if ages[senior] > state.published_age or (ages[senior] == state.published_age and senior < self._own):
@@ -114,10 +141,8 @@ class OwnClaims:
         if conflict.holder is None:
             state.outranked_since = None
             return True
-        if state.outranked_since is None:
-            state.outranked_since = now
         holder_may_yield = not seniority.ignores_seniority(members[conflict.holder])
-        return holder_may_yield and now < state.outranked_since + YIELD_TIMEOUT
+        return holder_may_yield and state.wait_for_yield(now)
 
     def published_values(self) -> dict[str, int]:
         """The values to publish: the age of each contested claim, and the start of each configured claim."""

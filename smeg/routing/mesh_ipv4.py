@@ -25,8 +25,9 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import Route
 from smeg.errors import Problem
 from smeg.model.addressing import ipv4
-from smeg.model.addressing.seniority import number_claim, range_claim
+from smeg.model.addressing.seniority import loss_key, number_claim, range_claim
 from smeg.model.membership.initial_sync import InitialSync
+from smeg.model.membership.precedence import Tenure, prefer_permanent, tenure_of
 from smeg.model.mesh_facts import MeshFacts
 from smeg.model.routes import shares as subnets
 from smeg.model.routes.route_policy import MeshPolicy, PrefixFilter
@@ -49,12 +50,18 @@ class Ipv4Changes(NamedTuple):
     routes: bool
 
 
+class _Loss(NamedTuple):
+    key: str  # Tells the admins what was lost.
+    problem: Problem | None
+
+
 class MeshIpv4:
     """The IPv4 state of the node `own` in one mesh."""
 
     def __init__(self, mesh: str, own: NodeKey) -> None:
         self._own = own
         self._network = ipv4.derived_network(mesh)
+        self._tenure = Tenure.PERMANENT
         self.number = 0
         self.configured = ConfiguredAddress(mesh, own)
         self._fallback_number = 0
@@ -76,8 +83,8 @@ class MeshIpv4:
         self._lost_ranges: set[Range] = set()
         """Automatic ranges lost in conflicts. They stay the last choice for good, as a competitor may return to one."""
         self.seniority: Mapping[str, int] = {}
-        """What decides conflicts: the age of each contested claim of this node, the start time of a configured one."""
-        self._losses: list[tuple[Problem, float]] = []
+        """The ages of this node's contested claims, the start time of a configured one, and its recent losses."""
+        self._losses: list[tuple[_Loss, float]] = []
         """The reports of addresses and ranges that were lost in conflicts, and until when each is shown."""
         self._unmet_problems: list[Problem] = []
         """Problems for the number and the configured ranges that this node cannot get."""
@@ -117,7 +124,7 @@ class MeshIpv4:
         `needed`: it needs an address in any case."""
         own_before = self.number, self.shares, self.seniority
         routes_before = self._network, self._numbers, self._subnet_routers
-        self._network = facts.network
+        self._network, self._tenure = facts.network, tenure_of(facts.members[self._own])
         self._unmet_problems = []
         self._resume(facts, wall, now)
         self._choose_ranges(facts, wanted, now)
@@ -129,9 +136,10 @@ class MeshIpv4:
             self._numbers = {}
         if not self.initial_sync.is_awaited and (unmet := self.configured.problem(self.number, facts)):
             self._unmet_problems.append(unmet)
-        self._claims.set_claims(_claim_names(self.number, self.shares), self.initial_sync is InitialSync.COMPLETE, now)
-        self.seniority = self._claims.published_values()
+        is_synced = self.initial_sync is InitialSync.COMPLETE
+        self._claims.set_claims(_claim_names(self.number, self.shares), is_synced, now, facts.members)
         self._losses = [(loss, until) for loss, until in self._losses if until > now]
+        self.seniority = self._claims.published_values() | {loss.key: 1 for loss, _ in self._losses}
         self._choose_subnet_routers(facts, pruned, now)
         own_changed = own_before != (self.number, self.shares, self.seniority)
         return Ipv4Changes(own_changed, routes=routes_before != (self._network, self._numbers, self._subnet_routers))
@@ -155,7 +163,7 @@ class MeshIpv4:
         return network.subnet_of(self._network) or (self.imports.permits(network) and not self.initial_sync.is_awaited)
 
     def problems(self) -> list[Problem]:
-        return [*self._unmet_problems, *(loss for loss, _ in reversed(self._losses))]
+        return [*self._unmet_problems, *(loss.problem for loss, _ in reversed(self._losses) if loss.problem)]
 
     def withhold(self, prefixes: Container[IPv6Network]) -> bool:
         """Publish all `shares` but these IPv4-mapped prefixes. Returns whether `offered` has changed."""
@@ -174,12 +182,12 @@ class MeshIpv4:
         if number and not self.number and number_claim(number) not in self._yielded:
             self.number = number
 
-    def _defend(self, conflict: Conflict, facts: MeshFacts, loss: Problem | None, now: float) -> bool:
+    def _defend(self, conflict: Conflict, facts: MeshFacts, loss: _Loss, now: float) -> bool:
         """Return whether this node keeps a claim. Otherwise report `loss`, unless the claim was only just made."""
         if self._claims.try_keep(conflict, facts.members, facts.annexes, now):
             return True
         self._yielded.add(conflict.claim)
-        if loss is not None and not self._claims.is_tentative(conflict.claim, now):
+        if not self._claims.is_tentative(conflict.claim, now):
             self._losses.append((loss, now + LOSS_REPORT_SECONDS))
         return False
 
@@ -200,7 +208,7 @@ class MeshIpv4:
     def _defend_ranges(self, facts: MeshFacts, now: float) -> tuple[dict[Range, Location], dict[Range, Location]]:
         """Resolve the conflicts over this node's ranges. Returns the (site, subnet) of those it keeps, and of all."""
         inherited = (each for each in facts.shares.get(self._own, ()) if range_claim(each.range) not in self._yielded)
-        held = [share for share in self.shares or inherited if share.range]
+        held = [replace(share, tenure=self._tenure) for share in self.shares or inherited if share.range]
         kept = {share.range: share.location for share in held if self._try_keep_range(share, facts, now)}
         self._lost_ranges |= {share.range for share in held if isinstance(share.range, int)} - kept.keys()
         others = {node: listed for node, listed in facts.shares.items() if node != self._own}
@@ -219,19 +227,23 @@ class MeshIpv4:
         if not competitors or subnets.range_holders({**by_node, self._own: ()})[share.range] == share.location:
             return self._claims.try_keep(Conflict(claim, competitors=(), holder=None), members, facts.annexes, now)
         if all(each.range != share.range for each in by_node.get(self._own, ())):
-            # This share is not published now, so the others do not know its range. It is lost once another takes it.
-            return False
+            # This share is not published now, so the others do not know its range. It is lost once an equal takes it.
+            return prefer_permanent([self._own, *competitors], lambda node: tenure_of(members[node])) == [self._own]
         winner = subnets.range_holders({**by_node, self._own: self._with_ages((share,), by_node)})[share.range]
         holder = min((node for node, location in competitors.items() if location == winner), default=None)
         mapped = subnets.range_of(self._network, share)
         assert mapped is not None, "only a share that has a range can lose it"
-        loss = problems.mapped_subnet_lost(share.network, mapped, members[holder or min(competitors)].record.name)
-        return self._defend(Conflict(claim, competitors, holder), facts, loss, now)
+        loss = problems.mapped_subnet_lost(share.network, mapped, *self._winner(facts, holder or min(competitors)))
+        return self._defend(Conflict(claim, competitors, holder), facts, _Loss(loss_key(mapped), loss), now)
+
+    def _winner(self, facts: MeshFacts, node: NodeKey) -> tuple[str, bool]:
+        """The name of a competitor, and whether it wins because this node is temporary."""
+        return facts.members[node].record.name, tenure_of(facts.members[node]) < self._tenure
 
     def _with_ages(self, own: Collection[Share], by_node: Mapping[NodeKey, Collection[Share]]) -> tuple[Share, ...]:
         """These shares of this node, with the published age of their claims (`held_for`), as the others see it."""
         seconds = {share.range: share.held_for for share in by_node.get(self._own, ())}
-        return tuple(replace(share, held_for=seconds.get(share.range, 0)) for share in own)
+        return tuple(replace(share, held_for=seconds.get(share.range, 0), tenure=self._tenure) for share in own)
 
     def _drop_taken_range(self, share: Share, ranges: Mapping[Range, Location]) -> Share:
         """Drop a configured range while another site has it, and record the problem. It is not replaced by another."""
@@ -277,9 +289,11 @@ class MeshIpv4:
         conflict = Conflict(number_claim(self.number), competitors, holder)
         if not competitors:
             return self._claims.try_keep(conflict, facts.members, facts.annexes, now)
-        loss = problems.address_lost(self._network[self.number], facts.members[holder or min(competitors)].record.name)
+        address = self._network[self.number]
+        problem = problems.address_lost(address, *self._winner(facts, holder or min(competitors)))
         # `ConfiguredAddress.problem` reports the loss of a configured address instead.
-        return self._defend(conflict, facts, None if self.number == self.configured.number else loss, now)
+        loss = _Loss(loss_key(address), None if self.number == self.configured.number else problem)
+        return self._defend(conflict, facts, loss, now)
 
     @property
     def address(self) -> IPv4Interface | None:

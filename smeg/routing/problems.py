@@ -13,6 +13,7 @@ from smeg.model.addressing.ipv4 import free_mesh_network, unmapped
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.problems import exits, routes
 
+_BY_TENURE = ", because this node is temporary"
 NO_TARGET_ANSWERS = routes.UPLINK_LOST.problem(
     "no target of exitProbe accepts a connection, so this node does not advertise what is behind it"
 )
@@ -57,9 +58,9 @@ def ipv4_clash(mesh: IPv4Network, taken: Collection[IPv4Network]) -> Problem:
     return routes.IPV4_CLASH.problem(message, free=free)
 
 
-def address_lost(address: IPv4Address, competitor: str) -> Problem:
+def address_lost(address: IPv4Address, competitor: str, by_tenure: bool = False) -> Problem:
     message = f"this node has another IPv4 address now: {competitor} had taken {address}, too, and keeps it"
-    return routes.IPV4_CHANGED.problem(message)
+    return routes.IPV4_CHANGED.problem(message + _BY_TENURE if by_tenure else message)
 
 
 def address_taken(address: IPv4Address, holder: str, state: str) -> Problem:
@@ -79,9 +80,9 @@ def address_unused(address: IPv4Address) -> Problem:
     return routes.IPV4_UNUSED.problem(message)
 
 
-def mapped_subnet_lost(network: IPv4Network, mapped: IPv4Network, competitor: str) -> Problem:
+def mapped_subnet_lost(network: IPv4Network, mapped: IPv4Network, competitor: str, by_tenure: bool = False) -> Problem:
     message = f"{network} no longer has the mapped subnet {mapped}: {competitor} had taken it, too, and keeps it"
-    return routes.MAPPED_SUBNET_CHANGED.problem(message)
+    return routes.MAPPED_SUBNET_CHANGED.problem(message + _BY_TENURE if by_tenure else message)
 
 
 def mapped_subnet_taken(network: IPv4Network, mapped: IPv4Network, site: str) -> Problem:

@@ -9,6 +9,7 @@ import pytest
 
 from smeg import messages as m
 from smeg.answers.members.rows import own_advertisements
+from smeg.answers.routes.duplicate_subnets import duplicate_subnet_notes
 from smeg.answers.routes.exits import exit_status
 from smeg.answers.routes.forecast import forecast_routes
 from smeg.answers.why.trace import Tracer
@@ -275,3 +276,21 @@ def test_an_installed_route_is_chosen_although_a_shorter_one_is_forecast() -> No
     candidates = report.ranked(overlay_prefix(world["c"].id))
     assert report.state_and_rule(candidates[-1], candidates, is_used=False)[0] == "longer"
     assert report.state_and_rule(candidates[-1], candidates, is_used=True)[0] == "chosen"
+
+
+@pytest.mark.parametrize("routers", [["a", "b"], ["ab"]])
+def test_a_subnet_in_two_meshes_is_reported_unless_one_router_shares_it(routers) -> None:
+    world = Meshes(*"ab")
+    own = world.add("one", "ab")
+    for meshes in routers:
+        policy = RoutePolicy(behind=frozenset([LAN]), shares=(Share(IPv4Network("192.168.1.0/24"), meshes),))
+        world.add(f"gate-{meshes}", meshes, policy, grant(prefixes=(str(LAN), "::ffff:192.168.1.0/120")))
+    world.settle()
+    notes = list(duplicate_subnet_notes(views(world, own).values(), own.key, RoutePolicy(), None))
+    assert len(notes) == (2 if len(routers) == 2 else 0)
+    for note, address in zip(notes, ("192.168.1.20", "2001:db8:1::7"), strict=False):
+        used = walk(why(world, "one", address))[0][0]
+        assert note.message.endswith(f"routes it into {used}")
+        for mapped in re.findall(r"(10\.\d+\.\d+)\.0/24", note.hint):
+            assert walk(why(world, "one", f"{mapped}.20"))[0][0] != used
+        assert ("mapped subnet" in note.hint) == ("." in address)

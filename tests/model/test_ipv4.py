@@ -17,6 +17,7 @@ from smeg.model.membership.members import Members
 from smeg.model.routes.local_shares import read_network
 from tests.helpers.builders import QUICK, WALL, MadeMesh, remove_of
 from tests.helpers.mesh_facts import facts_of
+from tests.names.named_meshes import member
 
 MESH = "m" * 52
 HOME = MadeMesh("home")
@@ -78,7 +79,8 @@ def test_if_two_members_publish_one_number_the_lower_key_keeps_it() -> None:
         node: {ipv4.LABEL: read_annex(seal_annex(MESH, node, ipv4.LABEL, 1, ipv4.encode_number(number), seeds[node]))}
         for node, number in ((high, 7), (low, 7), (middle, 8), (stranger, 9))
     }
-    assert ipv4.resolve_numbers(ipv4.published_numbers(annexes), {low, middle, high}, annexes) == {low: 7, middle: 8}
+    members = dict.fromkeys((low, middle, high), member("home", 0, "x"))
+    assert ipv4.resolve_numbers(ipv4.published_numbers(annexes), members, annexes) == {low: 7, middle: 8}
 
 
 def test_the_last_free_number_is_found_and_then_there_is_none() -> None:

@@ -8,6 +8,7 @@ import pytest
 
 from smeg import messages as m
 from smeg.documents.keys import NodeKey
+from smeg.documents.limits import Limit
 from smeg.model.addressing import ipv4, seniority
 from smeg.model.membership.initial_sync import InitialSync
 from smeg.model.membership.members import Members
@@ -35,9 +36,11 @@ class Competitors(Meshes):
         super().__init__("a")
         self.id = self["a"].id
         self.release_3: set[NodeKey] = set()
+        self.guests: set[NodeKey] = set()
 
     def members(self, mesh: str) -> Members:
         members = super().members(mesh)
+        members = members.change({key: replace(members[key], limit=Limit(ends=WALL + 9)) for key in self.guests})
         old = (members[key] for key in self.release_3)
         return members.change({each.key: replace(each, record=replace(each.record, protocol=6)) for each in old})
 
@@ -72,7 +75,11 @@ class Competitors(Meshes):
         return daemon.advertisements[self.id].shares[0].range
 
     def is_contested(self) -> bool:
-        return any(seniority.LABEL in own for own in self.annexes[self.id].values())
+        bodies = (own[seniority.LABEL].body for own in self.annexes[self.id].values() if seniority.LABEL in own)
+        return any(b"number" in body or b"range" in body for body in bodies)
+
+    def losses(self, daemon: Daemon) -> list[str]:
+        return seniority.losses(self.annexes[self.id][daemon.key])
 
 
 @pytest.fixture
@@ -101,8 +108,9 @@ def test_the_later_member_takes_another_number(world: Competitors, earlier_is_lo
     assert world.numbers() == {earlier.key: 7, later.key: 8}
     assert (earlier.problems[world.id], later.problems[world.id]) == ([], ["ipv4-changed"])
     assert not world.is_contested()
+    assert world.losses(later) == [str(ipv4.derived_network(world.id)[7])]
     world.wait(LOSS_REPORT_SECONDS)
-    assert later.problems[world.id] == []
+    assert later.problems[world.id] == world.losses(later) == []
 
 
 def test_a_later_member_that_was_off_for_a_day_still_yields(world: Competitors) -> None:
@@ -212,3 +220,46 @@ def test_a_newcomer_takes_nothing_before_it_knows_what_is_taken(world: Competito
     world.settle()
     assert world.range(newcomer) != before
     assert not newcomer.all_problems
+
+
+@pytest.mark.parametrize("is_server_online", [False, True])
+@pytest.mark.parametrize("guest_is_lower", [False, True])
+def test_an_earlier_guest_yields_its_number_and_range(world, guest_is_lower, is_server_online):
+    guest, server = world.two(guest_is_lower, *map(sharing, sites_with_one_range()))
+    world.guests.add(guest.key)
+    world.start_apart(guest, server)
+    before, server.alive = world.range(server), is_server_online
+    world.settle()
+    world.wait(YIELD_TIMEOUT)
+    assert world.numbers() == {server.key: 7, guest.key: 8}
+    assert world.range(server) == before != world.range(guest)
+    assert sorted(guest.problems[world.id]) == ["ipv4-changed", "range-changed"]
+    assert not world.is_contested()
+
+
+def test_a_guest_outlasts_the_tentative_claim_of_a_newcomer(world):
+    guest, newcomer = world.two(False)
+    world.guests.add(guest.key)
+    world.start_apart(guest)
+    published, world.annexes[world.id] = world.annexes[world.id], {}
+    guest.alive, newcomer.alive = False, True
+    world.settle()
+    assert world.number(newcomer) == 7
+    world.annexes[world.id] |= published
+    guest.alive, newcomer.alive = True, False  # The guest sees the conflict first.
+    world.settle()
+    newcomer.alive = True
+    world.settle()
+    world.wait(2 * YIELD_TIMEOUT)
+    assert world.numbers() == {guest.key: 7, newcomer.key: 8}
+
+
+def test_a_tentative_claim_does_not_yield_to_a_guest_that_joins_after_it(world):
+    server = world.add("server", "a", NEEDS_IPV4)
+    world.settle()
+    guest = world.add("guest", "a")
+    guest.alive = False
+    world.guests.add(guest.key)
+    world.publish(world.id, guest.key, {ipv4.LABEL: b"7"})
+    world.settle()
+    assert world.numbers() == {server.key: 7}

@@ -40,10 +40,7 @@ def refresh_dns_names(views: Collection[MeshView], suffix: str, services: NameSe
     zones = {f"{view.name}.{suffix}": view for view in views if names.count(view.name) == 1}
     resolvable = {zone: view for zone, view in zones.items() if _resolves_on_this_host(zone, services)}
     for view in resolvable.values():
-        view.name_index.set_members(view.table)
-        view.name_index.set_pruned(view.pruned)
-        view.name_index.devices.replace_all(view.facts.devices)
-        view.name_index.dns_records = view.facts.settings.dns_records.labels
+        view.refreshed_names()
     return DnsNames(resolvable)
 
 

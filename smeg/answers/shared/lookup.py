@@ -21,7 +21,7 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
 from smeg.errors import LocalError
 from smeg.membership.name_conflicts import name_keepers
-from smeg.model.devices.device_names import find_device
+from smeg.model.devices.device_names import describe_device, find_device
 from smeg.model.membership.name_resolution import (
     Candidate,
     NameResolver,
@@ -210,7 +210,19 @@ def find_memberships(views: Views, text: str) -> list[tuple[MeshView, NodeKey]]:
     keepers = name_keepers(members, namesakes=alive or matches)
     if len(keepers) > 1:
         raise ambiguous_name_error(text, [describe_member(members[each], each in pruned) for each in keepers])
-    return [(view, keepers[0]) for view in views.values() if keepers[0] in view.table]
+    memberships = [(view, keepers[0]) for view in views.values() if keepers[0] in view.table]
+    for view, key in memberships:
+        _check_not_outranked(view, key, canonical(text))
+    return memberships
+
+
+def _check_not_outranked(view: MeshView, key: NodeKey, label: str) -> None:
+    """Refuse a temporary member's name that belongs to an offline member or a device."""
+    names = view.refreshed_names()
+    if key in names.claimants(label) - names.contenders(label):
+        members = (describe_member(view.table[each], each in view.pruned) for each in names.claimants(label))
+        devices = (describe_device(view.facts.devices, view.facts.members, each) for each in names.devices_named(label))
+        raise ambiguous_name_error(label, [*members, *devices])
 
 
 def _unknown_node_error(views: Views, members: Mapping[NodeKey, Member], text: str) -> LocalError:

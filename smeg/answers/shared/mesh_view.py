@@ -98,7 +98,7 @@ class MeshView(Struct):
     wireguard_version: str = ""
     is_overloaded: bool = False
     name_index: MeshNames = field(default_factory=MeshNames)
-    """A cache of the DNS labels, which `smeg/answers/names/dns_names.py` refreshes on demand."""
+    """A cache of the DNS labels, which `refreshed_names` updates."""
 
     def update(self, message: Message, node: NodeKey, wall: int = 0, now: float = 0.0) -> None:
         """Store a message about this mesh. `node` is this node, `wall` Unix time, and `now` monotonic seconds."""
@@ -207,6 +207,13 @@ class MeshView(Struct):
         """The mesh state that follows from the signed documents: settings, devices and shared subnets."""
         return self.snapshot.facts if self.snapshot is not None else MeshFacts.without_documents(self.id)
 
+    def refreshed_names(self) -> MeshNames:
+        self.name_index.set_members(self.table)
+        self.name_index.set_pruned(self.pruned)
+        self.name_index.devices.replace_all(self.facts.devices, self.facts.device_tenures)
+        self.name_index.dns_records = self.facts.settings.dns_records.labels
+        return self.name_index
+
     def inventory(self, wall: int) -> Inventory:
         if self.snapshot is None:
             return Inventory(self.facts, m.MembersChanged(self.id, Members()), m.AuthorityChanged(self.id, {}, ()))
@@ -303,14 +310,19 @@ class MeshView(Struct):
         return self.table[key].record.name if key in self.table else ""
 
     @property
-    def admin_names(self) -> list[str]:
-        """The admins that are alive, or all admins if none is."""
+    def admin_nodes(self) -> set[NodeKey]:
         keys: set[NodeKey] = set()
         for admin in self.snapshot.authority.admins if self.snapshot is not None else ():
             if admin.key in self.table:
                 keys.add(NodeKey(admin.key))
             elif len(founders := [key for key, each in self.table.items() if is_founder(each.certified, admin)]) == 1:
                 keys.update(founders)  # The admin key of the mesh's creator is not its node key.
+        return keys
+
+    @property
+    def admin_names(self) -> list[str]:
+        """The admins that are alive, or all admins if none is."""
+        keys = self.admin_nodes
         alive = keys - self.pruned - self.down
         return sorted(map(self.display_name, alive or keys))
 

@@ -11,10 +11,10 @@ from smeg.answers.paths.silent_tunnels import best_diagnosed, diagnosed_problem,
 from smeg.answers.shared.mesh_view import MeshView
 from smeg.answers.shared.versions import is_older_than_own
 from smeg.answers.shared.wording import first_few, with_and
+from smeg.answers.status.conflicts import conflict_notes, duplicate_name_notes
 from smeg.clock_check import utc_time
 from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
-from smeg.membership.name_conflicts import name_keepers
 from smeg.messages import KeysWithoutBackup
 from smeg.messages.paths import NoKeyReason
 from smeg.model.membership.members import lacks_garbage_collection
@@ -25,7 +25,6 @@ from smeg.problems.daemon import OVERLOADED
 from smeg.problems.exits import EXIT_IPV6_ONLY, EXIT_PAUSED
 from smeg.problems.interfaces import FALLBACK_PORT_USED
 from smeg.problems.members import ADMIN_KEY_ONLY_HERE, GC_BLOCKED, OLDER_VERSION, RULES_UNCONFIRMED
-from smeg.problems.names import NAME_SHARED
 from smeg.problems.tunnels import MEMBER_UNREACHABLE, NO_ML_KEM, PATH_MTU_TOO_SMALL, RELAYS_CAN_READ, UDP_BLOCKED
 
 
@@ -43,6 +42,7 @@ def general_notes(
         notes += _relays_can_read(view)
         notes += _fallback_port(view)
         notes += duplicate_name_notes(view, node)
+        notes += conflict_notes(view, node)
         notes += _unconfirmed_rules(view)
         notes += _blocked_garbage_collection(view)
         notes += _older_versions(view)
@@ -142,22 +142,6 @@ def _key_without_backup(kind: str, meshes: Sequence[str], purpose: str) -> Probl
     keys = f"the {kind} keys of {with_and(meshes)} exist" if several else f"the {kind} key of {meshes[0]} exists"
     message = f"{keys} only on this machine; if {'they are' if several else 'it is'} lost, nobody can {purpose}"
     return ADMIN_KEY_ONLY_HERE.problem(message)
-
-
-def duplicate_name_notes(view: MeshView, node: NodeKey) -> list[Problem]:
-    members = view.table.table  # Unsorted, so faster.
-    name = members[node].record.name if node in members else None
-    same_name = [key for key, member in members.items() if member.record.name == name and key not in view.pruned]
-    if not set(same_name) - {node}:
-        return []
-    resolves_to = name_keepers(members, same_name)
-    if resolves_to == [node]:
-        outcome = "the name resolves to this node, which had it first"
-    elif node in resolves_to:
-        outcome = "the name may resolve to either"
-    else:
-        outcome = "the name resolves to that one, which had it first"
-    return [NAME_SHARED.problem(f"another member of {view.name} is called {name}, too, and {outcome}")]
 
 
 def _blocked_garbage_collection(view: MeshView) -> list[Problem]:

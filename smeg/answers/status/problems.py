@@ -7,7 +7,6 @@ further problems from the state of a mesh. `view.table` has its members by key, 
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
-from typing import Literal
 
 from smeg import messages as m
 from smeg.answers.paths.isolation import isolation_problems
@@ -18,8 +17,6 @@ from smeg.answers.shared.wording import first_few
 from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
 from smeg.model.routes.route_policy import RoutePolicy
-from smeg.names.aliases import alias_holder, may_share_alias
-from smeg.problems.names import ALIAS_SHARED, ALIAS_TAKEN, NAME_TAKEN
 from smeg.problems.tunnels import PEER_UNREACHABLE
 
 UNREACHABLE_AFTER = 10.0
@@ -48,33 +45,6 @@ class ReportedProblems:
 
     def forget_actor(self, kind: str) -> None:
         self._reported = {key: found for key, found in self._reported.items() if key[1] != kind}
-
-
-def name_conflicts(view: MeshView, own: NodeKey) -> list[Problem]:
-    """The conflicts of this node's alias and name with the aliases of other members."""
-    if own not in view.table:
-        return []
-    record = view.table[own].record
-    return _conflicts(view, own, "alias", record.profile.alias) + _conflicts(view, own, "name", record.name)
-
-
-def _conflicts(view: MeshView, own: NodeKey, kind: Literal["alias", "name"], label: str) -> list[Problem]:
-    """A problem if `label` resolves to another member. Ephemeral members of one token may share it, and get a note."""
-    table = view.table
-    claimants = [key for key, each in table.items() if each.record.profile.alias == label]
-    if not label or not claimants:
-        return []
-    resolves_to = alias_holder(table, claimants, dead=view.pruned)
-    sharing = {key for key in claimants if may_share_alias(table[own].certified, table[key].certified)}
-    if own in sharing and resolves_to in sharing:
-        live_others = sharing - view.pruned - {own}
-        target = "this node" if resolves_to == own else "another of them"
-        message = f"in {view.name}, several members of one token have the alias {label}; it resolves to {target}"
-        return [ALIAS_SHARED.problem(message)] if live_others else []
-    if resolves_to == own:
-        return []
-    message = f"in {view.name}, the {kind} of this node ({label}) is also the alias of {view.display_name(resolves_to)}"
-    return [(ALIAS_TAKEN if kind == "alias" else NAME_TAKEN).problem(message, mesh=view.name)]
 
 
 def path_problems(view: MeshView, own: NodeKey, now: float, policy: RoutePolicy | None = None) -> list[Problem]:

@@ -16,7 +16,7 @@ import click
 from click.core import ParameterSource
 
 from smeg.argument_limits import ADMIN_CERTIFICATE_LIFETIME
-from smeg.cli.expiry_parameters import lasts_option
+from smeg.cli.expiry_parameters import lasts_option, warn_of_default_role
 from smeg.cli.network_parameters import owner_option, prefix, tag
 from smeg.cli.output import Cell, local_time, show_rows
 from smeg.cli.parameters import TOKEN_ID, Duration, mesh_argument, one_of, output_option
@@ -114,6 +114,8 @@ def invite(
         _print_token(settings, {**admission, "uses": uses, "expires": expires})
     else:
         _write_token(settings, {**admission, "uses": uses, "expires": expires}, output)
+    if lasts:
+        warn_of_default_role()
 
 
 def _print_token(settings: CliSettings, request: InviteRequest) -> None:

@@ -14,7 +14,7 @@ from pathlib import Path
 
 import click
 
-from smeg.cli.expiry_parameters import lasts_option
+from smeg.cli.expiry_parameters import lasts_option, warn_of_default_role
 from smeg.cli.network.dns_wait import await_names, dns_names
 from smeg.cli.network_parameters import member_ipv4, owner_option, prefix, tag
 from smeg.cli.over_ssh import common
@@ -118,6 +118,7 @@ def add(
                 admission["role"] = role
             if lasts:
                 admission["lasts"] = lasts
+                warn_of_default_role()
             if owner:
                 admission["owner"] = owner
             request = AddRequest(daemon, target_mesh, admission, name, ipv4_address)

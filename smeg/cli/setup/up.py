@@ -47,7 +47,9 @@ from smeg.edges.system.down_marker import SOCKET, is_down
 from smeg.edges.system.userspace_mode import has_own_daemon
 from smeg.edges.underlay.addresses import local_addresses
 from smeg.errors import LocalError
+from smeg.problems.kind import ProblemKind
 from smeg.problems.names import NAME_SHARED
+from smeg.problems.routes import SUBNET_IN_TWO_MESHES
 from smeg.public_addresses import is_public
 from smeg.steps.configuring import load_config
 from smeg.steps.doctor import commands_to_open_ports, lan_only_hint
@@ -84,6 +86,7 @@ class _Result(_Setup):
     note: str  # Advice about that command, or why there is none.
     closed: list[str]  # The commands that open the firewall.
     namesake: str  # A hint that another member has this machine's name.
+    subnet_hints: list[str]  # About subnets that are shared in two of this machine's meshes.
     name_hints: list[str]  # Hints about member names that do not resolve.
     confined: str  # A hint that only machines in this LAN can connect.
     alone: list[str]  # The ids of this node's other meshes that have no other member.
@@ -213,7 +216,8 @@ def _collect_result(
         "next": join_command,
         "note": note,
         "closed": firewall_commands,
-        "namesake": _name_conflict(settings),
+        "namesake": next(iter(_status_notes(settings, NAME_SHARED)), ""),
+        "subnet_hints": _status_notes(settings, SUBNET_IN_TWO_MESHES),
         "name_hints": name_hints,
         "confined": lan_only_hint(settings.ask, mesh_id, mesh_name, has_joined),
         "left": setup.get("left", []),
@@ -229,10 +233,9 @@ def _other_empty_meshes(settings: CliSettings, joined_id: str) -> list[str]:
     return [str(row["id"]) for row in rows if row.get("members") == 1 and row["id"] != joined_id]
 
 
-def _name_conflict(settings: CliSettings) -> str:
-    """The note from `status` if another member has this machine's name, as is common with default host names."""
+def _status_notes(settings: CliSettings, kind: ProblemKind) -> list[str]:
     notes = settings.ask(STATUS({})).get("notes", [])
-    return next((f"{note['message']}: {note['hint']}" for note in notes if note.get("code") == NAME_SHARED.code), "")
+    return [f"{note['message']}: {note['hint']}" for note in notes if note.get("code") == kind.code]
 
 
 def _ping_members(
@@ -324,7 +327,7 @@ def _show_membership(result: _Result) -> None:
 def _show_hints(result: _Result, ask: Ask) -> None:
     report_other_tags(str(result["mesh"]["name"]), result.get("other_tags"), ask)
     report_other_expiry(str(result["mesh"]["name"]), result.get("other_expiry"), ask)
-    for hint in filter(None, (result["confined"], result["namesake"], *result["name_hints"])):
+    for hint in filter(None, (result["confined"], result["namesake"], *result["subnet_hints"], *result["name_hints"])):
         report("hint", sanitise(hint))
     for mesh_left in result["left"]:
         keys = f"; its keys are kept in {mesh_left['keys']}" if mesh_left.get("keys") else ""

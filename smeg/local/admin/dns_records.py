@@ -111,7 +111,7 @@ class DnsRecordCommands:
         if record.is_external and (record.base == self._zone or closest(record.base, self._mesh_zones)):
             raise LocalError("bad-argument", f"{record.base} is reserved for the zones of meshes", "use another domain")
         if record.key not in current:
-            self._check_is_unused(record.key)
+            self._check_is_unused(record)
             with_new = DnsRecords([*current.values(), record])
             if len(with_new.by_key) > MAX_NAMES:
                 raise _too_many(f"a mesh can have at most {MAX_NAMES} DNS records")
@@ -121,8 +121,11 @@ class DnsRecordCommands:
             message = f"{self._full_name(record.key)} already has another target"
             raise LocalError("name-taken", message, "to change its target, add --replace")
 
-    def _check_is_unused(self, key: str) -> None:
-        members = self._directory.all_members()
+    def _check_is_unused(self, record: DnsRecord) -> None:
+        """A name in use may only be pinned to a member that has it."""
+        key, members = record.key, self._directory.all_members()
+        if any(node == record.target and key in names_of(member) for node, member in members.items()):
+            return
         # After `rename`, the node record with the new name may not be signed yet.
         if key == self._context.publisher.writer.wanted.name:
             raise LocalError("name-taken", f"{key} already resolves to the member {key}", "choose another name")

@@ -24,7 +24,7 @@ from smeg.local.command_handlers import method_handles
 from smeg.local.context import MeshContext
 from smeg.local.devices.backup_peers import describe_backup_peer, with_backup_peer
 from smeg.local.devices.better_peer import better_peer
-from smeg.local.devices.device_files import prepare_config, with_config_file
+from smeg.local.devices.device_files import check_takes_no_name, prepare_config, with_config_file
 from smeg.local.devices.device_identity import change_tags, with_address, with_verified_key
 from smeg.local.devices.device_renewal import carry_over, inherit_details
 from smeg.local.devices.served_devices import ServedDevices
@@ -114,7 +114,9 @@ class DeviceCommands:
         name = label_or_text(arguments["name"])
         directory = self._context.directory
         directory.facts.settings.dns_records.check_is_free(name, directory.mesh_name)
-        return self._append(self._committer.stored.statics, name, arguments["wireguard"], expires)
+        others, new = self._append(self._committer.stored.statics, name, arguments["wireguard"], expires)
+        check_takes_no_name(self._context, new)
+        return others, new
 
     def _append(self, devices: tuple[Device, ...], name: str, key: str, expires: int) -> tuple[list[Device], Device]:
         """The unexpired `devices`, and the new one. Raises `LocalError` if they cannot be published."""

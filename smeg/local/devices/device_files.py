@@ -20,6 +20,7 @@ from smeg.model.devices.details import DeviceDetails
 from smeg.model.devices.device_list import Device
 from smeg.model.devices.files import FileInputs, FileOptions, best_endpoint
 from smeg.model.membership.name_resolution import names_of
+from smeg.model.membership.precedence import tenure_of
 from smeg.replacing import replace
 
 
@@ -62,6 +63,20 @@ def _others_with_name(context: MeshContext, name: str) -> list[str]:
         *(f"the member {member.record.name}" for member in members.values() if name in names_of(member)),
         *(f"a device of {members[peer].record.name}" for peer in peers if peer != own),
     ]
+
+
+def check_takes_no_name(context: MeshContext, new: Device) -> None:
+    """Raises `LocalError` if a new device would take its name from a temporary machine."""
+    facts, own = context.facts, context.directory.own
+    tenures = [tenure_of(member) for member in facts.members.values() if new.name in names_of(member)]
+    tenures += (
+        facts.tenure_of_device(peer, device)
+        for peer, device in facts.devices.values()
+        if device.name == new.name and (device.primary_peer or peer) != own
+    )
+    if tenures and own in facts.members and facts.tenure_of_device(own, new) < min(tenures):
+        message = f"the new device would take the name {new.name} from {_others_with_name(context, new.name)[0]}"
+        raise LocalError("name-taken", message, "choose another name")
 
 
 def with_config_file(context: MeshContext, details: DeviceDetails, arguments: AddDeviceRequest) -> DeviceDetails:

@@ -40,7 +40,8 @@ def _still_holds_ipv4(context: MeshContext, old: Device) -> bool:
     own, old_address = context.directory.own, overlay_address(context.mesh, old.wireguard)
     listed = context.facts.devices.items()
     others = {address: (peer, device) for address, (peer, device) in listed if (device.primary_peer or peer) != own}
-    return old_address in device_addresses(context.facts.network, {**others, old_address: (own, old)})
+    tenures = {**context.facts.device_tenures, old_address: context.facts.tenure_of_device(own, old)}
+    return old_address in device_addresses(context.facts.network, {**others, old_address: (own, old)}, tenures)
 
 
 def check_renewable(context: MeshContext, peer: NodeKey, old: Device, new_tags: Iterable[str]) -> None:

@@ -139,7 +139,8 @@ class ServedDevices(Behaviour):
         for device in self._own_devices:
             claims = context.facts.listings.get(device.wireguard, [])  # Each peer that publishes this key.
             competitors = [peer for peer, _ in claims if peer != directory.own]
-            if competitors and ((found := valid_listing(context.mesh, claims)) is None or found[0] != directory.own):
+            found = valid_listing(context.mesh, claims, context.facts.members) if competitors else None
+            if competitors and (found is None or found[0] != directory.own):
                 name = directory.members[competitors[0]].record.name
                 message = f"members do not reach the device {device.name}, because {name} lists its key, too"
                 yield DEVICE_KEY_CONFLICT.problem(message, name=name)

@@ -6,6 +6,7 @@ Invariant: `HostNumbers.kept` equals `ipv4.resolve_numbers` over all published n
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from copy import copy
 
 from immutables import Map
@@ -35,6 +36,13 @@ class HostNumbers:
         successor = copy(self)
         successor._update(members, annexes)
         return successor
+
+    def conflicts(self) -> Iterator[tuple[NodeKey, int, NodeKey]]:
+        """Each member that still publishes a number that it has lost, with that number and its holder."""
+        holders = {self.kept[node]: node for node in self._contested if node in self.kept}
+        for node in sorted(self._contested):
+            if node in self._members and node not in self.kept:
+                yield node, self._published[node], holders[self._published[node]]
 
     def _update(self, members: Members, annexes: Annexes) -> None:
         authors = changed_keys(self._annexes, annexes)

@@ -25,6 +25,7 @@ from smeg.documents.signed_settings import Setting
 from smeg.model.addressing import seniority
 from smeg.model.membership.annex_table import Annexes
 from smeg.model.membership.members import Members
+from smeg.model.membership.precedence import prefer_permanent, tenure_of
 from smeg.prefixes import prefix
 
 LABEL = "ipv4"
@@ -120,7 +121,8 @@ def resolve_numbers(published: Mapping[NodeKey, int], members: Members, annexes:
 
 
 def _break_ties(conflicts: Mapping[int, list[NodeKey]], members: Members, annexes: Annexes) -> dict[int, NodeKey]:
-    """The winner of each contested number: the node that has held it longest, and then the one with the lowest key."""
+    """The winner of each contested number: a permanent member, then the longest holder, then the lowest key."""
+    conflicts = {n: prefer_permanent(nodes, lambda node: tenure_of(members[node])) for n, nodes in conflicts.items()}
     has_durations = any(seniority.LABEL in annexes[node] for nodes in conflicts.values() for node in nodes)
     if not has_durations or not seniority.is_supported(members):
         return {number: min(nodes) for number, nodes in conflicts.items()}

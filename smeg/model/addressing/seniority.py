@@ -1,20 +1,22 @@
-"""Breaks the tie when two members *claim* the same IPv4 host number, or the same mapped subnet (1:1 NAT, `range`).
+"""Breaks the tie when members of equal `Tenure` *claim* one IPv4 host number, or one mapped subnet (1:1 NAT, `range`).
 
 During such a conflict, each member publishes for how long it has held its claim, so no two clocks are compared. The
 longer duration wins, then the lower key. Release 1.2 compares only keys. While any member runs it, all members do the
 same, and the durations only tell the two claimants which of them must yield (`smeg/routing/claims.py`).
 
-The durations are in the annex `LABEL`. Its body has two kinds of keys:
+The durations are in the annex `LABEL`. Its body has three kinds of keys:
 
 - A claim (`number_claim`, `range_claim`) maps to its duration in seconds.
 - A `start_time_key` maps to the Unix time at which the member took a number that its user chose. The member reads that
   back after a restart.
+- A `loss_key` maps to 1. It tells the admins that the member has recently lost an address or a mapped subnet.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping
-from ipaddress import IPv4Network
+from contextlib import suppress
+from ipaddress import IPv4Address, IPv4Network
 
 import orjson
 
@@ -26,6 +28,7 @@ from smeg.gossip_versions import Since
 
 LABEL = "held-for"
 MAX_SECONDS = 2**40
+_LOST = "lost "
 
 
 def number_claim(number: int) -> str:
@@ -39,6 +42,20 @@ def range_claim(mapped_subnet: int | IPv4Network) -> str:
 
 def start_time_key(claim: str) -> str:
     return f"{claim} since"
+
+
+def loss_key(lost: IPv4Address | IPv4Network) -> str:
+    return f"{_LOST}{lost}"
+
+
+def losses(annexes: Mapping[str, Annex]) -> list[str]:
+    """The addresses and mapped subnets that a member says it has lost."""
+    found = []
+    for key in _read(annexes[LABEL].body) if LABEL in annexes else ():
+        if key.startswith(_LOST):
+            with suppress(ValueError):  # Only a faulty daemon writes other text.
+                found.append(str(IPv4Network(key.removeprefix(_LOST))).removesuffix("/32"))
+    return found
 
 
 def body(seconds: Mapping[str, int]) -> bytes:

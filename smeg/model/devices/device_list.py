@@ -31,6 +31,7 @@ from smeg.model.devices.handshake_reports import published_report
 from smeg.model.devices.proofs import is_proven
 from smeg.model.membership.annex_table import Annexes, annexes_with_label
 from smeg.model.membership.members import Members
+from smeg.model.membership.precedence import prefer_permanent, tenure_of
 from smeg.replacing import replace
 
 LABEL = "static"
@@ -128,7 +129,7 @@ def by_address(
     """The valid devices, each with the peer that serves it now. A device with a member's address is left out."""
     found: dict[IPv6Address, Listing] = {}
     for wireguard, candidates in listed.items():
-        address, listing = overlay_address(mesh, wireguard), valid_listing(mesh, candidates)
+        address, listing = overlay_address(mesh, wireguard), valid_listing(mesh, candidates, members)
         if listing is not None and members.at(address) is None:
             primary, device = listing
             found[address] = _serving_peer(primary, device, members, annexes), device
@@ -150,18 +151,21 @@ def listings(members: Members, annexes: Annexes, wall: int) -> dict[bytes, list[
     return found
 
 
-def valid_listing(mesh: str, candidates: Sequence[Listing]) -> Listing | None:
-    """Choose among the listings of one key. An uncontested listing is always valid. In a conflict, the only one whose
-    peer has a signature by the device's key (`is_proven`) wins, or else none. If all are from `export --static`, which
-    has no such signatures, the first one wins, as in release 1.2."""
-    if len(candidates) == 1 or all(device.details is None for _, device in candidates):
+def valid_listing(mesh: str, candidates: Sequence[Listing], members: Members | None = None) -> Listing | None:
+    """Choose among the listings of one key. In a conflict, the only peer with a signature by the device's key
+    (`is_proven`) wins, then the only permanent one, or else none. If all listings are from `export --static`, which has
+    no such signatures, the first one wins, as in release 1.2."""
+    if len(candidates) == 1:
         return candidates[0]
     proven = [
         (peer, device)
         for peer, device in candidates
         if device.details is not None and is_proven(device.details.proof, device.wireguard, mesh, node_id(peer))
     ]
-    return proven[0] if len(proven) == 1 else None
+    best = proven or candidates
+    if members is not None:
+        best = prefer_permanent(best, lambda listing: tenure_of(members[listing[0]]))
+    return best[0] if len(best) == 1 or all(device.details is None for _, device in best) else None
 
 
 def backup_peer_of(device: Device, members: Members) -> NodeKey | None:

@@ -4,7 +4,7 @@ Each peer may assign only a small set of host numbers, derived from its node key
 free one, if possible one outside all other members' sets, and publishes it with a timestamp. So a peer cannot hijack
 the address of another peer's device, and the sides of a partition rarely collide.
 
-If two devices still collide, the earlier timestamp wins; the peers are trusted to report it. A device's config file
+If two devices still collide, the better `Tenure` wins, then the earlier timestamp. A device's config file
 fixes its address, so the loser has only IPv6, as has a device whose address is outside the mesh's current network.
 """
 
@@ -25,6 +25,7 @@ from smeg.model.devices import device_list
 from smeg.model.devices.device_list import Device
 from smeg.model.membership.annex_table import Annexes, annexes_with_label
 from smeg.model.membership.members import Members
+from smeg.model.membership.precedence import Tenure
 
 _FIRST_NUMBER, _LAST_NUMBER = 0xC001, 0xFFFE
 """The bounds of the *host numbers* for devices: their offsets in the /16 of the mesh."""
@@ -47,17 +48,19 @@ def _parse_device_address(text: str) -> IPv4Address | None:
 
 
 def device_addresses(
-    network: IPv4Network, devices: Mapping[IPv6Address, tuple[NodeKey, Device]]
+    network: IPv4Network,
+    devices: Mapping[IPv6Address, tuple[NodeKey, Device]],
+    tenures: Mapping[IPv6Address, Tenure] | None = None,
 ) -> dict[IPv6Address, IPv4Address]:
     """The valid IPv4 addresses of `devices` in the mesh's `network`, by the devices' IPv6 addresses."""
     claims = (
-        (device.details.added, device.wireguard, ipv6, address)
+        (tenures[ipv6] if tenures else Tenure.PERMANENT, device.details.added, device.wireguard, ipv6, address)
         for ipv6, (peer, device) in devices.items()
         if device.details is not None and (address := address_in_file(device)) is not None and address in network
         if int(address) & _HOST_MASK in assignable_numbers(device.primary_peer or peer)
     )
     holders: dict[IPv4Address, IPv6Address] = {}
-    for _, _, ipv6, address in sorted(claims):
+    for _, _, _, ipv6, address in sorted(claims):
         holders.setdefault(address, ipv6)
     return {ipv6: address for address, ipv6 in holders.items()}
 

@@ -22,6 +22,7 @@ from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
 from smeg.gossip_versions import VERSION, Since
+from smeg.model.membership.precedence import prefer_permanent, tenure_of
 from smeg.model.membership.rings import NOBODY, Rings, sorted_differences
 from smeg.model.membership.role_reasons import METERED
 from smeg.model.tracked_map import TrackedMap, changed_keys
@@ -208,11 +209,11 @@ class Members(Mapping[NodeKey, Member]):
         }
 
     def holder(self, curve: bytes) -> NodeKey | None:
-        """The member with this CURVE key (ZeroMQ's transport key). If two claim it, the one with the lower node key."""
+        """The member with this CURVE key (ZeroMQ's transport key). `_reindex` breaks ties."""
         return self._by_curve.get(curve)
 
     def with_wireguard(self, wireguard: bytes) -> Member | None:
-        """The member with this WireGuard key. If two members claim it, the one with the lower node key."""
+        """The member with this WireGuard key. `_reindex` breaks ties."""
         key = self._by_wireguard.get(wireguard)
         return self._table[key] if key is not None else None
 
@@ -221,7 +222,7 @@ class Members(Mapping[NodeKey, Member]):
         return min(len(self._by_wireguard), len(self._by_address)) < len(self._table)
 
     def at(self, address: IPv6Address) -> NodeKey | None:
-        """The member with this overlay address. If two members have it, the one with the lower node key."""
+        """The member with this overlay address. `_reindex` breaks ties."""
         return self._by_address.get(address)
 
     def owner_of_address(self, address: IPv6Address) -> NodeKey | None:
@@ -340,17 +341,24 @@ def _reindex(
     before: Map[NodeKey, Member],
     after: Map[NodeKey, Member],
 ) -> Map[V, NodeKey]:
-    """A map from each value to the lowest key that has it, updated after a change."""
+    """A map from each value to its holder, updated after a change. A permanent member wins, then the lowest key."""
     result = index.mutate()
+
+    def claim(key: NodeKey, claimed: V) -> None:
+        holder = result.get(claimed)
+        if holder is not None and holder != key:
+            key = min(prefer_permanent((key, holder), lambda each: tenure_of(after[each])))
+        result[claimed] = key
+
     for key in changed:
         old = before.get(key)
         if old is not None and result.get(value(old)) == key:
             del result[value(old)]
     for key, member in changed.items():
         if member is not None:
-            result[value(member)] = min(key, result.get(value(member), key))
+            claim(key, value(member))
     if len(result) != len(after):
         # Two members have the same value. If the indexed one has gone, the value now belongs to an unchanged member.
         for key, member in after.items():
-            result[value(member)] = min(key, result.get(value(member), key))
+            claim(key, value(member))
     return result.finish()

@@ -29,6 +29,7 @@ from smeg.model.addressing import ipv4, seniority
 from smeg.model.devices.numbers import has_numbered_devices
 from smeg.model.membership.annex_table import Annexes, annexes_with_label
 from smeg.model.membership.members import Members
+from smeg.model.membership.precedence import Tenure, tenure_of
 from smeg.replacing import replace
 
 LABEL = "shares"
@@ -57,6 +58,8 @@ class Share:
     """Whether the hosts in the subnet may initiate connections into the mesh."""
     held_for: int = field(default=0, compare=False)
     """Seconds for which the member has held the range, if that decides a conflict (`seniority`)."""
+    tenure: Tenure = field(default=Tenure.PERMANENT, compare=False)
+    """The member's tenure. This is not published."""
 
     @property
     def location(self) -> Location:
@@ -154,6 +157,7 @@ def allowed_shares(members: Members, annexes: Annexes) -> dict[NodeKey, tuple[Sh
     for node in sorted(node for node in annexes_with_label(annexes, LABEL) if node in members):
         grant = members.table[node].certified.grant
         allowed = tuple(each for each in read_annex(annexes[node][LABEL].body) if may_share(grant, each))
+        allowed = tuple(replace(each, tenure=tenure_of(members[node])) for each in allowed)
         if allowed and seniority.LABEL in annexes[node] and seniority.is_supported(members):
             seconds = (seniority.held_for(annexes[node], seniority.range_claim(each.range)) for each in allowed)
             allowed = tuple(replace(each, held_for=held) for each, held in zip(allowed, seconds, strict=True))
@@ -168,10 +172,11 @@ def routable_shares(wanted: Iterable[Share], lost: Collection[IPv6Network]) -> t
 
 
 def range_holders(shared: Mapping[NodeKey, Collection[Share]]) -> dict[Range, Location]:
-    """The site and network that has each range. In a conflict the longest holder wins, then the lower key."""
+    """The site and network that has each range. A permanent member wins, then the longest holder, then the lower key.
+    The result is in that order, too."""
     found: dict[Range, Location] = {}
     in_key_order = (share for node in sorted(shared) for share in shared[node] if share.range != NO_RANGE)
-    for share in sorted(in_key_order, key=lambda share: -share.held_for):
+    for share in sorted(in_key_order, key=lambda share: (share.tenure, -share.held_for)):
         found.setdefault(share.range, share.location)
     return found
 

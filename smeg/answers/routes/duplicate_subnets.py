@@ -1,0 +1,72 @@
+"""Reports the subnets that members share in two meshes of this node, because its real addresses reach only one."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Container, Iterator, Mapping
+from ipaddress import IPv4Network
+
+from smeg.answers.routes.shares import ipv6_shares
+from smeg.answers.shared.mesh_view import MeshView
+from smeg.answers.shared.wording import first_few
+from smeg.documents.keys import NodeKey
+from smeg.errors import Problem
+from smeg.model.host_setup.kernel_routing import Network
+from smeg.model.membership.annex_table import authors
+from smeg.model.routes.route_policy import RoutePolicy
+from smeg.problems.routes import SUBNET_IN_TWO_MESHES
+from smeg.routing.advertisement_labels import is_for_routes
+
+_Routers = Mapping[Network, set[NodeKey]]
+
+
+def duplicate_subnet_notes(
+    views: Collection[MeshView], own: NodeKey, policy: RoutePolicy, with_ipv4: Container[str] | None
+) -> Iterator[Problem]:
+    """`with_ipv4`: the ids of the meshes whose IPv4 routes this host has, or None for all."""
+    if len(views) < 2:
+        return
+    by_subnet: dict[Network, list[tuple[MeshView, set[NodeKey]]]] = {}
+    for view in sorted(views, key=lambda view: view.id):
+        for subnet, routers in _routers(view).items():
+            is_routable = subnet.version == 6 or with_ipv4 is None or view.id in with_ipv4
+            if is_routable and policy.of(view.id, view.name).imports.permits(subnet):
+                by_subnet.setdefault(subnet, []).append((view, routers))
+    for subnet, offers in by_subnet.items():
+        # A router that is in all these meshes leads to one and the same LAN.
+        is_one_lan = set.intersection(*(routers for _, routers in offers))
+        if not is_one_lan and not any(own in routers for _, routers in offers):
+            yield from _notes(subnet, [view for view, _ in offers])
+
+
+def _routers(view: MeshView) -> _Routers:
+    found: dict[Network, set[NodeKey]] = {}
+    for node, shares in view.facts.shares.items():
+        for share in shares:
+            found.setdefault(share.network, set()).add(node)
+    for node in sorted(authors(view.facts.annexes, is_for_routes)):
+        for subnet in ipv6_shares(view, node) if node in view.table else ():
+            found.setdefault(subnet, set()).add(node)
+    return found
+
+
+def _notes(subnet: Network, views: list[MeshView]) -> Iterator[Problem]:
+    if isinstance(subnet, IPv4Network):
+        # As in `smeg/host/plan.py`, the first mesh with a route wins.
+        winners = [view for view in views if view.routes is not None and subnet in view.routes.beyond][:1]
+    else:
+        winners = [view for view in views if any(route.prefix.subnet_of(subnet) for route in view.chosen_routes)]
+    if not winners:
+        return
+    meshes, used = (first_few(view.name for view in each) for each in (views, winners))
+    message = f"{subnet} is shared in {meshes}, and this host routes it into {used}"
+    others = (view for view in views if view is not winners[0])
+    mapped = [
+        f"{mapped} in {view.name}"
+        for view in others
+        for (_, network), mapped in view.facts.sites.ranges.items()
+        if network == subnet
+    ]
+    if mapped:
+        yield SUBNET_IN_TWO_MESHES.problem(message, "mapped", mapped=first_few(mapped), subnet=subnet, mesh=used)
+    else:
+        yield SUBNET_IN_TWO_MESHES.problem(message, subnet=subnet, mesh=winners[0].name)
