@@ -48,6 +48,7 @@ from smeg.model.routes.route_policy import RoutePolicy
 from smeg.model.routes.shares import routable_shares
 from smeg.problems.blocked_subnets import BlockedSubnets
 from smeg.problems.catalogue import is_explained, problems_and_notes
+from smeg.problems.routes import IPV4_CLASH
 from smeg.problems.tunnels import ISOLATED_PEER
 from smeg.replacing import replace
 
@@ -296,7 +297,9 @@ class StatusCache:
                 found += map(view.with_admin_hint, offline)
         found += general_notes(views, self.node, self._keys_without_backup, self.policy)
         found += withheld_notes(views, self.node, self.policy)  # Routes that are configured, but not advertised.
-        found += duplicate_subnet_notes(self.meshes.values(), self.node, self.policy, self._with_ipv4)
+        # Without a clash, a mesh that lacks its IPv4 routes is about to get them.
+        with_ipv4 = self._with_ipv4 if any(each.code == IPV4_CLASH.code for each in reported) else None
+        found += duplicate_subnet_notes(self.meshes.values(), self.node, self.policy, with_ipv4)
         found += short_name_notes(self._dns.short_names, self._name)
         found += unserved_short_names(self._dns.short_names, self._dns.services)
         return problems_and_notes(with_dialled_endpoints(found))

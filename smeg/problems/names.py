@@ -82,6 +82,7 @@ NAME_SHARED = ProblemKind(
     Severity.NOTE,
     "Another online member has the node's name, or the node is temporary and has lost its name.",
     "give this one another name with `smeg-cli rename NAME`",
+    holder="run `smeg-cli rename NAME` on that member",
     reinstalled="if {holder} is this host before a reinstallation, ask an admin to run "
     "`smeg-cli evict {mesh} {holder}`; otherwise give this one another name with `smeg-cli rename NAME`",
 )

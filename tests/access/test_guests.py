@@ -89,6 +89,7 @@ def test_a_guest_and_a_device_take_nothing_from_each_other():
     assert holders(admin, "mac") == ()
     assert "resolves to the device mac.host1" in notes(guest, "name-shared")
     assert f"not to mac {guest.id[:12]} (temporary)" in notes(admin, "name-conflict")
+    assert refusal(admin, "add-name", name="mac", target="mac").code == "name-taken"
     assert admin.refuses("why", "mac")["code"] == "ambiguous-node"
 
 

@@ -89,7 +89,8 @@ def duplicate_name_notes(view: MeshView, node: NodeKey) -> list[Problem]:
         outcome = "the name may resolve to either"
     else:
         outcome = "the name resolves to that one, which had it first"
-    return [NAME_SHARED.problem(f"another member of {view.name} is called {name}, too, and {outcome}")]
+    message = f"another member of {view.name} is called {name}, too, and {outcome}"
+    return [NAME_SHARED.problem(message, "holder" if holders == (node,) else DEFAULT_REMEDY)]
 
 
 def _outranked(view: MeshView, names: MeshNames, kind: str, label: str) -> str:

@@ -124,7 +124,13 @@ class DnsRecordCommands:
     def _check_is_unused(self, record: DnsRecord) -> None:
         """A name in use may only be pinned to a member that has it."""
         key, members = record.key, self._directory.all_members()
-        if any(node == record.target and key in names_of(member) for node, member in members.items()):
+        target = next((each for node, each in members.items() if node == record.target and key in names_of(each)), None)
+        if target is not None:
+            if target.is_temporary and any(each.name == key for _, each in self._context.facts.devices.values()):
+                message = f"{key} is the name of a device, and the record would give it to a temporary member"
+                raise LocalError(
+                    "name-taken", message, "a record cannot point at a device; rename or evict that member"
+                )
             return
         # After `rename`, the node record with the new name may not be signed yet.
         if key == self._context.publisher.writer.wanted.name:
