@@ -38,6 +38,11 @@ def overlay_prefix(mesh: str) -> IPv6Network:
 def overlay_address(mesh: str, wireguard: bytes, collision: int = 0) -> IPv6Address:
     """Derive the address of a WireGuard key in a mesh. If two nodes derive the same address, the one with the higher
     key increments `collision`. Interface id 0 is skipped: it is the subnet-router anycast address (RFC 4291, 2.6.1)."""
+    return _overlay_address(mesh, wireguard, collision)
+
+
+@lru_cache(maxsize=2048)
+def _overlay_address(mesh: str, wireguard: bytes, collision: int) -> IPv6Address:
     return IPv6Address(overlay_prefix(mesh).network_address.packed[:8] + _interface_id(wireguard, collision))
 
 
@@ -62,7 +67,12 @@ def host_prefix(address: IPv6Address) -> IPv6Network:
 
 def node_id(key: NodeKey) -> str:
     """A node key as users write it: 52 characters of base32. Commands accept any unique prefix."""
-    return base32(key)
+    return key_text(key)
+
+
+@lru_cache(maxsize=2048)
+def key_text(public_key: bytes) -> str:
+    return base32(public_key)
 
 
 def id_prefix_matcher(text: str) -> Callable[[NodeKey], bool]:

@@ -36,13 +36,14 @@ from smeg.replacing import replace
 
 def with_devices(mesh: MeshOnHost, devices: Collection[Device]) -> MeshOnHost:
     """Add the devices' addresses to `mesh`. Legacy devices (`export --static`) have no settings (`details`)."""
+    routed = frozenset(mesh.routed_devices)
 
     def addresses(device: Device) -> Iterator[Network]:
         yield host_prefix(overlay_address(mesh.id, device.wireguard))
         ipv4 = address_in_file(device)
         # Another peer may have written the device's config file, so its address counts only if the mesh routes it.
-        if ipv4 is not None and IPv4Network(ipv4) in mesh.routed_devices:
-            yield IPv4Network(ipv4)
+        if ipv4 is not None and (network := IPv4Network(int(ipv4))) in routed:
+            yield network
 
     with_exit = [device for device in devices if device.details and device.details.exit]
     # This host's owner has not added these. `primary_peer` is set only if it is another peer.

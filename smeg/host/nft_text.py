@@ -99,6 +99,7 @@ class DualStackTable:
         self._interfaces = interfaces
         self._sets: dict[str, str] = {}
         self._chains: list[str] = []
+        self._rendered: dict[tuple[str, int], list[str]] = {}
 
     def add_chain(self, name: str, hook: str, rules: Iterable[str]) -> None:
         if expanded := [each for rule in rules if rule for each in self._for_each_family(rule)]:
@@ -140,4 +141,6 @@ class DualStackTable:
     def _elements(self, name: str, family: int) -> list[str]:
         if name in self._interfaces:
             return [f'"{each}"' for each in sorted(self._interfaces[name][family])]
-        return [str(each) for each in collapsed(self._networks[name], family)]
+        if (name, family) not in self._rendered:
+            self._rendered[name, family] = [str(each) for each in collapsed(self._networks[name], family)]
+        return self._rendered[name, family]

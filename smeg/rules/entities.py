@@ -12,7 +12,7 @@ from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_net
 
 from msgspec import Struct
 
-from smeg.documents.addresses import node_id, overlay_address, overlay_prefix
+from smeg.documents.addresses import host_prefix, node_id, overlay_address, overlay_prefix
 from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.model.addressing import ipv4
 from smeg.model.devices.device_list import backup_peer_of
@@ -172,12 +172,12 @@ def _devices(facts: MeshFacts) -> Iterable[Entity]:
         if is_masqueraded and (hashed := ipv4.exported_device_address(mesh, device.wireguard)) not in taken:
             # As in its AllowedIPs, each peer gives an address only to the first device that hashes to it.
             ipv4_address = hashed if owners.setdefault((peer, hashed), address) == address else None
-        ipv4_networks = () if ipv4_address is None else (IPv4Network(ipv4_address),)
+        ipv4_networks = () if ipv4_address is None else (IPv4Network(int(ipv4_address)),)
         yield Entity(
             Kind.DEVICE,
             id=wireguard_text(device.wireguard),
             name=device.name,
-            networks=(IPv6Network(address), *ipv4_networks),
+            networks=(host_prefix(address), *ipv4_networks),
             via=frozenset((peer,)),
             alias=f"{device.name}.{members[primary].record.name}",
             tags=tags_of_device(primary, device, facts.settings.merged_states),

@@ -35,6 +35,7 @@ class DeviceFiles:
         self._view = view
         self._own = own
         self._domain = f"{view.name}.{zone}"
+        self._missing: dict[tuple[NodeKey, FileInputs], list[Network]] = {}  # Most files of a peer are alike.
 
     def template(self) -> FileTemplate:
         """The parts of a new file that are the same for all devices of this node. Raises `LocalError`."""
@@ -71,7 +72,9 @@ class DeviceFiles:
         uses_own_dns = peer == self._own and (not options.dns or MESH_DNS in options.dns)
         if uses_own_dns and file.domain != self._domain:
             yield f"the DNS domain is now {self._domain}, not {file.domain}"
-        if not details.exit and (missing := self._missing_routes(peer, file)):
+        if (peer, file) not in self._missing:
+            self._missing[peer, file] = self._missing_routes(peer, file)
+        if not details.exit and (missing := self._missing[peer, file]):
             yield f"its file has no route to {', '.join(map(str, missing))}"
         if not options.endpoint:
             yield from self._endpoint_change(peer, file.endpoint)

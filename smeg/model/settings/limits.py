@@ -17,6 +17,7 @@ from functools import reduce
 from operator import and_
 from typing import NamedTuple
 
+from smeg.documents.addresses import key_text
 from smeg.documents.keys import base32
 from smeg.documents.limits import UNLIMITED, Limit, read_limit
 from smeg.documents.records import CertifiedNode
@@ -53,7 +54,7 @@ def holder_in(setting: str) -> Holder | None:
 
 
 def device_setting_name(device: Device) -> str:
-    return f"{DEVICE_PREFIX}{base32(device.wireguard)}:{device_admission_id(device).decode()}"
+    return f"{DEVICE_PREFIX}{key_text(device.wireguard)}:{device_admission_id(device).decode()}"
 
 
 def device_key_in(setting: str) -> bytes | None:

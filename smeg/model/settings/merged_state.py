@@ -14,8 +14,9 @@ whether a change was dated in the future or a trial has ended (`smeg.local.admin
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Sequence
-from functools import cached_property
+from collections.abc import Callable, Collection, Hashable, Iterable, Sequence
+from functools import cached_property, lru_cache
+from typing import Any, TypeVar, cast
 
 from msgspec import Struct
 
@@ -26,6 +27,8 @@ from smeg.model.settings.rules_value import summary as value_summary
 from smeg.model.settings.setting_versions import Version, join_vector, read_versions
 from smeg.replacing import replace
 
+_T = TypeVar("_T")
+_MAX_REUSED_BYTES = 1024
 NamedChange = tuple[str, ChangeId]  # The name of a setting, and one of its changes.
 
 
@@ -66,6 +69,16 @@ class MergedState(Struct, frozen=True, eq=False, dict=True):
     clock: SettingsClock
     assumed_verdicts: dict[ChangeId, bool] | None = None
     """In a preview, these replace the signed `future_verdicts`."""
+
+    def derive(self, function: Callable[..., _T], *arguments: Hashable) -> _T:
+        """The result of `function(self, *arguments)`, which is computed once, and must not be mutated."""
+        if (key := (function, *arguments)) not in self._derived:
+            self._derived[key] = function(self, *arguments)
+        return cast("_T", self._derived[key])
+
+    @cached_property
+    def _derived(self) -> dict[Hashable, Any]:
+        return {}
 
     def with_verdicts(self, in_future: dict[ChangeId, bool]) -> MergedState:
         """Preview the state after admins have signed `in_future` as their verdicts, ignoring this host's clock."""
@@ -187,9 +200,27 @@ class MergedState(Struct, frozen=True, eq=False, dict=True):
 
 
 def merge_settings(documents: Iterable[AdminDocument], clock: SettingsClock = NO_CLOCK) -> dict[str, MergedState]:
+    """Each device has settings of its own. So the states of small, unchanged settings are reused, with their caches."""
     listed = list(documents)
-    removals = [each for each in listed if isinstance(each, AdminChange) and not each.appoints]
-    return {name: MergedState(name, each, removals, clock) for name, each in complete_versions(listed).items()}
+    removals = tuple(each for each in listed if isinstance(each, AdminChange) and not each.appoints)
+    by_name: dict[str, list[SettingPart]] = {}
+    for each in listed:
+        if isinstance(each, SettingPart):
+            by_name.setdefault(each.setting, []).append(each)
+    states: dict[str, MergedState] = {}
+    for parts in by_name.values():
+        is_small = all(len(each.value) <= _MAX_REUSED_BYTES for each in parts)
+        states |= (_merge_or_reuse if is_small else _merge)(tuple(parts), removals, clock)
+    return states
+
+
+def _merge(
+    parts: tuple[SettingPart, ...], removals: tuple[AdminChange, ...], clock: SettingsClock
+) -> dict[str, MergedState]:
+    return {name: MergedState(name, each, removals, clock) for name, each in complete_versions(parts).items()}
+
+
+_merge_or_reuse = lru_cache(maxsize=4096)(_merge)
 
 
 def merged_state_of(name: str, documents: Iterable[AdminDocument]) -> MergedState:

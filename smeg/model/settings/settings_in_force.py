@@ -87,7 +87,7 @@ class SettingsInForce(Struct, frozen=True, eq=False, dict=True):
         """By the name of the setting. The roster applies the limits of members."""
         parts = (each for each in self.documents.values() if isinstance(each, SettingPart))
         states = merge_settings(each for each in parts if each.setting.startswith(limits.DEVICE_PREFIX))
-        return {name: limits.merged_limit(state) for name, state in states.items()}
+        return {name: state.derive(limits.merged_limit) for name, state in states.items()}
 
     def limit_of_device(self, device: Device) -> Limit:
         if not self.device_limits:

@@ -20,7 +20,7 @@ from typing import Any
 import msgspec
 
 from smeg.dns_labels import LABEL_RULE, did_you_mean, is_label, label_or_text
-from smeg.documents.addresses import node_id
+from smeg.documents.addresses import key_text, node_id
 from smeg.documents.keys import KEY_BYTES, NodeKey, base32
 from smeg.documents.records import PREFIX_BYTES, Member
 from smeg.documents.removes import AdminChange, AdminDocument, SettingPart
@@ -68,7 +68,7 @@ def _decode(text: str) -> bytes:
 
 
 def device_setting_name(peer: NodeKey, device: Device) -> str:
-    return f"{_DEVICE_PREFIX}{base32(device.wireguard)}:{node_id(peer)}"
+    return f"{_DEVICE_PREFIX}{key_text(device.wireguard)}:{node_id(peer)}"
 
 
 def is_device_setting(setting: str) -> bool:
@@ -82,8 +82,12 @@ def device_admission_id(device: Device) -> bytes:
 
 
 def merged_device_tags(device: Device, state: MergedState | None) -> MergedTags:
-    found = merge(state.concurrent, device_admission_id(device)) if state is not None else None
+    found = state.derive(_merge_for, device_admission_id(device)) if state is not None else None
     return found or MergedTags({}, {})
+
+
+def _merge_for(state: MergedState, admission_id: bytes) -> MergedTags | None:
+    return merge(state.concurrent, admission_id)
 
 
 def tags_of_device(peer: NodeKey, device: Device, settings: Mapping[str, MergedState]) -> frozenset[str]:
@@ -103,14 +107,17 @@ class _DeviceValue(msgspec.Struct):
 
 def tagged_devices(settings: Mapping[str, MergedState]) -> Iterator[tuple[NodeKey, Device]]:
     """The devices that have tags, with their peers, as far as the settings alone describe them."""
-    for name in sorted(filter(is_device_setting, settings)):
-        with suppress(ValueError):  # A malformed setting gives nobody a tag.
-            key, peer = map(_decode, name.removeprefix(_DEVICE_PREFIX).split(":"))
-            version = settings[name].setting
-            value = msgspec.convert(parse_json(version.value if version else b""), _DeviceValue)
-            device = Device(value.name, key, NEVER, DeviceDetails(key, added=int(_decode(value.entrance))))
-            if len(peer) == KEY_BYTES and tags_of_device(NodeKey(peer), device, settings):
-                yield NodeKey(peer), device
+    return filter(None, (settings[name].derive(_tagged_device) for name in sorted(filter(is_device_setting, settings))))
+
+
+def _tagged_device(state: MergedState) -> tuple[NodeKey, Device] | None:
+    with suppress(ValueError):  # A malformed setting gives nobody a tag.
+        key, peer = map(_decode, state.name.removeprefix(_DEVICE_PREFIX).split(":"))
+        value = msgspec.convert(parse_json(state.setting.value if state.setting else b""), _DeviceValue)
+        device = Device(value.name, key, NEVER, DeviceDetails(key, added=int(_decode(value.entrance))))
+        if len(peer) == KEY_BYTES and tags_of_device(NodeKey(peer), device, {state.name: state}):
+            return NodeKey(peer), device
+    return None
 
 
 def audit_subject_of(setting: str) -> bytes:
