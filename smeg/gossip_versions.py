@@ -24,7 +24,7 @@ from __future__ import annotations
 
 from typing import Final
 
-VERSION = 10
+VERSION = 11
 """The version that this release speaks. It is raised for every new payload kind on which others may rely.
 
 Nodes drop unknown kinds, so a sender must not depend on a kind that the receiver's version lacks.
@@ -109,6 +109,8 @@ class Since:
     RETIRED_TOKENS: Final = 8
     """Admins garbage-collect ("retire") expired invitation tokens, but not while a member is older, because it would
     send their documents back: `smeg/local/admin/retiring_tokens.py`, `smeg/membership/document_store.py`."""
+    EVICTION_SETTINGS: Final = 8
+    """Older members read the evictions of devices only from a short list: `smeg/local/admin/evicting_devices.py`."""
     TUNNEL_TESTS: Final = 8
     """Older members are not asked to help diagnose a tunnel that carries no packets, nor to remove and re-add the
     WireGuard entry of a member whose clock went back: `smeg/interface/diagnoser.py`. They are not told that their
@@ -139,3 +141,9 @@ class Since:
     """The devices of older peers can be added and changed only there: `smeg/local/devices/remote_commands.py`."""
     OWNERS: Final = 10
     """Older members deny `user:self`, and are listed as unable to enforce it: `smeg/answers/access/rules.py`."""
+
+    # Release 1.8 speaks version 11.
+
+    MANY_DEVICES: Final = 11
+    """Older members see only the devices in a peer's list (`smeg/model/devices/device_list.py`), and back up fewer:
+    `smeg/local/devices/backup_peers.py`."""

@@ -13,6 +13,7 @@ from fastapi import APIRouter
 from smeg.api.daemon import Daemon
 from smeg.api.operations import operation
 from smeg.api.qr import QrField, QrOption, qr_field, svg
+from smeg.argument_limits import ADMIN_CERTIFICATE_LIFETIME
 from smeg.commands.declaration import Http
 from smeg.commands.devices import (
     DISABLE_DEVICE,
@@ -60,6 +61,8 @@ def add_static_device(daemon: Daemon, arguments: NewDevice) -> CreatedDevice:
 class CreateFilesRequest(DeviceOptions, QrOption):
     public_key: NotRequired[Annotated[str, Constraints(high=64)]]
     """A key that was made on the device. Then the files have no private key, and there are no QR codes."""
+    lasts: NotRequired[Annotated[int, Constraints("duration", low=1, high=ADMIN_CERTIFICATE_LIFETIME)] | None]
+    """Only for a new device, on an admin: how long its access lasts. Unlike `expires`, this can be extended."""
 
 
 class QrFields(QrField):
@@ -135,7 +138,7 @@ def device_endpoint(daemon: Daemon, arguments: DefaultEndpointRequest) -> Defaul
 def _create_files(daemon: Daemon, arguments: CreateFilesRequest, *, renew: bool) -> FilesWithQr:
     options = CreateFilesRequest(**arguments)
     wants_qr, public_key = options.pop("qr", False), options.pop("public_key", None)
-    with new_device(daemon.ask, options, public_key, renew=renew) as files:
+    with new_device(daemon.ask, options, public_key, renew=renew, lasts=options.pop("lasts", None)) as files:
         codes: QrFields = {}
         if wants_qr and files["has_private_key"]:
             codes["qr"] = svg(files["configuration"])

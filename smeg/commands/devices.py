@@ -52,6 +52,8 @@ class AddedDevice(Changed):
     spare: NotRequired[BackupPeer]
     remarks: list[str]
     """Always empty. The command line of release 1.3 reads this field."""
+    unseen_by: NotRequired[str]
+    """The members that are too old to see the device, as text."""
 
 
 ADD_STATIC = Command(
@@ -284,6 +286,35 @@ class DevicePeers(TypedDict):
 
 
 DEVICE_PEERS = Command("device-peers", DevicePeersRequest, DevicePeers, "Where to add a new device.", actor="mesh")
+
+
+class PeerPoolRequest(InMesh):
+    preferred: NotRequired[list[str]]
+    """The names or ids of the peers to prefer. Default: the admins."""
+
+
+class PoolPeer(TypedDict):
+    node: str
+    name: str
+    preferred: bool
+    online: bool
+    devices: int
+    capacity: int
+    spare_room: int
+    """For how many more devices it can be the spare."""
+
+
+class PeerPool(TypedDict):
+    peers: list[PoolPeer]
+    """The preferred ones first, and then those with the fewest devices."""
+    unusable: list[str]
+    """The entries of `preferred` that do not name exactly one suitable peer."""
+
+
+PEER_POOL = Command(
+    "peer-pool", PeerPoolRequest, PeerPool, "The peers over which new devices can be spread.",
+    actor="mesh", requires=("documents",),
+)  # fmt: skip
 
 
 class PeerRequest(InMesh):

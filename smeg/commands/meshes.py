@@ -136,6 +136,12 @@ ACCEPT_LOSS = Command(
 class LossesRequest(InMesh):  # Asks what the mesh would lose if a member were removed.
     node: NotRequired[NodeRef | None]
     """The member that would be evicted. Without it, the answer is about this node leaving the mesh."""
+    with_guests: NotRequired[bool]
+    """Whether the members that `node` has admitted would be evicted too."""
+
+
+DEVICES_LOST = "devices-lost"
+"""The code of the warning that a peer takes its devices with it."""
 
 
 class Losses(TypedDict):
@@ -144,8 +150,8 @@ class Losses(TypedDict):
 
 REMOVAL_LOSSES = Command(
     "parting", LossesRequest, Losses,
-    "Whether a mesh would lose its last admin, its root key or a change of permissions if a member is evicted or "
-    "leaves.",
+    "Whether a mesh would lose its last admin, its root key, devices or a change of permissions if a member is "
+    "evicted or leaves.",
     actor="mesh",
 )  # fmt: skip
 

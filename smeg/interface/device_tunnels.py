@@ -23,7 +23,7 @@ HANDSHAKE_SECONDS = 3.0
 HANDSHAKE_INTERVAL_SECONDS = 120.0
 HANDSHAKE_BURST = 3
 """The rate limit for handshakes to one device. A device with both configs active would otherwise flap forever."""
-MAX_TRACKED = 256
+MAX_TRACKED = 1024
 JITTER_SECONDS = 2
 """The computed time of one handshake may vary by this much between two polls."""
 

@@ -15,10 +15,12 @@ from smeg.core import Message
 from smeg.documents.records import Member
 from smeg.errors import LocalError, Problem
 from smeg.local.admin.certificate_renewal import CertificateRenewer
+from smeg.local.admin.evicting import removed_with
 from smeg.local.authority import Authority
 from smeg.local.changes import Change
 from smeg.local.command_handlers import method_handles
 from smeg.local.context import MeshContext
+from smeg.local.devices.lost_devices import device_losses
 from smeg.local.directory import MemberDirectory
 from smeg.local.lifecycle import State
 from smeg.local.lookup import find_member
@@ -77,9 +79,13 @@ class LeaveCommands:
         """List what the mesh would lose with the member `node`, or else with this node."""
         directory, authority, name = self._context.directory, self._context.authority, arguments.get("node")
         if name is None:
-            losses = [*_losses(directory, authority, directory.all_members().get(directory.own)), *self._lost_offers()]
+            own = directory.all_members().get(directory.own)
+            losses, removed = [*_losses(directory, authority, own), *self._lost_offers()], [own] if own else []
         else:
-            losses = _losses(directory, authority, _removal_target(directory, authority, name))
+            target = _removal_target(directory, authority, name)
+            losses = _losses(directory, authority, target)
+            removed = removed_with(directory, target, arguments.get("with_guests", False)) if target else []
+        losses += device_losses(self._context.inventory, removed)
         return Change(response={"losses": [problem_row(problem) for problem in losses]})
 
     def _lost_offers(self) -> list[Problem]:

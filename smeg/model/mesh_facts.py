@@ -145,8 +145,7 @@ class MeshFacts(Struct, frozen=True, eq=False, dict=True):
     def validity(self) -> tuple[float, float]:
         """The half-open interval in which this state is valid, in seconds since 1970. Both bounds are expiries: of a
         device, of the admin's certificate in an eviction, or of a member's former address."""
-        device_lists = annexes_with_label(self.annexes, device_list.LABEL).values()
-        device_expiries = [device.expires for annex in device_lists for device in device_list.read_body(annex.body)]
+        device_expiries = [device.expires for device in device_list.listed_by_anybody(self.annexes)]
         device_expiries += [limit.ends for limit in self.settings.device_limits.values() if limit.ends is not None]
         eviction_annexes = annexes_with_label(self.annexes, evictions.LABEL)
         bodies = (annex.body for node, annex in eviction_annexes.items() if node in self.members)

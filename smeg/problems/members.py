@@ -132,6 +132,12 @@ DEVICE_KEY_CONFLICT = ProblemKind(
     "Another peer claims a device with the same WireGuard key as a device of the node.",
     "remove the device on one of the two, or evict {name}",
 )
+DEVICES_UNSEEN = ProblemKind(
+    "devices-unseen",
+    Severity.NOTE,
+    "A peer has more devices than members with 1.7.0 or older can see.",
+    "upgrade those members, or these devices cannot reach them: see `smeg-cli upgrade --help`",
+)
 TOO_MANY_DEVICES = ProblemKind(
     "too-many-static",
     Severity.PROBLEM,

@@ -79,6 +79,14 @@ class Accounts:
                 person, is_confirmed = self._refresh(person, person.refresh_token, policy), True
             return self._apply(person, policy) if is_confirmed or not is_accepted(person, policy) else person
 
+    def make_room(self, policy: Policy) -> None:
+        """If the peers run out of room, remove the devices of people who are long gone."""
+        for id_ in self.people.ids() if self.leases.device_pool(policy).low_room() else ():
+            with self.people.lock(id_), suppress_codes("person-damaged"):  # The check of that person reports it.
+                if (person := self.people.get(id_)) is not None and not is_accepted(person, policy):
+                    for name in self.leases.remove_stale_devices(person):
+                        _log.info("removed the expired device %s of %s", name, person.name)
+
     def _refresh(self, person: Person, refresh_token: str, policy: Policy) -> Person:
         tokens = None
         if person.issuer == self.provider.issuer:  # Another provider must not get the token.

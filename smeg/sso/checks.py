@@ -65,6 +65,7 @@ class Checks:
                 ids = self._accounts.people.ids()
                 list(pool.map(lambda id_: self._check(id_, names.get(id_) or id_, policy, report), ids))
             report.interval = policy.check_interval
+            self._accounts.make_room(policy)
         except SmegError as error:
             report.problems.append(error.problem)
         report.checked, report.problems = int(time.time()), list(dict.fromkeys(report.problems))

@@ -11,22 +11,26 @@ from functools import partial
 
 from smeg.commands.admins import ADMIN_LIST, GRANT
 from smeg.commands.declaration import Ask
+from smeg.commands.devices import DeviceOptions
 from smeg.commands.invitations import CANCEL_TOKEN, LIST_TOKENS, NewToken
 from smeg.commands.members import EVICT, MEMBERS
 from smeg.commands.meshes import LIST_MESHES
 from smeg.commands.owners import OWNED_MACHINES, OwnedMachine
 from smeg.commands.rules import RULES
-from smeg.documents.endpoints import may_be_public_ipv4, parse_endpoint
 from smeg.errors import LocalError, SmegError
-from smeg.gossip_versions import Since
 from smeg.model.settings import owners
+from smeg.sso.device_pool import KEPT_DAYS, DevicePool
 from smeg.sso.people import Person
 from smeg.sso.policy import DAY, Policy
+from smeg.steps.device_file_names import BACKUP_SUFFIX, file_name
 from smeg.steps.devices import NewFiles, new_device
 from smeg.steps.granting import change_permissions
 from smeg.steps.inviting import CODE_SECONDS, create_token
 
-_PEER_UNFIT = ("too-many-static", "remote-devices-off", "peer-offline", "static-needs-peer", "key-changing")
+_PEER_UNFIT = (
+    "too-many-static", "remote-devices-off", "peer-offline", "static-needs-peer", "key-changing",
+    "peer-unanswered", "device-needs-exit", "bad-spare",
+)  # fmt: skip
 
 
 def unmet_conditions(ask: Ask, mesh: str) -> list[LocalError]:
@@ -89,31 +93,48 @@ class Leases:
         """The file is returned only after the device has its lease."""
         self._check_may_add(person, policy)
         name, tags = f"{person.name}-{label}", _first_tags(person, policy)
-        if any(row["name"] == name for row in self._ask(MEMBERS({"mesh": self.mesh}))["statics"]):
+        listed = self._ask(MEMBERS({"mesh": self.mesh}))
+        if any(row["name"] == name for row in listed["statics"]):
             raise LocalError("name-taken", f"there is a device called {name}", "remove it, or choose another name")
-        reason = "none with version 1.7.0 is online"
-        for peer in self._device_peers():
-            try:
-                with new_device(self._ask, {"mesh": self.mesh, "name": name, "peer": peer}, None) as files:
-                    address = files["address"]
-                    change_permissions(
-                        self._ask, {"mesh": self.mesh, "node": address, "tags": tags, "lasts": policy.lease}
-                    )
-                    return files
-            except LocalError as error:
-                if error.problem.code not in _PEER_UNFIT:
-                    raise
-                reason = error.problem.message
-        raise LocalError("no-peer", f"no peer can take the device: {reason}", "ask an admin to add a peer")
+        files = self._place_device(name, tags, policy)
+        # The apps name a tunnel after its file.
+        files["file_name"] = file_name(listed["mesh"]["name"])
+        if "spare" in files:
+            files["spare_file_name"] = file_name(listed["mesh"]["name"], BACKUP_SUFFIX)
+        return files
 
-    def _device_peers(self) -> list[str]:
-        """The ids of the peers that enforce leases. A peer reads its devices' traffic, so admins come first."""
-        admins = {row["node"] for row in self._ask(ADMIN_LIST({"mesh": self.mesh}))["admins"]}
-        peers = [row for row in self._ask(MEMBERS({"mesh": self.mesh}))["members"] if row["role"] == "peer"]
-        public = [row for row in peers if any(may_be_public_ipv4(parse_endpoint(at).host) for at in row["endpoints"])]
-        upgraded = (row for row in public or peers if row["protocol"] >= Since.LIMITS and row["state"] == "alive")
-        lasting = (row for row in upgraded if not row["ephemeral"] and not row["ends"])
-        return [row["node"] for row in sorted(lasting, key=lambda row: (not row["self"], row["node"] not in admins))]
+    def _place_device(self, name: str, tags: list[str], policy: Policy) -> NewFiles:
+        pool, reason = self.device_pool(policy), "no suitable one is online"
+        options = DeviceOptions(
+            mesh=self.mesh, name=name, exit=policy.exit, networks=[*policy.networks], dns=[*policy.dns]
+        )
+        for peer in pool.primaries():
+            for spare in pool.spares_for(peer):
+                try:
+                    return self._add_with_lease({**options, "peer": peer, "spare": spare}, tags, policy.lease)
+                except LocalError as error:
+                    if error.problem.code not in _PEER_UNFIT:
+                        raise
+                    reason = error.problem.message
+                    if error.problem.code != "bad-spare":
+                        break
+        raise LocalError("no-peer", f"no peer can take the device: {reason}", "ask an admin to run `smeg-sso status`")
+
+    def _add_with_lease(self, options: DeviceOptions, tags: list[str], lease: int) -> NewFiles:
+        with new_device(self._ask, options, None, must_resolve_offline=True) as files:
+            change_permissions(self._ask, {"mesh": self.mesh, "node": files["address"], "tags": tags, "lasts": lease})
+            return files
+
+    def device_pool(self, policy: Policy) -> DevicePool:
+        return DevicePool(self._ask, self.mesh, policy)
+
+    def remove_stale_devices(self, person: Person) -> list[str]:
+        """Remove a refused person's devices that expired long ago. Returns their names."""
+        oldest = self._wall() - KEPT_DAYS * DAY
+        stale = [row for row in self.machines(person) if row["device"] and row["ends"] and row["ends"] < oldest]
+        for row in stale:
+            self._ask(EVICT({"mesh": self.mesh, "node": row["id"], "reason": "expired, and its peer needs the room"}))
+        return [row["name"] for row in stale]
 
     def _check_may_add(self, person: Person, policy: Policy) -> None:
         if unmet := self.unmet_conditions():

@@ -111,7 +111,6 @@ def setup(
         report("next", f"let a reverse proxy forward {url} to 127.0.0.1:{settings.port}")
     for warning in find_warnings(cli.ask, settings, folders):
         report("warning", warning)
-    report("note", "each peer serves about 60 phones, Macs and Windows PCs, and fewer if their names are long")
 
 
 @main.command()
@@ -131,6 +130,8 @@ def status(folders: Folders) -> None:
     The exit status is 3 if there is a problem.
     """
     from smeg.sso.checks import read_report
+    from smeg.sso.device_pool import DevicePool
+    from smeg.sso.policy import load_policy
     from smeg.sso.setup import find_problems, find_warnings
 
     settings = load_settings(folders.settings)
@@ -150,7 +151,10 @@ def status(folders: Folders) -> None:
         for warning in find_warnings(ask, settings, folders):
             report("warning", warning)
 
-    for step in (show_last_check, show_warnings, SignOnClient(settings.url).check):
+    def check_peers() -> None:
+        problems.extend(DevicePool(ask, settings.mesh, load_policy(folders.policy)).problems())
+
+    for step in (show_last_check, show_warnings, check_peers, SignOnClient(settings.url).check):
         try:
             step()
         except SmegError as error:

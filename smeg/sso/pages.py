@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 from base64 import b64encode
-from collections.abc import Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from io import BytesIO
 from xml.etree.ElementTree import Element, tostring
+from zipfile import ZipFile
 
 from smeg.api.qr import svg
 from smeg.clock_check import utc_text
@@ -14,6 +16,16 @@ from smeg.errors import Problem
 from smeg.model.settings.owners import ordinary_tags
 from smeg.sso.people import Person
 from smeg.steps.devices import NewFiles
+
+_SCAN = "In the app, tap +, and scan each QR code. If this page is on the same phone, import the download instead."
+_IMPORT = "In the app, choose “Import tunnel(s) from file”, and open the download."
+_APPS = {
+    "iPhone or iPad": ("https://apps.apple.com/app/wireguard/id1441195209", _SCAN),
+    "Android": ("https://play.google.com/store/apps/details?id=com.wireguard.android", _SCAN),
+    "Mac": ("https://apps.apple.com/app/wireguard/id1451685025", _IMPORT),
+    "Windows": ("https://www.wireguard.com/install/", _IMPORT),
+}
+_AFTER_EXPIRY = "If your access has expired, sign in here again. If this page does not open, turn the tunnel off first."
 
 
 def _h(tag: str, *children: Element | str, **attributes: str) -> Element:
@@ -72,6 +84,7 @@ def machines(person: Person, owned: Sequence[OwnedMachine], url: str, csrf: str)
         "Your machines",
         _h("p", f"You are signed in as {person.name}. Your access is extended {renewal}."),
         _h("ul", *(_machine(each, csrf) for each in owned)) if owned else _h("p", "You have no machines yet."),
+        *([_h("p", _AFTER_EXPIRY)] if any(each["device"] for each in owned) else []),
         _h("h2", "Add a phone, a Mac or a Windows PC"),
         _form("/devices", csrf, _h("label", "Device name", for_="name"), name, _h("button", "Add")),
         _h("h2", "Add a Linux machine"),
@@ -91,18 +104,51 @@ def _machine(machine: OwnedMachine, csrf: str) -> Element:
 
 
 def device(files: NewFiles) -> str:
-    text, name = files["configuration"], files["file_name"]
-    picture = svg(text)
+    main, texts = files["file_name"].removesuffix(".conf"), {files["file_name"]: files["configuration"]}
+    both = []
+    if "spare_configuration" in files:
+        texts[files["spare_file_name"]] = files["spare_configuration"]
+        spare = files["spare_file_name"].removesuffix(".conf")
+        both = [
+            _h("p", f"Import both tunnels now. If {main} stops working, switch to {spare}. Use only one at a time."),
+            _download(f"{main}.zip", "application/zip", _zipped(texts), class_="button"),
+        ]
     return _page(
         f"{files['name']} was added",
-        _h("p", "Scan this with the WireGuard app, or import the file there."),
-        *([_h("img", src=_data_url("image/svg+xml", picture), alt="QR code")] if picture else []),
-        _h("a", f"Download {name}", href=_data_url("application/octet-stream", text), download=name, class_="button"),
-        _h("p", "Keep it secret: it contains the private key, and is shown only once.", class_="warning"),
+        _h("p", "Keep this page secret: it contains the private key, and is shown only once.", class_="warning"),
+        *both,
+        *(_steps(system, link, how, main) for system, (link, how) in _APPS.items()),
+        *(part for name, text in texts.items() for part in _tunnel(name, text)),
+        _h("p", _AFTER_EXPIRY),
         *(_h("p", f"For your admin: {each}.") for each in files["warnings"]),
         _back(),
     )
 
 
-def _data_url(kind: str, text: str) -> str:
-    return f"data:{kind};base64,{b64encode(text.encode()).decode()}"
+def _steps(system: str, link: str, how_to_import: str, tunnel: str) -> Element:
+    install = _h("a", "Install the WireGuard app.", href=link, target="_blank", rel="noreferrer")
+    steps = (_h("li", step) for step in (install, how_to_import, f"Turn on the tunnel {tunnel}."))
+    return _h("details", _h("summary", system), _h("ol", *steps), class_="steps")
+
+
+def _tunnel(file: str, text: str) -> Iterator[Element]:
+    name = file.removesuffix(".conf")
+    yield _h("h2", f"Tunnel {name}")
+    if picture := svg(text):
+        yield _h("img", src=_data_url("image/svg+xml", picture.encode()), alt=f"QR code of {name}")
+    yield _download(file, "application/octet-stream", text.encode())
+
+
+def _download(file: str, kind: str, data: bytes, **attributes: str) -> Element:
+    return _h("p", _h("a", f"Download {file}", href=_data_url(kind, data), download=file, **attributes))
+
+
+def _zipped(texts: Mapping[str, str]) -> bytes:
+    with ZipFile(buffer := BytesIO(), "w") as archive:
+        for name, text in texts.items():
+            archive.writestr(name, text)
+    return buffer.getvalue()
+
+
+def _data_url(kind: str, data: bytes) -> str:
+    return f"data:{kind};base64,{b64encode(data).decode()}"

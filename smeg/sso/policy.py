@@ -9,14 +9,17 @@ from typing import Any, TypeVar
 from msgspec import Struct
 from yaml.nodes import Node, SequenceNode
 
+from smeg.commands.devices import ConfigFileOptions
 from smeg.config.yaml_nodes import is_empty, shown_key
 from smeg.config.yaml_reader import Entries, YamlReader, read_with_diagnostics
 from smeg.dns_labels import is_label, label
 from smeg.edges.system.user_files import read_config_text
 from smeg.errors import LocalError
+from smeg.model.devices.files import FileOptions
 from smeg.model.settings import owners
 from smeg.notation import read_duration, read_whole_number
 from smeg.sso.claims import Claims
+from smeg.steps.device_options import read_options
 
 DAY = 24 * 3600
 TEMPLATE = """\
@@ -32,6 +35,9 @@ tags: {}
 machines: 5   # for each person, including phones
 lease: 7d     # how long access lasts while this service or the provider is down
 grace: 1h     # how long it lasts after the provider or this file has refused a person
+
+# The peers for phones, Macs and Windows PCs. They can read that traffic. Default: the admins.
+peers: []
 """
 _MAX_TEXT = 1024 * 1024
 _T = TypeVar("_T")
@@ -49,6 +55,11 @@ class Policy(Struct, frozen=True):
     grace: int = 3600
     check_interval: int = 15 * 60
     groups_claim: str = "groups"
+    peers: tuple[str, ...] = ()
+    exit: bool = False
+    """This and the next two are the options of `device add`."""
+    networks: tuple[str, ...] = ()
+    dns: tuple[str, ...] = ()
 
     @property
     def allows_nobody(self) -> bool:
@@ -96,6 +107,17 @@ def _email(text: str) -> str:
     return text.lower()
 
 
+def _boolean(text: str) -> bool:
+    if text.lower() not in ("true", "yes", "on", "false", "no", "off"):
+        raise ValueError("is neither")
+    return text.lower() in ("true", "yes", "on")
+
+
+_DEVICE_LISTS = {
+    "peers": "a list of names or ids",
+    "networks": "a list such as [192.168.2.0/24]",
+    "dns": "a list such as [mesh, 9.9.9.9]",
+}
 _DURATION = "a duration from 1s to 90d"
 _SCALARS: Mapping[str, tuple[str, str, Callable[[str], object]]] = {
     "machines": ("machines", "a number", _count),
@@ -103,6 +125,7 @@ _SCALARS: Mapping[str, tuple[str, str, Callable[[str], object]]] = {
     "grace": ("grace", _DURATION, _duration),
     "checkInterval": ("check_interval", _DURATION, _duration),
     "groupsClaim": ("groups_claim", "the name of a claim", str),
+    "exit": ("exit", "true or false", _boolean),
 }
 _LISTS: Mapping[str, tuple[str, str, Callable[[str], str]]] = {
     "groups": ("groups", "a list of groups", str),
@@ -115,7 +138,7 @@ _LISTS: Mapping[str, tuple[str, str, Callable[[str], str]]] = {
 class _Reader(YamlReader):
     def __init__(self, text: str) -> None:
         super().__init__(text)
-        entries = self._mapping(self._root(_MAX_TEXT, "YAML"), "file", ("allow", "tags", *_SCALARS))
+        entries = self._mapping(self._root(_MAX_TEXT, "YAML"), "file", ("allow", "tags", *_SCALARS, *_DEVICE_LISTS))
         nodes = {key: node for key, (_, node) in entries.items()}
         values: dict[str, Any] = {}
         for key in _SCALARS.keys() & nodes.keys():
@@ -125,12 +148,27 @@ class _Reader(YamlReader):
         for key, (_, node) in self._mapping(nodes.get("allow"), "allow", tuple(_LISTS)).items():
             name, expected, parse_item = _LISTS[key]
             values[name] = self._list(node, key, expected, parse_item)
+        for key in _DEVICE_LISTS.keys() & nodes.keys():
+            values[key] = self._items(nodes[key], key, _DEVICE_LISTS[key], str)
         by_group = self._mapping(nodes.get("tags"), "tags").items()
         tags = {group: self._list(node, shown_key(group), "a list of tags", _tag) for group, (_, node) in by_group}
         self.policy = Policy(tags=tags, **values)
         if self.policy.lease < 8 * self.policy.check_interval:
             line, _ = entries.get("lease") or entries["checkInterval"]
             self.add_mistake(line, "lease", "could end between two checks", "at least 8 times checkInterval")
+        self._check_file_options(entries)
+
+    def _check_file_options(self, entries: Entries) -> None:
+        policy = self.policy
+        for options in (ConfigFileOptions(networks=[*policy.networks]), ConfigFileOptions(dns=[*policy.dns])):
+            try:
+                read_options(options, FileOptions().fields())
+            except LocalError as error:
+                (key,) = options
+                reason = error.problem.message.removeprefix(f"--{key}: ")
+                self.add_mistake(entries[key][0], key, f"is invalid ({reason})", _DEVICE_LISTS[key])
+        if policy.exit and policy.networks:
+            self.add_mistake(entries["networks"][0], "networks", "has no effect with `exit: true`", "only one of them")
 
     def _mapping(self, node: Node | None, path: str, keys: tuple[str, ...] = ()) -> Entries:
         entries = {} if node is None or is_empty(node) else self._entries(node, path, "a mapping")
@@ -140,8 +178,11 @@ class _Reader(YamlReader):
         return entries
 
     def _list(self, node: Node, path: str, expected: str, parse: Callable[[str], str]) -> frozenset[str]:
+        return frozenset(self._items(node, path, expected, parse))
+
+    def _items(self, node: Node, path: str, expected: str, parse: Callable[[str], str]) -> tuple[str, ...]:
         items = node.value if isinstance(node, SequenceNode) else [] if is_empty(node) else [node]
-        return frozenset(value for item in items for value in self._scalar(item, path, expected, parse))
+        return tuple(value for item in items for value in self._scalar(item, path, expected, parse))
 
     def _scalar(self, node: Node, path: str, expected: str, parse: Callable[[str], _T]) -> list[_T]:
         def check(text: str | None) -> _T:

@@ -21,6 +21,7 @@ from smeg.edges.system.user_files import read_config_text
 from smeg.errors import LocalError, Problem, SmegError
 from smeg.gossip_versions import Since
 from smeg.model.settings.setting_kinds import abridged_list
+from smeg.sso.device_pool import DevicePool
 from smeg.sso.leases import unmet_conditions
 from smeg.sso.policy import TEMPLATE, load_policy
 from smeg.sso.provider import Provider
@@ -48,11 +49,12 @@ def find_problems(ask: Ask, settings: Settings) -> Iterator[Problem]:
 
 def find_warnings(ask: Ask, settings: Settings, folders: Folders) -> Iterator[str]:
     """Raises `SmegError`."""
-    if load_policy(folders.policy).allows_nobody:
+    if (policy := load_policy(folders.policy)).allows_nobody:
         yield f"nobody may join until you edit {folders.policy}"
     members = ask(MEMBERS({"mesh": settings.mesh}))["members"]
     if older := abridged_list([row["name"] for row in members if row["protocol"] < Since.LIMITS]):
         yield f"older versions keep their tunnels after a lease has ended: upgrade {older}"
+    yield from DevicePool(ask, settings.mesh, policy).warnings()
 
 
 def install(cli: CliSettings, settings: Settings, folders: Folders) -> bool:

@@ -74,6 +74,8 @@ class FilePlan(Struct, frozen=True, dict=True):
     """The user's request, for warnings that suggest a similar command."""
     is_remote: bool = False
     """Whether the peer is another machine."""
+    must_resolve_offline: bool = False
+    """Whether the device needs DNS while its tunnel is dead, to sign in again after an expiry."""
 
     @property
     def resolves_only_mesh(self) -> bool:
@@ -173,12 +175,13 @@ class FilePlan(Struct, frozen=True, dict=True):
         A device that is added remotely needs a second server whenever a peer or spare with 1.7.0 offers no exit.
         """
         host = self.host
+        may_bypass = not (host["runs_dns_server"] or host["has_device_dns"] or host["has_outside_domains"])
+        if self.must_resolve_offline and not self.resolves_only_mesh:
+            return PUBLIC_DNS_SERVER if may_bypass and not (self.options.dns or self.uses_exit) else ""
         if self.is_remote:
             would_bypass = host["offers_exit"] and (host["has_device_dns"] or host["has_outside_domains"])
             return "" if self.options.dns or self.uses_exit or would_bypass else PUBLIC_DNS_SERVER
-        if self.options.dns or not (self.is_behind_nat or self.has_host_name):
-            return ""
-        if host["runs_dns_server"] or host["has_device_dns"] or host["has_outside_domains"]:
+        if self.options.dns or not (self.is_behind_nat or self.has_host_name) or not may_bypass:
             return ""
         # Use only the first resolver: a later one may be an unfiltered last resort.
         remote = [each for each in parse_networks(host["resolvers"]) if not (each.is_loopback or each.is_link_local)]

@@ -42,10 +42,12 @@ from smeg.interface.wg_quick import DeviceFile
 from smeg.model.devices.files import best_endpoint
 from smeg.model.devices.proofs import create_proof, device_key
 from smeg.model.routes.load_balancing import part_of
+from smeg.replacing import replace
 from smeg.steps.device_file_names import BACKUP_SUFFIX, file_name
 from smeg.steps.device_peers import DevicePeer, choose_peer
 from smeg.steps.device_plan import FilePlan, plan_files
 from smeg.steps.device_warnings import endpoint_warnings, notes, other_warnings
+from smeg.steps.granting import change_permissions
 from smeg.steps.inviting import may_be_admin
 
 
@@ -77,6 +79,8 @@ class NewFiles(NewDeviceFields):
     file_name: str
     """A name for the file that wg-quick and the apps accept."""
     spare_file_name: NotRequired[str]
+    ends: NotRequired[int | None]
+    """With `lasts`: when the access ends unless an admin extends it, in seconds since 1970."""
 
 
 class RemovedDevice(DeletedDevice):
@@ -95,13 +99,18 @@ def new_device(
     public_key: str | None,
     renew: bool = False,
     warn: Callable[[list[str]], None] = lambda warnings: None,
+    lasts: int | None = None,
+    must_resolve_offline: bool = False,
 ) -> Iterator[NewFiles]:
     """Add or `renew` a device, and yield its config files. Without `public_key`, the files hold the only copy of a new
     private key, so a new device is removed again if the `with` block raises.
 
     Before anything is changed, `warn` gets the reasons why the device may be unable to connect. It may raise to abort.
+    `lasts` is an expiry that an admin can extend, in seconds. `must_resolve_offline` asks for a second DNS server.
     """
     mesh = options["mesh"]
+    if lasts:
+        _check_may_limit(ask, options, renew)
     if renew:
         peer, name = locate_device(ask, mesh, options["name"], options.get("peer"))
         options = {**options, "name": name}
@@ -109,7 +118,7 @@ def new_device(
         request = DevicePeersRequest(mesh=mesh, peer=options.get("peer"), spare=options.get("spare"))
         peer = choose_peer(ask, {**request, "has_endpoint": bool(options.get("endpoint"))}, options.get("exit", False))
     with peer.parsing():
-        plan = _plan(peer, options, renew)
+        plan = replace(_plan(peer, options, renew), must_resolve_offline=must_resolve_offline)
         private_key, arguments = _request_with_key(options, plan, public_key)
     backup_remarks = _backup_peer_remarks(ask, plan)
     if warnings := list(endpoint_warnings(plan)):
@@ -120,6 +129,10 @@ def new_device(
         with peer.parsing():
             files = _build_files(plan, added, private_key)
         files["remarks"] += backup_remarks
+        if lasts:
+            limited = change_permissions(ask, {"mesh": mesh, "node": added["address"], "lasts": lasts})
+            files["ends"] = limited["ends"]
+            files["remarks"] += (each["message"] for each in limited.get("warnings", ()))
         yield files
     except BaseException as error:
         if not renew:
@@ -128,6 +141,14 @@ def new_device(
             message = f"the old key of {added['name']} is revoked, but its new file could not be delivered: {error}"
             raise LocalError("file-failed", message, "run `smeg-cli device renew` again") from error
         raise
+
+
+def _check_may_limit(ask: Ask, options: DeviceOptions, renew: bool) -> None:
+    if options.get("expires") or renew:
+        message = "--lasts is only for a new device without --expires"
+        raise LocalError("bad-argument", message, "leave one out; `smeg-cli grant --lasts` changes an existing device")
+    if not may_be_admin(ask, options["mesh"]):
+        raise LocalError("not-an-admin", "only an admin can use --lasts", "run this on an admin, or use --expires")
 
 
 def _plan(peer: DevicePeer, options: DeviceOptions, renew: bool) -> FilePlan:
@@ -222,6 +243,10 @@ def _build_files(plan: FilePlan, added: AddedDevice, private_key: str | None) ->
     addresses, networks = (f"{added['address']}/128", f"{added['ipv4']}/32"), tuple(map(str, plan.allowed_ips))
     file = DeviceFile(name, addresses, plan.dns_servers, plan.search_domains, networks, plan.mtu, private_key)
     warnings = [*endpoint_warnings(plan), *other_warnings(plan)]
+    if older := added.get("unseen_by"):
+        warnings.append(
+            f"{peer['name']} has many devices, so these members need version 1.8.0 to see this one: {older}"
+        )
     files: NewFiles = {
         "name": name,
         "dns_name": plan.fqdn,

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from smeg.commands.declaration import Ask
-from smeg.commands.meshes import REMOVAL_LOSSES
+from smeg.commands.meshes import REMOVAL_LOSSES, LossesRequest
 from smeg.commands.values import ProblemRow
 from smeg.errors import suppress_codes
 
 
-def removal_warnings(ask: Ask, mesh: str, node: str | None) -> list[ProblemRow]:
+def removal_warnings(ask: Ask, mesh: str, node: str | None, with_guests: bool = False) -> list[ProblemRow]:
     """The warnings about removing `node`, or this node if it is None. Empty if the daemon is too old to know."""
     with suppress_codes("unknown-command"):
-        return ask(REMOVAL_LOSSES({"mesh": mesh, "node": node})).get("losses", [])
+        request = LossesRequest(mesh=mesh, node=node)
+        return ask(REMOVAL_LOSSES({**request, "with_guests": True} if with_guests else request)).get("losses", [])
     return []

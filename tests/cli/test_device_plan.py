@@ -6,6 +6,7 @@ from smeg.dns_labels import label
 from smeg.edges.device_host import search_domains
 from smeg.errors import LocalError
 from smeg.model.devices.files import MAX_NETWORKS, FileOptions
+from smeg.replacing import replace
 from smeg.steps.device_file_names import BACKUP_SUFFIX, file_name, is_valid_file_name
 from smeg.steps.device_plan import plan_files
 from smeg.steps.device_warnings import endpoint_warnings, notes, other_warnings
@@ -148,3 +149,9 @@ def test_a_node_behind_nat_gives_the_command_for_a_reachable_peer(endpoint):
     assert "`smeg-cli device add home phone --exit --expires 2h --tag guest` on cloud" in warning
     assert "`smeg-cli device remove home phone`" in next(notes(plan(device)))
     assert not list(endpoint_warnings(plan(device, endpoint="home.test")))
+
+
+@pytest.mark.parametrize("obstacle", ["", "exit", "runs_dns_server", "has_device_dns", "has_outside_domains"])
+def test_a_device_that_has_to_sign_in_gets_a_second_dns_server_unless_that_bypasses_something(obstacle):
+    planned = replace(plan(host={obstacle: True}, exit=obstacle == "exit"), must_resolve_offline=True)
+    assert planned.dns_servers == (("mesh",) if obstacle else ("mesh", "9.9.9.9"))

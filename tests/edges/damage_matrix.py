@@ -14,6 +14,8 @@ from contextlib import closing
 from pathlib import Path
 from typing import NamedTuple
 
+import orjson
+
 from actors.node.config_file import ConfigFile
 from smeg.api.sign_ins import SignIns
 from smeg.api.token_file import read_or_create_token
@@ -33,6 +35,8 @@ from smeg.edges.underlay.proxy_password import save_password, saved_password
 from smeg.errors import LocalError, Problem
 from smeg.membership.document_store import DocumentStore
 from smeg.membership.recovery import Recovery
+from smeg.model.devices.details import DeviceDetails
+from smeg.model.devices.device_list import NEVER, Device
 from smeg.model.storage.stored_mesh import StoredMesh
 from smeg.replacing import replace
 from tests.edges.damages import DAMAGES, damage, without_root_access
@@ -55,6 +59,8 @@ def add_files_of_other_programs() -> None:
     (home,) = (key.parent for key in STATE.glob("meshes/*/root.key"))
     MeshFolder(home).write_endpoints([Endpoint("192.0.2.1", 51820)])
     shutil.copy(home / "former.key", home / "wireguard.key.next")
+    unlisted = Device("phone", b"k" * 32, NEVER, DeviceDetails(b"k" * 32))  # As after a rollback.
+    (home / "devices.json").write_bytes(orjson.dumps([unlisted.fields()]))
 
 
 def _crash_after_a_change() -> None:

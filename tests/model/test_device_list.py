@@ -25,6 +25,7 @@ from smeg.model.devices.device_list import (
     LABEL,
     LIFETIME,
     MAX_DEVICES_PER_PEER,
+    MAX_LISTED,
     Device,
     body,
     read_devices,
@@ -92,8 +93,8 @@ def test_no_two_have_one_name_or_key_and_there_are_not_too_many() -> None:
     for other in (replace(LAPTOP, name="phone"), replace(LAPTOP, wireguard=PHONE.wireguard)):
         with pytest.raises(ValueError, match="one name or one key"):
             read_devices([PHONE.fields(), other.fields()])
-    many = [Device(f"c{n}", n.to_bytes(32, "big"), 1).fields() for n in range(1, MAX_DEVICES_PER_PEER + 2)]
-    assert len(read_devices(many[:-1])) == MAX_DEVICES_PER_PEER
+    many = [Device(f"c{n}", n.to_bytes(32, "big"), 1).fields() for n in range(1, MAX_LISTED + 2)]
+    assert len(read_devices(many[:-1])) == MAX_LISTED
     with pytest.raises(ValueError, match="at most"):
         read_devices(many)
 

@@ -56,9 +56,10 @@ def test_full_peers_give_addresses_that_differ_from_all_others_and_from_old_file
 
 def test_a_peer_of_a_large_mesh_takes_a_number_that_others_could_give_but_none_that_is_taken() -> None:
     taken = [device(b"%d" % each, NETWORK[each]) for each in assignable_numbers(PEER) - {NUMBER}]
-    assert choose_address(MESH, NETWORK, PEER, [RIVAL], taken, 7) == NETWORK[NUMBER]
+    is_listed = NUMBER in assignable_numbers(PEER, 128)
+    assert choose_address(MESH, NETWORK, PEER, [RIVAL], taken, 7, is_listed) == NETWORK[NUMBER]
     with pytest.raises(LocalError, match="no IPv4 address left"):
-        choose_address(MESH, NETWORK, PEER, [], [*taken, device(b"last", NETWORK[NUMBER])], 7)
+        choose_address(MESH, NETWORK, PEER, [], [*taken, device(b"last", NETWORK[NUMBER])], 7, is_listed)
 
 
 @pytest.mark.parametrize("keys", [(b"a", b"b"), (b"b", b"a")])

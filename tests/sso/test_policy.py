@@ -51,7 +51,7 @@ def test_the_template_states_the_defaults(load):
 @pytest.mark.parametrize(
     "line",
     ["tags: {a: [user--ada]}", "tags: [dev]", "lease: 1h", "lease:", "machines: 0", "allow: {emails: ['*@a.example']}",
-     "allow: {domains: [a]}", "allow: {groups: ['']}", "grace: 2h"],
+     "allow: {domains: [a]}", "allow: {groups: ['']}", "grace: 2h", "dns: [pi.hole]", "exit: vpn"],
 )  # fmt: skip
 def test_a_mistake_is_named_with_its_line(load, line):
     with pytest.raises(LocalError, match=r"policy\.yaml:2: "):

@@ -32,9 +32,10 @@ def device_changes(view: MeshView, new: Annexes) -> Iterator[tuple[str, str, str
     # Annexes are immutable, and `new` shares its unchanged parts with `old`. So `is` detects changes.
     if new is old:
         return
-    old_reports, new_reports = (annexes_with_label(each, handshake_reports.LABEL) for each in (old, new))
+    reports = ((annexes_with_label(old, label), annexes_with_label(new, label)) for label in handshake_reports.LABELS)
+    has_same_reports = all(before is after or not (before or after) for before, after in reports)
     for peer in sorted({*annexes_with_label(old, LABEL), *annexes_with_label(new, LABEL)}):
-        is_unchanged = old.get(peer) is new.get(peer) and old_reports is new_reports
+        is_unchanged = old.get(peer) is new.get(peer) and has_same_reports
         if is_unchanged or peer not in view.table:
             continue
         before, after = _devices_by_name(old, peer), _devices_by_name(new, peer)

@@ -17,6 +17,7 @@ from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
 from smeg.messages import KeysWithoutBackup
 from smeg.messages.paths import NoKeyReason
+from smeg.model.devices.device_list import blind_members
 from smeg.model.membership.members import lacks_garbage_collection
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.route_policy import RoutePolicy
@@ -24,7 +25,7 @@ from smeg.paths.choice import Reason
 from smeg.problems.daemon import OVERLOADED
 from smeg.problems.exits import EXIT_IPV6_ONLY, EXIT_PAUSED
 from smeg.problems.interfaces import FALLBACK_PORT_USED
-from smeg.problems.members import ADMIN_KEY_ONLY_HERE, GC_BLOCKED, OLDER_VERSION, RULES_UNCONFIRMED
+from smeg.problems.members import ADMIN_KEY_ONLY_HERE, DEVICES_UNSEEN, GC_BLOCKED, OLDER_VERSION, RULES_UNCONFIRMED
 from smeg.problems.tunnels import MEMBER_UNREACHABLE, NO_ML_KEM, PATH_MTU_TOO_SMALL, RELAYS_CAN_READ, UDP_BLOCKED
 
 
@@ -46,6 +47,7 @@ def general_notes(
         notes += _unconfirmed_rules(view)
         notes += _blocked_garbage_collection(view)
         notes += _older_versions(view)
+        notes += _unseen_devices(view)
     return notes
 
 
@@ -162,6 +164,13 @@ def _older_versions(view: MeshView) -> Iterator[Problem]:
         run = "run" if len(older) > 1 else "runs"
         message = f"{_names(view, older)} in {view.name} {run} an older version of smegmesh than {__version__}"
         yield OLDER_VERSION.problem(message)
+
+
+def _unseen_devices(view: MeshView) -> Iterator[Problem]:
+    unlisted = [device.name for _, device in view.facts.devices.values() if not device.is_listed]
+    if unlisted and (older := blind_members(view.table)):
+        message = f"in {view.name}, the devices {first_few(unlisted)} are unknown to older members: {first_few(older)}"
+        yield DEVICES_UNSEEN.problem(message)
 
 
 def _relays_can_read(view: MeshView) -> list[Problem]:

@@ -42,8 +42,9 @@ export function evictDevice(client, device, changed) {
 }
 
 // If the mesh would lose its last admin or its root key, shows a warning. The button has to be pressed once more.
-export async function warnOfLosses(client, form, button, mesh, node = "") {
-  const { losses } = await client.get(`/meshes/${mesh}/losses${node && `?node=${node}`}`);
+export async function warnOfLosses(client, form, button, mesh, node = "", withGuests = false) {
+  const query = node && `?node=${node}${withGuests ? "&with_guests=true" : ""}`;
+  const { losses } = await client.get(`/meshes/${mesh}/losses${query}`);
   if (!losses.length || form.dataset.warned === mesh) return;
   form.dataset.warned = mesh;
   const all = (part) => losses.map((loss) => loss[part]).join("; ");
@@ -76,7 +77,7 @@ export function evict(client, world, node, changed) {
     "Evict",
     async ({ mesh = meshes[0].id, name, reason, guests }, form) => {
       if (name !== node.name) throw Object.assign(new Error("The name does not match."), { hint: `type ${node.name}` });
-      await warnOfLosses(client, form, "Evict", mesh, node.id);
+      await warnOfLosses(client, form, "Evict", mesh, node.id, guests === "on");
       const body = { node: node.id, reason, with_guests: guests === "on" };
       const { tunnels } = await client.request("POST", `/meshes/${mesh}/evictions`, body);
       close();

@@ -81,9 +81,21 @@ function evict(client, lines, finish) {
 }
 
 export function forget(client, lines, finish) {
+  const warning = h("p", { role: "status" });
+  const peers = lines.filter(({ row }) => row.role === "peer" && row.status !== "online");
+  const warnOfDevices = async () => {
+    for (const { row } of peers) {
+      const { losses } = await client.get(`/meshes/${row.mesh}/losses?node=${row.node}`);
+      const loss = losses.find(({ code }) => code === "devices-lost");
+      if (loss) warning.append(h("span", {}, commands(`With ${row.name}, ${loss.message}; ${loss.hint}. `)));
+      await sleep(PAUSE);
+    }
+  };
+  warnOfDevices().catch((error) => warning.append(errorText(error)));
   const fields = [
     names(lines),
     h("p", {}, "Forgetting removes offline machines from the lists. A machine reappears if it comes back online."),
+    warning,
   ];
   open(
     `Forget ${subject(lines)}?`,

@@ -6,6 +6,7 @@ import click
 
 from smeg.cli.expiry_parameters import LASTS
 from smeg.cli.id_prefixes import confirm_id_prefix
+from smeg.cli.membership.removal_warnings import warn_of_lost_devices
 from smeg.cli.network_parameters import owner_option, prefix, tag
 from smeg.cli.output import local_time, name_and_id
 from smeg.cli.parameters import NODE, mesh_argument
@@ -16,6 +17,7 @@ from smeg.commands.members import RoleName
 from smeg.model.devices.device_list import NEVER
 from smeg.model.settings.owners import ordinary_tags, owner_of
 from smeg.steps.granting import change_permissions
+from smeg.steps.removal_impact import removal_warnings
 
 
 @click.command()
@@ -52,6 +54,8 @@ def grant(
     request = GrantRequest(
         mesh=mesh, node=node, prefixes=list(prefixes), exit=exit_, role=role, tags=list(tags), owner=owner
     )
+    if role == "client":
+        warn_of_lost_devices(removal_warnings(settings.ask, mesh, node))
     if lasts == NEVER:
         request["never_expires"] = True
     elif lasts:

@@ -14,12 +14,13 @@ import click
 
 from smeg.argument_limits import ADMIN_CERTIFICATE_LIFETIME
 from smeg.cli.id_prefixes import confirm_id_prefix
-from smeg.cli.membership.removal_warnings import offer_to_cancel, warn_of_losses, yes_option
+from smeg.cli.membership.removal_warnings import offer_to_cancel, warn_of_losses, warn_of_lost_devices, yes_option
 from smeg.cli.output import confirm, name_and_id, names_of, short_id
 from smeg.cli.parameters import MESH, NODE, NODE_OR_DEVICE, Duration, MeshArgument, mesh_argument, only_mesh
 from smeg.cli.program import UNHEALTHY, report, report_with_hint, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.commands.members import EVICT, EVICTION_PROGRESS, FORGET, Evicted, EvictionProgress, ForgetRequest, Forgotten
+from smeg.commands.meshes import DEVICES_LOST
 from smeg.commands.values import NodeName
 from smeg.steps.owners import EvictedOwner, access_of, end_access
 from smeg.steps.polling import poll_until
@@ -56,7 +57,7 @@ def evict(settings: CliSettings, mesh: str, node: str, reason: str, with_guests:
     """
     if not yes:
         node = confirm_id_prefix(settings, mesh, node, "Evict {} permanently", devices=True)
-    warn_of_losses(settings, mesh, node, yes)
+    warn_of_losses(settings, mesh, node, yes, with_guests)
     start = time.monotonic()
     result = settings.ask(EVICT({"mesh": mesh, "node": node, "reason": reason, "with_guests": with_guests}))
     progress = _await_applied(settings, mesh, keys=result.get("tunnels", ()), start=start) if wait else None
@@ -167,7 +168,10 @@ def forget(settings: CliSettings, mesh: str | None, node: str | None, dead_for: 
         arguments["node"] = node if dry_run else confirm_id_prefix(settings, arguments["mesh"], node, "Forget {}")
     if dead_for is not None:
         arguments["dead_for"] = dead_for
-    result = settings.ask(FORGET(arguments))
+    preview = settings.ask(FORGET({**arguments, "dry_run": True}))
+    if not dry_run:
+        warn_of_lost_devices(preview.get("warnings", ()))
+    result = preview if dry_run else settings.ask(FORGET(arguments))
     settings.show(result, lambda _: _show_forgotten(arguments, result))
 
 
@@ -185,7 +189,8 @@ def _show_forgotten(arguments: ForgetRequest, result: Forgotten) -> None:
     if old_members := result["older"]:  # Their release does not support `forget`.
         report("note", f"older versions keep listing them as offline: upgrade {_truncated_names(old_members)}")
     for warning in result.get("warnings", ()):
-        report_with_hint("warning", warning)
+        if arguments.get("dry_run") or warning["code"] != DEVICES_LOST:  # Otherwise it was shown before.
+            report_with_hint("warning", warning)
 
 
 def _truncated_names(rows: list[NodeName]) -> str:

@@ -1,4 +1,4 @@
-"""Warns of the side effects of a removal: the loss of the last admin or the root key, and tokens that stay valid."""
+"""Warns of the side effects of a removal: the loss of the last admin, the root key or devices, and valid tokens."""
 
 from __future__ import annotations
 
@@ -12,6 +12,8 @@ from smeg.cli.output import confirm
 from smeg.cli.program import report, report_with_hint
 from smeg.cli.settings import CliSettings
 from smeg.commands.invitations import CANCEL_TOKEN
+from smeg.commands.meshes import DEVICES_LOST
+from smeg.commands.values import ProblemRow
 from smeg.steps.polling import interruptible_sleep
 from smeg.steps.removal_impact import removal_warnings
 
@@ -22,12 +24,17 @@ yes_option = click.option(
 )
 
 
-def warn_of_losses(settings: CliSettings, mesh: str, node: str | None, yes: bool) -> None:
-    """Report what the mesh would lose without `node`, or without this node if `node` is None.
+def warn_of_losses(settings: CliSettings, mesh: str, node: str | None, yes: bool, with_guests: bool = False) -> None:
+    """Report what the mesh would lose without `node`, or without this node if `node` is None."""
+    _warn_and_pause(removal_warnings(settings.ask, mesh, node, with_guests), yes)
 
-    At a terminal, then pause for Ctrl-C. A prompt would hang scripts that were written for earlier releases.
-    """
-    losses = removal_warnings(settings.ask, mesh, node)
+
+def warn_of_lost_devices(warnings: Sequence[ProblemRow]) -> None:
+    _warn_and_pause([each for each in warnings if each["code"] == DEVICES_LOST], yes=False)
+
+
+def _warn_and_pause(losses: Sequence[ProblemRow], yes: bool) -> None:
+    """At a terminal, pause for Ctrl-C. A prompt would hang scripts that were written for earlier releases."""
     for loss in losses:
         report_with_hint("warning", loss)
     if losses and not yes and sys.stdin.isatty():

@@ -45,6 +45,7 @@ from smeg.commands.members import (
     MemberState,
     PathFields,
 )
+from smeg.model.devices.device_list import NEVER
 from smeg.model.settings.owners import ordinary_tags
 
 STATES = get_args(MemberState)
@@ -136,10 +137,16 @@ def _show_absent(result: MemberList) -> None:
         show_rows_unwrapped(rows, _ABSENT_COLUMNS)
 
 
+def _expiry(row: MemberRow | DeviceRow) -> int | None:
+    """A device may also have a final expiry, from `--expires`."""
+    final = cast("DeviceRow", row).get("expires", NEVER) if "first_peer" in row else NEVER
+    return earlier if (earlier := min(row.get("ends") or NEVER, final)) < NEVER else None
+
+
 def _end_footnotes(rows: Sequence[MemberRow | DeviceRow]) -> Iterator[str]:
     by_end: defaultdict[tuple[str, str], list[MemberRow | DeviceRow]] = defaultdict(list)
     for row in rows:
-        if ends := row.get("ends"):
+        if ends := _expiry(row):
             by_end[local_time(ends), "expired" if ends <= time.time() else "ends"].append(row)
     return (f"access {verb} on {end}: {names_of(by_end[end, verb])}" for end, verb in sorted(by_end))
 

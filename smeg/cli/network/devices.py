@@ -18,7 +18,7 @@ from typing import Any, TypeVar
 import click
 import msgspec
 
-from smeg.cli.expiry_parameters import Expiry
+from smeg.cli.expiry_parameters import LASTS, Expiry
 from smeg.cli.network_parameters import owner_option
 from smeg.cli.output import Cell, ago, cell_text, local_time, show_rows, size_text
 from smeg.cli.parameters import DEVICE, NODE, mesh_argument, output_option
@@ -67,8 +67,8 @@ _FILE_OPTIONS = (
     owner_option,
     click.option("--public-key", metavar="KEY", help="The public key of a key pair generated on the device."),
     click.option("--expires", type=Expiry(MAX_DEVICE_LIFETIME),
-                 help="When the device expires: a duration such as 12h or 30d, a time as in `device list`, or `never` "
-                     "(the default for a new device)."),
+                 help="When the device is removed for good: a duration such as 12h or 30d, a time as in `device list`, "
+                     "or `never` (the default for a new device)."),
 )  # fmt: skip
 
 
@@ -88,6 +88,8 @@ def devices_group() -> None:
 @mesh_argument
 @click.argument("name")
 @click.option("--peer", type=NODE, metavar="PEER", help="On an admin: the peer that the device connects to.")
+@click.option("--lasts", type=LASTS, callback=lambda context, option, value: None if value == NEVER else value,
+              help="On an admin: end its access after this time, such as 30d. `grant --lasts` extends it.")  # fmt: skip
 @_file_options
 @with_settings
 def add(settings: CliSettings, **options: Any) -> None:
@@ -126,7 +128,14 @@ def renew(settings: CliSettings, no_spare: bool, spare: str | None, **options: A
 
 
 def _issue_files(
-    settings: CliSettings, *, is_renewal: bool, output: Path | None, qr: bool, public_key: str | None, **values: object
+    settings: CliSettings,
+    *,
+    is_renewal: bool,
+    output: Path | None,
+    qr: bool,
+    public_key: str | None,
+    lasts: int | None = None,
+    **values: object,
 ) -> None:
     """Add or renew a device, and write or print its files. If that output fails, a new device is removed again."""
     options = _device_options(values)
@@ -144,7 +153,7 @@ def _issue_files(
     with ExitStack() as stack:
         # Create the files first, so that an unwritable path fails before the daemon changes anything.
         writers = [stack.enter_context(new_file(path, PRIVATE)) for path in paths]
-        files = stack.enter_context(new_device(settings.ask, options, public_key, is_renewal, warn))
+        files = stack.enter_context(new_device(settings.ask, options, public_key, is_renewal, warn, lasts))
         for write, text in zip(writers, _texts_by_heading(files).values(), strict=False):
             write(text)
         settings.show(_json_result(files, paths), lambda _: _print_files(files, paths, as_qr))
@@ -157,6 +166,8 @@ def _issue_files(
         added = f"{files['name']} is now in {options['mesh']} as {files['dns_name']}"
         renewed = f"{files['name']} has a new key, and its old file no longer works; it is {files['dns_name']}"
         report("done", f"{renewed if is_renewal else added}, at {files['ipv4']} and {files['address']}")
+        if ends := files.get("ends"):
+            report("note", f"the access ends on {local_time(ends)}; `smeg-cli grant --lasts` extends it")
         _show_import_hints(files, options["mesh"], paths, as_qr)
 
 

@@ -22,7 +22,7 @@ from smeg.documents.keys import KEY_BYTES, Secret, base64, from_base64, node_key
 from smeg.documents.profile import NodeProfile, read_profile
 from smeg.documents.tokens import Contact
 from smeg.errors import LocalError
-from smeg.model.devices.device_list import Device, read_devices
+from smeg.model.devices.device_list import Device, read_devices, with_unlisted
 from smeg.model.storage.stored_mesh import StoredMesh
 from smeg.model.tunnels.interface import MAX_INTERFACE_NAME
 from smeg.problems.daemon import MESH_FORMAT_TOO_NEW
@@ -122,7 +122,9 @@ def encode(mesh: StoredMesh, admin_key: bytes | None = None) -> bytes:
     if profile := mesh.profile.fields():
         body["card"] = profile  # The released name of the profile.
     if mesh.statics:
-        body["statics"] = [device.fields() for device in mesh.statics]
+        body["statics"] = [device.fields() for device in mesh.statics if device.is_listed]
+    if unlisted := [device.fields() for device in mesh.statics if not device.is_listed]:
+        body["unlistedDevices"] = unlisted
     if (planned := mesh.planned) is not None:
         body["planned"] = {"key": keys["planned"], "overlap": planned.overlap}
     if (former := mesh.former) is not None:
@@ -159,6 +161,7 @@ def parse(data: bytes, mesh: str) -> Description:
     rotation_keys = {stem: fields[stem]["key"] for stem in ROTATION_KEYS if fields.get(stem) is not None}
     restored_at, stale = _parse_restored(fields.get("restored"))
     witnessed_deaths = _unpack_list(fields.get("witnessedDeaths"), _KEY_PREFIX, "witnessed deaths")
+    unlisted = read_devices(fields.get("unlistedDevices", []), are_listed=False)
     return Description(
         name=fields["name"],
         root=_decode_bytes(fields["root"], KEY_BYTES),
@@ -168,7 +171,7 @@ def parse(data: bytes, mesh: str) -> Description:
         admission=tuple(_decode_bytes(document) for document in fields["admission"]),
         contacts=tuple(_parse_contact(contact) for contact in fields["contacts"]),
         profile=_parse_profile(fields.get("card", {})),
-        statics=read_devices(fields.get("statics", [])),
+        statics=with_unlisted(read_devices(fields.get("statics", [])), unlisted),
         planned_overlap=overlap,
         former=former,
         restored=restored_at,

@@ -17,6 +17,7 @@ from pathlib import Path
 from shutil import rmtree
 
 import msgspec
+import orjson
 
 from smeg.documents.endpoints import Endpoint, parse_endpoint
 from smeg.documents.keys import Secret
@@ -26,6 +27,7 @@ from smeg.edges.disk.files import PRIVATE_FILE, append_suffix, ensure_private_fo
 from smeg.edges.disk.keyfiles import encode_key, parse_key, write_secret
 from smeg.edges.disk.mesh_description import PUBLIC_KEY_OF, ROTATION_KEYS, Description, encode, parse, secret_keys
 from smeg.errors import LocalError, Problem, RemoteError
+from smeg.model.devices.device_list import Device, read_devices, with_unlisted
 from smeg.model.membership.key_rotation import PlannedKey, PreviousKey
 from smeg.model.storage.damage import Damage, Fault
 from smeg.model.storage.manifest import Manifest
@@ -70,7 +72,11 @@ class MeshFolder:
         manifest, damage = loader.load(self.path, files.MANIFEST, _parse_manifest)
         if damage is not None:
             manifest = Manifest(was_damaged=True, was_lost=True)
-        found = list(filter(None, (*(each for _, each in keys.values()), damage)))
+        copied, copy_damage = loader.load(self.path, files.UNLISTED_DEVICES, _parse_unlisted)
+        devices = description.statics
+        if all(each.is_listed for each in devices):
+            devices = with_unlisted(devices, copied or ())
+        found = list(filter(None, (*(each for _, each in keys.values()), damage, copy_damage)))
         if "wireguard" not in secrets:
             return None, found
         worked, _ = loader.load(self.path, files.ENDPOINTS, _parse_endpoints)
@@ -85,7 +91,7 @@ class MeshFolder:
             contacts=description.contacts,  # The last known endpoints of some members.
             root_seed=secrets.get("root"),
             admin_seed=secrets.get("admin"),
-            statics=description.statics,  # The devices that this peer has added.
+            statics=devices,  # The devices that this peer has added.
             profile=description.profile,
             planned=PlannedKey(secrets["planned"], description.planned_overlap) if "planned" in secrets else None,
             former=PreviousKey(secrets["former"], *description.former) if "former" in secrets else None,
@@ -179,8 +185,14 @@ class MeshFolder:
 
     def commit(self, description: bytes) -> None:
         """Replace `mesh.json`. From then on the mesh exists, and the staged keys are its keys."""
+        parsed = self._parse_description(description)
+        # The copy comes first. A stale one would bring the last unlisted device back after a crash.
+        if unlisted := [each.fields() for each in parsed.statics if not each.is_listed]:
+            loader.save(self.path, files.UNLISTED_DEVICES, _parse_unlisted, orjson.dumps(unlisted))
+        else:
+            loader.remove(self.path, files.UNLISTED_DEVICES, _parse_unlisted)
         loader.save(self.path, files.DESCRIPTION, self._parse_description, description)
-        self._commit_staged_keys(self._parse_description(description).keys)
+        self._commit_staged_keys(parsed.keys)
 
     def forget_root(self) -> None:
         """Delete the root key. Raises `LocalError` (`root-not-exported`) if it was not exported."""
@@ -281,6 +293,10 @@ def _key_parser(stem: str, public_keys: Mapping[str, bytes]) -> loader.Parser[Se
         return secret
 
     return parse_named_key
+
+
+def _parse_unlisted(data: bytes) -> tuple[Device, ...]:
+    return read_devices(orjson.loads(data), are_listed=False)
 
 
 def _parse_manifest(data: bytes) -> Manifest:

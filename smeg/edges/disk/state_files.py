@@ -128,6 +128,9 @@ MESH_FILES = (
         "manifest.json", Format.JSON, Policy.GUARD,
         "The admin documents that the database must contain, so that a loss is noticed.",
         in_backup=True, remedy="unreadable_manifest"),
+    UNLISTED_DEVICES := StateFile(
+        "devices.json", Format.JSON, Policy.SETTING,
+        "A copy of the devices that 1.7.0 drops from `mesh.json` after a rollback.", in_backup=True, remedy="devices"),
     WIREGUARD_KEY := _key("wireguard.key", Policy.IDENTITY, "The WireGuard key.", "file", MESH_DAMAGED),
     PLANNED_KEY := _key("planned.key", Policy.SETTING, "The next WireGuard key during a rotation.", "rotation"),
     FORMER_KEY := _key("former.key", Policy.SETTING, "The previous WireGuard key during a rotation.", "rotation"),

@@ -31,9 +31,10 @@ from smeg.local.admin.stale_references import stale_reference_warnings
 from smeg.local.changes import Change
 from smeg.local.command_handlers import handles
 from smeg.local.context import MeshContext
+from smeg.local.devices.lost_devices import devices_of
 from smeg.local.directory import MemberDirectory
 from smeg.local.lookup import FoundDevice, as_known_node, find_node_or_device
-from smeg.membership.inventory import Inventory, State
+from smeg.membership.inventory import Inventory
 from smeg.model.settings.setting_kinds import abridged_list
 
 MAX_REASON_BYTES = 200
@@ -79,11 +80,22 @@ def evict(context: MeshContext, arguments: EvictRequest) -> Change[Evicted]:
 
 
 def _lost_devices(inventory: Inventory, removed: list[Member]) -> list[ProblemRow]:
-    peers = {member.key for member in removed}
-    names = [each.name for each in inventory.devices.values() if each.peer in peers and each.state is State.PRESENT]
+    names = devices_of(inventory, removed)
     message = f"these devices have lost their peer, and so their access: {abridged_list(names)}"
     hint = "add those that are still needed to another peer, with `smeg-cli device add`"
     return [problem_row(Problem("peer-evicted", message, hint))] if names else []
+
+
+def removed_with(directory: MemberDirectory, target: Member, with_admitted: bool) -> list[Member]:
+    """All members that the eviction of `target` would remove."""
+    admitted = (
+        admitted_transitively(_all_nodes(directory.inventory), target.key, directory.own) if with_admitted else []
+    )
+    return [
+        each
+        for effects in _plan_evictions(directory, [target, *admitted])
+        for each in (effects.target, *effects.removed)
+    ]
 
 
 def _plan_evictions(directory: MemberDirectory, targets: list[Member]) -> list[EvictionEffects]:

@@ -12,6 +12,7 @@ from smeg.core import Message
 from smeg.documents.addresses import node_id, overlay_address
 from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.errors import LocalError
+from smeg.gossip_versions import Since
 from smeg.local.admin.stale_references import stale_device_warnings
 from smeg.local.changes import Change
 from smeg.local.context import Behaviour, MeshContext
@@ -34,7 +35,7 @@ def evict_device(context: MeshContext, peer: NodeKey, device: Device, reason: st
         "changed": True,
     }
     already_evicted, _ = read_evictions(mesh, annexes.body(LABEL))
-    if device.wireguard in already_evicted:
+    if device.wireguard in already_evicted or device.wireguard in context.facts.settings.evicted_devices:
         # The earlier command may have failed to save the eviction, and then this one must not report success.
         context.committer.raise_if_write_failed()
         return Change(response={**response, "changed": False})
@@ -46,10 +47,13 @@ def evict_device(context: MeshContext, peer: NodeKey, device: Device, reason: st
 
 def keys_to_evict(facts: MeshFacts, before: frozenset[bytes], device: Device) -> frozenset[bytes]:
     """The keys from `before` and that of `device`. If they do not fit into one annex, only those of devices that a peer
-    still lists (`listings_with_evicted`) are kept. Raises `LocalError`."""
+    still lists (`listings_with_evicted`) are kept. If they still do not fit, and a member reads only this annex, raises
+    `LocalError`."""
     keys = before | {device.wireguard}
     if len(keys) > MAX_EVICTED:
         keys &= {*facts.listings_with_evicted, device.wireguard}
+    if len(keys) > MAX_EVICTED and all(m.record.protocol >= Since.EVICTION_SETTINGS for m in facts.members.values()):
+        keys -= facts.settings.evicted_devices
     if len(keys) > MAX_EVICTED:
         message = f"{MAX_EVICTED} evicted devices are still connected to a peer"
         raise LocalError("too-many-evicted", message, "evict those peers")

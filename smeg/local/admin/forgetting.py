@@ -11,7 +11,7 @@ would also revoke the token.
 from __future__ import annotations
 
 from smeg.commands.members import FORGET, ForgetRequest, Forgotten
-from smeg.commands.values import NodeName
+from smeg.commands.values import NodeName, problem_row
 from smeg.documents.addresses import node_id
 from smeg.documents.admin_documents import seal_forgotten_records
 from smeg.documents.certificates import Role
@@ -23,6 +23,7 @@ from smeg.local.admin.stale_references import stale_reference_warnings
 from smeg.local.changes import Change
 from smeg.local.command_handlers import handles
 from smeg.local.context import MeshContext
+from smeg.local.devices.lost_devices import device_losses
 from smeg.local.directory import MemberDirectory
 from smeg.local.lookup import find_member, matching_nodes
 
@@ -44,11 +45,12 @@ def forget(context: MeshContext, arguments: ForgetRequest) -> Change[Forgotten]:
     documents = _sign_forgetting(context, targets, wall) if targets and not arguments.get("dry_run") else ()
     live = (member for key, member in directory.members.items() if not directory.is_pruned(key))
     on_older_release = [member for member in live if member.record.protocol < Since.FORGETTING]
+    lost_devices = map(problem_row, device_losses(context.inventory, targets))
     response: Forgotten = {
         "forgotten": _name_rows(targets),
         "admins": _name_rows([member for member in dead if member.key in admins]),
         "older": _name_rows(on_older_release) if targets else [],
-        "warnings": stale_reference_warnings(directory, targets, wall),
+        "warnings": [*lost_devices, *stale_reference_warnings(directory, targets, wall)],
         "changed": bool(documents),
     }
     return Change(documents=documents, response=response)

@@ -18,6 +18,7 @@ from smeg.documents.removes import AdminChange
 from smeg.documents.version_vectors import has_seen
 from smeg.errors import Problem
 from smeg.local.context import MeshContext
+from smeg.local.devices.lost_devices import device_losses
 from smeg.membership.inventory import DeviceEntry, Entry, NodeEntry, State
 from smeg.model.settings import limits, tags
 from smeg.model.settings.owners import ordinary_tags
@@ -70,6 +71,7 @@ class UndoGuard:
         for entry in sorted(self._after.machines, key=lambda each: each.label):
             chain = entry.member.certified.with_ancestors() if isinstance(entry, NodeEntry) else ()
             if not all(self._stays(each.admin, each.admin_signed_hash) for each in chain):
+                self.warnings += device_losses(self._before, [entry.member] if isinstance(entry, NodeEntry) else [])
                 continue
             if entry.id not in known:
                 self._warn(f"the eviction of {entry.label} is undone", f"evict {self._mesh} {entry.id}")

@@ -21,7 +21,12 @@ from smeg.model.devices.device_list import Device, backup_peer_of
 from smeg.model.membership.members import Members
 from smeg.replacing import replace
 
-MAX_BACKUP_DEVICES = 64
+MAX_BACKUP_DEVICES = 500
+_OLDER_MAX_BACKUP_DEVICES = 64
+
+
+def backup_capacity(peer: Member) -> int:
+    return MAX_BACKUP_DEVICES if peer.record.protocol >= Since.MANY_DEVICES else _OLDER_MAX_BACKUP_DEVICES
 
 
 def devices_backed_by(backup: NodeKey, members: Members, devices: Iterable[tuple[NodeKey, Device]]) -> list[Device]:
@@ -37,16 +42,20 @@ def devices_backed_by(backup: NodeKey, members: Members, devices: Iterable[tuple
 
 
 def with_backup_peer(
-    context: MeshContext, details: DeviceDetails, name: str | None, renewed: Device | None = None
+    context: MeshContext,
+    details: DeviceDetails,
+    name: str | None,
+    renewed: Device | None = None,
+    is_listed: bool = True,
 ) -> DeviceDetails:
     """Set the backup peer by name. `renewed` is the device whose configuration is reissued. Raises `LocalError`."""
     if not name:
         return details
-    backup = find_backup_peer(context, name, renewed)
+    backup = find_backup_peer(context, name, renewed, is_listed)
     return replace(details, spare=backup.key, spare_wireguard=backup.certified.wireguard)
 
 
-def find_backup_peer(context: MeshContext, name: str, renewed: Device | None) -> Member:
+def find_backup_peer(context: MeshContext, name: str, renewed: Device | None, is_listed: bool = True) -> Member:
     """The peer of this name, if it can back up one more device, not counting `renewed`. Raises `LocalError`."""
     directory = context.directory
     backup = member_at(context, name) or find_member(directory, name)
@@ -58,10 +67,10 @@ def find_backup_peer(context: MeshContext, name: str, renewed: Device | None) ->
         reason = "it is hidden or in quarantine"
     elif backup.role is not Role.PEER or not backup.record.wireguard:
         reason = "it is a client, so devices cannot connect to it"
-    elif backup.record.protocol < Since.BACKUP_PEERS:
+    elif backup.record.protocol < Since.BACKUP_PEERS or (backup.record.protocol < Since.MANY_DEVICES and not is_listed):
         reason = "it runs an older release"
-    elif len(devices_backed_by(backup.key, directory.members, devices)) >= MAX_BACKUP_DEVICES:
-        reason = f"it is the spare of {MAX_BACKUP_DEVICES} devices already"
+    elif len(devices_backed_by(backup.key, directory.members, devices)) >= backup_capacity(backup):
+        reason = f"it is the spare of {backup_capacity(backup)} devices already"
     else:
         return backup
     hint = "name another peer: `smeg-cli members --wide` lists them"

@@ -10,8 +10,8 @@ from smeg.model.membership.role_reasons import CHOSEN, METERED
 
 
 def better_peer(directory: MemberDirectory, own: Record, can_serve: bool = True) -> str:
-    """The name of the first of the `better_peers`. Empty if there is none."""
-    return next((each.record.name for each in better_peers(directory, own, can_serve)), "")
+    """The name of the first permanent one of the `better_peers`. Empty if there is none."""
+    return next((each.record.name for each in better_peers(directory, own, can_serve) if not each.is_temporary), "")
 
 
 def better_peers(directory: MemberDirectory, own: Record, can_serve: bool = True) -> list[Member]:
@@ -23,16 +23,18 @@ def better_peers(directory: MemberDirectory, own: Record, can_serve: bool = True
     if can_serve and is_reachable:
         if not all(is_private(endpoint.host) for endpoint in own.wireguard):
             return []
-        peers = [each for each in peers if _is_public(each)]
-    return sorted(peers, key=lambda each: (not _is_public(each), each.certified.serial, each.key))
+        peers = [each for each in peers if is_public(each)]
+    return sorted(peers, key=lambda each: (not is_public(each), each.certified.serial, each.key))
 
 
 def _is_suitable(directory: MemberDirectory, member: Member) -> bool:
-    """An ephemeral peer is not, because its devices would expire with it."""
+    return is_diallable_peer(member) and not member.is_ephemeral and directory.is_up(member.key)
+
+
+def is_diallable_peer(member: Member) -> bool:
     record = member.record
-    is_diallable = member.role is Role.PEER and record.diallable and not record.client and bool(record.wireguard)
-    return is_diallable and not member.is_ephemeral and directory.is_up(member.key)
+    return member.role is Role.PEER and record.diallable and not record.client and bool(record.wireguard)
 
 
-def _is_public(member: Member) -> bool:
+def is_public(member: Member) -> bool:
     return any(may_be_public_ipv4(endpoint.host) for endpoint in member.record.wireguard)

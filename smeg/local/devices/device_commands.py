@@ -34,6 +34,7 @@ from smeg.model.devices import device_list
 from smeg.model.devices.details import DeviceDetails
 from smeg.model.devices.device_list import NEVER, Device, backup_peer_of, still_valid, with_device, without_device
 from smeg.model.devices.numbers import address_in_file
+from smeg.model.settings.setting_kinds import abridged_list
 from smeg.replacing import replace
 
 _PEERS_SHOWN = 8
@@ -62,12 +63,15 @@ class DeviceCommands:
         until = publisher.certified.expires if publisher.certified.expires > wall else wall + CERTIFICATE_LIFETIME
         expires = min(wall + (arguments.get("expires") or device_list.LIFETIME), until)
         others, added = self._new_device(arguments, expires)
+        if not added.is_listed:
+            message = f"this peer already has {len(others)} devices, and no room for another from `export --static`"
+            raise LocalError("too-many-static", message, "use `smeg-cli device add`, or another peer")
         return self._save_new(others, added)
 
     @method_handles(commands.ADD_DEVICE)
     def add_device(self, arguments: AddDeviceRequest) -> Change[AddedDevice]:
         others, added = self._new_device(arguments, self._expiry(arguments, default=NEVER))
-        added = replace(added, details=with_address(self._context, self._details(added, arguments)))
+        added = replace(added, details=with_address(self._context, self._details(added, arguments), added.is_listed))
         # A remote admin signs the tags itself.
         tags = () if arguments.get("remote") else resolved_tags(self._context, arguments)
         documents, _ = change_tags(self._context, self._context.directory.own, added, tags)
@@ -91,6 +95,7 @@ class DeviceCommands:
         others, new = self._append(remaining, old.name, arguments["wireguard"], expires)
         if new.wireguard == old.wireguard:
             raise LocalError("key-taken", f"{old.name} has this key now, and it needs a new key", "make another key")
+        new = replace(new, is_listed=new.is_listed and old.is_listed)  # Older members would reject its IPv4 address.
         new = replace(new, details=inherit_details(context, self._details(new, arguments, old), old))
         documents = () if arguments.get("remote") else carry_over(context, old, new, resolved_tags(context, arguments))
         return self._save_new(others, new, documents)
@@ -106,7 +111,7 @@ class DeviceCommands:
         uses_exit, is_remote = arguments.get("exit", False), arguments.get("remote", False)
         details = DeviceDetails(device.wireguard, exit=uses_exit, typed_name=typed_name, remote=is_remote)
         details = with_verified_key(self._context, details, arguments.get("proof"))
-        details = with_backup_peer(self._context, details, arguments.get("spare"), renewed)
+        details = with_backup_peer(self._context, details, arguments.get("spare"), renewed, device.is_listed)
         return with_config_file(self._context, details, arguments)
 
     def _new_device(self, arguments: AddStaticRequest | AddDeviceRequest, expires: int) -> tuple[list[Device], Device]:
@@ -127,11 +132,9 @@ class DeviceCommands:
             raise LocalError("key-changing", message, "try again when an admin's daemon has signed the new key")
         if new.wireguard in self._context.facts.evicted_devices:
             raise LocalError("key-taken", "an admin has evicted the device with this key", "make another key")
-        if not self._context.publisher.annexes.fits(device_list.LABEL, device_list.body((*others, new))):
-            message = f"this peer already has {len(others)} devices, and no room for another"
-            hint = "remove one with `smeg-cli device remove`, or use another peer"
-            raise LocalError("too-many-static", message, hint)
-        return others, new
+        listed = [each for each in (*others, new) if each.is_listed]
+        fits = self._context.publisher.annexes.fits(device_list.LABEL, device_list.body(listed))
+        return others, replace(new, is_listed=fits and len(listed) <= device_list.MAX_LISTED)
 
     def _save_new(self, others: list[Device], new: Device, documents: tuple[bytes, ...] = ()) -> Change[AddedDevice]:
         mesh, publisher = self._context.mesh, self._context.publisher
@@ -146,6 +149,8 @@ class DeviceCommands:
             "remarks": [],
             "changed": True,
         }
+        if not new.is_listed and (older := device_list.blind_members(self._context.directory.members)):
+            response["unseen_by"] = abridged_list(older)
         if (backup := backup_peer_of(new, self._context.directory.members)) is not None:
             response["spare"] = describe_backup_peer(self._context.directory.members[backup])
         return replace(self._save_devices((*others, new), response), documents=documents)

@@ -31,13 +31,13 @@ def with_verified_key(context: MeshContext, details: DeviceDetails, text: str | 
     return replace(details, proof=proof)
 
 
-def with_address(context: MeshContext, details: DeviceDetails) -> DeviceDetails:
+def with_address(context: MeshContext, details: DeviceDetails, is_listed: bool = True) -> DeviceDetails:
     """The details of a new device of this node, with a free IPv4 address. Raises `LocalError`."""
     directory = context.directory
     own_saved_devices = context.committer.stored.statics
     others = (*own_saved_devices, *listed_by_anybody(directory.facts.annexes))
     network, seed = context.facts.network, int.from_bytes(details.wireguard)
-    address = choose_address(context.mesh, network, directory.own, directory.members, others, seed)
+    address = choose_address(context.mesh, network, directory.own, directory.members, others, seed, is_listed)
     return replace(details, ipv4=str(address), added=context.setting_signer.mesh_time())
 
 

@@ -31,7 +31,7 @@ def inherit_details(context: MeshContext, details: DeviceDetails, old: Device) -
         return with_address(context, details)
     details = replace(details, typed_name=old.details.typed_name).with_disabled(old.details.disabled)
     if not _still_holds_ipv4(context, old):
-        return with_address(context, details)
+        return with_address(context, details, old.is_listed)
     return replace(details, ipv4=old.details.ipv4, added=old.details.added)
 
 

@@ -1,4 +1,4 @@
-"""Chooses a peer for an admin's new device, and sends device commands to it (`remote_protocol.py`).
+"""Sends an admin's device commands to a peer (`remote_protocol.py`).
 
 A change is confirmed when it has arrived in this node's replica. Only then can this node sign the tags of a new key,
 and move the old key's tags, end and rules to it. It still does that if the change arrives after the command has timed
@@ -7,7 +7,6 @@ out, because a renewed device would lose them otherwise.
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Mapping
 from typing import Any
 
@@ -19,18 +18,15 @@ from smeg.commands import devices as commands
 from smeg.commands.checking import validate_arguments
 from smeg.commands.declaration import Command
 from smeg.core import Message
-from smeg.documents.addresses import node_id
-from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey, Secret, wireguard_text
 from smeg.documents.records import Member
 from smeg.errors import LocalError, Problem, suppress_codes
 from smeg.gossip_versions import Since
 from smeg.local.changes import Change
-from smeg.local.command_handlers import handles
 from smeg.local.context import Behaviour, MeshContext
-from smeg.local.devices.better_peer import better_peers
 from smeg.local.devices.device_identity import change_tags
 from smeg.local.devices.device_renewal import carry_over, check_renewable
+from smeg.local.devices.peer_choice import find_peer
 from smeg.local.devices.remote_protocol import (
     ID_BYTES,
     MAX_BODY,
@@ -39,7 +35,7 @@ from smeg.local.devices.remote_protocol import (
     read_response,
     remote_command,
 )
-from smeg.local.lookup import find_member, member_at, resolved_tags
+from smeg.local.lookup import resolved_tags
 from smeg.model.devices.device_list import Device, published_devices
 from smeg.replacing import replace
 from smeg.schedule import Schedule
@@ -48,33 +44,6 @@ from smeg.wire import PayloadKind, expect, unpack
 TIMEOUT_SECONDS = 30.0
 _RESEND_SECONDS = 2.0
 _LATE_CHANGE_SECONDS = 24 * 3600.0
-_MAX_CANDIDATES = 8
-_CROWDED = 38
-"""A peer with this many devices may have no room for another, if their names are long."""
-
-
-@handles(commands.DEVICE_PEERS)
-def choose_peers(context: MeshContext, arguments: commands.DevicePeersRequest) -> Change[commands.DevicePeers]:
-    directory, own = context.directory, context.publisher.record
-    if name := arguments.get("peer"):
-        key = _find_peer(context, name).key
-        return Change(response={"peers": [] if key == directory.own else [node_id(key)]})
-    can_serve = context.publisher.certified.role is Role.PEER and bool(own.wireguard)
-    if not context.authority.is_admin() or (can_serve and arguments.get("has_endpoint")):
-        return Change(response={"peers": []})
-    upgraded = (
-        each for each in better_peers(directory, own, can_serve) if each.record.protocol >= Since.REMOTE_DEVICES
-    )
-    spare = arguments.get("spare")
-    keys = [each.key for each in upgraded if not spare or each.key != _find_peer(context, spare).key]
-    counts = Counter(device.primary_peer or peer for peer, device in context.facts.devices.values())
-    keys.sort(key=lambda key: counts[key] if counts[key] >= _CROWDED else 0)
-    return Change(response={"peers": list(map(node_id, keys[:_MAX_CANDIDATES]))})
-
-
-def _find_peer(context: MeshContext, text: str) -> Member:
-    """`text` may be a DNS name. Raises `LocalError`."""
-    return member_at(context, text) or find_member(context.directory, text.partition(".")[0])
 
 
 class _Call(Struct):
@@ -119,7 +88,7 @@ class RemoteCommands(Behaviour):
         )
 
     def _usable_peer(self, text: str) -> Member:
-        peer = _find_peer(self._context, text)
+        peer = find_peer(self._context, text)
         name = peer.record.name
         if peer.record.protocol < Since.REMOTE_DEVICES:
             message = f"{name} needs version 1.7.0 to accept device commands from an admin"

@@ -98,12 +98,15 @@ class ServedDevices(Behaviour):
 
     def _update_reports(self, now: float) -> None:
         wall = self._context.wall()
-        keys = [device.wireguard for device in (*self._own_devices, *self._context.backup_devices)]
+        devices = (*self._own_devices, *self._context.backup_devices)
+        keys = [device.wireguard for device in devices]
         self._update_at = None
         before = {key: self._last_report(key) for key in keys}
         current = {key: self._advance(key, last, wall, now) for key, last in before.items()}
         self._reports = current if any(_is_worth_publishing(before[key], current[key]) for key in keys) else before
-        self._context.publisher.annexes.set(handshake_reports.LABEL, handshake_reports.body(self._reports))
+        listed = {device.wireguard for device in devices if device.is_listed}
+        for label, body in handshake_reports.bodies(self._reports, listed).items():
+            self._context.publisher.annexes.set(label, body)
 
     def _last_report(self, key: bytes) -> HandshakeReport:
         """After a restart, or the loss of the database, only the published annex has the last report."""

@@ -45,6 +45,8 @@ class DeviceDetails(Struct, frozen=True, omit_defaults=True):
     """The name as the user wrote it, if that differs from its DNS label."""
     remote: bool = False
     """Whether an admin made its file on another machine. It then gets no more from its peer than a member does."""
+    expires: int = 0
+    """Set only in the annex of a device that is not in its peer's list."""
 
     def with_disabled(self, disabled: bool) -> DeviceDetails:
         key = self.spare_wireguard or self.withheld_spare

@@ -3,11 +3,15 @@
 A device ("static client" in errors) connects to the primary peer that lists its key, or to a backup peer (`spare` in
 the JSON). Its address is derived from its key, so a peer cannot claim a member's address for it. It is valid until it
 expires, an admin evicts it (`evictions.py`), or its primary peer removes it or stops being a member.
+
+Members up to 1.7.0 discard a list with more than `MAX_LISTED` devices. So a device that does not fit when it is added
+is *unlisted* for good: only the annex with its details describes it, and those members do not see it.
 """
 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
+from functools import lru_cache
 from ipaddress import IPv6Address
 from typing import Any
 
@@ -24,6 +28,7 @@ from smeg.documents.annexes import Annex
 from smeg.documents.certificates import MAX_TIME, Role
 from smeg.documents.keys import KEY_BYTES, NodeKey, from_wireguard_text, wireguard_text
 from smeg.errors import LocalError
+from smeg.gossip_versions import Since
 from smeg.model.devices import details as device_details
 from smeg.model.devices.details import DeviceDetails
 from smeg.model.devices.files import FileOptions
@@ -35,7 +40,8 @@ from smeg.model.membership.precedence import prefer_permanent, tenure_of
 from smeg.replacing import replace
 
 LABEL = "static"
-MAX_DEVICES_PER_PEER = 64
+MAX_DEVICES_PER_PEER = 250
+MAX_LISTED = 64
 LIFETIME = 365 * 24 * 3600
 """Seconds for which a device is valid by default."""
 NEVER = 253_370_764_800
@@ -52,6 +58,7 @@ class Device(Struct, frozen=True):
     """Its further properties, which have an annex of their own. A device from `export --static` has none."""
     primary_peer: NodeKey | None = None
     """For a device with a backup peer: the primary peer. This is neither stored nor published."""
+    is_listed: bool = True
 
     def __post_init__(self) -> None:
         if not DNS_LABEL.fullmatch(self.name):
@@ -90,16 +97,17 @@ class _DeviceFields(Struct):
     details: DeviceDetails | None = None  # Only for the disk. In an annex, `published_devices` ignores it.
 
 
-def read_devices(value: object) -> tuple[Device, ...]:
+def read_devices(value: object, are_listed: bool = True) -> tuple[Device, ...]:
     """Read a list of `Device.fields`. No two may have the same name or key. Raises `ValueError`."""
-    return _validated_devices(msgspec.convert(value, list[_DeviceFields]))
+    return _validated_devices(msgspec.convert(value, list[_DeviceFields]), are_listed)
 
 
-def _validated_devices(entries: list[_DeviceFields]) -> tuple[Device, ...]:
-    if len(entries) > MAX_DEVICES_PER_PEER:
-        raise ValueError(f"static clients are a list of at most {MAX_DEVICES_PER_PEER}")
+def _validated_devices(entries: list[_DeviceFields], are_listed: bool = True) -> tuple[Device, ...]:
+    if len(entries) > (limit := MAX_LISTED if are_listed else MAX_DEVICES_PER_PEER):
+        raise ValueError(f"static clients are a list of at most {limit}")
     devices = tuple(
-        Device(each.name, from_wireguard_text(each.wireguard), each.expires, each.details) for each in entries
+        Device(each.name, from_wireguard_text(each.wireguard), each.expires, each.details, is_listed=are_listed)
+        for each in entries
     )
     if len({each.name for each in devices}) < len(devices) or len({each.wireguard for each in devices}) < len(devices):
         raise ValueError("two static clients have one name or one key")
@@ -108,13 +116,29 @@ def _validated_devices(entries: list[_DeviceFields]) -> tuple[Device, ...]:
 
 def body(devices: Iterable[Device]) -> bytes:
     """Encode only the list, without the details, as the body of the annex `LABEL`."""
-    return orjson.dumps([replace(device, details=None).fields() for device in devices])
+    return orjson.dumps([replace(device, details=None).fields() for device in devices if device.is_listed])
 
 
 def encode_annexes(devices: Collection[Device]) -> dict[str, bytes]:
     """Encode all annexes for a peer's devices, by label: the list, and the details of each device."""
-    details = {device_details.label(each.name): device_details.body(each.details) for each in devices if each.details}
+    details = {device_details.label(each.name): _details_body(each) for each in devices if each.details}
     return {**details, LABEL: body(devices)} if devices else {}
+
+
+def _details_body(device: Device) -> bytes:
+    assert device.details is not None
+    return device_details.body(device.details if device.is_listed else replace(device.details, expires=device.expires))
+
+
+def with_unlisted(listed: tuple[Device, ...], unlisted: Iterable[Device]) -> tuple[Device, ...]:
+    """A listed device replaces an unlisted one with its name or key, because it was added again during a rollback."""
+    names, keys = {each.name for each in listed}, {each.wireguard for each in listed}
+    return (*listed, *(each for each in unlisted if each.name not in names and each.wireguard not in keys))
+
+
+def blind_members(members: Members) -> list[str]:
+    """The names of the members that are too old to see unlisted devices."""
+    return sorted(each.record.name for each in members.table.values() if each.record.protocol < Since.MANY_DEVICES)
 
 
 @reads_json(LABEL, list[_DeviceFields], otherwise=(), cached=1024)
@@ -186,8 +210,32 @@ def _serving_peer(primary: NodeKey, device: Device, members: Members, annexes: A
 
 
 def published_devices(node_annexes: Mapping[str, Annex]) -> tuple[Device, ...]:
-    listed = read_body(node_annexes[LABEL].body) if LABEL in node_annexes else ()
-    return tuple(_with_details(device, node_annexes) for device in listed)
+    if LABEL not in node_annexes:
+        return ()
+    bodies = (
+        (label, each.body) for label, each in node_annexes.items() if label.startswith(device_details.LABEL_PREFIX)
+    )
+    return _read_annexes(node_annexes[LABEL].body, frozenset(bodies))
+
+
+@lru_cache(maxsize=64)
+def _read_annexes(list_body: bytes, details: frozenset[tuple[str, bytes]]) -> tuple[Device, ...]:
+    bodies = dict(details)
+    listed = tuple(_with_details(each, bodies.get(device_details.label(each.name))) for each in read_body(list_body))
+    unlisted = list(filter(None, (_read_unlisted(*annex) for annex in sorted(details))))
+    return with_unlisted(listed, unlisted[:MAX_DEVICES_PER_PEER])
+
+
+@lru_cache(maxsize=4096)
+def _read_unlisted(label: str, annex_body: bytes) -> Device | None:
+    """None for the details of a listed device, and for an invalid annex."""
+    if not annex_body or (details := device_details.read_body(annex_body)) is None or not details.expires:
+        return None
+    name = label.removeprefix(device_details.LABEL_PREFIX)
+    try:
+        return Device(name, details.wireguard, details.expires, replace(details, expires=0), is_listed=False)
+    except ValueError:
+        return None
 
 
 def listed_by_anybody(annexes: Annexes) -> list[Device]:
@@ -195,9 +243,8 @@ def listed_by_anybody(annexes: Annexes) -> list[Device]:
     return [device for node in annexes_with_label(annexes, LABEL) for device in published_devices(annexes[node])]
 
 
-def _with_details(device: Device, annexes: Mapping[str, Annex]) -> Device:
-    annex = annexes.get(device_details.label(device.name))
-    details = None if annex is None else device_details.read_body(annex.body)
+def _with_details(device: Device, annex_body: bytes | None) -> Device:
+    details = None if annex_body is None else device_details.read_body(annex_body)
     return replace(device, details=details if details and details.wireguard == device.wireguard else None)
 
 
@@ -216,7 +263,7 @@ def with_device(devices: tuple[Device, ...], name: str, wireguard: str, wall: in
     if other := next((each for each in devices if each.wireguard == device.wireguard), None):
         raise LocalError("key-taken", f"the device {other.name} has this key", "make another key")
     if len(devices) >= MAX_DEVICES_PER_PEER:
-        hint = "remove one with `smeg-cli device remove`"
+        hint = "remove one with `smeg-cli device remove`, or use another peer"
         raise LocalError("too-many-static", f"a peer can have at most {MAX_DEVICES_PER_PEER} devices", hint)
     return (*devices, device)
 

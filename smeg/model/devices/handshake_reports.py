@@ -3,12 +3,14 @@
 The reports also decide failover. A device may have a primary and a backup peer. The one with the higher failover
 `epoch` serves it, and the primary if both are equal. When the device connects to the one that does not serve it, that
 peer takes over by raising its epoch above the other's. No clocks are compared, and the other peer need not be alive.
+
+Members up to 1.7.0 read only the annex `LABEL`, so it has the listed devices. The others are spread over `_SHARDS`.
 """
 
 from __future__ import annotations
 
 import struct
-from collections.abc import Mapping
+from collections.abc import Container, Mapping
 
 from msgspec import Struct
 
@@ -17,6 +19,10 @@ from smeg.documents.keys import NodeKey
 from smeg.model.membership.annex_table import Annexes
 
 LABEL = "devices-seen"
+_SHARDS = tuple(f"{LABEL}/{number}" for number in range(16))
+LABELS = (LABEL, *_SHARDS)
+_MAX_ENTRIES = 256
+"""Reports in one annex."""
 MAX_EPOCH = 2**32 - 1
 _PREFIX_BYTES = 12
 _ENTRY = struct.Struct(f">{_PREFIX_BYTES}sII?")
@@ -39,9 +45,26 @@ def body(reports: Mapping[bytes, HandshakeReport]) -> bytes:
     return b"".join(_ENTRY.pack(key, each.epoch, each.at % 2**32, each.connected) for key, each in seen)
 
 
+def bodies(reports: Mapping[bytes, HandshakeReport], listed: Container[bytes]) -> dict[str, bytes]:
+    """The bodies for all `LABELS`. Only keys that were made to collide can fill a shard; then the first ones stay."""
+    parts: dict[str, dict[bytes, HandshakeReport]] = {label: {} for label in LABELS}
+    for key, report in reports.items():
+        part = parts[LABEL if key in listed and len(parts[LABEL]) < _MAX_ENTRIES else _shard_of(key)]
+        if report != NO_HANDSHAKE and len(part) < _MAX_ENTRIES:
+            part[key] = report
+    return {label: body(part) for label, part in parts.items()}
+
+
 def published_report(annexes: Annexes, peer: NodeKey, wireguard: bytes) -> HandshakeReport:
-    annex = annexes[peer].get(LABEL) if peer in annexes else None
-    return NO_HANDSHAKE if annex is None else _read(annex.body).get(wireguard[:_PREFIX_BYTES], NO_HANDSHAKE)
+    of_peer = annexes.get(peer, {})
+    for label in (LABEL, _shard_of(wireguard)):
+        if label in of_peer and (report := _read(of_peer[label].body).get(wireguard[:_PREFIX_BYTES])):
+            return report
+    return NO_HANDSHAKE
+
+
+def _shard_of(wireguard: bytes) -> str:
+    return _SHARDS[wireguard[0] % len(_SHARDS)]
 
 
 @reads_bytes(LABEL, otherwise={}, cached=1024)

@@ -30,7 +30,9 @@ from smeg.model.membership.precedence import Tenure
 _FIRST_NUMBER, _LAST_NUMBER = 0xC001, 0xFFFE
 """The bounds of the *host numbers* for devices: their offsets in the /16 of the mesh."""
 _HOST_MASK = 0xFFFF
-_DRAWS_PER_PEER = 2 * device_list.MAX_DEVICES_PER_PEER
+_DRAWS_PER_PEER = 512
+_DRAWS_FOR_LISTED = 2 * device_list.MAX_LISTED
+"""Members up to 1.7.0 accept only the first draws. Unlisted devices avoid them, so a rollback reuses no address."""
 
 
 def address_in_file(device: Device) -> IPv4Address | None:
@@ -88,8 +90,8 @@ def has_numbered_devices(members: Members, annexes: Annexes) -> bool:
 
 
 @lru_cache(maxsize=1024)
-def assignable_numbers(peer: NodeKey) -> frozenset[int]:
-    drawn = struct.unpack(f">{_DRAWS_PER_PEER}I", shake_128(b"smeg-ipv4-devices" + peer).digest(4 * _DRAWS_PER_PEER))
+def assignable_numbers(peer: NodeKey, draws: int = _DRAWS_PER_PEER) -> frozenset[int]:
+    drawn = struct.unpack(f">{draws}I", shake_128(b"smeg-ipv4-devices" + peer).digest(4 * draws))
     return frozenset(_FIRST_NUMBER + each % (_LAST_NUMBER - _FIRST_NUMBER + 1) for each in drawn)
 
 
@@ -100,11 +102,14 @@ def choose_address(
     members: Iterable[NodeKey],
     others: Iterable[Device],
     random_number: int,
+    is_listed: bool = True,
 ) -> IPv4Address:
     """Allocate the address for a new device of `peer`. `others` are all devices so far. The choice is random, so that
     the address of a removed device is rarely reused. Raises `LocalError`."""
     used = (address_in_file(each) or exported_device_address(mesh, each.wireguard) for each in others)
-    free = assignable_numbers(peer) - {int(address) & _HOST_MASK for address in used}
+    for_listed = assignable_numbers(peer, _DRAWS_FOR_LISTED)
+    numbers = for_listed if is_listed else assignable_numbers(peer) - for_listed
+    free = numbers - {int(address) & _HOST_MASK for address in used}
     if not free:
         message = "this peer has no IPv4 address left for devices"
         raise LocalError("too-many-static", message, "add the device on another peer")

@@ -1,0 +1,26 @@
+"""Warns of the devices that lose their access when their peer is removed."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from smeg.commands.meshes import DEVICES_LOST
+from smeg.documents.records import Member
+from smeg.errors import Problem
+from smeg.membership.inventory import Inventory, State
+from smeg.model.settings.setting_kinds import abridged_list
+
+
+def devices_of(inventory: Inventory, peers: Iterable[Member]) -> list[str]:
+    keys = {peer.key for peer in peers}
+    return sorted(each.name for each in inventory.devices.values() if each.peer in keys and each.state is State.PRESENT)
+
+
+def device_losses(inventory: Inventory, peers: Iterable[Member]) -> list[Problem]:
+    if not (names := devices_of(inventory, peers)):
+        return []
+    message = (
+        f"devices lose their access with their peer, even through a spare: {abridged_list(names)} ({len(names)} in all)"
+    )
+    hint = "to replace a server and keep them, run `smeg-cli restore` with its backup at the same IP address instead"
+    return [Problem(DEVICES_LOST, message, hint)]

@@ -1,0 +1,103 @@
+"""Chooses the peers for a new device: for the command line, the web UI and the sign-on service.
+
+A peer reads its devices' traffic, and they lose their access with it. So a temporary member is never chosen.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Sequence
+
+from smeg.commands import devices as commands
+from smeg.commands.values import SHORT_ID_LENGTH
+from smeg.documents.addresses import node_id
+from smeg.documents.certificates import Role
+from smeg.documents.keys import NodeKey
+from smeg.documents.records import Member
+from smeg.gossip_versions import Since
+from smeg.local.changes import Change
+from smeg.local.command_handlers import handles
+from smeg.local.context import MeshContext
+from smeg.local.devices.backup_peers import backup_capacity
+from smeg.local.devices.better_peer import better_peers, is_diallable_peer, is_public
+from smeg.local.lookup import find_member, member_at
+from smeg.model.devices.device_list import MAX_DEVICES_PER_PEER, backup_peer_of
+from smeg.model.membership.name_resolution import NameResolver, member_candidates
+
+_MAX_CANDIDATES = 8
+_OLDER_CAPACITY = 38
+"""Devices that surely fit on a peer with 1.7.0, even with the longest names."""
+
+
+@handles(commands.DEVICE_PEERS)
+def choose_peers(context: MeshContext, arguments: commands.DevicePeersRequest) -> Change[commands.DevicePeers]:
+    directory, own = context.directory, context.publisher.record
+    if name := arguments.get("peer"):
+        key = find_peer(context, name).key
+        return Change(response={"peers": [] if key == directory.own else [node_id(key)]})
+    can_serve = context.publisher.certified.role is Role.PEER and bool(own.wireguard)
+    if not context.authority.is_admin() or (can_serve and arguments.get("has_endpoint")):
+        return Change(response={"peers": []})
+    spare, load = arguments.get("spare"), _Load(context)
+    eligible = filter(_is_eligible, better_peers(directory, own, can_serve))
+    peers = [each for each in eligible if not spare or each.key != find_peer(context, spare).key]
+    peers.sort(key=lambda peer: max(-1, load.devices[peer.key] - _capacity(peer)))  # Full peers come last.
+    return Change(response={"peers": [node_id(each.key) for each in peers[:_MAX_CANDIDATES]]})
+
+
+@handles(commands.PEER_POOL)
+def peer_pool(context: MeshContext, arguments: commands.PeerPoolRequest) -> Change[commands.PeerPool]:
+    directory, load = context.directory, _Load(context)
+    members = (directory.members[key] for key in directory.members.peers)
+    reachable = (each for each in members if is_diallable_peer(each) or each.key == directory.own)
+    peers = [each for each in reachable if each.record.wireguard and _is_eligible(each)]
+    if names := arguments.get("preferred"):
+        preferred, unusable = _resolve(peers, names)
+    else:
+        preferred, unusable = set(directory.admin_nodes()), []
+    if any(map(is_public, peers)):
+        peers = [each for each in peers if is_public(each) or (names and each.key in preferred)]
+    peers.sort(
+        key=lambda peer: (peer.key not in preferred, load.devices[peer.key], peer.key != directory.own, peer.key)
+    )
+    rows = [
+        commands.PoolPeer(
+            node=node_id(peer.key),
+            name=peer.record.name,
+            preferred=peer.key in preferred,
+            online=peer.key == directory.own or directory.is_up(peer.key),
+            devices=load.devices[peer.key],
+            capacity=_capacity(peer),
+            spare_room=backup_capacity(peer) - load.backed_up[peer.key],
+        )
+        for peer in peers
+    ]
+    return Change(response={"peers": rows, "unusable": unusable})
+
+
+def find_peer(context: MeshContext, text: str) -> Member:
+    """`text` may be a DNS name. Raises `LocalError`."""
+    return member_at(context, text) or find_member(context.directory, text.partition(".")[0])
+
+
+def _is_eligible(peer: Member) -> bool:
+    return not peer.is_temporary and peer.record.protocol >= Since.REMOTE_DEVICES
+
+
+def _capacity(peer: Member) -> int:
+    return MAX_DEVICES_PER_PEER if peer.record.protocol >= Since.MANY_DEVICES else _OLDER_CAPACITY
+
+
+def _resolve(peers: Sequence[Member], names: Sequence[str]) -> tuple[set[NodeKey], list[str]]:
+    """The peers with these names or ids, and the names that match none or several."""
+    resolver = NameResolver(member_candidates({each.key: each for each in peers}), SHORT_ID_LENGTH)
+    matches = {name: resolver.meanings(name) for name in names}
+    unusable = [name for name, keys in matches.items() if len(keys) != 1]
+    return {keys[0] for keys in matches.values() if len(keys) == 1}, unusable
+
+
+class _Load:
+    def __init__(self, context: MeshContext) -> None:
+        listings, members = context.facts.devices.values(), context.directory.members
+        self.devices = Counter(device.primary_peer or peer for peer, device in listings)
+        self.backed_up = Counter(backup_peer_of(device, members) for _, device in listings)
