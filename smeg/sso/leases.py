@@ -6,6 +6,7 @@ peer or the rights of an admin. All methods raise `SmegError`.
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Callable, Collection, Iterable
 from functools import partial
 
@@ -29,8 +30,9 @@ from smeg.steps.inviting import CODE_SECONDS, create_token
 
 _PEER_UNFIT = (
     "too-many-static", "remote-devices-off", "peer-offline", "static-needs-peer", "key-changing",
-    "peer-unanswered", "device-needs-exit", "bad-spare",
+    "peer-unanswered", "device-needs-exit", "bad-spare", "bad-argument",
 )  # fmt: skip
+_log = logging.getLogger(__name__)
 
 
 def unmet_conditions(ask: Ask, mesh: str) -> list[LocalError]:
@@ -105,17 +107,17 @@ class Leases:
 
     def _place_device(self, name: str, tags: list[str], policy: Policy) -> NewFiles:
         pool, reason = self.device_pool(policy), "no suitable one is online"
-        options = DeviceOptions(
-            mesh=self.mesh, name=name, exit=policy.exit, networks=[*policy.networks], dns=[*policy.dns]
-        )
         for peer in pool.primaries():
             for spare in pool.spares_for(peer):
                 try:
-                    return self._add_with_lease({**options, "peer": peer, "spare": spare}, tags, policy.lease)
+                    return self._add_with_lease(
+                        {**pool.options, "name": name, "peer": peer, "spare": spare}, tags, policy.lease
+                    )
                 except LocalError as error:
                     if error.problem.code not in _PEER_UNFIT:
                         raise
                     reason = error.problem.message
+                    _log.warning("a peer has not taken %s: %a", name, reason)
                     if error.problem.code != "bad-spare":
                         break
         raise LocalError("no-peer", f"no peer can take the device: {reason}", "ask an admin to run `smeg-sso status`")

@@ -110,7 +110,7 @@ def device(files: NewFiles) -> str:
         texts[files["spare_file_name"]] = files["spare_configuration"]
         spare = files["spare_file_name"].removesuffix(".conf")
         both = [
-            _h("p", f"Import both tunnels now. If {main} stops working, switch to {spare}. Use only one at a time."),
+            _h("p", f"Import both tunnels now. If “{main}” stops working, switch to “{spare}”. Use one at a time."),
             _download(f"{main}.zip", "application/zip", _zipped(texts), class_="button"),
         ]
     return _page(
@@ -127,7 +127,7 @@ def device(files: NewFiles) -> str:
 
 def _steps(system: str, link: str, how_to_import: str, tunnel: str) -> Element:
     install = _h("a", "Install the WireGuard app.", href=link, target="_blank", rel="noreferrer")
-    steps = (_h("li", step) for step in (install, how_to_import, f"Turn on the tunnel {tunnel}."))
+    steps = (_h("li", step) for step in (install, how_to_import, f"Turn on the tunnel “{tunnel}”."))
     return _h("details", _h("summary", system), _h("ol", *steps), class_="steps")
 
 

@@ -109,7 +109,7 @@ def _email(text: str) -> str:
 
 def _boolean(text: str) -> bool:
     if text.lower() not in ("true", "yes", "on", "false", "no", "off"):
-        raise ValueError("is neither")
+        raise ValueError("is not valid")
     return text.lower() in ("true", "yes", "on")
 
 
@@ -167,6 +167,8 @@ class _Reader(YamlReader):
                 (key,) = options
                 reason = error.problem.message.removeprefix(f"--{key}: ")
                 self.add_mistake(entries[key][0], key, f"is invalid ({reason})", _DEVICE_LISTS[key])
+        if "mesh" in policy.dns[1:]:
+            self.add_mistake(entries["dns"][0], "dns", "does not begin with mesh", _DEVICE_LISTS["dns"])
         if policy.exit and policy.networks:
             self.add_mistake(entries["networks"][0], "networks", "has no effect with `exit: true`", "only one of them")
 

@@ -143,6 +143,13 @@ def new_device(
         raise
 
 
+def check_options(ask: Ask, options: DeviceOptions) -> None:
+    """Raises `LocalError` if the peer in `options` cannot make such a file now. This changes nothing."""
+    peer = choose_peer(ask, {"mesh": options["mesh"], "peer": options.get("peer")})
+    with peer.parsing():
+        _plan(peer, options, renew=False)
+
+
 def _check_may_limit(ask: Ask, options: DeviceOptions, renew: bool) -> None:
     if options.get("expires") or renew:
         message = "--lasts is only for a new device without --expires"

@@ -16,7 +16,7 @@ from tests.machines.user import PHONE, form_mesh, install, mesh_addresses, ping,
 
 pytestmark = pytest.mark.parametrize("release", [13], scope="module")
 PEOPLE = {"ada": ["staff", "developers"], "bob": ["staff"], "eve": []}
-POLICY = "allow: {groups: [staff]}\ntags: {developers: [dev]}\ncheckInterval: 3s\ngrace: 20s\n"
+POLICY = "allow: {groups: [staff]}\ntags: {developers: [dev]}\ncheckInterval: 3s\ngrace: 20s\ndns: [mesh]\n"
 RULES = "allow:\n  - {from: tag:dev, to: db}\n  - {to: user:self}\n"
 
 
@@ -93,7 +93,7 @@ def test_a_laptop_and_a_phone_join(team):
     page.get_by_label("Device name").fill("Phone")
     page.get_by_role("button", name="Add").click()
     with page.expect_download() as download:
-        page.get_by_role("link", name="Download").click()
+        page.get_by_role("link", name=re.compile(r"Download .*\.conf")).first.click()
     page.screenshot(path=team.folder / "device.png")
     scan(team.phone, download.value.path().read_text())
     wait_for_access(team, True)

@@ -45,7 +45,7 @@ def test_full_peers_give_addresses_that_differ_from_all_others_and_from_old_file
     listed: list[tuple[NodeKey, Device]] = []
     for peer in peers * MAX_DEVICES_PER_PEER:
         others = [*old, *(client for _, client in listed)]
-        address = choose_address(MESH, NETWORK, peer, peers, others, random.getrandbits(32))
+        address = choose_address(MESH, NETWORK, peer, peers, others, random.getrandbits(32), len(listed) < 2 * 64)
         assert all(each == peer or int(address) & 0xFFFF not in assignable_numbers(each) for each in peers)
         listed.append((peer, device(random.randbytes(32), address)))
     addresses = set(holders(*listed).values())

@@ -47,6 +47,8 @@ def test_the_policy_chooses_the_peers_and_the_options(site):
     site.folders.policy.write_text(POLICY + "exit: true")
     assert "no peer can take" in ada.submit("/devices", name="mac").text.lower()
     assert "exit offer" in site.run("status").output
+    site.folders.policy.write_text(POLICY + "networks: [192.168.7.0/24]")
+    assert "problem: admin takes no new devices: the file cannot route" in site.run("status").output
 
 
 def test_only_a_lack_of_room_removes_the_old_devices_of_refused_people(site, monkeypatch):

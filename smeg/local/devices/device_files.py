@@ -45,6 +45,8 @@ def prepare_config(context: MeshContext, arguments: PrepareDeviceRequest, old: D
         response["exit"] = old.details.exit
         if old.details.disabled:
             response["warnings"].append(f"{name} stays disabled until you run `smeg-cli device enable {name}`")
+        if context.facts.settings.limit_of_device(old).has_ended(context.wall()):
+            response["warnings"].append(f"{name} stays expired until you run `smeg-cli grant {name} --lasts DURATION`")
         old_backup = NodeKey(old.details.spare)  # Empty if there was none.
         if backup_name is None and old_backup in context.directory.members:
             backup_name = node_id(old_backup)
