@@ -15,6 +15,14 @@ class OwnedMachinesRequest(InMesh):
     """Whether to list the tokens that can still admit a machine."""
 
 
+class ExpiryGrant(TypedDict):
+    name: str
+    """The admin that has set the present expiry."""
+    self: bool
+    online: bool
+    at: int
+
+
 class OwnedMachine(TypedDict):
     id: str
     """The id of a node, or the IPv6 address of a device."""
@@ -26,6 +34,7 @@ class OwnedMachine(TypedDict):
     ends: int | None
     state: NotRequired[str]
     """Its state in the inventory of access, such as `present`, `expired` or `left`."""
+    granted: NotRequired[ExpiryGrant]
 
 
 class OwnedToken(TypedDict):

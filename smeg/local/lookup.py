@@ -185,5 +185,5 @@ def resolved_tags(context: MeshContext, arguments: Mapping[str, Any]) -> frozens
     if namesakes and id_ not in known:
         message = f"{known[namesakes[0]]} is the name of a person who has signed in"
         hint = f"for that person, give --owner {' or '.join(namesakes)}; for somebody else, choose another name"
-        raise LocalError("ambiguous-owner", message, hint)
+        raise LocalError("ambiguous-owner", message, f"{hint}; {owners.WHO_IS_WHO}")
     return found

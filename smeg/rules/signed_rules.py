@@ -192,7 +192,7 @@ def check(
     mistakes, warnings = (
         [(line, with_user_names(message, users.ids)) for line, message in sorted(each)] for each in (mistakes, warnings)
     )
-    return CheckedRules(signed, mistakes, warnings, (*lookup.rebound, *users.rebound))
+    return CheckedRules(signed, mistakes, sorted([*warnings, *users.warnings]), (*lookup.rebound, *users.rebound))
 
 
 def with_parts_of_mapped_subnets(signed: SignedRules, entities: Sequence[Entity]) -> SignedRules:

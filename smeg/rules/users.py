@@ -29,6 +29,7 @@ class UserLookup:
         self.ids: dict[str, tuple[str, ...]] = {}
         self.mistakes: Diagnostics = []
         self.rebound: list[str] = []
+        self.warnings: Diagnostics = []
         known: defaultdict[str, set[str]] = defaultdict(set)
         for owner in filter(None, (owners.owner_of(entity.tags) for entity in entities)):
             known[PREFIX + owner.name].add(owner.id)
@@ -43,6 +44,8 @@ class UserLookup:
             self.mistakes.append((line, f"{name}: is several people; expected tag:{' or tag:'.join(found)}"))
         elif current and found[0] not in current:
             self.rebound.append(name)
+        if found[0].startswith(owners.SIGNED_IN) and found[0] not in current:
+            self.warnings.append((line, f"{name}: now means {found[0]}; {owners.WHO_IS_WHO}"))
         self.ids[name] = (found[0],)
 
 

@@ -1,30 +1,31 @@
 """Applies the provider's answers and the policy to a person's machines. All methods raise `SmegError`.
 
-| At a check | Leases | Tags from groups |
+| The verdict of a check (`verdicts.py`) | Leases | Tags from the policy |
 |---|---|---|
-| The provider and the policy accept her. | extended | updated |
-| The policy refuses her. | shortened | only removed |
-| `invalid_grant`: her account is disabled, or only her session has expired. | shortened | kept |
-| Any other error | unchanged | unchanged |
+| The provider confirms her, and the policy allows her. | extended | updated |
+| The provider or the policy refuses her. | shortened | only removed |
+| Any other | unchanged | only removed |
 """
 
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 
 from smeg.commands.owners import OwnedMachine
 from smeg.commands.sign_on import JoinResponse
-from smeg.errors import LocalError, suppress_codes
+from smeg.errors import LocalError, SmegError, suppress_codes
 from smeg.replacing import replace
-from smeg.sso.claims import Claims, as_label, combined, only_in, owner_id, read_claims
+from smeg.sso.claims import address_of, as_label, combined, only_in, read_claims
 from smeg.sso.leases import Leases
 from smeg.sso.people import People, Person
 from smeg.sso.policy import DAY, Policy
 from smeg.sso.provider import GRANT_REFUSED, Attempt, Provider, Tokens
+from smeg.sso.verdicts import Answer, Verdict, verdict_of
 from smeg.steps.devices import NewFiles
 
+STRIKES = 3
 _log = logging.getLogger(__name__)
 
 
@@ -47,79 +48,119 @@ class Accounts:
         policy, tokens = self.policy(), self.provider.exchange(code, attempt)
         id_token = self.provider.id_claims(tokens, nonce=attempt.nonce)
         issuer, subject = self.provider.issuer, id_token["sub"]
-        claims, id_claims = self._claims(tokens, subject, id_token, {}, policy)
-        id_ = owner_id(issuer, subject)
+        person = Person(issuer, subject, "", int(self._wall()), {}, {}, tokens.refresh_token)
+        person = self._with_claims(replace(person, has_older_token=not tokens.refresh_token), tokens, id_token, policy)
+        claims, id_ = person.claims, person.id
         with self.people.lock(id_):
             before, names = None, self.leases.owner_names()
             with suppress_codes("person-damaged"):  # This sign-in replaces the file.
                 before = self.people.get(id_)
             name = names.get(id_) or _free_name(claims.get("name") or "user", id_, names)
-            person = Person(issuer, subject, name, int(self._wall()), claims, id_claims, tokens.refresh_token)
+            person = replace(person, name=name)
             if before is not None:
-                refresh_token = tokens.refresh_token or before.refresh_token  # Some providers send it only once.
+                # Some providers send a refresh token only once.
+                is_usable = before.has_session and not before.is_frozen
+                refresh_token = tokens.refresh_token or (before.refresh_token if is_usable else None)
                 person = replace(person, refresh_token=refresh_token, join_tokens=before.join_tokens)
             if policy.allows(claims) or before is not None or id_ in names:  # Nothing is stored about strangers.
-                self._apply(self.people.save(person), policy)
+                self._apply(self.people.save(person), policy, is_confirmed=True)
         if not policy.allows(claims):
             _log.info("refused %s, who has the claims %a", name, claims)
-            raise LocalError("not-allowed", "your account may not join this network", "ask an admin for access")
+            if claims.get("stated_address", "").lower() in policy.emails:
+                _log.warning("the address of %s is allowed, but the provider has not verified it; allow a group", name)
+            account = f"your account ({address_of(claims) or name})"
+            raise LocalError("not-allowed", f"{account} may not join this network", "ask an admin for access")
         _log.info("%s (%s) has signed in", name, id_)
         return person
 
     def check(self, id_: str, policy: Policy) -> Person | None:
-        """Ask the provider about a person, and update her machines. None if she has none, and is forgotten."""
+        """Check one person outside a round, and update her machines. None if she has none, and is forgotten."""
+        if (answer := self.ask(id_, policy)) is None:
+            return None
+        self.record(answer, verdict := verdict_of(answer, has_anybody_passed=False))
+        person = self.apply(id_, verdict, policy)
+        if answer.error is not None and verdict is Verdict.UNKNOWN:
+            raise LocalError(answer.error.code, answer.error.message, answer.error.hint)
+        return person
+
+    def ask(self, id_: str, policy: Policy, has_machines: bool = False) -> Answer | None:
+        """Refresh a person's token and claims. None if she has no machines, and is forgotten."""
         with self.people.lock(id_):
             if (person := self.people.get(id_)) is None:
                 return None
-            if person.signed_in + DAY < self._wall() and not self.leases.leased(person):
+            if not has_machines and person.signed_in + DAY < self._wall() and not self.leases.leased(person):
                 self.people.remove(id_)
                 return None
-            is_confirmed = False
-            if person.refresh_token is not None:
-                person, is_confirmed = self._refresh(person, person.refresh_token, policy), True
-            return self._apply(person, policy) if is_confirmed or not is_accepted(person, policy) else person
+            try:
+                return Answer(self._refresh(person, person.refresh_token, policy) if person.refresh_token else person)
+            except SmegError as error:
+                return Answer(self.people.get(id_) or person, error.problem)
+
+    def record(self, answer: Answer, verdict: Verdict) -> None:
+        """Save a verdict, unless the person has signed in again since the answer."""
+        asked = answer.person
+        with self.people.lock(asked.id):
+            person = self.people.get(asked.id)
+            if person and (person.signed_in, person.refresh_token) == (asked.signed_in, asked.refresh_token):
+                self._update(person, _after(verdict, answer, person))
+
+    def apply(
+        self, id_: str, verdict: Verdict, policy: Policy, seen: Sequence[OwnedMachine] | None = None
+    ) -> Person | None:
+        """Update a person's machines. They are listed again only if those `seen` earlier need a change."""
+        with self.people.lock(id_):
+            person = self.people.get(id_)
+            return person and self._apply(person, policy, verdict is Verdict.CONFIRMED, seen)
 
     def make_room(self, policy: Policy) -> None:
         """If the peers run out of room, remove the devices of people who are long gone."""
         for id_ in self.people.ids() if self.leases.device_pool(policy).low_room() else ():
             with self.people.lock(id_), suppress_codes("person-damaged"):  # The check of that person reports it.
-                if (person := self.people.get(id_)) is not None and not is_accepted(person, policy):
+                if (person := self.people.get(id_)) is not None and _is_refused(person, policy):
                     for name in self.leases.remove_stale_devices(person):
                         _log.info("removed the expired device %s of %s", name, person.name)
 
     def _refresh(self, person: Person, refresh_token: str, policy: Policy) -> Person:
-        tokens = None
-        if person.issuer == self.provider.issuer:  # Another provider must not get the token.
-            with suppress_codes(GRANT_REFUSED):
-                tokens = self.provider.refresh(refresh_token)
-        if tokens is None:
-            # A failed write must not prevent the shortening, which saves the person again.
-            with suppress_codes("store-failed"):
-                self.people.save(person := replace(person, refresh_token=None, has_session=False))
-            return person
+        if person.issuer != self.provider.issuer:  # Another provider must not get the token.
+            raise LocalError(GRANT_REFUSED, "the provider was replaced", "ask everybody to sign in again")
+        tokens = self.provider.refresh(refresh_token)
         # The old token may be void now, so the new one is saved before anything else can fail.
         person = self.people.save(replace(person, refresh_token=tokens.refresh_token or refresh_token))
         id_token = self.provider.id_claims(tokens, subject=person.subject) if tokens.id_token else None
-        claims, id_claims = self._claims(tokens, person.subject, id_token, person.id_claims, policy)
-        return self._update(person, replace(person, claims=claims, id_claims=id_claims))
+        return self._update(person, self._with_claims(person, tokens, id_token, policy))
 
-    def _claims(
-        self, tokens: Tokens, subject: str, id_token: Mapping[str, object] | None, remembered: Claims, policy: Policy
-    ) -> tuple[Claims, Claims]:
-        """All claims, and those to remember."""
-        info = read_claims(self.provider.user_info(tokens, subject), policy.groups_claim)
-        from_token = only_in(remembered, info) if id_token is None else read_claims(id_token, policy.groups_claim)
-        return combined(from_token, info), only_in(from_token, info)
+    def _with_claims(
+        self, person: Person, tokens: Tokens, id_token: Mapping[str, object] | None, policy: Policy
+    ) -> Person:
+        info = read_claims(self.provider.user_info(tokens, person.subject), policy.groups_claim)
+        if person.user_info_claim == policy.groups_claim:
+            info.setdefault("groups", [])
+        from_token = only_in(person.id_claims, info) if id_token is None else read_claims(id_token, policy.groups_claim)
+        person = replace(person, user_info_claim=policy.groups_claim if "groups" in info else "")
+        return replace(person, claims=combined(from_token, info), id_claims=only_in(from_token, info))
 
-    def _apply(self, person: Person, policy: Policy) -> Person:
-        if is_accepted(person, policy):
-            person = self._update(person, replace(person, is_shortened=False))
-            self.leases.extend(person, policy)
-        elif not person.is_shortened:
+    def _apply(
+        self, person: Person, policy: Policy, is_confirmed: bool, seen: Sequence[OwnedMachine] | None = None
+    ) -> Person:
+        """Each restriction is made once, because she may sign in at another service, which knows better."""
+        tags = policy.tags_for(person.claims)
+        if is_confirmed and is_accepted(person, policy):
+            person = self._update(person, replace(person, is_shortened=False, tags=tags.union(person.tags or ())))
+            if seen is None or not self.leases.are_current(seen, tags, policy):
+                self.leases.extend(person, policy)
+            return self._update(person, replace(person, tags=tags))
+        if _is_refused(person, policy) and not person.is_shortened:
             self.leases.shorten(person, policy)
             by = "policy" if person.has_session else "provider"
             _log.info("shortened the leases of %s, whom the %s has refused", person.name, by)
             person = self.people.save(replace(person, is_shortened=True))
+        if person.tags is None or person.tags - tags:
+            self.leases.restrict_tags(person, policy)
+            person = self.people.save(replace(person, tags=tags if person.tags is None else person.tags & tags))
+        if person.is_frozen and not person.is_asked:
+            self.leases.ask_to_sign_in(person)
+            _log.warning("froze the leases of %s until the next sign-in", person.name)
+            person = self.people.save(replace(person, is_asked=True))
         return person
 
     def _update(self, old: Person, new: Person) -> Person:
@@ -166,7 +207,26 @@ class Accounts:
 
 
 def is_accepted(person: Person, policy: Policy) -> bool:
-    return person.has_session and policy.allows(person.claims)
+    return person.has_session and not person.is_frozen and policy.allows(person.claims)
+
+
+def _is_refused(person: Person, policy: Policy) -> bool:
+    return not person.has_session or policy.refuses(person.claims)
+
+
+def _after(verdict: Verdict, answer: Answer, person: Person) -> Person:
+    """A token is dropped only after `invalid_grant`, so that a mistaken verdict heals."""
+    token = None if answer.code == GRANT_REFUSED else person.refresh_token
+    match verdict:
+        case Verdict.CONFIRMED:
+            return replace(person, has_session=True, strikes=0, is_frozen=False, is_asked=False)
+        case Verdict.REFUSED:
+            return replace(person, has_session=False, refresh_token=token)
+        case Verdict.STRIKE if person.has_session:
+            return replace(person, has_session=person.strikes + 1 < STRIKES, strikes=person.strikes + 1)
+        case Verdict.FROZEN:
+            return replace(person, is_frozen=True, refresh_token=token)
+    return person
 
 
 def _free_name(wanted: str, id_: str, names: Mapping[str, str]) -> str:

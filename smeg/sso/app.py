@@ -66,28 +66,39 @@ class _Site:
         pending = PendingSignIn(Attempt(), visit.request.path_params.get("challenge", ""))
         if not re.fullmatch("([0-9a-f]{32})?", pending.challenge):
             raise LocalError("bad-request", "this link is damaged", "copy exactly what smeg-cli has printed")
+        return self._to_provider(visit, pending)
+
+    def _to_provider(self, visit: Visit, pending: PendingSignIn) -> Response:
         url = self._accounts.provider.authorization_url(pending.attempt)
         return _redirect(url, _PENDING, self._pending.add(visit.source, pending))
 
     def callback(self, visit: Visit) -> Response:
         """Always redirects, so that the provider's code stays out of the browser's history."""
         try:
-            session = self._sign_in(visit)
+            session, needs_consent = self._sign_in(visit)
+            if needs_consent:
+                return self._to_provider(
+                    visit, PendingSignIn(Attempt(asks_consent=True), session.challenge, session.person)
+                )
         except SmegError as error:
             return _redirect("/failed", _FAILURE, self._failures.add(visit.source, public_problem(error.problem)))
         return _redirect("/code" if session.challenge else "/", _SESSION, self._sessions.add(session.person, session))
 
-    def _sign_in(self, visit: Visit) -> Session:
+    def _sign_in(self, visit: Visit) -> tuple[Session, bool]:
+        """The new session, and whether to repeat the sign-in, to get a refresh token."""
         query, issuer = visit.request.query_params, self._accounts.provider.issuer
         pending = self._pending.get(visit.request.cookies.get(_PENDING, ""), remove=True)
         if pending is None or not _is_equal(query.get("state", ""), pending.attempt.state):
             reason = "this sign-in has expired, or did not begin in this browser"
         elif query.get("iss", issuer) != issuer:
             reason = "the answer is from another provider"
+        elif not query.get("code") and pending.person:  # Without consent she is not checked, which `status` reports.
+            return Session(pending.person, pending.challenge), False
         elif not query.get("code"):
             reason = f"the provider did not sign you in: {query.get('error', 'it sent no code')[:60]}"
         else:
-            return Session(self._accounts.sign_in(query["code"], pending.attempt).id, pending.challenge)
+            person = self._accounts.sign_in(query["code"], pending.attempt)
+            return Session(person.id, pending.challenge), person.has_older_token and not pending.attempt.asks_consent
         raise LocalError("sign-in-failed", reason, "open your link again, with cookies enabled")
 
     def failure(self, visit: Visit) -> Response:

@@ -5,7 +5,9 @@ from __future__ import annotations
 import asyncio
 import logging
 import time
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
 from pathlib import Path
 from threading import Event
 
@@ -14,9 +16,11 @@ from msgspec import Struct
 
 from smeg.edges.disk.files import PRIVATE_FILE, write_file
 from smeg.errors import LocalError, Problem, SmegError
-from smeg.sso.accounts import Accounts, is_accepted
+from smeg.sso.accounts import Accounts
+from smeg.sso.coverage import FAILED, PersonRow, person_rows
 from smeg.sso.people import Person
 from smeg.sso.policy import Policy
+from smeg.sso.verdicts import Answer, Judge, Verdict
 
 _REPORT = "report.json"
 _RETRY_SECONDS = 60
@@ -25,18 +29,22 @@ _PARALLEL_CHECKS = 4
 _log = logging.getLogger(__name__)
 
 
-class PersonRow(Struct, frozen=True):
-    id: str
-    name: str
-    state: str
-
-
 class Report(Struct):
     checked: int
     """When the round ended, in seconds since 1970."""
     interval: int = _RETRY_SECONDS
     people: list[PersonRow] = []
     problems: list[Problem] = []
+    failed: list[str] = []
+    """The ids of the people whose check has ended with an error."""
+
+    @contextmanager
+    def collecting(self) -> Iterator[None]:
+        """Record an error, so that one person cannot stop the round."""
+        try:
+            yield
+        except SmegError as error:
+            self.problems.append(error.problem)
 
 
 class Checks:
@@ -44,6 +52,7 @@ class Checks:
         self._accounts = accounts
         self._file = folder / _REPORT
         self._stopping = Event()
+        self._judge = Judge(time.time())
 
     async def repeat(self) -> None:
         """When this is cancelled, the running checks still finish, because each may have a new refresh token."""
@@ -57,17 +66,12 @@ class Checks:
 
     def check_all(self) -> Report:
         report = Report(0)
-        try:
+        with report.collecting():
             policy = self._accounts.policy()
             report.interval = min(report.interval, policy.check_interval)
-            names = self._accounts.leases.owner_names()
-            with ThreadPoolExecutor(_PARALLEL_CHECKS) as pool:
-                ids = self._accounts.people.ids()
-                list(pool.map(lambda id_: self._check(id_, names.get(id_) or id_, policy, report), ids))
+            self._check_people(policy, report)
             report.interval = policy.check_interval
             self._accounts.make_room(policy)
-        except SmegError as error:
-            report.problems.append(error.problem)
         report.checked, report.problems = int(time.time()), list(dict.fromkeys(report.problems))
         for problem in report.problems:
             _log.warning("%a", str(problem))
@@ -77,19 +81,41 @@ class Checks:
             _log.warning("%s", error)
         return report
 
-    def _check(self, id_: str, name: str, policy: Policy, report: Report) -> None:
-        try:
-            if not self._stopping.is_set() and (person := self._accounts.check(id_, policy)):
-                report.people.append(PersonRow(id_, person.name, _state(person, policy)))
-        except SmegError as error:
-            report.people.append(PersonRow(id_, name, "the check has failed"))
-            report.problems.append(error.problem)
+    def _check_people(self, policy: Policy, report: Report) -> None:
+        accounts, machines = self._accounts, self._accounts.leases.by_owner()
+        answers: list[Answer] = []
+        people: dict[str, Person] = {}
 
+        def ask(id_: str) -> None:
+            with report.collecting():
+                if not self._stopping.is_set() and (answer := accounts.ask(id_, policy, id_ in machines)):
+                    answers.append(answer)
 
-def _state(person: Person, policy: Policy) -> str:
-    if not is_accepted(person, policy):
-        return "refused by the policy" if person.has_session else "has to sign in again"
-    return "accepted" if person.refresh_token else "not checked, because the provider sent no refresh token"
+        self._judge.begin(time.time(), policy.check_interval)
+        with ThreadPoolExecutor(_PARALLEL_CHECKS) as pool:
+            list(pool.map(ask, accounts.people.ids()))
+        if self._stopping.is_set():
+            return  # A part of the answers cannot be judged.
+        verdicts = self._judge.judge(answers, time.time())
+        for answer in answers:
+            with report.collecting():
+                accounts.record(answer, verdicts[answer.person.id])
+        # Refusals come before the extensions, which may take long.
+        for id_ in sorted(verdicts, key=lambda id_: verdicts[id_] is Verdict.CONFIRMED):
+            with report.collecting():
+                if not self._stopping.is_set() and (
+                    person := accounts.apply(id_, verdicts[id_], policy, machines.get(id_, ()))
+                ):
+                    people[id_] = person
+        errors = {each.person.id: each.error for each in answers if each.error}
+        known, failed = (
+            (people.get(each.person.id, each.person) for each in answers),
+            errors.keys() | (verdicts.keys() - people),
+        )
+        rows = person_rows(known, machines, failed, policy, time.time())
+        report.people = [row for row in rows if row.id in verdicts]
+        report.problems += (errors[row.id] for row in rows if row.state == FAILED and row.id in errors)
+        report.failed = sorted(failed)
 
 
 def read_report(folder: Path) -> Report:

@@ -12,6 +12,7 @@ from smeg.documents.keys import base32
 from smeg.model.settings import owners
 
 _MAX_NAME = 20
+_MAX_ADDRESS = 254
 
 
 class Claims(TypedDict, total=False):
@@ -21,13 +22,15 @@ class Claims(TypedDict, total=False):
     hd: str
     """The account's Google Workspace domain."""
     name: str
+    stated_address: str
+    """Only for display, because it need not be verified."""
 
 
 def read_claims(raw: Mapping[str, object], groups_claim: str) -> Claims:
     claims = Claims()
-    if (groups := raw.get(groups_claim)) is not None:
+    if (groups := raw.get(groups_claim)) is not None:  # Zitadel's roles are the keys of an object.
         claims["groups"] = [
-            each for each in (groups if isinstance(groups, list) else [groups]) if isinstance(each, str)
+            each for each in (groups if isinstance(groups, list | dict) else [groups]) if isinstance(each, str)
         ]
     if isinstance(email := raw.get("email"), str):
         # Some characters, such as the Kelvin sign, become ASCII in lower case.
@@ -36,11 +39,19 @@ def read_claims(raw: Mapping[str, object], groups_claim: str) -> Claims:
         claims["hd"] = domain.lower()
     if name := raw.get("preferred_username") or claims.get("email") or raw.get("name"):
         claims["name"] = as_label(str(name).partition("@")[0])
+    if "@" in (stated := str(raw.get("email") or raw.get("preferred_username"))) and stated.isprintable():
+        claims["stated_address"] = stated[:_MAX_ADDRESS]
     return claims
 
 
+def address_of(claims: Claims) -> str:
+    stated = claims.get("stated_address")
+    return claims.get("email") or (f"unverified: {stated}" if stated else "")
+
+
 def combined(id_token: Claims, user_info: Claims) -> Claims:
-    groups = sorted({*id_token.get("groups", ()), *user_info.get("groups", ())})
+    """The groups of UserInfo win, because some providers repeat the first ID token at each refresh."""
+    groups = sorted(set(user_info.get("groups", id_token.get("groups", []))))
     return {**user_info, **id_token, "groups": groups, "email": id_token.get("email") or user_info.get("email", "")}
 
 

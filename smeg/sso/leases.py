@@ -19,6 +19,7 @@ from smeg.commands.meshes import LIST_MESHES
 from smeg.commands.owners import OWNED_MACHINES, OwnedMachine
 from smeg.commands.rules import RULES
 from smeg.errors import LocalError, SmegError
+from smeg.membership.inventory import State
 from smeg.model.settings import owners
 from smeg.sso.device_pool import KEPT_DAYS, DevicePool
 from smeg.sso.people import Person
@@ -70,6 +71,14 @@ class Leases:
         rows = self._ask(OWNED_MACHINES({"mesh": self.mesh, "owner": person.id, "departed": True}))["machines"]
         running = (row for row in rows if row["ends"] is None or row["ends"] > self._wall())
         return list({row["id"]: row for row in (*self.machines(person), *running)}.values())
+
+    def by_owner(self) -> dict[str, list[OwnedMachine]]:
+        """Everybody's `leased` machines, from one request."""
+        found: dict[str, list[OwnedMachine]] = {}
+        for row in self._ask(OWNED_MACHINES({"mesh": self.mesh, "departed": True}))["machines"]:
+            if not _has_departed(row) or row["ends"] is None or row["ends"] > self._wall():
+                found.setdefault(row["owner_id"], []).append(row)
+        return found
 
     def owner_names(self) -> dict[str, str]:
         rows = self._ask(OWNED_MACHINES({"mesh": self.mesh, "departed": True}))["machines"]
@@ -152,16 +161,34 @@ class Leases:
         self._ask(EVICT({"mesh": self.mesh, "node": machine, "reason": "removed by its owner"}))
 
     def extend(self, person: Person, policy: Policy) -> None:
-        """Update the tags, and extend the leases that are a day old. A short lease is extended at half its time."""
+        """Update the tags, and extend the leases that are due."""
 
         def extend(machine: OwnedMachine) -> None:
             self._retag(machine, policy.tags_for(person.claims))
-            ends = machine["ends"]
-            if ends is not None and ends <= self._wall() + max(policy.lease - DAY, policy.lease // 2):
+            if self._is_due(machine, policy):
                 self._set_end(machine, policy.lease)
             self._change_tags(machine, {owners.NEEDS_SIGN_IN}.intersection(machine["tags"]), revoke=True)
 
         _try_all(partial(extend, machine) for machine in self.machines(person))
+
+    def _is_due(self, machine: OwnedMachine, policy: Policy) -> bool:
+        return machine["ends"] is not None and machine["ends"] <= self._wall() + policy.renewal_threshold
+
+    def are_current(self, machines: Iterable[OwnedMachine], tags: frozenset[str], policy: Policy) -> bool:
+        """Whether `extend` would change none of these machines."""
+
+        def is_current(machine: OwnedMachine) -> bool:
+            has_tags = _from_policy(machine) <= tags <= set(machine["tags"])
+            return has_tags and owners.NEEDS_SIGN_IN not in machine["tags"] and not self._is_due(machine, policy)
+
+        return all(_has_departed(each) or is_current(each) for each in machines)
+
+    def restrict_tags(self, person: Person, policy: Policy) -> None:
+        tags = policy.tags_for(person.claims)
+        _try_all(partial(self._retag, each, tags.intersection(each["tags"])) for each in self.leased(person))
+
+    def ask_to_sign_in(self, person: Person) -> None:
+        _try_all(partial(self._change_tags, each, [owners.NEEDS_SIGN_IN]) for each in self.machines(person))
 
     def shorten(self, person: Person, policy: Policy) -> None:
         """Cancel the unused tokens, and end all leases after the grace period. No lease gets longer."""
@@ -178,8 +205,7 @@ class Leases:
 
     def _retag(self, machine: OwnedMachine, wanted: frozenset[str]) -> None:
         """A tag without its marker is from an admin, and stays."""
-        marked = {tag.removeprefix(owners.FROM_GROUP) for tag in machine["tags"] if tag.startswith(owners.FROM_GROUP)}
-        self._change_tags(machine, _with_markers(marked - wanted), revoke=True)
+        self._change_tags(machine, _with_markers(_from_policy(machine) - wanted), revoke=True)
         self._change_tags(machine, _with_markers(wanted.difference(machine["tags"])))
 
     def _change_tags(self, machine: OwnedMachine, tags: Collection[str], revoke: bool = False) -> None:
@@ -188,6 +214,14 @@ class Leases:
 
     def _set_end(self, machine: OwnedMachine, seconds: int) -> None:
         change_permissions(self._ask, {"mesh": self.mesh, "node": machine["id"], "lasts": seconds})
+
+
+def _has_departed(machine: OwnedMachine) -> bool:
+    return State(machine.get("state", State.PRESENT)).is_departed
+
+
+def _from_policy(machine: OwnedMachine) -> set[str]:
+    return {tag.removeprefix(owners.FROM_GROUP) for tag in machine["tags"] if tag.startswith(owners.FROM_GROUP)}
 
 
 def _first_tags(person: Person, policy: Policy) -> list[str]:

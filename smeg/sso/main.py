@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import sys
-import time
 from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
@@ -11,13 +10,12 @@ from urllib.parse import urlsplit
 import click
 
 from smeg import __version__
-from smeg.cli.output import local_time, show_table
 from smeg.cli.parameters import only_mesh
 from smeg.cli.program import FAILED, UNHEALTHY, report, report_with_hint
 from smeg.cli.settings import CliSettings
 from smeg.commands.meshes import CONVERGE
 from smeg.commands.values import problem_row
-from smeg.edges.serving.sign_on_client import SignOnClient, service_url
+from smeg.edges.serving.sign_on_client import service_url
 from smeg.edges.system.standard_streams import Program
 from smeg.errors import Problem, SmegError
 from smeg.sso.settings import Folders, Settings, load_settings
@@ -125,40 +123,14 @@ def serve(folders: Folders) -> None:
 @main.command()
 @click.pass_obj
 def status(folders: Folders) -> None:
-    """Test the service, the provider and the policy, and list the people of the last check.
+    """Test the service, the provider and the policy, and list the people who have signed in.
 
-    The exit status is 3 if there is a problem.
+    The exit status is 3 if there is a problem, such as a person with access whom nobody checks.
     """
-    from smeg.sso.checks import read_report
-    from smeg.sso.device_pool import DevicePool
-    from smeg.sso.policy import load_policy
-    from smeg.sso.setup import find_problems, find_warnings
+    from smeg.sso.status import show_status
 
     settings = load_settings(folders.settings)
-    ask = CliSettings(Path(settings.socket)).ask
-    problems = list(find_problems(ask, settings))
-
-    def show_last_check() -> None:
-        last = read_report(folders.state)
-        click.echo(f"last check: {local_time(last.checked)}")
-        if last.people:
-            show_table(("NAME", "STATE", "ID"), sorted((each.name, each.state, each.id) for each in last.people))
-        problems.extend(last.problems)
-        if time.time() > last.checked + 2 * max(last.interval, 60):
-            problems.append(Problem("check-overdue", "the next check is overdue", "see `systemctl status smeg-sso`"))
-
-    def show_warnings() -> None:
-        for warning in find_warnings(ask, settings, folders):
-            report("warning", warning)
-
-    def check_peers() -> None:
-        problems.extend(DevicePool(ask, settings.mesh, load_policy(folders.policy)).problems())
-
-    for step in (show_last_check, show_warnings, check_peers, SignOnClient(settings.url).check):
-        try:
-            step()
-        except SmegError as error:
-            problems.append(error.problem)
+    problems = show_status(CliSettings(Path(settings.socket)).ask, settings, folders)
     _exit_on("problem", problems, UNHEALTHY)
     report("done", f"{settings.url} and the provider answer")
 

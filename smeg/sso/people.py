@@ -37,6 +37,18 @@ class Person:
     """Whether her leases were shortened. That happens once, because she may then sign in at another service."""
     join_tokens: tuple[str, ...] = ()
     """The ids of her tokens that may still be unused."""
+    strikes: int = 0
+    """The rounds since her last confirmation in which her refresh has failed, while somebody else's has passed."""
+    is_frozen: bool = False
+    """Whether her token was refused with most others, so that her leases stay as they are until she signs in."""
+    is_asked: bool = False
+    """Whether her machines were told of that. This happens once, like the shortening."""
+    tags: frozenset[str] | None = None
+    """The tags that this service has given her. None in a file of 1.7.0."""
+    user_info_claim: str = ""
+    """The name of the claim with her groups, once UserInfo has sent it. From then on its absence means no groups."""
+    has_older_token: bool = False
+    """Whether her last sign-in brought no refresh token."""
 
     @property
     def id(self) -> str:
@@ -46,14 +58,15 @@ class Person:
 class People:
     """Hold a person's `lock` from `get` to `save`. Methods raise `LocalError`."""
 
-    def __init__(self, folder: Path) -> None:
+    def __init__(self, folder: Path, read_only: bool = False) -> None:
         self._folder = folder
         self._locks = [RLock() for _ in range(64)]
         self._unsaved: dict[str, Person] = {}
         """A rotated refresh token exists nowhere else, so it outlives a failed write."""
-        ensure_private_folder(folder)
-        with store_errors(f"read {folder}"):
-            clear_temporaries(folder)
+        if not read_only:
+            ensure_private_folder(folder)
+            with store_errors(f"read {folder}"):
+                clear_temporaries(folder)
 
     def lock(self, id_: str) -> RLock:
         return self._locks[hash(id_) % len(self._locks)]

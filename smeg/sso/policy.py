@@ -2,23 +2,25 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+import re
+from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
 from typing import Any, TypeVar
 
 from msgspec import Struct
-from yaml.nodes import Node, SequenceNode
+from yaml.nodes import Node, ScalarNode, SequenceNode
 
 from smeg.commands.devices import ConfigFileOptions
-from smeg.config.yaml_nodes import is_empty, shown_key
+from smeg.config.yaml_nodes import is_empty, line_of, shown_key
 from smeg.config.yaml_reader import Entries, YamlReader, read_with_diagnostics
 from smeg.dns_labels import is_label, label
 from smeg.edges.system.user_files import read_config_text
-from smeg.errors import LocalError
+from smeg.errors import LocalError, Problem
 from smeg.model.devices.files import FileOptions
 from smeg.model.settings import owners
 from smeg.notation import read_duration, read_whole_number
 from smeg.sso.claims import Claims
+from smeg.sso.spelling import ADDRESS, DOMAIN, Misspelling, find_misspelling
 from smeg.steps.device_options import read_options
 
 DAY = 24 * 3600
@@ -31,6 +33,9 @@ allow:
 
 # The ACL tags for each group, such as `developers: [dev]`.
 tags: {}
+# The same for verified addresses and for Google domains, such as `ada@example.com: [ops]`.
+emailTags: {}
+googleDomainTags: {}
 
 machines: 5   # for each person, including phones
 lease: 7d     # how long access lasts while this service or the provider is down
@@ -60,6 +65,14 @@ class Policy(Struct, frozen=True):
     """This and the next two are the options of `device add`."""
     networks: tuple[str, ...] = ()
     dns: tuple[str, ...] = ()
+    email_tags: Mapping[str, frozenset[str]] = {}
+    google_domain_tags: Mapping[str, frozenset[str]] = {}
+    misspellings: tuple[Misspelling, ...] = ()
+
+    @property
+    def renewal_threshold(self) -> int:
+        """A lease with less time left is extended: after a day, or a short one after half its time."""
+        return max(self.lease - DAY, self.lease // 2)
 
     @property
     def allows_nobody(self) -> bool:
@@ -69,11 +82,31 @@ class Policy(Struct, frozen=True):
         is_in_group = not self.groups.isdisjoint(claims.get("groups", ()))
         return is_in_group or claims.get("email") in self.emails or claims.get("hd") in self.google_domains
 
+    def refuses(self, claims: Claims) -> bool:
+        """A person whom a misspelt entry may mean is neither allowed nor refused."""
+        return not self.allows(claims) and not any(each.may_mean(claims) for each in self.misspellings)
+
     def tags_for(self, claims: Claims) -> frozenset[str]:
-        return frozenset(tag for group in claims.get("groups", ()) for tag in self.tags.get(group, ()))
+        by_group = frozenset(tag for group in claims.get("groups", ()) for tag in self.tags.get(group, ()))
+        by_address = self.email_tags.get(claims.get("email", ""), ())
+        return by_group.union(by_address, self.google_domain_tags.get(claims.get("hd", ""), ()))
+
+
+def misspelling_problems(file: Path, policy: Policy) -> list[Problem]:
+    hint = "correct it; until then, the people whom it may mean cannot sign in, and their leases stay as they are"
+    return [Problem("bad-policy", f"{file}:{each.line}: {each}", hint) for each in policy.misspellings]
 
 
 def load_policy(file: Path) -> Policy:
+    """Like `read_policy`, for callers that ignore `misspellings`: an allow list with nothing else is an error."""
+    policy = read_policy(file)
+    if len(policy.misspellings) >= len(policy.groups | policy.emails | policy.google_domains) > 0:
+        problem = misspelling_problems(file, policy)[0]
+        raise LocalError(problem.code, problem.message, problem.hint)
+    return policy
+
+
+def read_policy(file: Path) -> Policy:
     """Raises `LocalError`."""
     reader = read_with_diagnostics(read_config_text(str(file)), _Reader)
     if reader.mistakes:
@@ -102,7 +135,7 @@ def _tag(text: str) -> str:
 
 
 def _email(text: str) -> str:
-    if "@" not in text[1:] or "*" in text or "," in text:
+    if "@" not in text[1:] or "*" in text:
         raise ValueError("is not one whole address")
     return text.lower()
 
@@ -133,14 +166,27 @@ _LISTS: Mapping[str, tuple[str, str, Callable[[str], str]]] = {
     "googleDomains": ("google_domains", "a list such as [example.com]", str.lower),
 }
 """By key: the field of `Policy`, what is expected, and the parser."""
+_TAG_MAPS = {
+    "tags": ("tags", None),
+    "emailTags": ("email_tags", ADDRESS),
+    "googleDomainTags": ("google_domain_tags", DOMAIN),
+}
+"""By key: the field of `Policy`, and the form of the names in it."""
+
+
+def _misspellings(key: str, node: Node) -> Iterator[Misspelling]:
+    for item in node.value if isinstance(node, SequenceNode) else [node]:
+        if isinstance(item, ScalarNode) and not is_empty(item):
+            is_bare = item is node and not item.style
+            yield from filter(None, [find_misspelling(line_of(item), key, item.value.strip(), is_bare)])
 
 
 class _Reader(YamlReader):
     def __init__(self, text: str) -> None:
         super().__init__(text)
-        entries = self._mapping(self._root(_MAX_TEXT, "YAML"), "file", ("allow", "tags", *_SCALARS, *_DEVICE_LISTS))
+        entries = self._mapping(self._root(_MAX_TEXT, "YAML"), "file", ("allow", *_TAG_MAPS, *_SCALARS, *_DEVICE_LISTS))
         nodes = {key: node for key, (_, node) in entries.items()}
-        values: dict[str, Any] = {}
+        values: dict[str, Any] = {"misspellings": ()}
         for key in _SCALARS.keys() & nodes.keys():
             name, expected, parse = _SCALARS[key]
             for value in self._scalar(nodes[key], key, expected, parse):
@@ -148,15 +194,27 @@ class _Reader(YamlReader):
         for key, (_, node) in self._mapping(nodes.get("allow"), "allow", tuple(_LISTS)).items():
             name, expected, parse_item = _LISTS[key]
             values[name] = self._list(node, key, expected, parse_item)
+            values["misspellings"] += tuple(_misspellings(key, node))
         for key in _DEVICE_LISTS.keys() & nodes.keys():
             values[key] = self._items(nodes[key], key, _DEVICE_LISTS[key], str)
-        by_group = self._mapping(nodes.get("tags"), "tags").items()
-        tags = {group: self._list(node, shown_key(group), "a list of tags", _tag) for group, (_, node) in by_group}
-        self.policy = Policy(tags=tags, **values)
+        values |= {name: self._tag_map(nodes.get(key), key, form) for key, (name, form) in _TAG_MAPS.items()}
+        self.policy = Policy(**values)
         if self.policy.lease < 8 * self.policy.check_interval:
             line, _ = entries.get("lease") or entries["checkInterval"]
             self.add_mistake(line, "lease", "could end between two checks", "at least 8 times checkInterval")
         self._check_file_options(entries)
+
+    def _tag_map(self, node: Node | None, key: str, form: re.Pattern[str] | None) -> dict[str, frozenset[str]]:
+        found: dict[str, frozenset[str]] = {}
+        for text, (line, tags) in self._mapping(node, key).items():
+            name = text.lower() if form else text
+            if form and not form.fullmatch(name):
+                expected = "one whole address" if form is ADDRESS else "a domain such as example.com"
+                self.add_mistake(line, key, f"has the key {shown_key(text)}", expected)
+            found[name] = self._list(tags, shown_key(text), "a list such as [dev, ops]", _tag).union(
+                found.get(name, ())
+            )
+        return found
 
     def _check_file_options(self, entries: Entries) -> None:
         policy = self.policy

@@ -1,15 +1,17 @@
 """Speaks OpenID Connect with the provider, through Authlib: the authorization code flow with PKCE, and refreshes.
 
-All methods raise `LocalError`. Its code is `GRANT_REFUSED` only for `invalid_grant`, and otherwise `provider-failed`.
+All methods raise `LocalError`. Its code is `provider-failed`, unless the token endpoint has rejected a code or a token.
 """
 
 from __future__ import annotations
 
+import re
 import secrets
 import time
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
+from functools import partial
 from typing import Any
 from urllib.parse import urlsplit
 
@@ -29,14 +31,18 @@ from smeg.errors import LocalError, suppress_codes
 from smeg.sso.settings import Settings
 
 GRANT_REFUSED = "grant-refused"
+"""The error `invalid_grant`."""
+REFRESH_REJECTED, REFRESH_CRASHED = "token-rejected", "token-endpoint-failed"
+"""Any other error that may be about the person, with a status of 4xx, or of 500."""
+_TRANSIENT = ("temporarily_unavailable", "slow_down", "too_many_requests", "rate_limit_exceeded")
 _TIMEOUT = 15.0
 _METADATA_SECONDS = 3600.0
 _CLOCK_SKEW = 120
 _ALGORITHMS = [f"{family}{bits}" for family in ("RS", "PS", "ES") for bits in (256, 384, 512)]
 _GOOGLE = "https://accounts.google.com"
-_HINTS = dict.fromkeys(
-    ("invalid_client", "unauthorized_client"), "run `smeg-sso setup` with a valid client id and secret"
-)
+_ABOUT_CLIENT = re.compile("client", re.IGNORECASE)
+"""Matches `invalid_client`, `unauthorized_client`, and the sentences that some providers send instead."""
+_RETRY_HINT = "try again; if it lasts, an admin has to check the provider and `smeg-sso status`"
 
 
 class _Metadata(Struct, frozen=True):
@@ -56,6 +62,8 @@ class Attempt:
     state: str = field(default_factory=secrets.token_urlsafe)
     nonce: str = field(default_factory=secrets.token_urlsafe)
     verifier: str = field(default_factory=secrets.token_urlsafe)
+    asks_consent: bool = False
+    """OpenID Connect Core, section 11, requires that for offline access. Most providers do without it."""
 
 
 @dataclass(frozen=True, slots=True, repr=False)
@@ -72,9 +80,9 @@ class Provider:
         self._cached: tuple[float, _Metadata] | None = None
 
     def check(self) -> None:
-        """Test the metadata, the keys and the client's secret. A made-up code has to fail for no other reason."""
+        """Test the metadata, the keys and the client's secret. Providers reject a made-up code in many ways."""
         self._keys()
-        with suppress_codes(GRANT_REFUSED):
+        with suppress_codes(GRANT_REFUSED, REFRESH_REJECTED, REFRESH_CRASHED):
             self.exchange(secrets.token_urlsafe(), Attempt())
 
     def scope(self) -> str:
@@ -86,6 +94,8 @@ class Provider:
     def authorization_url(self, attempt: Attempt) -> str:
         # Google has no scope for offline access.
         extra: dict[str, Any] = {"access_type": "offline", "prompt": "consent"} if self.issuer == _GOOGLE else {}
+        if attempt.asks_consent:
+            extra["prompt"] = "consent"
         with self._session("starting a sign-in") as session:
             endpoint, scope = self._metadata().authorization_endpoint, self.scope()
             url, _ = session.create_authorization_url(
@@ -159,7 +169,34 @@ class Provider:
         options: dict[str, Any] = {"code_challenge_method": "S256", "default_timeout": _TIMEOUT}
         options |= {"redirect_uri": settings.redirect_uri, "token_endpoint_auth_method": auth_method}
         with _explained(action), OAuth2Session(settings.client_id, settings.client_secret, **options) as session:
+            session.register_compliance_hook("access_token_response", partial(_checked, action, is_refresh=False))
+            session.register_compliance_hook("refresh_token_response", partial(_checked, action, is_refresh=True))
             yield session
+
+
+class _TokenError(Struct):
+    error: str = ""
+    error_description: str | None = None
+
+
+def _checked(action: str, response: requests.Response, is_refresh: bool) -> requests.Response:
+    """Classify an error of the token endpoint. Authlib would lose either its HTTP status or its body."""
+    status, body = response.status_code, _TokenError()
+    with suppress(ValueError):  # A reverse proxy answers with HTML.
+        body = msgspec.json.decode(response.content, type=_TokenError)
+    if status < 400 and not body.error:
+        return response
+    code, hint = "provider-failed", _RETRY_HINT
+    if status in (404, 405, 408, 429) or status > 500 or body.error in _TRANSIENT:
+        pass
+    elif body.error == "invalid_grant":
+        code = GRANT_REFUSED
+    elif _ABOUT_CLIENT.search(body.error) or (status == 401 and not (is_refresh and body.error)):
+        hint = "run `smeg-sso setup` with a valid client id and secret"
+    elif status == 500 or body.error:
+        code = REFRESH_CRASHED if status == 500 else REFRESH_REJECTED
+    reason = ": ".join(filter(None, (f"HTTP status {status}", body.error, body.error_description)))
+    raise LocalError(code, f"{action} failed: {reason[:400]}", hint)
 
 
 def _require_https(url: str) -> None:
@@ -173,7 +210,4 @@ def _explained(action: str) -> Iterator[None]:
     try:
         yield
     except (AuthlibBaseError, JoseError, OSError, ValueError, KeyError, TypeError, RecursionError) as error:
-        kind = str(error.error) if isinstance(error, AuthlibBaseError) else ""
-        hint = _HINTS.get(kind, "try again; if it lasts, an admin has to check the provider and `smeg-sso status`")
-        code = GRANT_REFUSED if kind == "invalid_grant" else "provider-failed"
-        raise LocalError(code, f"{action} failed: {str(error)[:400]}", hint) from error
+        raise LocalError("provider-failed", f"{action} failed: {str(error)[:400]}", _RETRY_HINT) from error

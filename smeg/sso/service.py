@@ -18,7 +18,7 @@ from smeg.sso.app import make_app
 from smeg.sso.checks import Checks
 from smeg.sso.leases import Leases
 from smeg.sso.people import People
-from smeg.sso.policy import load_policy
+from smeg.sso.policy import read_policy
 from smeg.sso.provider import Provider
 from smeg.sso.settings import Folders, Settings, load_settings
 
@@ -27,7 +27,7 @@ DAEMON_TIMEOUT = 60.0
 
 def open_accounts(settings: Settings, folders: Folders, wall: Callable[[], float] = time.time) -> Accounts:
     leases = Leases(Daemon(Path(settings.socket), DAEMON_TIMEOUT).ask, settings.mesh, wall)
-    people, policy = People(folders.state / "people"), partial(load_policy, folders.policy)
+    people, policy = People(folders.people), partial(read_policy, folders.policy)
     return Accounts(Provider(settings), people, leases, policy, wall)
 
 

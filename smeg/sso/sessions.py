@@ -52,6 +52,8 @@ class PendingSignIn(NamedTuple):
     attempt: Attempt
     challenge: str
     """From the link of `smeg-cli up`, or empty."""
+    person: str = ""
+    """If the sign-in is repeated: the id of the person whom the first one has identified."""
 
 
 @dataclass(slots=True, repr=False)

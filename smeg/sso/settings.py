@@ -25,6 +25,10 @@ class Folders(NamedTuple):
     def policy(self) -> Path:
         return self.config / "policy.yaml"
 
+    @property
+    def people(self) -> Path:
+        return self.state / "people"
+
 
 @dataclass(frozen=True, slots=True)
 class Settings:

@@ -21,9 +21,11 @@ from smeg.edges.system.user_files import read_config_text
 from smeg.errors import LocalError, Problem, SmegError
 from smeg.gossip_versions import Since
 from smeg.model.settings.setting_kinds import abridged_list
+from smeg.notation import duration_text
+from smeg.sso.accounts import STRIKES
 from smeg.sso.device_pool import DevicePool
 from smeg.sso.leases import unmet_conditions
-from smeg.sso.policy import TEMPLATE, load_policy
+from smeg.sso.policy import TEMPLATE, read_policy
 from smeg.sso.provider import Provider
 from smeg.sso.settings import Folders, Settings
 
@@ -49,8 +51,10 @@ def find_problems(ask: Ask, settings: Settings) -> Iterator[Problem]:
 
 def find_warnings(ask: Ask, settings: Settings, folders: Folders) -> Iterator[str]:
     """Raises `SmegError`."""
-    if (policy := load_policy(folders.policy)).allows_nobody:
+    if (policy := read_policy(folders.policy)).allows_nobody:
         yield f"nobody may join until you edit {folders.policy}"
+    if (delay := STRIKES * policy.check_interval + policy.grace) > 2 * 3600:
+        yield f"with this `checkInterval` and `grace`, a leaver can keep access for {duration_text(delay)}"
     members = ask(MEMBERS({"mesh": settings.mesh}))["members"]
     if older := abridged_list([row["name"] for row in members if row["protocol"] < Since.LIMITS]):
         yield f"older versions keep their tunnels after a lease has ended: upgrade {older}"

@@ -13,7 +13,7 @@ from smeg.commands.owners import OWNED_MACHINES, OwnedMachine, OwnedToken
 from smeg.commands.values import Changed, ProblemRow, problem_row
 from smeg.dns_labels import label_or_text
 from smeg.errors import LocalError, Problem, suppress_codes
-from smeg.model.settings.owners import SIGNED_IN, Owner, is_called
+from smeg.model.settings.owners import SIGNED_IN, WHO_IS_WHO, Owner, is_called
 from smeg.replacing import replace
 from smeg.steps.inviting import fetch_tokens
 
@@ -48,6 +48,8 @@ def access_of(ask: Ask, mesh: str, owner: str) -> OwnerAccess:
         raise LocalError("unknown-owner", f"no machine or token belongs to {name[:60]!r}", hint)
     if len(examples) > 1:
         hint = "give " + " or ".join(f"{id_} (the owner of {example})" for id_, example in examples.items())
+        if any(id_.startswith(SIGNED_IN) for id_ in examples):
+            hint += f"; {WHO_IS_WHO}"
         raise LocalError("ambiguous-owner", f"several people are called {name}", hint)
     return OwnerAccess(next(iter(examples)), machines, tokens)
 

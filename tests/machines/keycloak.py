@@ -14,10 +14,11 @@ SHA256 = "fa3dd5df90b9ac006712c2f0991be4e8a6cb30ac538e0439ce2f45fc40f4c692"
 ORIGIN = f"https://{ADDRESS}:8443"
 ISSUER = f"{ORIGIN}/realms/team"
 SECRET = "only-for-this-test"
+JAVA_OPTIONS = "-XX:TieredStopAtLevel=1 -Djava.net.preferIPv4Stack=true -XX:-UseContainerSupport"
 _START = f"""
 cd /run/keycloak
 export KC_BOOTSTRAP_ADMIN_USERNAME=admin KC_BOOTSTRAP_ADMIN_PASSWORD={SECRET}
-export JAVA_OPTS_APPEND='-XX:TieredStopAtLevel=1 -Djava.net.preferIPv4Stack=true -XX:-UseContainerSupport'
+export JAVA_OPTS_APPEND='{JAVA_OPTIONS}'
 setsid bin/kc.sh start-dev --import-realm --https-certificate-file=tls.pem --https-certificate-key-file=tls.key \
   >log 2>&1 </dev/null &
 """
@@ -29,7 +30,11 @@ def _download(folder):
     assert [hashlib.sha256(file.read_bytes()).hexdigest() for file in folder.glob("*.tar.gz")] == [SHA256]
 
 
-def _realm(redirect_uri, people):
+def archive():
+    return next(cached("keycloak", [SHA256], _download).glob("*.gz"))
+
+
+def realm(redirect_uri, people):
     """With the settings of docs/guides/sso.md. Each refresh token works only once."""
     config = {"claim.name": "groups", "full.path": "false", "id.token.claim": "true", "userinfo.token.claim": "true"}
     mapper = {"name": "groups", "protocol": "openid-connect", "protocolMapper": "oidc-group-membership-mapper"}
@@ -60,12 +65,12 @@ class Keycloak:
         need("mvn", "java", "curl")
         self._router, folder = router, router.file("/run/keycloak")
         (folder / "data/import").mkdir(parents=True)
-        (folder / "data/import/team-realm.json").write_text(json.dumps(_realm(redirect_uri, people)))
+        (folder / "data/import/team-realm.json").write_text(json.dumps(realm(redirect_uri, people)))
         certificate = authority.issue_cert(ADDRESS)
         authority.cert_pem.write_to_path(folder / "ca.pem")
         certificate.cert_chain_pems[0].write_to_path(folder / "tls.pem")
         certificate.private_key_pem.write_to_path(folder / "tls.key")
-        router.run(f"tar -xf {cached('keycloak', [SHA256], _download)}/*.gz -C /run/keycloak --strip-components=1")
+        router.run(f"tar -xf {archive()} -C /run/keycloak --strip-components=1")
         router.run(_START)
 
     def wait_until_ready(self):

@@ -34,5 +34,7 @@ def installed(tmp_path_factory):
 
 @pytest.fixture
 def site(installed, tmp_path):
+    for row in installed.admin.ask("owned-machines", mesh="home", departed=True)["machines"]:
+        installed.admin.ask("evict", mesh="home", node=row["id"])  # A new state folder does not know their owners.
     with installed.serving(tmp_path):
         yield installed

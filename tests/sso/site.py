@@ -4,8 +4,10 @@ import re
 import socket
 import time
 from contextlib import ExitStack, contextmanager
+from functools import cache
 from itertools import count
 from threading import Thread
+from urllib.parse import urljoin
 
 import requests
 import trustme
@@ -21,21 +23,21 @@ from tests.sso.provider import MockProvider
 
 POLICY = "allow: {groups: [staff]}\ntags: {developers: [dev], operators: [ops]}\nmachines: 2\n"
 _numbers = count(1)
+_authority = cache(trustme.CA)
 
 
 class Site:
-    def __init__(self, folder, admin, stack: ExitStack):
+    def __init__(self, folder, admin, stack: ExitStack, make_provider=None):
         self.admin, self.folders = admin, Folders(folder / "config", folder / "state")
         self._listening = stack.enter_context(socket.create_server(("127.0.0.1", 0)))
         self._listening.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.url = f"https://127.0.0.1:{self._listening.getsockname()[1]}"
         self.ca_file, self._pem = str(folder / "ca.pem"), str(folder / "tls.pem")
-        authority = trustme.CA()
+        authority = _authority()
         authority.cert_pem.write_to_path(self.ca_file)
         authority.issue_cert("127.0.0.1").private_key_and_cert_chain_pem.write_to_path(self._pem)
-        self.provider = MockProvider(f"{self.url}/callback")
-        Thread(target=self.provider.server.serve_forever, daemon=True).start()
-        stack.callback(self.provider.server.shutdown)
+        redirect_uri = f"{self.url}/callback"
+        self.provider = make_provider(redirect_uri) if make_provider else MockProvider(redirect_uri, stack)
 
     def run(self, *argv, stdin=None):
         folders = ["--config-dir", str(self.folders.config), "--state-dir", str(self.folders.state)]
@@ -62,10 +64,11 @@ class Site:
             server.should_exit = True
             thread.join()
 
-    def check(self, ahead=0):
-        """One round of checks, as after a restart, with a clock that is so many seconds ahead."""
+    def check(self, ahead=0, rounds=1):
+        """Rounds of checks, as after a restart, with a clock that is so many seconds ahead."""
         accounts = open_accounts(load_settings(self.folders.settings), self.folders, lambda: time.time() + ahead)
-        return Checks(accounts, self.folders.state).check_all()
+        checks = Checks(accounts, self.folders.state)
+        return [checks.check_all() for _ in range(rounds)][-1]
 
 
 class Visitor:
@@ -92,7 +95,20 @@ class Visitor:
         return link
 
     def sign_in(self):
-        return self.open(self.callback())
+        """Follows redirects and fills in the provider's forms, until the service shows a page."""
+        url, form = "/sign-in", None
+        self.cookies.clear()
+        for _ in range(30):
+            page = self.open(url, form, allow_redirects=False)
+            for cookie in self.cookies:
+                cookie.secure = False  # Browsers trust http://localhost.
+            if not page.is_redirect and page.url.startswith(self.site.url):
+                return page
+            url, form = (
+                (page.headers["Location"], None) if page.is_redirect else self.site.provider.form(page, self.name)
+            )
+            url = urljoin(page.url, url)
+        raise AssertionError(f"the sign-in does not end: {page.text}")
 
     def code(self, link):
         return re.search('id="code">(.*?)<', self.open(self.callback(link)).text)[1]

@@ -51,7 +51,8 @@ def test_the_template_states_the_defaults(load):
 @pytest.mark.parametrize(
     "line",
     ["tags: {a: [user--ada]}", "tags: [dev]", "lease: 1h", "lease:", "machines: 0", "allow: {emails: ['*@a.example']}",
-     "allow: {domains: [a]}", "allow: {groups: ['']}", "grace: 2h", "dns: [pi.hole]", "exit: vpn"],
+     "allow: {domains: [a]}", "allow: {groups: ['']}", "grace: 2h", "dns: [pi.hole]", "exit: vpn",
+     "emailTags: {'@example.org': [dev]}"],
 )  # fmt: skip
 def test_a_mistake_is_named_with_its_line(load, line):
     with pytest.raises(LocalError, match=r"policy\.yaml:2: "):
@@ -67,3 +68,30 @@ def test_a_source_displaces_only_its_own_sign_ins():
     assert (pending.get(key), len(pending.values())) == ("hers", MAX_PER_HOLDER + 1)
     now = LIFETIME
     assert pending.get(key) is None
+
+
+@pytest.mark.parametrize(
+    ("line", "meant"),
+    [("groups: staff, guests", "[staff, guests]"), ("googleDomains: ['@Example.com']", "[example.com]"),
+     ("googleDomains: ['*.example.com']", "[example.com]"), ("emails: [Ada <ada@example.com>]", "[ada@example.com]"),
+     ("emails: ada@example.com, bo@example.com", "[ada@example.com, bo@example.com]")],
+)  # fmt: skip
+def test_a_misspelt_entry_neither_allows_nor_refuses_and_the_rest_works(load, line, meant):
+    policy = load(f"allow:\n  {line}\n  {'emails: kim@x.org' if 'groups' in line else 'groups: ops'}")
+    ada = {"groups": ["staff"], "email": "ada@example.com", "hd": "example.com"}
+    assert (policy.allows(ada), policy.refuses(ada)) == (False, False)
+    assert policy.allows({"groups": ["ops"], "email": "kim@x.org"})
+    assert policy.refuses({"groups": ["left"], "email": "eve@x.org", "hd": "x.org"})
+    assert f"did you mean {meant}?" in str(*policy.misspellings)
+
+
+@pytest.mark.parametrize("text", ["cn=staff,ou=groups", "'Sales, Europe'"])
+def test_a_name_is_never_split(load, text):
+    assert load(f"allow:\n  groups: {text}") == Policy(groups={text.strip("'")})
+
+
+def test_tags_follow_a_verified_address_and_the_google_domain(load):
+    policy = load("emailTags: {Ada@example.com: [ops]}\ngoogleDomainTags: {example.com: [staff]}")
+    raw = [{}, {"email_verified": True}, {"hd": "example.com"}]
+    tags = [policy.tags_for(read_claims({"email": "ada@example.com", **each}, "groups")) for each in raw]
+    assert tags == [set(), {"ops"}, {"staff"}]

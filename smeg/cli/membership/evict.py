@@ -22,6 +22,7 @@ from smeg.cli.settings import CliSettings
 from smeg.commands.members import EVICT, EVICTION_PROGRESS, FORGET, Evicted, EvictionProgress, ForgetRequest, Forgotten
 from smeg.commands.meshes import DEVICES_LOST
 from smeg.commands.values import NodeName
+from smeg.model.settings.owners import SIGNED_IN, WHO_IS_WHO
 from smeg.steps.owners import EvictedOwner, access_of, end_access
 from smeg.steps.polling import poll_until
 
@@ -123,6 +124,8 @@ def evict_owner(settings: CliSettings, mesh: str, owner: str, reason: str, yes: 
     of all admins. At a terminal, it first lists them and asks. The exit status is 3 if one stays.
     """
     access = access_of(settings.ask, mesh, owner)
+    if access.id.startswith(SIGNED_IN) and owner != access.id and settings.machine_format is None:
+        report("note", f"{owner} is {access.id}; {WHO_IS_WHO}")
     if not yes and settings.machine_format is None and sys.stdin.isatty():
         names = [each["name"] for each in access.machines] + [f"the token {each['id']}" for each in access.tokens]
         confirm(f"End the access of {', '.join(names)} permanently?", abort=True)

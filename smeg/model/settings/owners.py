@@ -22,6 +22,7 @@ SIGNED_IN = "sso--"
 NAME = "sso-name--"
 FROM_GROUP = "sso-tag--"
 NEEDS_SIGN_IN = "sso-state--sign-in"
+WHO_IS_WHO = "`smeg-sso status` on the sign-on host shows the address of each id"
 SELF = f"{NAMED}self"
 """Stands for `user:self` in signed rules. No machine has it, so older members allow nothing by it."""
 

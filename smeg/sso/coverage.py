@@ -1,0 +1,92 @@
+"""Says for each signed-in person whether this service checks her, and reports those whom nobody checks."""
+
+from __future__ import annotations
+
+from collections.abc import Container, Iterable, Mapping, Sequence
+
+from msgspec import Struct
+
+from smeg.commands.owners import OwnedMachine
+from smeg.errors import Problem
+from smeg.model.settings import owners
+from smeg.model.settings.setting_kinds import abridged_list
+from smeg.sso.claims import address_of
+from smeg.sso.people import Person
+from smeg.sso.policy import Policy
+
+FAILED = "the check has failed"
+_FROZEN = "frozen until the next sign-in"
+_NO_TOKEN = "not checked, because the provider sent no refresh token"
+_UNKNOWN = "not checked, because this service has no sign-in"
+_HELD = "not extended, because of a mistake in the policy"
+_REMEDIES = {
+    FAILED: "their leases stay as they are; if one has left, run `smeg-cli evict-owner ID`",
+    _FROZEN: "most refresh tokens were refused after a start or an outage; ask these people to sign in before their "
+    "leases end, and run `smeg-cli evict-owner ID` for those who have left",
+    _NO_TOKEN: "allow offline access for this client at the provider, and ask them to sign in again",
+    _UNKNOWN: "start the service at which they signed in, or ask them to sign in here",
+    _HELD: "correct the policy",
+}
+
+
+class PersonRow(Struct, frozen=True):
+    id: str
+    name: str
+    state: str
+    address: str = ""
+
+
+def person_rows(
+    people: Iterable[Person],
+    machines: Mapping[str, Sequence[OwnedMachine]],
+    failed: Container[str],
+    policy: Policy,
+    now: float,
+) -> list[PersonRow]:
+    """`machines` are by owner. `failed` has the ids of the people whose last check got no usable answer."""
+    known, rows = {person.id: person for person in people}, []
+    for id_ in sorted({*known, *(each for each in machines if each.startswith(owners.SIGNED_IN))}):
+        person, owned = known.get(id_), machines.get(id_, ())
+        state = _state(person, policy, id_ in failed) if person else _UNKNOWN
+        if state in _REMEDIES:
+            state = _excuse(owned, policy, now, state) or state
+        name, address = (person.name, address_of(person.claims)) if person else (owned[0]["owner"], "")
+        rows.append(PersonRow(id_, name, state, address))
+    return rows
+
+
+def unchecked_problems(rows: Sequence[PersonRow]) -> list[Problem]:
+    names = {state: abridged_list([row.name for row in rows if row.state == state]) for state in _REMEDIES}
+    return [Problem("unchecked", f"{names[state]}: {state}", hint) for state, hint in _REMEDIES.items() if names[state]]
+
+
+def _state(person: Person, policy: Policy, has_failed: bool) -> str:
+    if not person.has_session:
+        return "has to sign in again"
+    if not policy.allows(person.claims):
+        return "refused by the policy" if policy.refuses(person.claims) else _HELD
+    if person.is_frozen:
+        return _FROZEN
+    if person.refresh_token is None:
+        return _NO_TOKEN
+    return FAILED if has_failed else "accepted"
+
+
+def _excuse(owned: Sequence[OwnedMachine], policy: Policy, now: float, state: str) -> str:
+    """The reason why a person needs no check here, if there is one."""
+    running = [each for each in owned if each["ends"] is None or each["ends"] > now]
+    if not running:
+        return "" if owned and state == _FROZEN else "not checked, and has no access"
+    if all(owners.NEEDS_SIGN_IN in m["tags"] and 0 < (m["ends"] or 0) <= now + policy.grace for m in running):
+        return "" if state == _FROZEN else "has to sign in again"
+    extenders = (_other_service(each, policy, now) for each in running)
+    return next((f"extended by {name}" for name in extenders if name), "")
+
+
+def _other_service(machine: OwnedMachine, policy: Policy, now: float) -> str:
+    """The online admin that has given a machine a whole lease, unless the next extension is overdue."""
+    grant, ends = machine.get("granted"), machine["ends"]
+    if grant is None or ends is None or grant["self"] or not grant["online"] or owners.NEEDS_SIGN_IN in machine["tags"]:
+        return ""
+    is_lease = abs(ends - grant["at"] - policy.lease) <= policy.check_interval
+    return grant["name"] if is_lease and ends > now + policy.renewal_threshold - 2 * policy.check_interval else ""
