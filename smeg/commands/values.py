@@ -6,6 +6,8 @@ from smeg.errors import Problem
 
 SHORT_ID_LENGTH = 12
 """How many characters of an id users see. The daemon accepts any unique prefix of an id."""
+NEVER = 253_370_764_800
+"""The expiry of a device that does not expire: the year 9999, which all software can still show as a date."""
 ValueFormat = Literal[
     "", "unparsed", "duration", "name or id", "dns label", "dns label as typed", "alias", "description", "service name",
     "txt attributes", "tags", "prefixes", "subnet", "ipv4 network", "ipv4 or none", "ip addresses", "token or code",

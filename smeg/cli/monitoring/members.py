@@ -45,7 +45,7 @@ from smeg.commands.members import (
     MemberState,
     PathFields,
 )
-from smeg.model.devices.device_list import NEVER
+from smeg.commands.values import NEVER
 from smeg.model.settings.owners import ordinary_tags
 
 STATES = get_args(MemberState)

@@ -20,6 +20,7 @@ import orjson
 from msgspec import Struct
 
 from smeg.clock_check import check_clock
+from smeg.commands.values import NEVER as NEVER
 from smeg.dns_labels import LABEL as DNS_LABEL
 from smeg.dns_labels import LABEL_RULE, did_you_mean, readable
 from smeg.documents.addresses import node_id, overlay_address
@@ -44,8 +45,6 @@ MAX_DEVICES_PER_PEER = 250
 MAX_LISTED = 64
 LIFETIME = 365 * 24 * 3600
 """Seconds for which a device is valid by default."""
-NEVER = 253_370_764_800
-"""The expiry of a device that does not expire: the year 9999, which all software can still show as a date."""
 
 
 class Device(Struct, frozen=True):

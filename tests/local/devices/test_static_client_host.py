@@ -9,7 +9,7 @@ from smeg.errors import LocalError
 from smeg.local.admin.evicting_devices import keys_to_evict
 from smeg.membership.core import Membership
 from smeg.model.devices import evictions
-from smeg.model.devices.device_list import LABEL, MAX_DEVICES_PER_PEER, Device, body, read_body
+from smeg.model.devices.device_list import LABEL, MAX_LISTED, Device, body, read_body
 from smeg.model.devices.evictions import MAX_EVICTED
 from tests.daemons.simulated import core
 from tests.helpers.builders import VERIFIER, WALL, MadeMesh, NodeStore
@@ -61,7 +61,7 @@ def test_a_static_client_that_does_not_fit_the_annex_is_refused_and_the_others_s
     world = formed_mesh(2)
     peer, other = world.hosts
     added, refusals = 0, set[str]()
-    for number in range(MAX_DEVICES_PER_PEER):
+    for number in range(MAX_LISTED):
         name, key = f"c{number}".ljust(name_length, "x"), wireguard_text(bytes([number + 1]) * 32)
         try:
             peer.ask("add-static", mesh="demo", name=name, wireguard=key)
@@ -71,7 +71,7 @@ def test_a_static_client_that_does_not_fit_the_annex_is_refused_and_the_others_s
     assert refusals == {"too-many-static"}
     world.run(5.0)
     annex = core(other, "membership@", Membership).store.replica.annexes[peer.key][LABEL]
-    assert len(read_body(annex.body)) == added > MAX_DEVICES_PER_PEER / 2
+    assert len(read_body(annex.body)) == added > MAX_LISTED / 2
 
 
 @pytest.mark.slow
