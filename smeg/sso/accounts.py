@@ -22,7 +22,7 @@ from smeg.sso.leases import Leases
 from smeg.sso.people import People, Person
 from smeg.sso.policy import DAY, Policy
 from smeg.sso.provider import GRANT_REFUSED, Attempt, Provider, Tokens
-from smeg.sso.verdicts import Answer, Verdict, verdict_of
+from smeg.sso.verdicts import REJECTIONS, Answer, Verdict, verdict_of
 from smeg.steps.devices import NewFiles
 
 STRIKES = 3
@@ -171,7 +171,7 @@ class Accounts:
         with self.people.lock(id_):
             person, policy = self.people.get(id_), self.policy()
             if person is None or not is_accepted(person, policy):
-                raise LocalError("signed-out", "your sign-in is no longer valid", "sign in again")
+                raise _signed_out()
             yield person, policy
 
     def machines(self, id_: str) -> tuple[Person, list[OwnedMachine]]:
@@ -195,6 +195,9 @@ class Accounts:
     def add_device(self, id_: str, name: str) -> NewFiles:
         if not (label := as_label(name)):
             raise LocalError("bad-argument", "the name needs a Latin letter or a digit", "choose one such as phone")
+        # A browser's session outlasts the account, and would undo `evict-owner`.
+        if (answer := self.ask(id_, self.policy())) and answer.code in REJECTIONS:
+            raise _signed_out()
         with self._accepted(id_) as (person, policy):
             files = self.leases.add_device(person, policy, label)
             _log.info("%s has added the device %s", person.name, label)
@@ -204,6 +207,10 @@ class Accounts:
         with self._accepted(id_) as (person, _):
             self.leases.remove(person, machine)
             _log.info("%s has removed %s", person.name, machine)
+
+
+def _signed_out() -> LocalError:
+    return LocalError("signed-out", "your sign-in is no longer valid", "sign in again")
 
 
 def is_accepted(person: Person, policy: Policy) -> bool:

@@ -112,6 +112,8 @@ class Checks:
             (people.get(each.person.id, each.person) for each in answers),
             errors.keys() | (verdicts.keys() - people),
         )
+        if any(people.get(each.person.id, each.person).is_shortened != each.person.is_shortened for each in answers):
+            machines = accounts.leases.by_owner()
         rows = person_rows(known, machines, failed, policy, time.time())
         report.people = [row for row in rows if row.id in verdicts]
         report.problems += (errors[row.id] for row in rows if row.state == FAILED and row.id in errors)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Container, Iterable, Mapping, Sequence
+from math import inf
 
 from msgspec import Struct
 
@@ -19,13 +20,16 @@ _FROZEN = "frozen until the next sign-in"
 _NO_TOKEN = "not checked, because the provider sent no refresh token"
 _UNKNOWN = "not checked, because this service has no sign-in"
 _HELD = "not extended, because of a mistake in the policy"
+_OUTLASTS = "refused, but has a lease beyond the grace period"
 _REMEDIES = {
-    FAILED: "their leases stay as they are; if one has left, run `smeg-cli evict-owner ID`",
+    FAILED: "their leases stay as they are; if the provider works, ask them to sign in again; if one has left, run "
+    "`smeg-cli evict-owner ID`",
     _FROZEN: "most refresh tokens were refused after a start or an outage; ask these people to sign in before their "
     "leases end, and run `smeg-cli evict-owner ID` for those who have left",
     _NO_TOKEN: "allow offline access for this client at the provider, and ask them to sign in again",
     _UNKNOWN: "start the service at which they signed in, or ask them to sign in here",
     _HELD: "correct the policy",
+    _OUTLASTS: "ask them to sign in again, or run `smeg-cli evict-owner ID`",
 }
 
 
@@ -48,6 +52,8 @@ def person_rows(
     for id_ in sorted({*known, *(each for each in machines if each.startswith(owners.SIGNED_IN))}):
         person, owned = known.get(id_), machines.get(id_, ())
         state = _state(person, policy, id_ in failed) if person else _UNKNOWN
+        if person and person.is_shortened and any((each["ends"] or inf) > now + policy.grace for each in owned):
+            state = _OUTLASTS
         if state in _REMEDIES:
             state = _excuse(owned, policy, now, state) or state
         name, address = (person.name, address_of(person.claims)) if person else (owned[0]["owner"], "")

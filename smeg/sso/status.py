@@ -58,3 +58,5 @@ def _show_people(leases: Leases, store: People, policy: Policy, last: Report, fo
             ("NAME", "STATE", "ID", "ADDRESS"), sorted((row.name, row.state, row.id, row.address) for row in rows)
         )
     found.problems += unchecked_problems(rows)
+    if people and all(policy.refuses(each.claims) for each in people):
+        report("warning", "the policy refuses everybody who has signed in; check its groups and groupsClaim")

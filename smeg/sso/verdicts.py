@@ -21,6 +21,8 @@ from smeg.errors import Problem
 from smeg.sso.people import Person
 from smeg.sso.provider import GRANT_REFUSED, REFRESH_CRASHED, REFRESH_REJECTED
 
+REJECTIONS = GRANT_REFUSED, REFRESH_REJECTED, REFRESH_CRASHED
+
 
 class Answer(NamedTuple):
     person: Person
@@ -75,7 +77,7 @@ class Judge:
         verdicts = {each.person.id: verdict_of(each, has_anybody_passed) for each in answers}
         # A token from a recent sign-in says nothing about the older ones.
         accepted = [each for each in answers if _was_accepted(each.person) and each.person.signed_in < self._last_round]
-        rejections = (GRANT_REFUSED, REFRESH_REJECTED, *([REFRESH_CRASHED] if has_anybody_passed else []))
+        rejections = REJECTIONS if has_anybody_passed else (GRANT_REFUSED, REFRESH_REJECTED)
         failed = [each for each in accepted if each.error and each.person.id not in self._answered]
         rejected = [each.person.id for each in failed if each.code in rejections]
 
@@ -93,4 +95,4 @@ class Judge:
 
 
 def _was_accepted(person: Person) -> bool:
-    return person.refresh_token is not None and not (person.is_shortened or person.is_frozen or person.strikes)
+    return person.refresh_token is not None and person.has_session and not (person.is_shortened or person.is_frozen)

@@ -152,3 +152,30 @@ def test_a_service_reports_the_people_of_another_while_that_one_is_down(site, tm
     site.provider.revoke(ada.name)
     site.check()
     assert hours(ada) == [1]
+
+
+def test_a_refused_person_with_a_long_lease_is_reported(site):
+    (ada := Visitor(site)).add_phone()
+    site.provider.revoke(ada.name)
+    site.check()
+    assert site.admin.cli("grant", ada.phone()["name"], "--lasts", "30d")[0] == 0
+    assert f"problem: {ada.name}: refused, but" in status(site)[1]
+
+
+def test_a_leaver_with_an_open_page_adds_no_device(site):
+    (ada := Visitor(site)).sign_in()
+    site.provider.revoke(ada.name)
+    assert "no longer valid" in ada.submit("/devices", name="tablet").text
+
+
+def test_an_outage_that_begins_with_errors_for_some_freezes_them_too(site):
+    people = [Visitor(site) for _ in range(3)]
+    for each in people:
+        each.add_phone()
+    site.provider.errors = {each.name: ({"error": "server_error"}, 500) for each in people[:1]}
+    site.check()
+    site.provider.reset()
+    for each in people:
+        site.provider.revoke(each.name)
+    site.check()
+    assert hours(*people) == [WEEK] * 3
