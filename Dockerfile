@@ -18,11 +18,11 @@ RUN PYTHONPATH=/tools /opt/smegmesh/bin/pip install --no-index --no-build-isolat
 # Debian 12's wireguard-go carries a fifth of what a newer one does.
 FROM ${GO} AS wireguard
 ARG WIREGUARD
-WORKDIR /locks
-COPY smeg/edges/packaging/locks ./
+WORKDIR /netstack
+COPY smeg/edges/netstack/go ./
 RUN if [ -n "${WIREGUARD}" ]; then go get "golang.zx2c4.com/wireguard@${WIREGUARD}"; fi \
  && CGO_ENABLED=0 go build -trimpath -o /wireguard golang.zx2c4.com/wireguard \
- && CGO_ENABLED=0 go build -trimpath -o /smeg-netstack ./netstack
+ && CGO_ENABLED=0 go build -trimpath -o /smeg-netstack .
 
 FROM ${BASE}
 RUN apt-get update \

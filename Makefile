@@ -32,7 +32,7 @@ releasing = -m smeg.edges.packaging.release --cache '$(BUILD)/cache'
 # $(call need,COMMAND:PACKAGE ...): install the packages of the commands that are missing, or say which they are.
 need = sh $(packaging)/needs.sh programs $(1) || exit
 need_go = command -v go >/dev/null || { echo 'Go 1.24 or later is missing: https://go.dev/dl' >&2; exit 1; }
-go = CGO_ENABLED=0 GOFLAGS='-trimpath -buildvcs=false' go -C $(packaging)/locks
+go = CGO_ENABLED=0 GOFLAGS='-trimpath -buildvcs=false' go -C smeg/edges/netstack/go
 # Without Go, the tests of userspace networking are left out.
 try_netstack = ! command -v go >/dev/null || make --silent netstack || echo 'Going on without smeg-netstack.'
 need_python = sh $(packaging)/needs.sh python $(PYTHON)
@@ -241,14 +241,14 @@ wireguard-go: .venv/installed
 ## Build the helper for userspace networking, which a later `install` or `deb` includes. Needs Go 1.24.
 netstack: $(bin)/smeg-netstack
 
-$(bin)/smeg-netstack: $(wildcard $(packaging)/locks/go.* $(packaging)/locks/netstack/*.go) | .venv/installed
+$(bin)/smeg-netstack: $(wildcard smeg/edges/netstack/go/*) | .venv/installed
 	@$(need_go)
-	$(go) build -o "$$PWD/$@" ./netstack
+	$(go) build -o "$$PWD/$@"
 
 ## Vet and test that helper.
 test-netstack: netstack
-	$(go) vet ./netstack
-	$(go) test -vet=off -timeout=2m ./netstack
+	$(go) vet
+	$(go) test -vet=off -timeout=2m
 
 ## Build the container image.
 image:

@@ -28,7 +28,7 @@ from actors.runtimes.runtime import Runtime
 from actors.runtimes.threads import ThreadedRuntime
 from smeg import __version__
 from smeg.config.configuration import Config
-from smeg.config.userspace import check_userspace
+from smeg.config.userspace import check_userspace, ineffective_keys
 from smeg.config.variables import misspelt_variable_warnings
 from smeg.edges.as_root.privilege_separation import NOT_SEPARATED, Separation
 from smeg.edges.disk.configured_token import NoRejoinMarkers
@@ -251,7 +251,7 @@ def run(
         threading.Thread(target=_exit_with_helper, name="root helper", daemon=True).start()
     if separation.obstacle is not None:
         log("warning", "the daemon keeps running as root", {"reason": separation.obstacle})
-    for warning in misspelt_variable_warnings(os.environ):
+    for warning in (*misspelt_variable_warnings(os.environ), *ineffective_keys(config)):
         log("warning", warning, {})
     if clean_up and not any(config.state_dir.glob("meshes/*/*.json")):
         # There is no mesh. If the state folder was removed, `serve` would create a new one.

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import os
+from collections import deque
 from collections.abc import Iterable
+from contextlib import suppress
 from functools import partial
 from pathlib import Path
 
@@ -14,15 +16,19 @@ from smeg import messages as m
 from smeg.config.configuration import Config
 from smeg.core import Message
 from smeg.documents.endpoints import Endpoint
+from smeg.edges.disk.files import PRIVATE_FOLDER
 from smeg.edges.netstack.gateway import Gateway
 from smeg.edges.netstack.listeners import Listeners
 from smeg.edges.netstack.stacks import STACKS
-from smeg.edges.underlay.http_proxy import find_proxy
+from smeg.edges.system.userspace_mode import second_runtime_dir
+from smeg.edges.underlay.http_proxy import proxy_for_programs
 from smeg.errors import Problem, suppress_codes
-from smeg.problems.interfaces import LISTEN_FAILED
+from smeg.problems.interfaces import LISTEN_FAILED, USER_REFUSED
 from smeg.schedule import Schedule
 
-RETRY_INTERVAL = 5.0
+RETRY_INTERVAL = 1.0
+_SHOWN_SECONDS = 3600.0
+_MAX_SHOWN = 16
 
 
 class UserspaceActor(Actor):
@@ -32,9 +38,9 @@ class UserspaceActor(Actor):
         super().__init__(runtime)
         self._config = config
         published = {each.port: each.local_port for each in config.publish}
-        # `https_proxy` is ignored, because it may name this very proxy.
-        proxy = find_proxy(config, environ={})
-        self._gateway = Gateway(config.dns_zone, published, proxy, partial(runtime.log, "warning"))
+        self._gateway = Gateway(
+            config.dns_zone, published, proxy_for_programs(config), partial(runtime.log, "warning"), self._report
+        )
         self._listeners = Listeners(self._gateway, {os.geteuid(), *config.socks_users})
         self._socket = config.runtime_dir / "proxy.sock"
         self._unopened: dict[int | Path, Endpoint | None] = {self._socket: None, config.socks_port: None}
@@ -42,24 +48,40 @@ class UserspaceActor(Actor):
         self._open_at: float | None = 0.0
         self._proxy = ""
         self._problems: list[Problem] = []
-        self._refused: set[int | None] = set()
+        self._reported: deque[Problem] = deque(maxlen=_MAX_SHOWN)
+        self._shown_until: dict[Problem, float] = {}
 
     def begin(self, now: float) -> Iterable[Message]:
         STACKS.inbound = self._gateway
+        if folder := second_runtime_dir(self._config.runtime_dir):
+            with suppress(OSError):  # The Control actor listens there too, and logs a failure.
+                folder.mkdir(PRIVATE_FOLDER, exist_ok=True)
+                self._listeners.listen(folder / self._socket.name, None)
+                del self._unopened[self._socket]
+                self._socket = folder / self._socket.name
         return []
+
+    def _report(self, refusal: Problem) -> None:
+        """Any thread may call this."""
+        self._reported.append(refusal)
+        self.address.tell(m.Tick())
+
+    def _update_refusals(self, schedule: Schedule) -> None:
+        while self._reported:
+            refusal = self._reported.popleft()
+            self._shown_until[refusal] = schedule.now + _SHOWN_SECONDS
+        newest = list(self._shown_until.items())[-_MAX_SHOWN:]
+        self._shown_until = {refusal: until for refusal, until in newest if not schedule.is_due(until)}
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:
         if isinstance(message, m.Readable):
-            for uid in set(self._listeners.accept()) - self._refused:
-                self._refused.add(uid)
-                self.runtime.log(
-                    "warning", "refused a user who is not in socksUsers", uid="unknown" if uid is None else uid
-                )
+            for uid in set(self._listeners.accept()):
+                self._report(_user_refused(uid))
             return []
         self._gateway.update(message)
         if isinstance(message, m.FactsChanged | m.MeshStopped):
             self._gateway.end_forbidden()
-        elif not isinstance(message, m.LivenessChanged):
+        elif not isinstance(message, m.LivenessChanged | m.Tick):
             self._apply_ipv4()
         return []
 
@@ -70,6 +92,7 @@ class UserspaceActor(Actor):
                     helper.set_addressing(4, ([*addresses], [*mtus]))
 
     def act(self, schedule: Schedule) -> Iterable[Message]:
+        self._update_refusals(schedule)
         if not schedule.is_due(self._open_at):
             return []
         self._problems = []
@@ -93,8 +116,16 @@ class UserspaceActor(Actor):
         ]
 
     def problems(self) -> Iterable[Problem]:
-        return self._problems
+        return [*self._problems, *self._shown_until]
 
     def close(self) -> None:
         self._listeners.close()
         self._gateway.close()
+
+
+def _user_refused(uid: int | None) -> Problem:
+    if uid is None:
+        return USER_REFUSED.problem(
+            "a local connection was refused, because the kernel did not name its user", "unknown"
+        )
+    return USER_REFUSED.problem(f"a connection of the local user {uid} was refused", uid=uid)

@@ -23,6 +23,16 @@ def default_folders(root: bool, environ: Mapping[str, str]) -> tuple[Path, Path]
     return state_dir, runtime_dir
 
 
+def lasting_runtime_dir(environ: Mapping[str, str]) -> Path:
+    """A user's `runtimeDir` without `XDG_RUNTIME_DIR`, which cron lacks and a logout removes. Raises `LocalError`."""
+    return default_folders(False, {**environ, "XDG_RUNTIME_DIR": ""})[1]
+
+
+def cache_folder(environ: Mapping[str, str]) -> Path | None:
+    cache = _xdg_folder(environ, "XDG_CACHE_HOME", ".cache")
+    return cache and cache / "smegmesh"
+
+
 def default_config_file(root: bool, environ: Mapping[str, str]) -> Path:
     """The path for a new configuration file."""
     user_folder = None if root else _xdg_folder(environ, "XDG_CONFIG_HOME", ".config")

@@ -29,7 +29,7 @@ jobs:
       - uses: actions/setup-go@4a3601121dd01d1626a1e23e37211e3254c1c06c # v6.4.0
         with:
           go-version: stable
-          cache-dependency-path: smeg/edges/packaging/locks/go.sum
+          cache-dependency-path: smeg/edges/netstack/go/go.sum
       - run: git config --system --add safe.directory "$PWD"
       # Without REAL=1, the demo would pass even if it could not make tunnels.
       - run: make demo REAL=1

@@ -36,12 +36,14 @@ from smeg.commands.values import SHORT_ID_LENGTH
 from smeg.config.configuration import Config
 from smeg.control_protocol import Command
 from smeg.core import Message
+from smeg.default_paths import control_socket
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import node_key
 from smeg.edges.host_setup.trace_check import verify_with_kernel
 from smeg.edges.serving.control import ControlServer
 from smeg.edges.system.own_process import own_resource_usage
 from smeg.edges.system.sd_notify import Watchdog
+from smeg.edges.system.userspace_mode import second_runtime_dir
 from smeg.errors import LocalError, Problem
 from smeg.local.devices.remote_protocol import response_to
 from smeg.local.startup import Keys
@@ -96,6 +98,11 @@ class ControlActor(Actor):
 
     def begin(self, now: float) -> Iterable[Message]:
         self._server = ControlServer(self._config.control_socket, self._config.control_group)
+        if self._config.backend == "netstack" and (folder := second_runtime_dir(self._config.runtime_dir)):
+            try:
+                self._server.listen_also(control_socket(folder))
+            except LocalError as error:
+                self.runtime.log("warning", "commands will not work after a logout", reason=error.problem.message)
         self.address.watch((self._server.descriptor,))
         return [m.ControlReady()]
 

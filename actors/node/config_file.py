@@ -9,7 +9,7 @@ from pathlib import Path
 from actors.node import node_name
 from actors.node.overrides import with_overrides
 from smeg.config.configuration import Config
-from smeg.config.userspace import check_userspace
+from smeg.config.userspace import check_userspace, ineffective_keys
 from smeg.config.variables import misspelt_variable_warnings
 from smeg.edges.as_root.obstacles import refuse_exposed_files
 from smeg.edges.disk.restored_name import load_restored_name
@@ -86,4 +86,4 @@ class ConfigFile:
         if os.geteuid() == 0 and belongs_to_daemon(state_folder(config.state_dir)):
             refuse_exposed_files(config, found.path)
         file_warnings = lint(found.text, found.path, known_meshes(config.control_socket)) if found.path else []
-        return misspelt_variable_warnings(self.environ) + file_warnings
+        return misspelt_variable_warnings(self.environ) + file_warnings + ineffective_keys(config)

@@ -184,4 +184,5 @@ class ActorFactory:
             protocol=self.environment.protocol,
             forwards_for_others=config.routes.forwards_for_others,
             lan=tuple(Endpoint(host, self._gossip.port) for host in lan),
+            published=tuple(each.port for each in config.publish) if config.backend == "netstack" else None,
         )

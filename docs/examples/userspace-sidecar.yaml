@@ -4,7 +4,7 @@ kind: Pod
 metadata:
   name: app
 spec:
-  securityContext: {runAsUser: 1000, runAsNonRoot: true}  # The proxy admits only its own user.
+  securityContext: {runAsUser: 1000, runAsNonRoot: true}
   initContainers:
     - name: mesh
       image: smegmesh
@@ -12,6 +12,7 @@ spec:
       securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
       env:
         - {name: SMEG_BACKEND, value: netstack}
+        - {name: SMEG_SOCKS_USERS, value: any}
         - {name: SMEG_PUBLISH, value: "8000"}
         - {name: SMEG_STATE_DIR, value: /mesh/state}
         - {name: SMEG_RUNTIME_DIR, value: /mesh/run}
@@ -22,6 +23,7 @@ spec:
     - name: app
       image: your-app
       env:
-        - {name: ALL_PROXY, value: "socks5h://127.0.0.1:1080"}
+        - {name: http_proxy, value: "http://127.0.0.1:1080"}
+        - {name: https_proxy, value: "http://127.0.0.1:1080"}
   volumes:
     - {name: mesh, emptyDir: {}}

@@ -81,7 +81,11 @@ class Host:
     @property
     def network(self) -> str:
         """The kernel's name for its network namespace."""
-        return os.readlink(f"/proc/{self._holder.pid}/ns/net")
+        return os.readlink(self.network_file)
+
+    @property
+    def network_file(self) -> str:
+        return f"/proc/{self._holder.pid}/ns/net"
 
     @property
     def link(self) -> str:

@@ -101,7 +101,14 @@ class Owned(TypedDict):
     """The name of the person to whom the machine belongs, if any. It follows from the tags."""
 
 
-class MemberRow(NodeName, Owned, DnsName, MemberProfile, Traffic, PathFields, Advertisements, OtherAddresses):
+class PublishedPorts(TypedDict):
+    published: NotRequired[list[int]]
+    """Only for a member with userspace networking: the TCP ports at which it can be reached."""
+
+
+class MemberRow(
+    NodeName, Owned, DnsName, MemberProfile, Traffic, PathFields, Advertisements, OtherAddresses, PublishedPorts
+):
     address: str
     """The member's IPv6 address in the mesh."""
     tags: list[str]

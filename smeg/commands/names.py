@@ -12,8 +12,9 @@ from smeg.commands.values import Changed, Constraints, InMesh, MeshName, Problem
 NameText = Annotated[str, Constraints(low=1, high=256, example="wiki")]
 DomainText = Annotated[str, Constraints(low=1, high=256, example="office.lan")]
 NameState = Literal[
-    "active", "not-accepted", "needs-dns", "not-served", "no-target", "endpoint", "not-found", "unchecked"
-]
+    "active", "not-accepted", "needs-dns", "not-served", "no-target", "endpoint", "not-found", "unchecked",
+    "proxy-only", "needs-kernel",
+]  # fmt: skip
 NEEDS_ROOT = "needs-root"
 """The error code of an unprivileged daemon that cannot write the file of accepted domains."""
 
@@ -35,7 +36,8 @@ class NameRow(TypedDict):
     the name needs DNS, but the host has only a hosts file. With `not-served`, the host has neither. With `no-target`,
     the member is gone, or the network is not shared. With `endpoint`, the name keeps its public meaning, because it is
     the endpoint of a member. With `not-found`, a lookup through the host's resolver has failed. With `unchecked`, the
-    daemon does not provide the name yet, or has no result of such a lookup."""
+    daemon does not provide the name yet, or has no result of such a lookup. With userspace networking, a name is
+    `proxy-only`, and a forwarded domain `needs-kernel`."""
 
 
 class NameList(TypedDict):

@@ -192,6 +192,8 @@ class AccessVerdict(_Ends):
     """Why the connection is allowed or refused, if the rules for the source do not decide that."""
     notes: list[str]
     """Further remarks, for example that another mesh decides differently."""
+    unpublished: NotRequired[bool]
+    """True if the destination uses userspace networking, and does not publish the port."""
 
 
 class Allowed(AccessVerdict):

@@ -67,6 +67,12 @@ def choice(*words: str) -> ValueType:
     return ValueType(f"{', '.join(words[:-1])} or {words[-1]}", one_of(*words))
 
 
+def _backend(value: str | None) -> object:
+    name = one_of("auto", "kernel", "wireguard-go", "userspace", "netstack", "dry-run")(value)
+    return "userspace" if name == "wireguard-go" else name
+
+
+BACKEND = ValueType("auto, kernel, wireguard-go, netstack or dry-run", _backend)
 BOOLEAN = ValueType("true or false", boolean)
 COMMANDS = ValueType("a command line that begins with a program's absolute path, or a list of them", hook)
 ROUTE_FILTER = ValueType("an IPv6 or IPv4 prefix, with ! before it to exclude it, or a list of them", prefix_rule)

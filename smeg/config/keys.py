@@ -19,7 +19,17 @@ from typing import Annotated, Literal, get_args
 from smeg import notation
 from smeg.config import command_keys
 from smeg.config import userspace_ports as ports
-from smeg.config.declaration import BOOLEAN, COMMANDS, ROUTE_FILTER, Key, ValueType, choice, duration_in, number_in
+from smeg.config.declaration import (
+    BACKEND,
+    BOOLEAN,
+    COMMANDS,
+    ROUTE_FILTER,
+    Key,
+    ValueType,
+    choice,
+    duration_in,
+    number_in,
+)
 from smeg.config.legacy_arguments import accepts_legacy_arguments
 from smeg.config.proxy_url import ProxyUrl, proxy_url
 from smeg.config.values import (
@@ -142,13 +152,13 @@ class FileConfig:
     # WireGuard.
 
     backend: Annotated[Literal["auto", "kernel", "userspace", "netstack", "dry-run"], Key(
-        choice("auto", "kernel", "userspace", "netstack", "dry-run"),
-        "The WireGuard implementation. auto tries the kernel first, and then userspace (wireguard-go). netstack is "
-        "userspace networking, which needs no privileges. dry-run creates no interfaces.",
+        BACKEND,
+        "The WireGuard implementation. auto tries the kernel first, and then wireguard-go, which JSON and older "
+        "versions call userspace. netstack is userspace networking, without privileges. dry-run creates no interfaces.",
         restart=True)] = "auto"
     wireguard_program: Annotated[str, Key(
         ValueType("a program's name, or its absolute path", program),
-        "The program that the userspace backend starts. The default is the newest wireguard-go on this host.",
+        "The program that the backend wireguard-go starts. The default is the newest wireguard-go on this host.",
         restart=True)] = "wireguard-go"
     wireguard_port: Annotated[int, Key(
         number_in(1, 65535),
@@ -187,8 +197,8 @@ class FileConfig:
     socks_port: Annotated[int, Key(
         number_in(1, 65535), "With backend netstack, the port on 127.0.0.1 of the SOCKS5 and HTTP proxy to the meshes.",
     )] = field(default=1080, kw_only=True)
-    socks_users: Annotated[tuple[int, ...], Key(
-        ValueType("a numeric user id, or a list of them", integer(0, 2**32 - 2)),
+    socks_users: Annotated[tuple[int | str, ...], Key(
+        ValueType("a numeric user id, a list of them, or any", ports.proxy_user),
         "The users besides the daemon's own who may use that proxy and the forwards.",
         max_values=64)] = field(default=(), kw_only=True)
     local_forward: Annotated[tuple[ports.LocalForward, ...], Key(

@@ -2,17 +2,39 @@
 
 from __future__ import annotations
 
+from dataclasses import fields
 from typing import TYPE_CHECKING
 
 from smeg.errors import LocalError
 
 if TYPE_CHECKING:  # `smeg-cli ping` does not need the YAML parser.
     from smeg.config.configuration import Config
+    from smeg.documents.endpoints import Endpoint
+
+_USERSPACE_KEYS = "socksPort", "socksUsers"
+_KERNEL_KEYS = (
+    "wireguardProgram", "forwarding", "packetFilter", "dnsResolved", "deviceDns", "publicDns", "remoteDevices",
+    "containerDns",
+)  # fmt: skip
 
 
 def needs_kernel(feature: str) -> LocalError:
     message = f"{feature} needs a kernel interface, and this node uses userspace networking"
     return LocalError("needs-kernel", message, "use a member that runs as root; see `smeg-cli manual userspace`")
+
+
+def is_own_proxy(config: Config, proxy: Endpoint) -> bool:
+    return config.backend == "netstack" and proxy.host in ("127.0.0.1", "localhost") and proxy.port == config.socks_port
+
+
+def ineffective_keys(config: Config) -> list[str]:
+    """A warning for each key that differs from its default, and has no effect with this backend."""
+    from smeg.config.keys import KEYS
+
+    names, mode = (_KERNEL_KEYS, "with") if config.backend == "netstack" else (_USERSPACE_KEYS, "without")
+    defaults = {each.name: each.default for each in fields(config)}
+    changed = (key for key in KEYS if key.name in names and getattr(config, key.field) != defaults[key.field])
+    return [f"{key.name}: has no effect {mode} userspace networking" for key in changed]
 
 
 def check_userspace(config: Config) -> None:
@@ -22,6 +44,9 @@ def check_userspace(config: Config) -> None:
             message = "`publish` and `localForward` work only with userspace networking"
             raise LocalError("bad-configuration", message, "remove them, or run `smeg-cli up --userspace`")
         return
+    if config.proxy is not None and is_own_proxy(config, config.proxy.endpoint):
+        message = f"the proxy {config.proxy.endpoint} is this node's own"
+        raise LocalError("bad-configuration", message, "name the proxy of your network, or none")
     routes = config.routes
     if routes.behind or routes.shares:
         raise needs_kernel("a subnet router or an exit node")

@@ -1,4 +1,4 @@
-"""Parses the values of the keys `publish` and `localForward`."""
+"""Parses the values of the keys `publish`, `localForward` and `socksUsers`."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from smeg.config.values import integer, normalised_text, parse_host_and_port
 from smeg.documents.endpoints import Endpoint
 
 MAX_PORTS = 64
+ANY_USER = "any"
 _check_port = integer(1, 65535)
 
 
@@ -43,3 +44,7 @@ def local_forward(value: str | None) -> LocalForward:
     if ":" not in target or (to := parse_host_and_port(target)).port is None:
         raise ValueError("is not like 5432:db:5432")
     return LocalForward(_port(local_port), Endpoint(to.host, to.port))
+
+
+def proxy_user(value: str | None) -> object:
+    return ANY_USER if normalised_text(value).lower() == ANY_USER else integer(0, 2**32 - 2)(value)

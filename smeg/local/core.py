@@ -204,7 +204,7 @@ class Mesh(Scheduled):
             case State.JOINING if self._handshake is not None:
                 return self._continue_joining(self._handshake, schedule)
             case State.SYNCING if not self._recovery.poll_waiting(schedule) and schedule.is_due(self._activate_at):
-                return self._activate()
+                return self._activate(schedule.now)
             case State.LEAVING if self._behaviours.leaving.poll_finished(schedule):
                 return self._stop(None)
         return []
@@ -318,14 +318,15 @@ class Mesh(Scheduled):
             out += self._stop(self._behaviours.membership.why_removed())
         return out
 
-    def _activate(self) -> list[Message]:
+    def _activate(self, now: float) -> list[Message]:
         self._lifecycle.enter(State.ACTIVE)
         self._recovery.finish()
         self._behaviours.key_rotation.publish_request()
         stored = self._committer.stored
         ephemeral = self._publisher.certified.grant.ephemeral
         address, known_at = str(self._publisher.address), self._behaviours.known_endpoints.endpoints
-        started = m.MeshStarted(stored.id, stored.name, address, stored.interface, ephemeral, known_at)
+        joined_at = now if self._origin is Origin.JOINED else None
+        started = m.MeshStarted(stored.id, stored.name, address, stored.interface, ephemeral, known_at, joined_at)
         return [started, m.OwnCertificates(stored.id, stored.admission), *self._behaviours.devices.announce()]
 
     def _stop(self, problem: Problem | None) -> list[Message]:

@@ -49,6 +49,8 @@ class MeshStarted(Struct, frozen=True):
     """Whether this node leaves the mesh when its daemon stops without a successor."""
     known_at: tuple[Endpoint, ...] = ()
     """The gossip endpoints at which others know this node: those it had at its last contact, before this start."""
+    joined_at: float | None = None
+    """The monotonic time of this start, if this node has just joined."""
 
 
 class MeshStopped(Struct, frozen=True):

@@ -13,7 +13,7 @@ NO_BACKEND = ProblemKind(
     "install wireguard-go or boringtun, or set wireguardProgram; or, with `backend: auto`, use a kernel with WireGuard",
     tun="run `modprobe tun`; or give a container /dev/net/tun, as `smeg-cli manual unprivileged-container` shows; "
     "`smeg-cli up --userspace` works without it",
-    netstack="install a release, or run `make netstack` in the sources, which needs Go",
+    netstack="install a release; or run `smeg-cli up` with Go 1.24 or later, which downloads modules and builds it",
     closed_tun="if this is a container, run `chmod 666 /dev/net/tun` on its host, and allow the container that device",
     start="run `sudo {program} -f test0` to see why the program does not start",
 )
@@ -29,7 +29,20 @@ LISTEN_FAILED = ProblemKind(
     "listen-failed",
     Severity.PROBLEM,
     "With userspace networking, the port of the local proxy or of a forward cannot be opened.",
-    "choose another socksPort or localForward, and run `smeg-cli reload`",
+    "free that port; or choose another socksPort or localForward, and run `smeg-cli reload`",
+)
+USER_REFUSED = ProblemKind(
+    "user-refused",
+    Severity.NOTE,
+    "With userspace networking, the proxy or a forward has refused a local user within the last hour.",
+    "to allow that user, add {uid} to socksUsers, and run `smeg-cli reload`",
+    unknown="that happens in a sandbox, and if a program closes at once; `socksUsers: any` allows all local users",
+)
+CONNECTION_LIMIT = ProblemKind(
+    "connection-limit",
+    Severity.NOTE,
+    "With userspace networking, a connection was refused at a limit within the last hour.",
+    "open fewer connections at a time, or use a kernel interface",
 )
 IPV6_DISABLED = ProblemKind(
     "ipv6-disabled",

@@ -12,6 +12,7 @@ from smeg.config.configuration import Config, defaults, parse
 from smeg.config.keys import KEYS
 from smeg.config.lint import lint
 from smeg.config.predecessor import is_predecessor_file, translate
+from smeg.config.userspace import ineffective_keys
 from smeg.config.variables import with_variables
 from smeg.config.writing import value_text
 from smeg.dns_labels import readable
@@ -46,8 +47,9 @@ def check_config_text(text: str, name: str, meshes: Mapping[str, str] | None = N
     """Validate a configuration, and return its non-default settings. A file of smegd is
     translated instead. `meshes` maps the ids of this node's meshes to their names, if known. Raises `LocalError`."""
     try:
-        changed = _changed_settings(parse(text, name, default_config()))
-        return {"predecessor": False, "set": changed, "notes": lint(text, name, meshes), "keys": []}
+        config = parse(text, name, default_config())
+        notes = lint(text, name, meshes) + ([] if os.environ.get("SMEG_BACKEND") else ineffective_keys(config))
+        return {"predecessor": False, "set": _changed_settings(config), "notes": notes, "keys": []}
     except LocalError:
         if not is_predecessor_file(text):
             raise

@@ -21,10 +21,10 @@ class Overlay:
             with suppress_codes("unknown-command"):  # The daemon is older.
                 self.proxy_socket = ask(PROXY_SOCKET({}))["path"]
 
-    def connect(self, to: Endpoint, seconds: float) -> socket.socket:
+    def connect(self, to: Endpoint, seconds: float, is_probe: bool = False) -> socket.socket:
         """Raises `OSError`."""
         if self.proxy_socket:
-            return connect_in_mesh(self.proxy_socket, to, seconds)
+            return connect_in_mesh(self.proxy_socket, to, seconds, is_probe=is_probe)
         return socket.create_connection((to.host, to.port), seconds)
 
     def test_tunnel(self, address: str, seconds: float, source: str = "::") -> float | None:

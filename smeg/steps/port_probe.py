@@ -91,7 +91,7 @@ def _single_tcp_port(text: str) -> int | None:
 def _try_connect(overlay: Overlay, address: str, port: int) -> ConnectAttempt:
     attempt = ConnectAttempt(address=address, port=port, result="answers", error="")
     try:
-        overlay.connect(Endpoint(address, port), CONNECT_SECONDS).close()
+        overlay.connect(Endpoint(address, port), CONNECT_SECONDS, is_probe=True).close()
     except ConnectionRefusedError:
         attempt["result"] = "refused"
     except TimeoutError:
@@ -107,6 +107,10 @@ def _failure_hint(overlay: Overlay, verdict: Allowed, attempts: Sequence[Connect
     results = {each["result"] for each in attempts}
     if not verdict["allowed"]:
         return "an admin can allow the port with `smeg-cli rules edit`"
+    if verdict.get("unpublished"):
+        return (
+            f"add {attempts[0]['port']} to `publish` in the configuration of {target}, and run `smeg-cli reload` there"
+        )
     if results == {"answers", "refused"}:
         is_by_ipv6 = any(":" in each["address"] for each in attempts if each["result"] == "answers")
         family, other = (6, "0.0.0.0") if is_by_ipv6 else (4, "::")

@@ -43,7 +43,7 @@ def mesh(request):
         user.run("cat >token.txt", input=db.call("invite", mesh="home")["token"])
         (block,) = recipes(GUIDE)["Userspace networking"]
         options = "--userspace" if request.param == "nat" else f"--userspace --proxy {PROXY}"
-        said = user.run(block.replace("--userspace", options).replace("db:5432", "db:8000"))
+        said = user.run(block.replace("--userspace", options).replace("smeg:5432", "smeg:8000"))
         yield SimpleNamespace(world=world, db=db, user=user, said=said, is_proxied=request.param == "proxy")
 
 
@@ -107,6 +107,7 @@ def test_other_local_users_stay_out(mesh):
     for uid in (0, 1000):
         assert mesh.user.gets("db.home.smeg", uid=uid) == ""
         assert mesh.user.attempt("curl -s --noproxy '*' 127.0.0.1:5432", uid).stdout == ""
+    assert "add 1000 to socksUsers" in mesh.user.attempt("smeg-cli status 2>&1").stdout
     mesh.user.run("echo 'socksUsers: 1000' >>.config/smegmesh/node.yaml; smeg-cli reload")
     wait_for_value("that user gets in", lambda: mesh.user.gets("db.home.smeg", uid=1000), "db", 20)
 

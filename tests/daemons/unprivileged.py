@@ -1,4 +1,4 @@
-"""The user nobody on a host without /dev/net/tun, and a network whose only way out is tinyproxy."""
+"""The user nobody on a host without /dev/net/tun, and a network whose only way out is an HTTP proxy."""
 
 import json
 import os
@@ -17,6 +17,16 @@ NOBODY = 65534
 PASSWORD = "open-sesame"
 PROXY = f"http://ada:{PASSWORD}@192.168.7.1:3128"
 _PROXY_CONFIG = f"Port 3128\nListen 192.168.7.1\nConnectPort 443\nBasicAuth ada {PASSWORD}\n"
+_SQUID_CONFIG = """http_port 192.168.7.1:3128
+acl tls port 443
+http_access deny CONNECT !tls
+http_access allow all
+visible_hostname proxy
+dns_nameservers 127.0.0.1
+access_log none
+cache_log /dev/null
+pinger_enable off
+"""
 _WEB_SERVER = "import http.server as h, socket; h.HTTPServer.address_family = socket.AF_INET6\n" + (
     "import socketserver; h.HTTPServer.server_bind = socketserver.TCPServer.server_bind\n"
     "h.ThreadingHTTPServer(('::', 8000), h.SimpleHTTPRequestHandler).serve_forever()"
@@ -32,11 +42,24 @@ def serve_name(host):
 def behind_proxy(world, host, names="", number=5):
     """The host gets no route and no DNS. `names` are lines for the proxy's hosts file."""
     need("tinyproxy")
+    _behind(world, host, number, ["tinyproxy", "-d", "-c"], _PROXY_CONFIG, names)
+
+
+def behind_squid(world, host):
+    """Returns its URL. As in Debian's configuration, CONNECT works only for port 443."""
+    need("squid")
+    _behind(world, host, 7, ["squid", "-N", "-f"], _SQUID_CONFIG)
+    return "http://192.168.7.1:3128"
+
+
+def _behind(world, host, number, program, config, names=""):
     router = Nat(world, number, host).router
     (router.folder / "hosts").write_text(names)
-    (router.folder / "proxy.conf").write_text(_PROXY_CONFIG)
-    router.run(["sh", "-ec", "sysctl -qw net.ipv4.ip_forward=0; mount --bind hosts /etc/hosts"])
-    router.start(["tinyproxy", "-d", "-c", "proxy.conf"])
+    (router.folder / "proxy.conf").write_text(config)
+    router.run(
+        ["sh", "-ec", "sysctl -qw net.ipv4.ip_forward=0; mount --bind hosts /etc/hosts; mount -t tmpfs none /dev/shm"]
+    )
+    router.start([*program, "proxy.conf"])
     host.run(["ip", "route", "del", "default"])
     wait_for("the proxy listens", lambda: ":3128" in router.run(["ss", "-ltn"]).stdout, 10)
 

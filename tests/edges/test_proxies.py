@@ -14,9 +14,10 @@ from hypothesis import strategies as st
 
 from smeg.config.configuration import parse
 from smeg.config.proxy_url import proxy_url
-from smeg.config.userspace import check_userspace
+from smeg.config.userspace import check_userspace, ineffective_keys
 from smeg.documents.endpoints import Endpoint
-from smeg.edges.netstack.gateway import Gateway, run_limited
+from smeg.edges.netstack.connections import run_limited
+from smeg.edges.netstack.gateway import Gateway
 from smeg.edges.netstack.proxy_requests import ProxyRequest, read_request
 from smeg.edges.netstack.socket_owner import peer_uid
 from smeg.edges.underlay.http_proxy import find_proxy
@@ -80,6 +81,8 @@ def test_a_closed_socket_has_no_owner():
         accepted, _ = server.accept()
         with accepted:
             assert peer_uid(accepted) == os.geteuid()
+            client.shutdown(socket.SHUT_WR)
+            assert peer_uid(accepted) == os.geteuid()
             client.close()
             assert peer_uid(accepted) is None
 
@@ -87,12 +90,23 @@ def test_a_closed_socket_has_no_owner():
 @pytest.mark.parametrize(
     "text",
     ["publish: 1080", "publish: 80:5\nlocalForward: 5:db:5", "localForward: 1080:db:5", "exitUse: any",
-     "exitOffer: true", "share: 192.168.1.0/24", "meshes: {home: {advertiseRoutes: true}}"],
+     "proxy: localhost:1080", "exitOffer: true", "share: 192.168.1.0/24", "meshes: {home: {advertiseRoutes: true}}"],
 )  # fmt: skip
 def test_userspace_networking_refuses_what_it_cannot_do_safely(text):
     config = parse(f"backend: netstack\n{text}", "node.yaml")
     with pytest.raises(LocalError):
         check_userspace(config)
+
+
+def test_a_node_is_not_its_own_proxy():
+    environ = {"https_proxy": "http://127.0.0.1:1080"}
+    assert [bool(find_proxy(parse(f"backend: {each}", "f"), environ)) for each in ("auto", "netstack")] == [True, False]
+
+
+@pytest.mark.parametrize(("backend", "key"), [("wireguard-go", "socksUsers"), ("netstack", "forwarding")])
+def test_a_key_without_effect_gets_a_warning(backend, key):
+    (warning,) = ineffective_keys(parse(f"backend: {backend}\nsocksUsers: any\nforwarding: host", "f"))
+    assert warning.startswith(f"{key}: has no effect")
 
 
 def forwarded(gateway, to):
@@ -111,8 +125,8 @@ def test_a_failing_port_forward_is_logged_once():
     with socket.socket() as closed:
         closed.bind(("127.0.0.1", 0))
         for _ in range(2):
-            with forwarded(gateway, closed) as client:
-                assert client.recv(1) == b""
+            with forwarded(gateway, closed) as client, pytest.raises(ConnectionResetError):
+                client.recv(1)
     assert logged == ["Connection refused"]
 
 

@@ -13,7 +13,7 @@ import os
 import re
 from pathlib import Path
 
-from smeg.edges.packaging.running import LOCKS
+from smeg.edges.packaging.running import GO_MODULE
 from tests.helpers.cache import build_step, cached
 from tests.machines import packages, trees
 from tests.machines.machine import Machine
@@ -102,7 +102,7 @@ def _python() -> Path:
 
 def _go() -> Path:
     names = [name for name in os.environ if name in ("GOPROXY", "GOSUMDB") or name.lower().endswith("_proxy")]
-    locks = [(packages.TOP / LOCKS / name).read_text() for name in ("go.mod", "go.sum")]
+    locks = [(packages.TOP / GO_MODULE / name).read_text() for name in ("go.mod", "go.sum")]
     return _image("go", _GO, 13, [*locks, *(f"{name}={os.environ[name]}" for name in sorted(names))])
 
 

@@ -10,7 +10,7 @@ from itertools import permutations
 import pytest
 import yaml
 
-from smeg.edges.packaging.running import LOCKS
+from smeg.edges.packaging.running import GO_MODULE, LOCKS
 from tests.helpers.pasting import recipes
 from tests.machines import packages
 from tests.machines.bed import open_bed
@@ -60,13 +60,12 @@ def test_the_containers_of_an_example_ping_each_other(machine: Machine, file: st
 
 
 @pytest.mark.parametrize(
-    ("lock", "said"), [("requirements.txt", "DO NOT MATCH THE HASHES"), ("go.sum", "checksum mismatch")]
+    ("lock", "said"),
+    [(f"{LOCKS}/requirements.txt", "DO NOT MATCH THE HASHES"), (f"{GO_MODULE}/go.sum", "checksum mismatch")],
 )
 def test_no_image_is_built_from_files_that_differ_from_the_locks(machine: Machine, lock: str, said: str) -> None:
     other_hashes = "s/(sha256:|h1:).{8}/\\100000000/"
-    machine.run(
-        f"rm -rf /root/other; cp -a /root/smegmesh /root/other; sed -Ei '{other_hashes}' /root/other/{LOCKS}/{lock}"
-    )
+    machine.run(f"rm -rf /root/other; cp -a /root/smegmesh /root/other; sed -Ei '{other_hashes}' /root/other/{lock}")
     done = machine.attempt("docker build /root/other", seconds=900)
     assert done.returncode
     assert said in done.stdout

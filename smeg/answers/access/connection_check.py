@@ -14,11 +14,13 @@ from smeg.dns_labels import label_or_text
 from smeg.documents.addresses import overlay_prefix
 from smeg.documents.keys import NodeKey
 from smeg.errors import LocalError
+from smeg.model.membership.annex_table import Annexes
 from smeg.model.membership.name_resolution import ambiguous_name_error, suggestion
+from smeg.model.membership.published_ports import published_ports
 from smeg.rules.entities import Entity, Kind, as_network, host_name_resolver
 from smeg.rules.parser import ALL, INTERNET, PREFIXES, canonical_name
 from smeg.rules.rebinding import command_to_rebind
-from smeg.rules.services import EVERYTHING, format_services, read_service
+from smeg.rules.services import EVERYTHING, Service, Services, format_services, intersection, read_service, union
 from smeg.rules.signed_rules import SignedRules
 from smeg.rules.users import with_owner_tags
 from smeg.rules.verdicts import Evaluator, Side, Verdict
@@ -35,7 +37,9 @@ class ConnectionCheck:
         meshes: Mapping[str, str],
         offline: frozenset[NodeKey] = frozenset(),
         expired: frozenset[str] = frozenset(),
+        annexes: Annexes | None = None,
     ) -> None:
+        self._annexes = annexes or {}
         self._expired = expired  # Ids of entities.
         self._signed = signed
         self._offline = offline
@@ -57,7 +61,15 @@ class ConnectionCheck:
         if expired := next((each.entity for each in (sender, receiver) if each.entity.id in self._expired), None):
             reason = f"the access of {expired.name} has expired"
             return {**response, "allowed": False, "line": None, "rule": "", "services": "nothing", "reason": reason}
+        if self._is_unpublished(receiver.entity, services):
+            note = f"{receiver.entity.name} uses userspace networking, and does not publish {format_services(services)}"
+            return {**response, "notes": [*response["notes"], note], "unpublished": True}
         return response
+
+    def _is_unpublished(self, host: Entity, services: Services) -> bool:
+        ports = published_ports(self._annexes, min(host.via)) if host.kind is Kind.MEMBER and host.via else None
+        served = union((*read_service("icmp"), *(Service("tcp", port, port) for port in ports or ())))
+        return ports is not None and not intersection(served, services)
 
     def _response(self, evaluator: Evaluator, sender: Side, receiver: Side, verdict: Verdict) -> AccessVerdict:
         unassigned = dict.fromkeys(each.entity.id for each in (sender, receiver) if evaluator.is_placeholder(each))

@@ -186,7 +186,15 @@ class RulesReport:
         signed = rules_of(self._current)
         meshes = {self._view.id: self._view.name, **self._meshes}
         members, expired = self._expired(source, destination)
-        check = ConnectionCheck(signed, (*members, *self._entities), self._view.id, meshes, self._view.pruned, expired)
+        check = ConnectionCheck(
+            signed,
+            (*members, *self._entities),
+            self._view.id,
+            meshes,
+            self._view.pruned,
+            expired,
+            self._view.facts.annexes,
+        )
         version = self._current.version if self._current is not None and signed.text is not None else 0
         verdict = check.answer(source, destination, port, resolve)
         verdict["notes"] = [with_admin_names(each, self._view.admin_names) for each in verdict["notes"]]

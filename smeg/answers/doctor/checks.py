@@ -94,7 +94,7 @@ def _check_backend(facts: Facts, config: Config) -> Iterable[Finding]:
         yield Finding("wireguard", State.GOOD, f"kernel {facts.kernel_release} {detail}")
     elif config.backend in ("auto", "userspace") and has_userspace:
         detail = "the kernel has no WireGuard, so " if config.backend == "auto" else ""
-        yield Finding("wireguard", State.GOOD, f"{detail}smeg-node uses {facts.program} (userspace)")
+        yield Finding("wireguard", State.GOOD, f"{detail}smeg-node uses {facts.program}")
         yield from _slow_wireguard_go(facts)
         if facts.tun_error and facts.daemon is None and not facts.access_denied:
             yield Finding("wireguard", State.WARNING, f"this user cannot open /dev/net/tun: {facts.tun_error}",

@@ -30,6 +30,7 @@ from smeg.commands.members import (
     OtherAddresses,
     Owned,
     Presence,
+    PublishedPorts,
     Traffic,
 )
 from smeg.commands.meshes import MeshRow
@@ -46,6 +47,7 @@ from smeg.membership.inventory import DeviceEntry
 from smeg.model.devices.device_list import Device, backup_peer_of
 from smeg.model.devices.handshake_reports import published_report
 from smeg.model.devices.numbers import why_without_ipv4
+from smeg.model.membership.published_ports import published_ports
 from smeg.model.membership.role_reasons import role_reason
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.route_policy import RoutePolicy
@@ -115,7 +117,7 @@ def member_rows(
     def row(member: Member, state: MemberState) -> MemberRow:
         key, certified = member.key, member.certified
         via, standby = _relays(view, member)
-        tags = sorted(facts.settings.tags_of(member))
+        tags, ports = sorted(facts.settings.tags_of(member)), published_ports(facts.annexes, key)
         return {
             "node": node_id(key),
             "name": member.record.name,
@@ -148,6 +150,7 @@ def member_rows(
             "tags": tags,
             **_owner_field(tags),
             **_other_addresses(view, member, facts.shown_ipv4(key), wall),
+            **(PublishedPorts() if ports is None else PublishedPorts(published=ports)),
         }
 
     return [row(each, state) for each, state in view.member_states() if state in states and only in (None, each.key)]

@@ -50,6 +50,7 @@ class NamesReport:
         *,
         is_applied: bool,
         lacks_upstream: bool = False,
+        has_proxy: bool = False,
     ) -> None:
         """`zone` is the DNS suffix of all meshes. `is_applied` says that all `services` serve the accepted domains."""
         self._view = view
@@ -58,6 +59,7 @@ class NamesReport:
         self._services = services
         self._is_applied = is_applied
         self._lacks_upstream = lacks_upstream
+        self._has_proxy = has_proxy
         self._records = view.facts.settings.dns_records
 
     def listed(self) -> NameList:
@@ -149,6 +151,8 @@ class NamesReport:
         if record.is_external and record.is_exact and self._external_domains.is_endpoint(record.base):
             # The record is not served: its name is the host name of a member's endpoint, which a tunnel depends on.
             return "endpoint"
+        if self._has_proxy:
+            return "needs-kernel" if record.is_forwarded else "proxy-only"
         if not self._services:
             return "not-served"
         if "dns" not in self._services and not self._fits_hosts_file(record):

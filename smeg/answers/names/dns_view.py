@@ -62,4 +62,12 @@ class DnsView:
         services, domains = self.services, self.external_domains
         is_applied = all(self._domains_by_actor.get(each) == domains.accepted for each in services)
         lacks_upstream = "dns" in services and self.server is not None and self.server.lacks_upstream
-        return NamesReport(view, domains, zone, services, is_applied=is_applied, lacks_upstream=lacks_upstream)
+        return NamesReport(
+            view,
+            domains,
+            zone,
+            services,
+            is_applied=is_applied,
+            lacks_upstream=lacks_upstream,
+            has_proxy="userspace" in self._actors,
+        )

@@ -13,6 +13,8 @@ const STATES = {
   "not-found": "does not resolve",
   unchecked: "not checked yet",
   "not-served": "only for devices",
+  "proxy-only": "through the proxy",
+  "needs-kernel": "needs a kernel interface",
   "no-target": "target is gone",
   endpoint: "in use as an endpoint",
 };

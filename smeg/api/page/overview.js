@@ -30,7 +30,7 @@ function card(world, mesh, choose) {
     ["Members", `${plural(rows.length - clients, "peer")}, ${plural(clients, "client")}`],
     ["Leader", leader ? link(leader, choose) : "none"],
     ["This machine", own?.dnsName || own?.ipv4 || mesh.address],
-    ["Interface", `${mesh.interface} (${mesh.backend})`],
+    ["Interface", `${mesh.interface} (${mesh.backend === "userspace" ? "wireguard-go" : mesh.backend})`],
     ["State", mesh.state],
   ];
   return h(

@@ -26,6 +26,7 @@ from smeg.edges.serving.api_client import ApiClient
 from smeg.edges.system.argument_types import BoundedInt
 from smeg.edges.system.service import API_TOKEN_FILE, api_service
 from smeg.errors import LocalError
+from smeg.steps.overlay import require_kernel
 
 _F = TypeVar("_F", bound=Callable[..., Any])
 _TIMEOUT_SECONDS = 30.0
@@ -74,6 +75,7 @@ def web(settings: CliSettings, mesh: str | None) -> None:
     # `converge` is a cheap way to resolve the mesh id. Do that first, so that no service is started for an unknown
     # mesh, or on a machine that is down.
     mesh = settings.ask(CONVERGE({"mesh": _only_mesh(settings) if mesh is None else mesh}))["mesh"]["id"]
+    require_kernel(settings.ask, "serving the web UI to other members")
     has_systemd = api_service() is not None
     if has_systemd and not _explicit_api_options():
         serve_api(settings)

@@ -30,6 +30,7 @@ from smeg.edges.disk.symlinks import refuse_links
 from smeg.edges.system.daemon_user import User, as_owner, as_user
 from smeg.edges.system.listeners import listener_at
 from smeg.edges.system.user_files import PRIVATE, new_file
+from smeg.edges.system.userspace_mode import has_own_daemon
 from smeg.errors import LocalError
 from smeg.steps.configuring import load_config
 from smeg.text_decoding import decode
@@ -115,7 +116,12 @@ def _show_restored(result: Mapping[str, Any]) -> None:
         report("note", f"the previous keys and meshes are in {result['set_aside']}")
         lost = "rules, tags, DNS records, token cancellations and evictions"
         report("warning", f"{lost} from after the backup are lost, unless another member has them")
-    report("hint", "start smeg-node with `smeg-cli up`")
+    if os.geteuid() == 0 or has_own_daemon():
+        report("hint", "start smeg-node with `smeg-cli up`")
+    else:
+        report(
+            "hint", "start smeg-node with `smeg-cli up --userspace`; add --publish and --forward, which backups lack"
+        )
 
 
 @contextmanager

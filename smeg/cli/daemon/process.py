@@ -14,6 +14,7 @@ from smeg.commands.node import STATUS
 from smeg.commands.values import Changed
 from smeg.default_paths import control_socket, default_folders
 from smeg.edges.disk.files import ensure_private_folder
+from smeg.edges.netstack.building import build_if_missing
 from smeg.edges.serving.control_client import default_socket
 from smeg.edges.serving.control_group import API_GROUP, VIEWERS, lacks_default_group
 from smeg.edges.system.accounts import make_group
@@ -23,6 +24,7 @@ from smeg.edges.system.systemctl import REPORT_AFTER
 from smeg.edges.system.userspace_mode import has_own_daemon
 from smeg.edges.system.writable import can_write
 from smeg.errors import LocalError, suppress_codes
+from smeg.steps.configuring import config_or_defaults
 from smeg.steps.polling import poll_for
 
 NO_AUTOSTART_HINT = "smeg-node will not start at boot on this machine: run this command again after every boot"
@@ -65,6 +67,7 @@ def ensure_running(settings: CliSettings) -> Running:
     if must_start:
         check_may_start()
         _make_default_groups()
+        _build_helper_if_used()
         manager.start()
         _await_daemon(settings.ask, manager)
     elif os.geteuid() == 0:
@@ -80,6 +83,7 @@ def restart_daemon(settings: CliSettings) -> None:
     except LocalError as error:
         hint = f"{error.problem.hint}; smeg-node was not restarted"
         raise LocalError(error.problem.code, error.problem.message, hint) from None
+    _build_helper_if_used()
     manager = node_service()
     manager.restart()
     _await_daemon(settings.ask, manager)
@@ -94,6 +98,11 @@ def admit_group(settings: CliSettings, group: str) -> None:
     if lacks_default_group(settings.control_socket, group):
         report("warning", f"{settings.control_socket} is still not open to the group {group}")
         report("hint", "check that its file system supports POSIX ACLs")
+
+
+def _build_helper_if_used() -> None:
+    if config_or_defaults().backend == "netstack":
+        build_if_missing(_report_wait)
 
 
 def _make_default_groups() -> None:

@@ -24,6 +24,8 @@ _RECORD_STATES = {
     "not-accepted": "its domain is not accepted",
     "needs-dns": "does not resolve: it needs DNS, but this host uses only a hosts file",
     "not-served": "does not resolve: neither dnsAddress nor hostsFile is set",
+    "proxy-only": "resolves in the local proxy and in forwards",
+    "needs-kernel": "does not resolve: split DNS needs a kernel interface",
     "no-target": "its target is gone",
     "endpoint": "public DNS answers instead, because it is the endpoint of a member",
     "not-found": "a lookup of the name has failed",

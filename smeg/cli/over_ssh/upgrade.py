@@ -78,7 +78,12 @@ def upgrade(
         upgrader = Upgrader(daemon, builds, mesh_id, logins.log_in, common.ask_password, dry_run)
         rows = _upgrade_sequentially(upgrader, selected)
     states = {row["state"] for row in rows}
-    _report_advice(states, logins.zone)
+    if "unreachable" in states and any(row["self"] and "published" in row for row in all_rows):
+        report(
+            "hint", "this node uses userspace networking, so ssh has no route to members; run this on another member"
+        )
+    else:
+        _report_advice(states, logins.zone)
     if settings.machine_format is not None:
         settings.write({"mesh": member_list["mesh"], "members": rows, "changed": "upgraded" in states})
     if "failed" in states:

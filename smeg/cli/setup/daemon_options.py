@@ -19,13 +19,15 @@ from smeg.commands.meshes import LIST_MESHES
 from smeg.commands.node import RELOAD
 from smeg.commands.values import MeshName
 from smeg.config.proxy_url import proxy_url
+from smeg.config.userspace import check_userspace
 from smeg.edges.system.argument_types import parse_argument
 from smeg.edges.system.interfaces import mesh_interfaces
 from smeg.edges.system.sysctls import ipv6_state
 from smeg.edges.underlay.proxy_password import save_password
 from smeg.errors import LocalError
 from smeg.problems.interfaces import no_ipv6_problem
-from smeg.steps.configuring import load_config
+from smeg.replacing import replace
+from smeg.steps.configuring import config_or_defaults, load_config
 
 
 def start_daemon(settings: CliSettings, config_values: Mapping[str, object], proxy: str | None = None) -> Running:
@@ -33,6 +35,8 @@ def start_daemon(settings: CliSettings, config_values: Mapping[str, object], pro
     url = parse_argument(proxy_url, proxy or "")
     if not (is_running := daemon_answers(settings)):
         check_may_start()
+    if url is not None:
+        check_userspace(replace(config_or_defaults(), proxy=url))
     has_new_password = False
     if proxy is not None:
         config_values = {**config_values, "proxy": str(url or "none")}
@@ -45,7 +49,7 @@ def start_daemon(settings: CliSettings, config_values: Mapping[str, object], pro
         return ensure_running(settings)
     if settings.socket is None and "backend" not in config_values:
         _check_ipv6(is_running=True)
-    is_updated = bool(config_values) and _reconfigure(settings, config_values)
+    is_updated = bool(config_values) and reconfigure(settings, config_values)
     if has_new_password:
         restart_daemon(settings)
     service = ensure_running(settings)
@@ -58,10 +62,10 @@ def set_ipv4_address(settings: CliSettings, mesh: MeshName, is_mesh_explicit: bo
     if len(names) > 1 and not is_mesh_explicit:
         raise click.UsageError("this machine is in several meshes, so --ipv4-address needs --mesh NAME")
     name = mesh["name"] if names.count(mesh["name"]) == 1 else mesh["id"]
-    return _reconfigure(settings, {"ipv4Address": address}, {"id": mesh["id"], "name": name})
+    return reconfigure(settings, {"ipv4Address": address}, {"id": mesh["id"], "name": name})
 
 
-def _reconfigure(settings: CliSettings, config_values: Mapping[str, object], mesh: MeshName | None = None) -> bool:
+def reconfigure(settings: CliSettings, config_values: Mapping[str, object], mesh: MeshName | None = None) -> bool:
     """Write the values, and reload or restart the running daemon. Returns whether the configuration changed."""
     if not update_config(config_values, mesh):
         return False

@@ -8,6 +8,7 @@ enabled, because the unit that restores the exit node's kill switch at boot is e
 from __future__ import annotations
 
 import os
+import shlex
 import signal
 from contextlib import suppress
 from pathlib import Path
@@ -21,6 +22,7 @@ from smeg.commands.members import MEMBERS, MemberList
 from smeg.commands.meshes import LIST_MESHES, MeshRow
 from smeg.config.configuration import Config
 from smeg.edges.disk.files import ensure_private_folder, store_errors, sync_folder, write_file
+from smeg.edges.disk.lock import LOCK_FILE, is_locked
 from smeg.edges.disk.saved_kill_switch import is_kill_switch_saved
 from smeg.edges.host_setup.exit_setting import with_exit_override
 from smeg.edges.host_setup.kill_switch import is_kill_switch_on, lift_kill_switch, rearm_kill_switch, restore_routing
@@ -33,8 +35,9 @@ from smeg.edges.system.processes import arguments_of, path_option, ssh_login
 from smeg.edges.system.service import NAME, executable_path
 from smeg.edges.system.userspace_mode import has_own_daemon
 from smeg.edges.system.writable import can_write
+from smeg.edges.underlay.http_proxy import proxy_variables
 from smeg.errors import LocalError, suppress_codes
-from smeg.steps.configuring import load_config
+from smeg.steps.configuring import config_or_defaults, load_config
 from smeg.steps.dependents import dependency_warnings
 
 _CLEAN_UP_SECONDS = 60.0
@@ -61,8 +64,7 @@ def down(settings: CliSettings, direct: bool, keep_block: bool, yes: bool) -> No
     if settings.control_socket != SOCKET and os.geteuid() == 0:
         raise click.UsageError(f"this command is only for the smeg-node at {SOCKET}")
     if has_own_daemon():
-        result = {"down": True, "changed": node_service().remove(), "blocked": False, "dependents": []}
-        show_done(settings, result, "your smeg-node is stopped; `smeg-cli up` starts it again")
+        _stop_own_daemon(settings)
         return
     require_root("disconnect this machine")
     config, was_down = load_config(None), is_down()
@@ -91,6 +93,18 @@ def down(settings: CliSettings, direct: bool, keep_block: bool, yes: bool) -> No
     elif lifts_kill_switch:
         changed |= as_owner(config.state_dir, lambda: lift_kill_switch(config.state_dir), result=bool)
     _report_down(settings, config, changed=changed, warnings=warnings)
+
+
+def _stop_own_daemon(settings: CliSettings) -> None:
+    changed, config = node_service().remove(), config_or_defaults()
+    if is_locked(config.state_dir):
+        message = f"a process still uses {config.state_dir}, but does not listen at {settings.control_socket}"
+        lock = shlex.quote(str(config.state_dir / LOCK_FILE))
+        raise LocalError("stop-failed", message, f"if it runs on this host, stop it with `kill -INT $(cat {lock})`")
+    result = {"down": True, "changed": changed, "blocked": False, "dependents": []}
+    show_done(settings, result, "your smeg-node is stopped; `smeg-cli up` starts it again")
+    if variables := proxy_variables(config, os.environ, own=True):
+        report("hint", f"programs in this shell still use its proxy; run `unset {' '.join(variables)}`")
 
 
 def _report_down(settings: CliSettings, config: Config, changed: bool, warnings: list[str]) -> None:

@@ -31,6 +31,7 @@ from smeg.cli.settings import CliSettings
 from smeg.cli.setup.daemon_options import set_ipv4_address, start_daemon
 from smeg.cli.setup.ipv4_wait import ChosenAddress, await_address
 from smeg.cli.setup.join_or_create import DEFAULT_MESH, MeshSetup, check_not_evicted, find_or_create_mesh, join
+from smeg.cli.setup.local_ports import LocalPorts, await_local_ports, postpone_forwards, save_forwards, show_local_ports
 from smeg.cli.setup.userspace import userspace_values
 from smeg.cli.sudo import with_sudo
 from smeg.commands.declaration import Ask
@@ -69,7 +70,7 @@ _MAX_PING_TIMEOUT = 4.0
 _HEADLINES = {"made": "This machine has created", "joined": "This machine has joined"}
 
 
-class _Setup(MeshSetup, Running, ChosenAddress):
+class _Setup(MeshSetup, Running, ChosenAddress, LocalPorts):
     """The results of the steps that change this machine. `did` says whether it has created or joined the mesh,
     `already` that it was a member before, and `left` lists the empty meshes of the same name that it has left."""
 
@@ -90,7 +91,6 @@ class _Result(_Setup):
     name_hints: list[str]  # Hints about member names that do not resolve.
     confined: str  # A hint that only machines in this LAN can connect.
     alone: list[str]  # The ids of this node's other meshes that have no other member.
-    socks: str  # The local proxy, with userspace networking.
     viewer: str  # The user who ran sudo, and who could be given read-only access instead.
 
 
@@ -155,6 +155,7 @@ def up(
     config_values: dict[str, object] = {key: value for key, value in options.items() if value is not None}
     if userspace or publish or forward:
         config_values |= userspace_values(userspace, publish, forward)
+    forwards = postpone_forwards(config_values)
     if userspace and os.geteuid() != 0 and not has_own_daemon():
         update_config(config_values)  # From here on, no command of this user talks to root's daemon.
     deadline = None if settings.timeout is None else time.monotonic() + settings.timeout
@@ -189,12 +190,14 @@ def up(
     is_isolated = bool(silent) and not reached
     if code_or_token is not None and not is_isolated:
         remove_cached_token(code_or_token)
-    setup: _Setup = {**membership, **service, **ipv4_fields}
+    if forwards is not None:
+        service["changed"] |= save_forwards(settings, forwards)
+    setup: _Setup = {**membership, **service, **ipv4_fields, **await_local_ports(settings)}
     setup["changed"] |= not membership.get("already")
     wants_invite = not (no_invite or was_down or url)
     result = _collect_result(settings, setup, reached, silent, wants_invite)
     settings.show(result, lambda _: _show_result(result, wants_invite, settings.ask))
-    return UNHEALTHY if is_isolated or "ipv4_refusal" in result else 0
+    return UNHEALTHY if is_isolated or "ipv4_refusal" in result or result["port_problems"] else 0
 
 
 def _collect_result(
@@ -222,7 +225,6 @@ def _collect_result(
         "confined": lan_only_hint(settings.ask, mesh_id, mesh_name, has_joined),
         "left": setup.get("left", []),
         "alone": _other_empty_meshes(settings, mesh_id) if has_joined else [],
-        "socks": userspace["proxy"] if (userspace := settings.ask(STATUS({})).get("userspace")) else "",
         "viewer": _user_needing_sudo(),
     }
 
@@ -314,8 +316,7 @@ def _show_membership(result: _Result) -> None:
         report("problem", sanitise(result["ipv4_refusal"]))
     if result["reached"]:
         print_message(sanitise(f"{', '.join(result['reached_as'])} answered."))
-    if result["socks"]:
-        print_message(f"Programs reach members through a proxy: export ALL_PROXY=socks5h://{result['socks']}")
+    show_local_ports(result)
     if result["silent"]:
         advice = "" if result["problems"] else "; run `smeg-cli doctor` to find out why"
         report("silent", f"{', '.join(result['silent'])} did not answer{advice}")

@@ -6,7 +6,8 @@ import os
 import socket
 from collections.abc import Sequence
 from contextlib import suppress
-from threading import Thread
+from functools import partial
+from threading import Event, Thread
 
 import click
 
@@ -15,8 +16,9 @@ from smeg.cli.settings import CliSettings
 from smeg.config.userspace import check_userspace
 from smeg.config.userspace_ports import local_forward, published_port
 from smeg.documents.endpoints import Endpoint
+from smeg.edges.netstack.building import build_if_missing
+from smeg.edges.netstack.streams import receive
 from smeg.edges.system.argument_types import BoundedInt, parse_argument
-from smeg.edges.system.userspace_mode import helper_program
 from smeg.errors import LocalError
 from smeg.replacing import replace
 from smeg.steps.configuring import default_config, default_config_file, load_config
@@ -36,11 +38,11 @@ def userspace_values(switch_on: bool, publish: Sequence[str], forward: Sequence[
         config = replace(config, local_forward=tuple(parse_argument(local_forward, f) for f in forward if f != "none"))
         values["localForward"] = config.local_forward
     if switch_on and config.backend != "netstack":
-        helper_program()
+        build_if_missing(partial(report, "waiting"))
         config = replace(config, backend="netstack", socks_port=_free_port(config.socks_port))
         values |= {"backend": config.backend, "socksPort": config.socks_port}
         if os.geteuid() == 0:  # Root's daemon may run as another user.
-            values["socksUsers"] = sorted({0, *config.socks_users})
+            values["socksUsers"] = list(dict.fromkeys((0, *config.socks_users)))
     check_userspace(config)
     if publish and config.publish:
         report("warning", "a published service sees every caller as localhost, so it must not trust that address")
@@ -67,11 +69,7 @@ def nc(settings: CliSettings, host: str, port: int) -> None:
     try:
         with Overlay(settings.ask).connect(to, settings.timeout_or(_CONNECT_SECONDS)) as connection:
             connection.settimeout(None)
-            Thread(target=_send_input, args=(connection,), daemon=True).start()
-            while data := connection.recv(65536):
-                click.echo(data, nl=False)
-    except BrokenPipeError:
-        return  # The reader of the output has finished.
+            _copy_standard_streams(connection)
     except (OSError, UnicodeError) as error:
         message = f"the connection to {to} has failed: {getattr(error, 'strerror', None) or error}"
         raise LocalError(
@@ -79,8 +77,19 @@ def nc(settings: CliSettings, host: str, port: int) -> None:
         ) from error
 
 
-def _send_input(connection: socket.socket) -> None:
-    with suppress(OSError):  # The receiving side reports it.
-        while data := os.read(0, 65536):
-            connection.sendall(data)
-        connection.shutdown(socket.SHUT_WR)
+def _copy_standard_streams(connection: socket.socket) -> None:
+    half_closed = Event()
+
+    def send_input() -> None:
+        with suppress(OSError):  # The receiving side reports it.
+            while data := os.read(0, 65536):
+                connection.sendall(data)
+            half_closed.set()
+            connection.shutdown(socket.SHUT_WR)
+
+    Thread(target=send_input, daemon=True).start()
+    while data := receive(connection, half_closed):
+        try:
+            click.echo(data, nl=False)
+        except BrokenPipeError:
+            return  # The reader of the output has finished.

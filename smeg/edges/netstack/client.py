@@ -8,7 +8,7 @@ import time
 from functools import partial
 
 from smeg.documents.endpoints import Endpoint
-from smeg.edges.netstack.proxy_requests import PING, PING_TEST, REFUSED, read_head
+from smeg.edges.netstack.proxy_requests import PING, PING_TEST, REFUSED, WANTS_TCP, read_head
 from smeg.edges.system.sockets import closed_on_error
 
 
@@ -21,14 +21,21 @@ def read_exactly(connection: socket.socket, count: int) -> bytes:
     return data
 
 
-def connect_in_mesh(path: str, to: Endpoint, seconds: float, method: str = "CONNECT") -> socket.socket:
-    """Raises `OSError`, of the same class as a direct connection would."""
-    connection = socket.socket(socket.AF_UNIX)
+def connect_in_mesh(
+    path: str, to: Endpoint, seconds: float, method: str = "CONNECT", is_probe: bool = False
+) -> socket.socket:
+    """A probe carries no data, and is not retried. Raises `OSError`, of the same class as a direct connection would."""
+    with socket.socket(socket.AF_UNIX) as daemon:
+        daemon.settimeout(seconds)
+        daemon.connect(path)
+        header = "" if is_probe else f"{WANTS_TCP}\r\n"
+        daemon.sendall(f"{method} {to} HTTP/1.1\r\n{header}\r\n".encode(errors="replace"))
+        start, passed, _, _ = socket.recv_fds(daemon, 1, 1)  # A daemon of 1.7.0 passes no socket.
+        connection = socket.socket(fileno=passed[0] if passed else daemon.detach())
     with closed_on_error(connection):
         connection.settimeout(seconds)
-        connection.connect(path)
-        connection.sendall(f"{method} {to} HTTP/1.1\r\n\r\n".encode(errors="replace"))
-        _, status, reason = read_head(partial(read_exactly, connection)).decode().splitlines()[0].split(" ", 2)
+        head = read_head(partial(read_exactly, connection), b"" if passed else start)
+        _, status, reason = head.decode().splitlines()[0].split(" ", 2)
         if status != "200":
             other = errno.ETIMEDOUT if status == "504" else errno.EHOSTUNREACH
             raise OSError(errno.ECONNREFUSED if reason == REFUSED else other, reason)
@@ -38,5 +45,5 @@ def connect_in_mesh(path: str, to: Endpoint, seconds: float, method: str = "CONN
 def ping_in_mesh(path: str, address: str, seconds: float, is_self_test: bool) -> float:
     """The RTT in seconds, including the way through the daemon. Raises `OSError`."""
     began = time.monotonic()
-    connect_in_mesh(path, Endpoint(address, 1), seconds, PING_TEST if is_self_test else PING).close()
+    connect_in_mesh(path, Endpoint(address, 1), seconds, PING_TEST if is_self_test else PING, is_probe=True).close()
     return time.monotonic() - began

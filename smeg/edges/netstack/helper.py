@@ -1,4 +1,4 @@
-"""Runs one `smeg-netstack`, whose source is in `smeg/edges/packaging/locks/netstack/`. All channels are socket pairs.
+"""Runs one `smeg-netstack`, whose source is in `go/`. All channels are socket pairs.
 
 | Channel | Messages |
 |---|---|
@@ -26,8 +26,9 @@ from threading import RLock, Thread
 import orjson
 
 from smeg.documents.endpoints import Endpoint
+from smeg.edges.netstack.building import helper_program
 from smeg.edges.system.sockets import closed_on_error
-from smeg.edges.system.userspace_mode import HELPER, helper_program
+from smeg.edges.system.userspace_mode import HELPER
 from smeg.edges.wireguard import uapi
 from smeg.edges.wireguard.errors import error_for_errno
 from smeg.host.own_pings import ECHO_ID, ROUTINE_TEST_PREFIX, SELF_TEST_PREFIX

@@ -8,18 +8,22 @@ from functools import partial
 from pathlib import Path
 from threading import BoundedSemaphore
 
+from smeg.config.userspace_ports import ANY_USER
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.netstack.client import read_exactly
-from smeg.edges.netstack.gateway import MAX_CONNECTIONS, Gateway, run_limited
+from smeg.edges.netstack.connections import MAX_CONNECTIONS, run_limited
+from smeg.edges.netstack.gateway import Gateway
 from smeg.edges.netstack.proxy_requests import ProxyRequest, read_request
 from smeg.edges.netstack.socket_owner import peer_uid
+from smeg.edges.netstack.streams import tcp_pair
+from smeg.problems.interfaces import CONNECTION_LIMIT
 
 _REQUEST_SECONDS = 30.0
 _MAX_PER_TURN = 64
 
 
 class Listeners:
-    def __init__(self, gateway: Gateway, uids: Collection[int]) -> None:
+    def __init__(self, gateway: Gateway, uids: Collection[int | str]) -> None:
         self._gateway = gateway
         self._uids = uids
         self._slots = BoundedSemaphore(MAX_CONNECTIONS)
@@ -47,20 +51,36 @@ class Listeners:
                     client, _address = listening.accept()
                 except (BlockingIOError, ConnectionError):
                     break
-                if (uid := peer_uid(client)) in self._uids:
-                    run_limited(self._slots, client, partial(self._serve, client, forward_to))
-                else:
-                    client.close()
-                    yield uid
+                if ANY_USER not in self._uids and (uid := peer_uid(client)) not in self._uids:
+                    with client:
+                        if uid is not None or not _has_only_closed(client):
+                            yield uid
+                elif not run_limited(self._slots, client, partial(self._serve, client, forward_to)):
+                    message = f"a connection from this host found no free slot, of at most {MAX_CONNECTIONS}"
+                    self._gateway.report(CONNECTION_LIMIT.problem(message))
 
     def _serve(self, client: socket.socket, forward_to: Endpoint | None) -> None:
         client.settimeout(_REQUEST_SECONDS)
         request = (
             ProxyRequest(forward_to) if forward_to else read_request(partial(read_exactly, client), client.sendall)
         )
-        if request is not None:
+        if request is not None and request.wants_tcp and client.family == socket.AF_UNIX:
+            near, far = tcp_pair()
+            with near:
+                with far:
+                    socket.send_fds(client, [b"+"], [far.fileno()])
+                self._gateway.serve(near, request)
+        elif request is not None:
             self._gateway.serve(client, request)
 
     def close(self) -> None:
         for each in self._sockets:
             each.close()
+
+
+def _has_only_closed(client: socket.socket) -> bool:
+    """Whether the client has gone without sending anything, as a health check of the port does."""
+    try:
+        return not client.recv(1, socket.MSG_PEEK | socket.MSG_DONTWAIT)
+    except OSError as error:
+        return isinstance(error, ConnectionError)

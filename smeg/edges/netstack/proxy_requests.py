@@ -15,6 +15,8 @@ from smeg.documents.endpoints import Endpoint
 
 PING, PING_TEST = "PING", "PING-TEST"
 REFUSED = "Connection refused"
+WANTS_TCP = "Proxy-Socket: tcp"
+"""With this header, a client of the Unix socket is passed a TCP socket to go on with, which can show a reset."""
 _MAX_HEAD_BYTES = 32 * 1024
 _SOCKS_ERRORS = {errno.ECONNREFUSED: 5, errno.EOPNOTSUPP: 7}
 _SOCKS_UNREACHABLE = 4
@@ -26,7 +28,13 @@ class ProxyRequest(NamedTuple):
     method: str = ""
     """`SOCKS`, an HTTP method, or empty for a port forward."""
     prefix: bytes = b""
-    """The rewritten request head, which is sent before the client's further bytes."""
+    """The rewritten head of a plain HTTP request."""
+    wants_tcp: bool = False
+
+    def head_for_proxy(self, authorization: str) -> bytes:
+        """That head with an absolute URL. `authorization` is a header line, or empty."""
+        absolute = self.prefix.replace(b" /", f" http://{str(self.to).removesuffix(':80')}/".encode(), 1)
+        return absolute.replace(b"\r\n", f"\r\n{authorization}".encode(), 1)
 
     def success(self) -> bytes:
         if self.method == "SOCKS":
@@ -92,8 +100,16 @@ def _parse_http(head: bytes) -> ProxyRequest:
         raise ValueError("the URL is not absolute")
     request = ProxyRequest(Endpoint(url.hostname, url.port or 80), method)
     if is_tunnel:
-        return request
-    # The connection is not reused, because the client's next request may be for another host.
+        return request._replace(wants_tcp=WANTS_TCP.encode() in headers)
     line = f"{method} /{target[len('http://' + url.netloc) :].removeprefix('/')} {version}".encode()
-    kept = [each for each in headers if not each.lower().startswith((b"proxy-", b"connection:", b"keep-alive:"))]
-    return request._replace(prefix=b"\r\n".join([line, *kept, b"Connection: close", b"", b""]))
+    kept = [each for each in headers if not is_hop_by_hop(each)]
+    option = b"Upgrade" if any(each.lower().startswith(b"upgrade:") for each in kept) else b"close"
+    return request._replace(prefix=b"\r\n".join([line, *kept, b"Connection: " + option, b"", b""]))
+
+
+def is_hop_by_hop(header: bytes) -> bool:
+    return header.lower().startswith((b"proxy-", b"connection:", b"keep-alive:"))
+
+
+def bad_request() -> bytes:
+    return _http_error(400, "The request is not valid HTTP")

@@ -9,13 +9,15 @@ from functools import cache
 
 from smeg.edges.system.sysctls import read_kernel_file
 
-_NETLINK_SOCK_DIAG, _BY_FAMILY, _REQUEST, _ESTABLISHED = 4, 20, 1, 1
+_NETLINK_SOCK_DIAG, _BY_FAMILY, _REQUEST = 4, 20, 1
+_OPEN_STATES = 1, 4, 5
+"""ESTABLISHED, and after a half-close FIN_WAIT1 and FIN_WAIT2."""
 _ANSWER = struct.Struct("=4xH10xxB62xII")
 """The type of the message, and the state, uid and inode of `struct inet_diag_msg`."""
 
 
 def peer_uid(connection: socket.socket) -> int | None:
-    """None if it is unknown. A socket that is closing has no owner, although the kernel reports uid 0."""
+    """None if it is unknown. A closed socket has no inode and no owner, although the kernel reports uid 0."""
     with suppress(OSError, struct.error):
         if connection.family == socket.AF_UNIX:
             uid: int | None = struct.unpack("iII", connection.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, 12))[1]
@@ -31,7 +33,7 @@ def _tcp_owner(local: tuple[str, int], remote: tuple[str, int]) -> int | None:
     with socket.socket(socket.AF_NETLINK, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK, _NETLINK_SOCK_DIAG) as netlink:
         netlink.send(struct.pack("=IHH8x", 16 + len(query), _BY_FAMILY, _REQUEST) + query)
         kind, state, uid, inode = _ANSWER.unpack_from(netlink.recv(4096))
-    return int(uid) if kind == _BY_FAMILY and state == _ESTABLISHED and inode else None
+    return int(uid) if kind == _BY_FAMILY and state in _OPEN_STATES and inode else None
 
 
 @cache

@@ -7,7 +7,7 @@ import json
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from smeg.edges.packaging.running import LOCKS
+from smeg.edges.packaging.running import GO_MODULE, LOCKS
 from smeg.edges.packaging.runtime import WIREGUARD
 from smeg.edges.packaging.tools import (
     ARCHITECTURES,
@@ -73,8 +73,8 @@ def _lock_python_packages(tools: Tools, lock: Path, packages: list[str]) -> None
 
 def _lock_wireguard(tools: Tools) -> None:
     for name in ("go.mod", "go.sum"):
-        (LOCKS / name).unlink(missing_ok=True)
-    tools.go("mod", "init", "smegmesh/locks")
+        (GO_MODULE / name).unlink(missing_ok=True)
+    tools.go("mod", "init", "smegmesh/netstack")
     tools.go("mod", "edit", f"-go={_OLDEST_GO}")
     tools.go("get", "-tool", f"{WIREGUARD}@latest")
     tools.go("mod", "tidy")  # Adds what smeg-netstack imports.

@@ -11,6 +11,8 @@ from click import ClickException
 
 PACKAGING = Path("smeg/edges/packaging")
 LOCKS = PACKAGING / "locks"
+GO_MODULE = Path("smeg/edges/netstack/go")
+"""The source of smeg-netstack. Its go.mod and go.sum also pin wireguard-go."""
 
 
 def run(*command: str | Path, cwd: Path | None = None, **environment: str) -> str:

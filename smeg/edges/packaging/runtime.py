@@ -11,7 +11,7 @@ from tempfile import TemporaryDirectory
 from smeg.edges.packaging import licences
 from smeg.edges.packaging.folder import compile_modules
 from smeg.edges.packaging.packages import INSTALL_DIR
-from smeg.edges.packaging.running import LOCKS, PACKAGING
+from smeg.edges.packaging.running import GO_MODULE, LOCKS, PACKAGING
 from smeg.edges.packaging.tools import PYTHON, REQUIREMENTS, Architecture, Tools, conda_create
 
 WIREGUARD = "golang.zx2c4.com/wireguard"
@@ -25,7 +25,7 @@ _UNUSED_STDLIB = shutil.ignore_patterns(
 def runtime(tools: Tools, arch: Architecture) -> Path:
     """The runtime's folder in the cache. It is rebuilt if a lock file or the code that builds it has changed."""
     code = [PACKAGING / f"{name}.py" for name in ("runtime", "licences", "folder", "tools")]
-    inputs = [*sorted(filter(Path.is_file, LOCKS.rglob("*"))), *code]
+    inputs = [*sorted(filter(Path.is_file, LOCKS.rglob("*"))), *sorted(GO_MODULE.iterdir()), *code]
     return tools.cached(f"runtime-{arch.name}", inputs, partial(_build, tools, arch))
 
 
@@ -47,7 +47,7 @@ def _build(tools: Tools, arch: Architecture, folder: Path) -> None:
         tools.pip("install", "--prefix", folder, "--require-hashes", "-r", REQUIREMENTS, *wheel_options(arch))
         libraries = _copy_libraries(tools, conda, folder)
         tools.llvm("strip", "--strip-unneeded", python, *libraries, *folder.glob(f"{_STDLIB}/lib-dynload/*.so"))
-        for name, source in (("wireguard-go", WIREGUARD), ("smeg-netstack", "./netstack")):
+        for name, source in (("wireguard-go", WIREGUARD), ("smeg-netstack", ".")):
             tools.go(
                 "build",
                 "-trimpath",
@@ -61,7 +61,7 @@ def _build(tools: Tools, arch: Architecture, folder: Path) -> None:
         parts = [
             *licences.conda_components(conda, {str(file.relative_to(folder)) for file in (python, *libraries)}),
             *licences.python_components(folder),
-            *licences.go_components(tools, WIREGUARD, "./netstack"),
+            *licences.go_components(tools, WIREGUARD, "."),
         ]
         licences.write(folder, parts)
     compile_modules(tools.python, folder, folder / _STDLIB)

@@ -13,7 +13,7 @@ from pathlib import Path
 
 from click import ClickException
 
-from smeg.edges.packaging.running import LOCKS, run
+from smeg.edges.packaging.running import GO_MODULE, LOCKS, run
 
 PYTHON = "3.13"
 """The version of Python in a release. The package immutables has no wheel for a later version."""
@@ -89,7 +89,7 @@ class Tools:
 
     def go(self, *arguments: str | Path, arch: Architecture = BUILD_HOST, **environment: str) -> str:
         settings = {"CGO_ENABLED": "0", "GOTOOLCHAIN": "local", "GOROOT": "", "GOWORK": "off", "GOARCH": arch.go}
-        return run(self.folder / "bin/go", *arguments, cwd=LOCKS, **settings, **environment)
+        return run(self.folder / "bin/go", *arguments, cwd=GO_MODULE, **settings, **environment)
 
     def pip(self, *arguments: str | Path, **environment: str) -> str:
         command = [self.folder / "bin/uv", "--quiet", "pip", *arguments, "--python", self.python]

@@ -50,6 +50,7 @@ class ControlServer:
         address = socket_address(path)
         self._socket_file = ExitStack()
         bound, groups = self._socket_file.enter_context(bound_control_socket(path, group, viewers))
+        self._group_names = group, viewers
         self._group, self._viewers = groups
         self._context = zmq.Context()
         self.dropped = 0
@@ -70,6 +71,12 @@ class ControlServer:
         except BaseException:
             self.close()
             raise
+
+    def listen_also(self, path: Path) -> None:
+        """Raises `LocalError`, like the constructor."""
+        address = socket_address(path)
+        bound, _ = self._socket_file.enter_context(bound_control_socket(path, *self._group_names))
+        self._listen(bound, address)
 
     @property
     def _is_private(self) -> bool:

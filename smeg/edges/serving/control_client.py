@@ -18,7 +18,7 @@ import zmq
 
 from smeg.commands.declaration import Call, R
 from smeg.control_protocol import MAX_REPLY, Command, decode_reply, encode_request
-from smeg.default_paths import control_socket, default_folders
+from smeg.default_paths import control_socket, default_folders, lasting_runtime_dir
 from smeg.edges.serving.control_group import SOCKET_MODE
 from smeg.edges.system.down_marker import SOCKET, down_error, is_down
 from smeg.edges.system.userspace_mode import has_own_daemon
@@ -94,7 +94,10 @@ def default_socket() -> Path:
         return control_socket(Path(runtime_dir))
     _, own_runtime_dir = default_folders(root=os.geteuid() == 0, environ=os.environ)
     own_socket = control_socket(own_runtime_dir)
-    if own_socket.exists() or has_own_daemon():
+    if has_own_daemon():
+        lasting_socket = control_socket(lasting_runtime_dir(os.environ))
+        return lasting_socket if os.path.exists(lasting_socket) else own_socket
+    if own_socket.exists():
         return own_socket
     return SOCKET if SOCKET.parent.exists() or is_down() else own_socket
 

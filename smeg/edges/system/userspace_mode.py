@@ -1,14 +1,14 @@
-"""Tells whether an ordinary user has a daemon with userspace networking, and finds its helper program."""
+"""Tells whether an ordinary user has a daemon with userspace networking."""
 
 from __future__ import annotations
 
 import os
 import re
-import shutil
-import sys
 from contextlib import suppress
+from pathlib import Path
 
-from smeg.default_paths import default_config_file
+from smeg.default_paths import default_config_file, default_folders, lasting_runtime_dir
+from smeg.errors import suppress_codes
 
 HELPER = "smeg-netstack"
 
@@ -25,10 +25,10 @@ def has_own_daemon() -> bool:
     return False
 
 
-def helper_program() -> str:
-    """Raises `LocalError`."""
-    if found := shutil.which(HELPER, path=f"{sys.prefix}/bin") or shutil.which(HELPER):
-        return found
-    from smeg.problems.interfaces import NO_BACKEND  # Other commands do not need it.
-
-    raise NO_BACKEND.error(f"userspace networking needs the program {HELPER}, which is not installed", "netstack")
+def second_runtime_dir(runtime_dir: Path) -> Path | None:
+    """Where a user's daemon listens too, if its `runtimeDir` is the default one, and ends with the login session."""
+    with suppress_codes("no-home"):
+        lasting = lasting_runtime_dir(os.environ)
+        if os.geteuid() != 0 and lasting != runtime_dir == default_folders(False, os.environ)[1]:
+            return lasting
+    return None

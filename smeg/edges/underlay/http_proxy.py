@@ -8,14 +8,15 @@ import re
 import socket
 import time
 from base64 import b64encode
-from collections.abc import Mapping
-from contextlib import suppress
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager, suppress
 from ipaddress import ip_network
 
 from msgspec import Struct
 
 from smeg.config.configuration import Config
 from smeg.config.proxy_url import ProxyUrl, proxy_url
+from smeg.config.userspace import is_own_proxy
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.system.sockets import closed_on_error, parse_address
 from smeg.edges.underlay.proxy_password import saved_password
@@ -49,17 +50,30 @@ class HttpProxy(Struct, frozen=True):
                     return False
         return True
 
-    def tunnel(self, to: Endpoint, seconds: float) -> socket.socket:
-        """The proxy resolves a name. Raises `ProxyError`."""
+    @property
+    def authorization(self) -> str:
+        """The header line with the login, if there is one."""
         login = b64encode(f"{self.url.user}:{self.url.password}".encode()).decode()
-        header = f"Proxy-Authorization: Basic {login}\r\n" if self.url.user else ""
+        return f"Proxy-Authorization: Basic {login}\r\n" if self.url.user else ""
+
+    @contextmanager
+    def _naming_proxy(self) -> Iterator[None]:
         try:
-            connection = connect(self.url.endpoint, seconds)
-            with closed_on_error(connection):
-                connection.sendall(f"CONNECT {to} HTTP/1.1\r\nHost: {to}\r\n{header}\r\n".encode())
-                status = _read_status(connection, time.monotonic() + seconds)
+            yield
         except OSError as error:
             raise ProxyError(0, f"no answer from the proxy {self.url.endpoint}: {error.strerror or error}") from error
+
+    def connect(self, seconds: float) -> socket.socket:
+        """Raises `ProxyError`."""
+        with self._naming_proxy():
+            return connect(self.url.endpoint, seconds)
+
+    def tunnel(self, to: Endpoint, seconds: float) -> socket.socket:
+        """The proxy resolves a name. Raises `ProxyError`."""
+        connection = self.connect(seconds)
+        with self._naming_proxy(), closed_on_error(connection):
+            connection.sendall(f"CONNECT {to} HTTP/1.1\r\nHost: {to}\r\n{self.authorization}\r\n".encode())
+            status = _read_status(connection, time.monotonic() + seconds)
         if status // 100 == 2:
             return connection
         connection.close()
@@ -99,6 +113,27 @@ def find_proxy(config: Config, environ: Mapping[str, str] = os.environ) -> HttpP
         is_complete = url.password or not url.user
         return HttpProxy(url if is_complete else replace(url, password=saved_password(config.state_dir)))
     with suppress(ValueError):
-        if url := proxy_url(environ.get("https_proxy") or environ.get("HTTPS_PROXY")):
-            return HttpProxy(url, is_fallback=True, no_proxy=environ.get("no_proxy") or environ.get("NO_PROXY", ""))
+        url = proxy_url(environ.get("https_proxy") or environ.get("HTTPS_PROXY"))
+        if url and not is_own_proxy(config, url.endpoint):
+            return HttpProxy(url, is_fallback=True, no_proxy=_no_proxy(environ))
     return None
+
+
+def proxy_for_programs(config: Config, environ: Mapping[str, str] = os.environ) -> HttpProxy | None:
+    """The next proxy for the local one. Only the key `proxy` counts, and `no_proxy` applies. Raises `LocalError`."""
+    proxy = find_proxy(config, environ={})
+    return proxy and replace(proxy, no_proxy=_no_proxy(environ))
+
+
+def _no_proxy(environ: Mapping[str, str]) -> str:
+    return environ.get("no_proxy") or environ.get("NO_PROXY", "")
+
+
+def proxy_variables(config: Config, environ: Mapping[str, str], own: bool) -> list[str]:
+    """The variables that name this node's own proxy, or those that name another HTTP proxy."""
+    found = []
+    for name in ("https_proxy", "http_proxy", "HTTPS_PROXY", "HTTP_PROXY"):
+        with suppress(ValueError):
+            if (url := proxy_url(environ.get(name))) and is_own_proxy(config, url.endpoint) == own:
+                found.append(name)
+    return found

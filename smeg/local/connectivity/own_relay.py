@@ -156,6 +156,8 @@ class RelayChoice:
 
     def _search(self, members: Members, offline: _Keys, silent: _Keys, schedule: Schedule) -> None:
         """No tunnel answers, including that with the relay: try some other peers, each for a while."""
+        if self.relay in offline:  # Only a relay with a gossip connection can repair its tunnel, or carry it by TCP.
+            self.relay = next(iter(members.rings.preferred_peers(self._own, offline)), self.relay)
         if self._next_try_at is None:
             self._next_try_at = schedule.now + RELAY_TIMEOUT
         if not schedule.is_due(self._next_try_at):

@@ -22,6 +22,7 @@ from smeg.errors import LocalError, Problem, set_in_configuration_error
 from smeg.local.changes import Change
 from smeg.local.command_handlers import method_handles
 from smeg.local.context import Behaviour, MeshContext
+from smeg.model.membership import published_ports
 from smeg.model.membership.record_settings import MeshSettings
 from smeg.names.aliases import may_share_alias
 from smeg.notation import single_spaced
@@ -70,6 +71,7 @@ class OwnProfile(Behaviour):
         must_wait = context.committer.is_writing_files or context.directory.is_catching_up
         if must_wait or not schedule.is_due(self._apply_at):
             return []
+        context.publisher.annexes.set(published_ports.LABEL, published_ports.body(self._settings.published))
         self._problem = self._apply_configuration()
         self._apply_at = None if self._problem is None else schedule.now + RETRY_AFTER_SECONDS
         return []

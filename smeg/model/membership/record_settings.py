@@ -48,6 +48,8 @@ class MeshSettings(Struct, frozen=True):
     """Whether the node is configured to forward packets. A client forwards nothing."""
     lan: tuple[Endpoint, ...] = ()
     """If `gossip` leads to a NAT in front of this host: the endpoint for members behind the same NAT."""
+    published: tuple[int, ...] | None = None
+    """With userspace networking, the TCP ports that members can reach."""
 
     def own_record(self, allowed: Role, port: int) -> OwnRecord:
         """Build the record that the configuration asks for, if the certificate allows the role `allowed` and WireGuard

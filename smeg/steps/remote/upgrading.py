@@ -32,6 +32,7 @@ _STABLE_SECONDS = 5.0
 _CHECK_SECONDS = 45.0
 """The deadline for the new version to become stable. This leaves time to confirm before the rollback timer fires."""
 _POLL_SECONDS = 1.0
+_SSH_PORT = 22
 
 
 class Outcome(NamedTuple):
@@ -98,6 +99,10 @@ class Upgrader:
         try:
             connection = self.log_in(member)
         except LocalError as error:
+            if error.problem.code == "ssh-failed" and _SSH_PORT not in member.get("published", [_SSH_PORT]):
+                return Outcome(
+                    "skipped", f"it uses userspace networking, and does not publish port {_SSH_PORT}; upgrade it there"
+                )
             if error.problem.code in ("ssh-denied", "ssh-failed"):
                 return Outcome("unreachable", error.problem.message)
             raise

@@ -4,14 +4,11 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"io"
 	"net"
 	"net/netip"
 	"syscall"
-	"time"
 
 	"gvisor.dev/gvisor/pkg/tcpip"
-	"gvisor.dev/gvisor/pkg/tcpip/adapters/gonet"
 	"gvisor.dev/gvisor/pkg/tcpip/transport/icmp"
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
 	"gvisor.dev/gvisor/pkg/waiter"
@@ -21,26 +18,20 @@ import (
 type handle struct {
 	*net.UnixConn
 	context.Context
-	attached chan attachment
-}
-
-// attachment is the local end of a connection, and what to send before its data.
-type attachment struct {
-	socket net.Conn
-	prefix []byte
+	attached chan net.Conn // The local end of the connection.
 }
 
 func newHandle(socket net.Conn) handle {
 	lifetime, end := context.WithCancel(context.Background())
-	h := handle{socket.(*net.UnixConn), lifetime, make(chan attachment, 1)}
+	h := handle{socket.(*net.UnixConn), lifetime, make(chan net.Conn, 1)}
 	go func() {
 		defer end()
 		defer close(h.attached)
-		data, rights := make([]byte, maxMessage), make([]byte, syscall.CmsgSpace(4))
+		data, rights := make([]byte, 1), make([]byte, syscall.CmsgSpace(4))
 		if size, rightsSize, _, _, err := h.ReadMsgUnix(data, rights); err == nil && size > 0 {
 			if local := attachedSocket(rights[:rightsSize]); local != nil {
 				defer local.Close()
-				h.attached <- attachment{local, bytes.Clone(data[1:size])}
+				h.attached <- local
 				h.Read(rights)
 			}
 		}
@@ -120,39 +111,4 @@ func (n *node) accept(request *tcp.ForwarderRequest) {
 		defer endpoint.Close()
 		splice(h, local, &queue, endpoint)
 	}
-}
-
-// splice copies both ways. After an error it resets both sides, so that neither takes a part for the whole.
-func splice(h handle, local attachment, queue *waiter.Queue, endpoint tcpip.Endpoint) {
-	idle := tcpip.KeepaliveIdleOption(2 * time.Minute)
-	endpoint.SetSockOpt(&idle)
-	endpoint.SocketOptions().SetKeepAlive(true)
-	remote, results := gonet.NewTCPConn(queue, endpoint), make(chan error, 2)
-	linger := func(seconds int) {
-		if socket, isTCP := local.socket.(*net.TCPConn); isTCP {
-			socket.SetLinger(seconds)
-		}
-	}
-	linger(0)
-	pump := func(to net.Conn, from io.Reader) {
-		_, err := io.Copy(to, from)
-		if err == nil {
-			to.(interface{ CloseWrite() error }).CloseWrite()
-		}
-		results <- err
-	}
-	go pump(remote, io.MultiReader(bytes.NewReader(local.prefix), local.socket))
-	go pump(local.socket, remote)
-	for range 2 {
-		select {
-		case err := <-results:
-			if err == nil {
-				continue
-			}
-		case <-h.Done():
-		}
-		endpoint.Abort()
-		return
-	}
-	linger(-1)
 }

@@ -1,4 +1,4 @@
-module smegmesh/locks
+module smegmesh/netstack
 
 go 1.24.0
 

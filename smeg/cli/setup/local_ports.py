@@ -1,0 +1,109 @@
+"""Saves the forwards of `smeg-cli up`, checks that the daemon has opened its local ports, and explains the proxy."""
+
+from __future__ import annotations
+
+import os
+import time
+from collections.abc import Iterator, Sequence
+from typing import TypedDict, cast
+
+from smeg.cli.output import print_message, sanitise
+from smeg.cli.program import report
+from smeg.cli.settings import CliSettings
+from smeg.cli.setup.daemon_options import reconfigure
+from smeg.commands.declaration import Ask
+from smeg.commands.members import MEMBERS
+from smeg.commands.meshes import LIST_MESHES
+from smeg.commands.names import LIST_NAMES
+from smeg.commands.node import STATUS
+from smeg.commands.values import ProblemRow
+from smeg.config.userspace import ineffective_keys
+from smeg.config.userspace_ports import LocalForward
+from smeg.dns_labels import is_label
+from smeg.documents.endpoints import Endpoint
+from smeg.edges.netstack.lookups import SHORT_NAME_SECONDS, look_up
+from smeg.edges.underlay.http_proxy import proxy_variables
+from smeg.errors import LocalError
+from smeg.problems.interfaces import LISTEN_FAILED
+from smeg.steps.configuring import config_or_defaults
+from smeg.steps.polling import poll_for
+
+_OPEN_SECONDS = 30.0
+_STALE_SECONDS = 3.0
+"""For so long, a reported failure may be about a port that is free again, or that is no longer configured."""
+
+
+class LocalPorts(TypedDict):
+    socks: str  # The local proxy, with userspace networking.
+    port_problems: list[ProblemRow]  # The ports that the daemon cannot open.
+
+
+def postpone_forwards(values: dict[str, object]) -> Sequence[LocalForward] | None:
+    """Take the forwards out of the values to save, until the members are known. Ports that stay in use stay open."""
+    if (forwards := cast("Sequence[LocalForward] | None", values.get("localForward"))) is not None:
+        ports = {each.local_port for each in forwards}
+        saved = config_or_defaults().local_forward if "backend" not in values else ()
+        values["localForward"] = tuple(each for each in saved if each.local_port in ports)
+    return forwards
+
+
+def save_forwards(settings: CliSettings, forwards: Sequence[LocalForward]) -> bool:
+    """Save members by their long names, which the host's resolver cannot capture. Returns whether anything changed."""
+    hosts = {host: _long_name(settings.ask, host) for host in dict.fromkeys(each.to.host for each in forwards)}
+    saved = tuple(LocalForward(each.local_port, Endpoint(hosts[each.to.host], each.to.port)) for each in forwards)
+    return reconfigure(settings, {"localForward": saved})
+
+
+def _long_name(ask: Ask, host: str) -> str:
+    if not is_label(host) or host == "localhost":
+        return host
+    names = list(_names_in_meshes(ask, host))
+    if len(names) > 1:
+        raise LocalError("ambiguous-node", f"{host} could be {' or '.join(names)}", "give --forward one of these names")
+    if not names:
+        report("warning", f"no member is called {host}, so this host's resolver is asked first for each connection")
+        return host
+    if outside := look_up(host, SHORT_NAME_SECONDS):
+        report("warning", f"the forward leads to {names[0]}; this host's own resolver gives {outside[0]} for {host}")
+    return names[0]
+
+
+def _names_in_meshes(ask: Ask, label: str) -> Iterator[str]:
+    meshes, zone = ask(LIST_MESHES({}))["meshes"], config_or_defaults().dns_zone
+    for mesh in meshes:
+        listed, records = ask(MEMBERS({"mesh": mesh["id"]})), ask(LIST_NAMES({"mesh": mesh["id"]}))["names"]
+        labels = {name for row in listed["members"] for name in (row["name"], row["alias"])}
+        labels |= {row["name"] for row in listed["statics"]}
+        labels |= {row["name"].removesuffix(f".{mesh['name']}.{zone}") for row in records}
+        if label in labels:
+            is_unique = sum(each["name"] == mesh["name"] for each in meshes) == 1
+            yield f"{label}.{mesh['name'] if is_unique else mesh['id']}.{zone}"
+
+
+def await_local_ports(settings: CliSettings) -> LocalPorts:
+    """Wait until the proxy and the forwards are open, or have failed. Raises `LocalError`."""
+    config, began = config_or_defaults() if settings.socket is None else None, time.monotonic()
+    for warning in ineffective_keys(config) if config else ():
+        report("warning", warning)
+    wanted = set(map(str, config.local_forward)) if config else set()
+    for _ in poll_for(_OPEN_SECONDS):
+        status = settings.ask(STATUS({}))
+        served = status.get("userspace")
+        problems = [each for each in status.get("problems", ()) if each["code"] == LISTEN_FAILED.code]
+        is_open = wanted <= set(served["forwards"] if served else ()) and not problems
+        if is_open or (problems and time.monotonic() > began + _STALE_SECONDS):
+            return {"socks": served["proxy"] if served else "", "port_problems": problems}
+    raise LocalError("not-applied", "smeg-node has not opened the configured forwards", "run `smeg-cli reload`")
+
+
+def show_local_ports(ports: LocalPorts) -> None:
+    if proxy := ports["socks"]:
+        config = config_or_defaults()
+        if config.proxy is None and (others := proxy_variables(config, os.environ, own=False)):
+            command = f'smeg-cli up --proxy "${others[0]}"'
+            report("hint", f"{others[0]} names another proxy; to keep using it, run `{command}` before the next line")
+        variables = f"http_proxy=http://{proxy} https_proxy=http://{proxy}"
+        print_message(f"Programs reach members through a proxy:\n\n    export {variables}\n")
+    for problem in ports["port_problems"]:
+        report("problem", sanitise(problem["message"]))
+        report("hint", sanitise(problem["hint"]))

@@ -1,0 +1,26 @@
+"""Encodes the annex in which a member says that it uses userspace networking, and which TCP ports it publishes.
+
+The body is a version byte, and two bytes for each port. It serves only diagnostics.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from smeg.documents.keys import NodeKey
+from smeg.model.membership.annex_table import Annexes
+
+LABEL = "published"
+_VERSION = b"\1"
+
+
+def body(ports: Iterable[int] | None) -> bytes:
+    return b"" if ports is None else _VERSION + b"".join(port.to_bytes(2) for port in sorted(ports))
+
+
+def published_ports(annexes: Annexes, member: NodeKey) -> list[int] | None:
+    """None for a member with a kernel interface, or with an older version."""
+    annex = annexes.get(member, {}).get(LABEL)
+    if annex is None or not annex.body.startswith(_VERSION):
+        return None
+    return [int.from_bytes(annex.body[at : at + 2]) for at in range(1, len(annex.body) - 1, 2)]
