@@ -46,6 +46,8 @@ from smeg.schedule import Schedule, Scheduled
 
 PAUSE_AFTER_UPDATE = 5.0
 """The pause after an update, as a multiple of its duration. It delays membership changes, but not new rules."""
+MAX_PAUSE = 5.0
+"""In seconds, so that one slow update on a busy host does not keep newcomers out for long."""
 REPORTS_PER_SECOND = 500.0
 """Members report new rules after a random delay, so that a whole mesh sends about this many reports a second."""
 LOAD_SECONDS = 20.0
@@ -233,7 +235,7 @@ class Rules(Scheduled):
             access.update(mesh.id, mesh.facts, signed, self._own)
         allowed = access.targets if has_rules else None  # A mesh without rules allows everything.
         ended = self._stopwatch()
-        mesh.paused_until = ended + PAUSE_AFTER_UPDATE * (ended - now)
+        mesh.paused_until = ended + min(PAUSE_AFTER_UPDATE * (ended - now), MAX_PAUSE)
         if self._dry_run is not None:
             self._dry_run(interface).enforce(allowed)
             self._set_enforced(mesh, _Enforcement(version), now)
@@ -254,7 +256,7 @@ class Rules(Scheduled):
     def _on_loaded(self, mesh: _Mesh, loaded: m.FilterLoaded, now: float) -> list[Message]:
         if mesh.loading is not None and mesh.loading[0] == loaded.number:
             if mesh.paused_until:  # Unless new rules have cancelled the pause, it covers the time of loading, too.
-                mesh.paused_until = now + PAUSE_AFTER_UPDATE * (now - mesh.loading[1])
+                mesh.paused_until = now + min(PAUSE_AFTER_UPDATE * (now - mesh.loading[1]), MAX_PAUSE)
             mesh.loading = None
         mesh.overdue_at = None if mesh.loading is None else now + LOAD_SECONDS
         is_interim = loaded.number == 0

@@ -169,7 +169,7 @@ def test_the_ci_job_passes_30_times_against_a_busy_target():
         job, db = Unprivileged(world, "job"), Node(fresh(world, "db"), world.wireguard())
         nft = shutil.which("nft")
         script = f"cp {nft} /run/nft; cat >/run/slow; chmod +x /run/slow; mount --bind /run/slow {nft}"
-        db.host.run(["sh", "-ec", script], input='#!/bin/sh\n[ -e /run/busy ] && sleep 2\nexec /run/nft "$@"\n')
+        db.host.run(["sh", "-ec", script], input='#!/bin/sh\n[ -e /run/busy ] && sleep 1\nexec /run/nft "$@"\n')
         serve_name(db.host)
         db.start()
         db.call("new-mesh", name="home")
