@@ -24,6 +24,7 @@ from smeg.edges.system.userspace_mode import second_runtime_dir
 from smeg.edges.underlay.http_proxy import proxy_for_programs
 from smeg.errors import Problem, suppress_codes
 from smeg.problems.interfaces import LISTEN_FAILED, USER_REFUSED
+from smeg.problems.kind import DEFAULT_REMEDY
 from smeg.schedule import Schedule
 
 RETRY_INTERVAL = 1.0
@@ -101,9 +102,9 @@ class UserspaceActor(Actor):
                 self._listeners.listen(at, forward_to)
             except OSError as error:
                 where = at if isinstance(at, Path) else f"TCP port {at}"
-                self._problems.append(
-                    LISTEN_FAILED.problem(f"cannot listen on {where}: {os.strerror(error.errno or 0)}")
-                )
+                message = f"cannot listen on {where}: {os.strerror(error.errno or 0)}"
+                is_privileged = isinstance(error, PermissionError) and isinstance(at, int) and at < 1024
+                self._problems.append(LISTEN_FAILED.problem(message, "privileged" if is_privileged else DEFAULT_REMEDY))
                 continue
             del self._unopened[at]
             if at == self._config.socks_port:

@@ -13,7 +13,8 @@ NO_BACKEND = ProblemKind(
     "install wireguard-go or boringtun, or set wireguardProgram; or, with `backend: auto`, use a kernel with WireGuard",
     tun="run `modprobe tun`; or give a container /dev/net/tun, as `smeg-cli manual unprivileged-container` shows; "
     "`smeg-cli up --userspace` works without it",
-    netstack="install a release; or run `smeg-cli up` with Go 1.24 or later, which downloads modules and builds it",
+    netstack="install a release; or install Go 1.24 or later, with which `smeg-cli up --userspace` builds it",
+    build="the build needs Go 1.24 or later, and downloads modules from GOPROXY; a release needs no build",
     closed_tun="if this is a container, run `chmod 666 /dev/net/tun` on its host, and allow the container that device",
     start="run `sudo {program} -f test0` to see why the program does not start",
 )
@@ -30,6 +31,7 @@ LISTEN_FAILED = ProblemKind(
     Severity.PROBLEM,
     "With userspace networking, the port of the local proxy or of a forward cannot be opened.",
     "free that port; or choose another socksPort or localForward, and run `smeg-cli reload`",
+    privileged="without privileges, socksPort and localForward need a port from 1024 on",
 )
 USER_REFUSED = ProblemKind(
     "user-refused",

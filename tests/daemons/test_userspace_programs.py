@@ -160,6 +160,7 @@ def test_seven_clients_work_with_the_printed_line(mesh, place):
 def test_down_works_after_a_logout(mesh):
     assert mesh.user.run(f"{SESSION} smeg-cli --json down").count("true") == 2
     assert not mesh.user.pids("smeg-node")
+    mesh.user.run("export XDG_RUNTIME_DIR=/run/gone; smeg-cli up --no-ping; smeg-cli down")
 
 
 @pytest.mark.long

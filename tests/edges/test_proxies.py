@@ -60,9 +60,9 @@ def test_no_proxy_takes_domains_and_networks():
 
 
 def test_a_plain_request_loses_only_the_headers_for_the_proxy():
-    request, rest = request_in(b"PUT http://t/a?b HTTP/1.1\r\nProxy-Authorization: x\r\nHost: t\r\n\r\nbody")
+    request, rest = request_in(b"PUT http://t/a?%20\xc3\xa9 HTTP/1.1\r\nProxy-Authorization: x\r\nHost: t\r\n\r\nbody")
     assert (str(request.to), rest) == ("t:80", b"body")
-    assert request.prefix == b"PUT /a?b HTTP/1.1\r\nHost: t\r\nConnection: close\r\n\r\n"
+    assert request.prefix == b"PUT /a?%20%C3%A9 HTTP/1.1\r\nHost: t\r\nConnection: close\r\n\r\n"
 
 
 def test_a_web_page_cannot_use_the_proxy():

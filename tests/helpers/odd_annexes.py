@@ -44,7 +44,7 @@ from smeg.model.devices import device_list
 from smeg.model.devices import evictions as device_evictions
 from smeg.model.devices import handshake_reports as device_sightings
 from smeg.model.devices.files import FileInputs
-from smeg.model.membership import key_rotation
+from smeg.model.membership import key_rotation, published_ports
 from smeg.model.routes import exit_chains, shares, withheld_offers
 from smeg.model.routes.advertised_routes import AdvertisedRoute, Advertisement, Hop
 from smeg.model.settings import enforced_rules
@@ -192,6 +192,7 @@ class MeshWithLiar(World):
             certificate_renewal.LABEL: pack(PayloadKind.DOCUMENTS, [self._admin.raw]),
             f"{published_codes.LABEL_PREFIX}0": published_codes.PendingCode(WALL_START + 600, b"box").body(),
             restore_annex.LABEL: restore_annex.body(WALL_START),
+            published_ports.LABEL: published_ports.body([80]),
             seniority.LABEL: seniority.body({seniority.number_claim(7): 60}),
             shares.LABEL: shares.annex_body([share]),
             withheld_offers.LABEL: withheld_offers.body({IPv6Network("2001:db8::/48"): "it has no route"}),

@@ -62,7 +62,7 @@ class ConnectionCheck:
             reason = f"the access of {expired.name} has expired"
             return {**response, "allowed": False, "line": None, "rule": "", "services": "nothing", "reason": reason}
         if self._is_unpublished(receiver.entity, services):
-            note = f"{receiver.entity.name} uses userspace networking, and does not publish {format_services(services)}"
+            note = f"{receiver.entity.name} uses userspace networking, and {port} is not among its published TCP ports"
             return {**response, "notes": [*response["notes"], note], "unpublished": True}
         return response
 

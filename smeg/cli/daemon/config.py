@@ -82,7 +82,7 @@ def check_startable(file: Path | None = None) -> None:
 
 def _show_valid(name: str, non_defaults: Mapping[str, str], notes: Iterable[str]) -> None:
     for key, value in non_defaults.items():
-        click.echo(f"{key}: {value}")
+        click.echo("backend: wireguard-go" if (key, value) == ("backend", "userspace") else f"{key}: {value}")
     for note in notes:
         report("note", note)
     report("done", f"{name} is valid" + ("" if non_defaults else ", and uses only defaults"))

@@ -18,7 +18,7 @@ from smeg.commands.names import LIST_NAMES
 from smeg.commands.node import STATUS
 from smeg.commands.values import ProblemRow
 from smeg.config.userspace import ineffective_keys
-from smeg.config.userspace_ports import LocalForward
+from smeg.config.userspace_ports import LocalForward, PublishedPort
 from smeg.dns_labels import is_label
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.netstack.lookups import SHORT_NAME_SECONDS, look_up
@@ -39,27 +39,30 @@ class LocalPorts(TypedDict):
 
 
 def postpone_forwards(values: dict[str, object]) -> Sequence[LocalForward] | None:
-    """Take the forwards out of the values to save, until the members are known. Ports that stay in use stay open."""
-    if (forwards := cast("Sequence[LocalForward] | None", values.get("localForward"))) is not None:
-        ports = {each.local_port for each in forwards}
-        saved = config_or_defaults().local_forward if "backend" not in values else ()
-        values["localForward"] = tuple(each for each in saved if each.local_port in ports)
+    """Take the forwards out of the values to save, until the members are known. The saved ones stay until then,
+    unless their ports are to be published."""
+    forwards = cast("Sequence[LocalForward] | None", values.pop("localForward", None))
+    if forwards is not None and "publish" in values:
+        published = {each.local_port for each in cast("Sequence[PublishedPort]", values["publish"])}
+        saved = config_or_defaults().local_forward
+        values["localForward"] = tuple(each for each in saved if each.local_port not in published)
     return forwards
 
 
-def save_forwards(settings: CliSettings, forwards: Sequence[LocalForward]) -> bool:
+def save_forwards(settings: CliSettings, mesh: str, forwards: Sequence[LocalForward]) -> bool:
     """Save members by their long names, which the host's resolver cannot capture. Returns whether anything changed."""
-    hosts = {host: _long_name(settings.ask, host) for host in dict.fromkeys(each.to.host for each in forwards)}
+    hosts = {host: _long_name(settings.ask, mesh, host) for host in dict.fromkeys(each.to.host for each in forwards)}
     saved = tuple(LocalForward(each.local_port, Endpoint(hosts[each.to.host], each.to.port)) for each in forwards)
     return reconfigure(settings, {"localForward": saved})
 
 
-def _long_name(ask: Ask, host: str) -> str:
+def _long_name(ask: Ask, mesh: str, host: str) -> str:
     if not is_label(host) or host == "localhost":
         return host
     names = list(_names_in_meshes(ask, host))
     if len(names) > 1:
-        raise LocalError("ambiguous-node", f"{host} could be {' or '.join(names)}", "give --forward one of these names")
+        message = f"this machine is in {mesh}, but the forwards were not saved: {host} could be {' or '.join(names)}"
+        raise LocalError("ambiguous-node", message, "run `smeg-cli up --forward` with one of these names")
     if not names:
         report("warning", f"no member is called {host}, so this host's resolver is asked first for each connection")
         return host

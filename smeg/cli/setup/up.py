@@ -191,7 +191,7 @@ def up(
     if code_or_token is not None and not is_isolated:
         remove_cached_token(code_or_token)
     if forwards is not None:
-        service["changed"] |= save_forwards(settings, forwards)
+        service["changed"] |= save_forwards(settings, membership["mesh"]["name"], forwards)
     setup: _Setup = {**membership, **service, **ipv4_fields, **await_local_ports(settings)}
     setup["changed"] |= not membership.get("already")
     wants_invite = not (no_invite or was_down or url)

@@ -61,7 +61,7 @@ def _build(go: str, program: Path) -> None:
             done = subprocess.run(argv, cwd=SOURCE, env=environment, capture_output=True, errors="replace")
             if done.returncode:
                 reason = done.stderr.strip().rpartition("\n")[2].strip()
-                raise NO_BACKEND.error(f"Go could not build {HELPER}: {reason}", "netstack")
+                raise NO_BACKEND.error(f"Go could not build {HELPER}: {reason}", "build")
             built.chmod(0o755)
             built.replace(program)
         for outdated in set(program.parent.glob(f"{HELPER}-{'[0-9a-f]' * 12}")) - {program}:

@@ -8,8 +8,9 @@ from __future__ import annotations
 import errno
 from collections.abc import Callable
 from ipaddress import ip_address
+from string import punctuation
 from typing import NamedTuple
-from urllib.parse import urlsplit
+from urllib.parse import quote, urlsplit
 
 from smeg.documents.endpoints import Endpoint
 
@@ -93,7 +94,7 @@ def read_head(read: Read, start: bytes = b"") -> bytes:
 
 def _parse_http(head: bytes) -> ProxyRequest:
     first, *headers = head.strip().splitlines()
-    method, target, version = first.decode().split()
+    method, target, version = (quote(word, safe=punctuation) for word in first.split())  # curl sends UTF-8.
     is_tunnel = method in ("CONNECT", PING, PING_TEST)
     url = urlsplit(f"http://{target}" if is_tunnel else target)
     if url.scheme != "http" or not url.hostname:

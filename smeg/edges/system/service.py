@@ -216,7 +216,9 @@ class Background:
 
     def start(self) -> None:
         """Raises `LocalError` (`log-failed`, `start-failed`)."""
-        executable = executable_path()
+        executable, environment = executable_path(), dict(os.environ)
+        if not os.path.isdir(environment.get("XDG_RUNTIME_DIR", "/")):  # A shell in tmux outlasts its login.
+            del environment["XDG_RUNTIME_DIR"]
         try:
             self._log_file.parent.mkdir(mode=0o755, parents=True, exist_ok=True)
             if self._log_file.exists() and self._log_file.stat().st_size > _MAX_LOG:
@@ -225,7 +227,13 @@ class Background:
             with open(os.open(self._log_file, flags, 0o640), "ab") as log:
                 self._log_size_at_start = log.tell()
                 self._process = subprocess.Popen(
-                    [executable], stdin=subprocess.DEVNULL, stdout=log, stderr=log, cwd="/", start_new_session=True
+                    [executable],
+                    stdin=subprocess.DEVNULL,
+                    stdout=log,
+                    stderr=log,
+                    cwd="/",
+                    env=environment,
+                    start_new_session=True,
                 )
         except OSError as error:
             if str(error.filename) == str(executable):

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from smeg.documents.annex_readers import reads_bytes
 from smeg.documents.keys import NodeKey
 from smeg.model.membership.annex_table import Annexes
 
@@ -21,6 +22,11 @@ def body(ports: Iterable[int] | None) -> bytes:
 def published_ports(annexes: Annexes, member: NodeKey) -> list[int] | None:
     """None for a member with a kernel interface, or with an older version."""
     annex = annexes.get(member, {}).get(LABEL)
-    if annex is None or not annex.body.startswith(_VERSION):
-        return None
-    return [int.from_bytes(annex.body[at : at + 2]) for at in range(1, len(annex.body) - 1, 2)]
+    return None if annex is None else _read(annex.body)
+
+
+@reads_bytes(LABEL, otherwise=None)
+def _read(body: bytes) -> list[int]:
+    if not body.startswith(_VERSION):
+        raise ValueError("the version is unknown")
+    return [int.from_bytes(body[at : at + 2]) for at in range(1, len(body) - 1, 2)]
