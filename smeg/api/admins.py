@@ -17,7 +17,7 @@ router = APIRouter()
 
 @operation(router, Http("POST /meshes/{mesh}/grants"))
 def grant(daemon: Daemon, arguments: GrantArguments) -> NodePermissions:
-    """Give a member tags, the permission to advertise routes or to be an exit node, or an end of its access."""
+    """Give a member tags, the permission to advertise routes or to be an exit node, or an expiry of its access."""
     return change_permissions(daemon.ask, {**arguments, "revoke": False})
 
 

@@ -20,6 +20,7 @@ from smeg.api import (
     invitations,
     members,
     meshes,
+    people,
     profile,
     rules,
     shares,
@@ -36,6 +37,7 @@ from smeg.commands.values import ProblemRow
 WEB_UI_FOLDER = Path(__file__).parent / "page"
 _ROUTE_MODULES = (
     diagnostics, meshes, members, invitations, admins, profile, devices, graph, exits, shares, rules, events, web,
+    people,
 )  # fmt: skip
 _ERROR_STATUSES = {
     400: "An argument is invalid.",

@@ -24,7 +24,7 @@ class InviteWithQrRequest(InviteRequest, QrOption):
 
 class EndWarnings(TypedDict):
     warnings: list[ProblemRow]
-    """With `lasts`: the members that do not enforce the end."""
+    """With `lasts`: the members that do not enforce the expiry."""
 
 
 class Invite(Changed, QrField, EndWarnings):

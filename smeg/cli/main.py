@@ -32,9 +32,13 @@ COMMANDS = {
         CommandEntry("ip", "monitoring.details", "Print the IP address of this machine, or of NAME."),
         CommandEntry("show", "monitoring.details", "Show the details of a member, a device or a DNS record."),
         CommandEntry("evict", "membership.evict", "Remove NODE from MESH permanently, on all members."),
-        CommandEntry("evict-owner", "membership.evict", "Evict a person's machines, and cancel their tokens."),
         CommandEntry("forget", "membership.evict", "Remove offline members, without banning them."),
         CommandEntry("rotate-key", "membership.rotate_key", "Replace this node's WireGuard key in MESH."),
+    ),
+    "People": (
+        CommandEntry("owners", "access.people", "List people with their machines, invitations and next expiry."),
+        CommandEntry("extend-owner", "access.people", "Extend the temporary access of a person's machines."),
+        CommandEntry("evict-owner", "membership.evict", "Evict a person's machines, and cancel their tokens."),
     ),
     "Networks": (
         CommandEntry("share", "network.subnets", "Be a subnet router for NETWORK, such as 192.168.1.0/24."),
@@ -112,15 +116,15 @@ COMMON_COMMANDS = {
     "doctor": "Check this machine's firewall, DNS, MTU and more.",
     "web": "Print a link to the web UI.",
     "rename NAME": "Rename this machine.",
-    "device add NAME": "Add a phone, Mac or Windows PC (undo: `device remove`). "
-    "Run this on an admin, or a publicly reachable machine.",
+    "device add NAME": "Add a phone, Mac or Windows PC (on an admin or a peer).",
     "share NETWORK": "Be a subnet router (non-admins need `grant --prefix`).",
     "exit offer": "Be an exit node (non-admins need `grant --exit`).",
     "exit use [NAME]": "Use a machine that ran `exit offer`, until `exit off`.",
 }
 ADMIN_COMMANDS = {
     "add HOST": "Install smegmesh on HOST over ssh, and add it.",
-    "invite [--code]": "Create a join token, or with --code a short code.",
+    "invite [--code]": "Create a join token or code; `--lasts 7d` is temporary.",
+    "owners": "List people, from `--owner NAME` or single sign-on.",
     "cancel-token ID": "Cancel a join token; `list-tokens` shows the IDs.",
     "evict NAME": "Remove a machine from the mesh permanently.",
     "grant NAME": "Allow `--prefix NETWORK` or `--exit`, or add a `--tag TAG`.",

@@ -129,9 +129,11 @@ class GrantArguments(PermissionArguments):
     role: NotRequired[RoleName | None]
     """With `client`, the member can only be a client."""
     lasts: NotRequired[Lasts]
-    """How long the member or device has access, counted from now. This replaces any other end."""
+    """How long the member or device has access, counted from now. This replaces any other expiry."""
     never_expires: NotRequired[bool]
-    """Remove the end, so that the access is permanent."""
+    """Remove the expiry, so that the access is permanent."""
+    extend: NotRequired[bool]
+    """With `lasts`: leave permanent access, and access that lasts longer, as it is."""
 
 
 class GrantRequest(GrantArguments):
@@ -161,7 +163,16 @@ class HistoryRequest(InMesh):
     """Whether to include the signed documents that prove the history."""
 
 
-class HistoryRow(TypedDict):
+class HistorySubject(TypedDict, total=False):
+    subject: str
+    """For people: the machine, device or invitation that the entry is about, with its owner."""
+    owner: str
+    """That owner's name at the time, if it is known. The id follows it if several people have that name."""
+    summary: str
+    """For people: the `detail`, without keys and owners' tags."""
+
+
+class HistoryRow(HistorySubject):
     at: int
     """When the entry was signed, in seconds since 1970 by the signer's clock. It is 0 if the time is unknown."""
     what: str  # The kind of the entry.

@@ -52,7 +52,7 @@ class NewToken(Changed):
     ends: NotRequired[int]
     """With `lasts`: when the access of the token's users ends, in seconds since 1970."""
     warnings: list[ProblemRow]
-    """With `lasts`: the members that do not enforce the end."""
+    """With `lasts`: the members that do not enforce the expiry."""
 
 
 INVITE = Command(

@@ -102,13 +102,11 @@ class Owned(TypedDict):
 
 
 class PublishedPorts(TypedDict):
-    published: NotRequired[list[int]]
-    """Only for a member with userspace networking: the TCP ports at which it can be reached."""
+    published: list[int]
+    """The TCP ports at which the member can be reached."""
 
 
-class MemberRow(
-    NodeName, Owned, DnsName, MemberProfile, Traffic, PathFields, Advertisements, OtherAddresses, PublishedPorts
-):
+class MemberRow(NodeName, Owned, DnsName, MemberProfile, Traffic, PathFields, Advertisements, OtherAddresses):
     address: str
     """The member's IPv6 address in the mesh."""
     tags: list[str]
@@ -133,6 +131,9 @@ class MemberRow(
     """The version of smegmesh that the member runs, or null if the member does not publish it."""
     ephemeral: bool
     """Whether the member leaves when its daemon is stopped, and is hidden when it has been offline for a while."""
+    userspace: NotRequired[PublishedPorts | None]
+    """Null unless the member uses userspace networking."""
+    admin: NotRequired[bool]
     leader: bool
     self: bool
     """Whether the member is this node."""

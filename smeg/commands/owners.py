@@ -41,6 +41,9 @@ class OwnedToken(TypedDict):
     id: str
     owner: str
     owner_id: str
+    tags: list[str]
+    ends: NotRequired[int | None]
+    """When the access of its users ends."""
 
 
 class OwnedMachines(TypedDict):

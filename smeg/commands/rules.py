@@ -199,6 +199,8 @@ class AccessVerdict(_Ends):
 class Allowed(AccessVerdict):
     mesh: str
     version: int
+    machines: list[AccessVerdict]
+    """With `user:NAME`, the verdict for each machine. The other fields are those of a refused one, if there is one."""
 
 
 # `smeg-cli why` shares this name with the path trace in `routes.py`. A `source` or `port` argument selects this one.

@@ -11,12 +11,8 @@ is the time at which it was signed. The mesh's *root key* signs the certificates
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from enum import StrEnum
 from functools import partial
-from hashlib import blake2b
 from operator import attrgetter
-
-from msgspec import Struct
 
 from smeg.commands.admins import History, HistoryRow
 from smeg.commands.values import SHORT_ID_LENGTH
@@ -30,44 +26,11 @@ from smeg.documents.signed_settings import complete_versions
 from smeg.documents.signing import document_hash
 from smeg.membership.admins import is_founder
 from smeg.membership.document_store import DocumentStore
+from smeg.membership.history_entry import HistoryEntry as HistoryEntry
+from smeg.membership.history_entry import HistoryEvent as HistoryEvent
+from smeg.membership.history_subjects import Subjects
 from smeg.model.addressing.ipv4 import unmapped
 from smeg.model.settings.setting_kinds import kind_of_setting
-
-
-class HistoryEvent(StrEnum):
-    """The types of entries about nodes, admins and tokens. Those about settings are in `setting_kinds.py`."""
-
-    ADMITTED = "admitted"
-    CHANGED = "changed"
-    """An admin has renewed or changed the certificate of a node."""
-    EVICTED = "evicted"
-    LEFT = "left"
-    ADMIN_ADDED = "admin-added"
-    ADMIN_REMOVED = "admin-removed"
-    TOKEN_CANCELLED = "token-cancelled"
-
-
-class HistoryEntry(Struct, frozen=True):
-    at: int
-    """In seconds since 1970, by the clock of the signer; 0 if the document does not say, as in release 0.1."""
-    what: HistoryEvent | str
-    about: bytes
-    """The key of the node, admin or device. For a token, the first 8 bytes of the invite's hash."""
-    by: bytes
-    """The key of the signer."""
-    detail: str = ""
-    version: int = 0
-    """The version number of a setting. It orders the entries of one second."""
-    ephemeral: bool = False
-    """Whether the entry is garbage-collected along with an ephemeral member or an expired token."""
-    name: str = ""
-    """The name of the device, if `about` is the key of one."""
-
-    @property
-    def id(self) -> bytes:
-        """An id that is the same on all members. A later entry that replaces this one has the same id."""
-        by = self.by if self.what in (HistoryEvent.ADMIN_ADDED, HistoryEvent.ADMIN_REMOVED) else b""
-        return blake2b(self.what.encode() + b"\0" + self.about + by, digest_size=PREFIX_BYTES).digest()
 
 
 def entries(store: DocumentStore) -> list[HistoryEntry]:
@@ -141,7 +104,10 @@ def _setting_entries(store: DocumentStore) -> Iterator[HistoryEntry]:
             if (by := store.chain.issuer(line.signed_version.by)) is not None:
                 at, version = line.time_and_number or (line.signed_version.at, line.signed_version.version)
                 about = line.subject or by.key
-                yield HistoryEntry(at, kind.event, about, by.key, detail=line.detail, version=version, name=line.name)
+                yield HistoryEntry(
+                    at, kind.event, about, by.key, detail=line.detail, version=version, name=line.name,
+                    device=line.device, device_name=line.device_name, tags=line.tags, summary=line.summary,
+                )  # fmt: skip
 
 
 def _describe_grant(grant: Grant) -> str:
@@ -188,6 +154,10 @@ def documents(store: DocumentStore) -> list[bytes]:
     replica = store.replica
     signers = [record.credential for record in replica.records.values()]
     signers += [document.by for document in replica.admin_documents.values()]
+    memberships = filter(None, map(store.roster.certified, replica.records))
+    signers += [
+        each.joined_with for each in memberships if each.joined_with and each.joined_with in store.chain.issuers
+    ]
     statements = (*replica.records.values(), *replica.admin_documents.values(), *replica.leaves.values())
     return [*store.chain.ancestry(signers), *(statement.raw for statement in statements)]
 
@@ -207,6 +177,7 @@ def history_as_json(store: DocumentStore) -> History:
     missing = {entry for each in lists for entry in each.entries} - {entry.id for entry in history}
     listed_at = max((each.at for each in lists), default=0)
     names = _display_names_by_key(store)
+    subjects = Subjects(store, history, names)
     rows: list[HistoryRow] = [
         {
             "at": entry.at,
@@ -216,6 +187,7 @@ def history_as_json(store: DocumentStore) -> History:
             "by": names.get(entry.by, ""),
             "signer": node_id(NodeKey(entry.by)),
             "detail": entry.detail,
+            **subjects.of(entry),
         }
         for entry in history
     ]

@@ -55,7 +55,7 @@ MEMBERSHIP_EXPIRED = ProblemKind(
 ACCESS_ENDING = ProblemKind(
     "access-ending",
     Severity.NOTE,
-    "The node's access has an end, and less than a quarter of its time and at most 30 days are left. Or the "
+    "The node's access has an expiry, and less than a quarter of its time and at most 30 days are left. Or the "
     "sign-on service has stopped extending it.",
     _EXTEND,
     sign_in=_SIGN_IN,
@@ -178,7 +178,7 @@ TAGS_CONFLICT = ProblemKind(
 LIMIT_CONFLICT = ProblemKind(
     "limit-conflict",
     Severity.NOTE,
-    "Two admins changed the permissions or the end of a member or device concurrently, and the stricter change won.",
+    "Two admins changed the permissions or the expiry of a member or device concurrently, and the stricter change won.",
     "run `smeg-cli grant` or `smeg-cli revoke` for it once more",
 )
 RULES_UNCONFIRMED = ProblemKind(

@@ -37,7 +37,7 @@ def change_permissions(ask: Ask, request: GrantRequest) -> NodePermissions:
 def check_end_was_set(response: Mapping[str, object]) -> None:
     """Raise `LocalError` if the response is from a daemon of release 1.6 or older, which ignores `lasts`."""
     if "ends" not in response:
-        message = "the running smeg-node is too old for --lasts, so no end was set"
+        message = "the running smeg-node is too old for --lasts, so no expiry was set"
         raise LocalError("old-version", message, "upgrade and restart smeg-node, then run this again")
 
 

@@ -44,7 +44,7 @@ def access_of(ask: Ask, mesh: str, owner: str) -> OwnerAccess:
     examples = {row["owner_id"]: f"the token {row['id']}" for row in tokens}
     examples |= {row["owner_id"]: row["name"] for row in machines}
     if not examples:
-        hint = "see `smeg-cli members --all` and `smeg-cli list-tokens`"
+        hint = "see `smeg-cli owners`"
         raise LocalError("unknown-owner", f"no machine or token belongs to {name[:60]!r}", hint)
     if len(examples) > 1:
         hint = "give " + " or ".join(f"{id_} (the owner of {example})" for id_, example in examples.items())
@@ -65,7 +65,7 @@ def end_access(ask: Ask, mesh: str, access: OwnerAccess, reason: str) -> Evicted
         try:
             cancelled.append(ask(CANCEL_TOKEN({"mesh": mesh, "token": token["id"]}))["id"])
         except LocalError as error:
-            failures.append(_failure(f"the token {token['id']}", error))
+            failures.append(failure_row(f"the token {token['id']}", error))
     listed = ask(OWNED_MACHINES({"mesh": mesh, "owner": access.id, "departed": True}))["machines"]
     machines = {each["id"]: each for each in (*access.machines, *listed)}
     result = evict_machines(ask, mesh, list(machines.values()), reason)
@@ -76,7 +76,7 @@ def end_access(ask: Ask, mesh: str, access: OwnerAccess, reason: str) -> Evicted
             try:
                 ask(ADMIN_REMOVE({"mesh": mesh, "node": admin["key"]}))
             except LocalError as error:
-                failures.append(_failure(f"the admin role of {name}", error))
+                failures.append(failure_row(f"the admin role of {name}", error))
     result["failures"] += failures
     result["warnings"] += map(problem_row, _remaining_tokens(ask, mesh))
     return {**result, "cancelled_tokens": cancelled, "changed": result["changed"] or bool(cancelled)}
@@ -92,7 +92,7 @@ def _remaining_tokens(ask: Ask, mesh: str) -> Iterator[Problem]:
         yield Problem("token-still-valid", f"tokens without an owner stay valid{known}", hint)
 
 
-def _failure(subject: str, error: LocalError) -> ProblemRow:
+def failure_row(subject: str, error: LocalError) -> ProblemRow:
     if error.problem.code == "not-an-admin":
         raise error
     return problem_row(replace(error.problem, message=f"{subject}: {error.problem.message}"))
@@ -106,7 +106,7 @@ def evict_machines(ask: Ask, mesh: str, machines: Sequence[OwnedMachine], reason
             with suppress_codes("unknown-node"):  # An earlier eviction has removed it, too.
                 evictions.append(ask(EVICT({"mesh": mesh, "node": machine["id"], "reason": reason})))
         except LocalError as error:
-            failures.append(_failure(machine["name"], error))
+            failures.append(failure_row(machine["name"], error))
     if any(machine["owner_id"].startswith(SIGNED_IN) for machine in machines):
         message = "this person can join again while the provider and the sign-on policy accept them"
         warnings.append(problem_row(Problem("may-sign-in", message, "disable the account at the provider")))

@@ -74,6 +74,7 @@ class Meshes:
         }  # fmt: skip
         daemon.answers["list-meshes"] = lambda said: {"meshes": self._briefs()}
         daemon.answers["members"] = lambda said: self._members(str(said["mesh"]))
+        daemon.answers["owned-machines"] = lambda said: {"machines": [], "tokens": []}
         daemon.answers["routes"] = lambda said: {"routes": self.routes, "offers": []}
         daemon.answers["events"] = lambda said: self._since(said.get("since"), int(said.get("last") or 0))
         daemon.answers["why"] = lambda said: self._why(str(said["destination"]))

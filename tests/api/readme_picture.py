@@ -30,8 +30,8 @@ INVITATIONS = {
     "web": "--tag server",
     "database": "--tag server",
     "nas": "--tag server --role client --prefix 192.168.7.0/24",
-    "laptop": "--tag staff --role client",
-    "desktop": "--tag staff --role client",
+    "laptop": "--owner ada --role client",
+    "desktop": "--owner bob --lasts 30d --role client",
 }
 """`gateway` creates the mesh, and invites the others with these options."""
 
@@ -55,7 +55,7 @@ def build_mesh(world: World) -> Machines:
         machines.paste(name, with_code(f"smeg-cli up {EXAMPLE}", code))
     machines.paste("gateway", "smeg-cli exit offer; smeg-cli backup home.backup")
     machines.paste("nas", "smeg-cli share 192.168.7.0/24")
-    phone.up(machines["gateway"].run(["smeg-cli", "device", "add", "phone", "--tag", "staff"]).stdout)
+    phone.up(machines["gateway"].run(["smeg-cli", "device", "add", "phone", "--owner", "ada"]).stdout)
     wait_for("the phone reaches the NAS", lambda: phone.pings("nas.home.smeg"), 20)
     for name in INVITATIONS:
         wait_for(f"{name} answers", lambda name=name: machines.pings("gateway", name), 20)
@@ -73,7 +73,7 @@ def take_picture(host: Host, folder: Path) -> None:
     launcher.chmod(0o700)
     with sync_playwright() as playwright:
         browser = playwright.chromium.launch(executable_path=launcher, args=["--no-sandbox"])
-        with opened(browser, api, width=1440, height=560) as page:
+        with opened(browser, api, width=1520, height=560) as page:
             choose(page, "nas")
             page.get_by_text("Last handshake").wait_for()
             page.screenshot(path=FILE)

@@ -13,6 +13,7 @@ MORE = {
     "cancel-token": ["k3n5dzyt"],
     "evict": ["lyon"],
     "evict-owner": ["ada"],
+    "extend-owner": ["ada", "--lasts", "1d"],
     "forget": ["--dead-for", "7d"],
     "grant": ["lyon", "--exit"],
     "ipv4": ["on"],

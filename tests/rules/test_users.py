@@ -34,7 +34,8 @@ def allowed(signed, entities=MACHINES):
 )
 def test_users_name_their_machines_in_a_text_without_that_word(text, pairs):
     checked = check(text, MACHINES, {})
-    assert (checked.mistakes, checked.warnings, stale_names(checked.signed, MACHINES)) == ([], [], [])
+    assert (checked.mistakes, stale_names(checked.signed, MACHINES)) == ([], [])
+    assert all("user:ada: now means sso--" in warning for _, warning in checked.warnings)
     assert "user:" not in checked.signed.text.lower()
     assert allowed(checked.signed) == set(pairs.split())
     shown = unpack(pack(checked.signed)).as_written

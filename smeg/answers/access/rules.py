@@ -16,15 +16,17 @@ from smeg.answers.shared.mesh_view import MeshView
 from smeg.answers.shared.versions import runs_version_before
 from smeg.answers.shared.wording import with_admin_names
 from smeg.commands.rules import Allowed, CheckedRules, EnforcingMember, LostRules, RulesInForce, RulesMistake
+from smeg.dns_labels import label_or_text
 from smeg.documents.addresses import node_id
 from smeg.documents.certificates import AdminCertificate
 from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.errors import LocalError
 from smeg.gossip_versions import Since
 from smeg.membership.admins import is_founder
+from smeg.membership.inventory import State
 from smeg.model.settings.enforced_rules import read_report
 from smeg.model.settings.merged_state import ChangeVersion
-from smeg.model.settings.owners import owner_of
+from smeg.model.settings.owners import is_called, owner_of
 from smeg.rules.absent_hosts import expired_hosts, with_absent_hosts
 from smeg.rules.access import SAME_OWNER, Access, indexes
 from smeg.rules.differences import differences, format_names
@@ -37,6 +39,7 @@ from smeg.rules.rebinding import stale_names
 from smeg.rules.signed_rules import SignedRules, check_proposal, rules_of
 from smeg.rules.version_check import base_version_conflict
 
+_MAX_PAIRS = 100
 _SPOOFING_REASONS = {
     Kind.DEVICE: "a device's peer can spoof its address",
     Kind.NETWORK: "a subnet router can spoof the addresses of its subnet",
@@ -185,7 +188,10 @@ class RulesReport:
         """Whether the rules allow a connection, and by which rule. See `ConnectionCheck.answer`."""
         signed = rules_of(self._current)
         meshes = {self._view.id: self._view.name, **self._meshes}
-        members, expired = self._expired(source, destination)
+        sources, destinations = self._machines_of(source), self._machines_of(destination)
+        if len(sources) * len(destinations) > _MAX_PAIRS:
+            raise LocalError("ambiguous-node", f"these are more than {_MAX_PAIRS} connections", "name one machine")
+        members, expired = self._expired(*sources, *destinations)
         check = ConnectionCheck(
             signed,
             (*members, *self._entities),
@@ -196,9 +202,23 @@ class RulesReport:
             self._view.facts.annexes,
         )
         version = self._current.version if self._current is not None and signed.text is not None else 0
-        verdict = check.answer(source, destination, port, resolve)
-        verdict["notes"] = [with_admin_names(each, self._view.admin_names) for each in verdict["notes"]]
-        return {"mesh": self._view.name, **verdict, "version": version}
+        verdicts = [check.answer(one, other, port, resolve) for one in sources for other in destinations]
+        for each in verdicts:
+            each["notes"] = [with_admin_names(note, self._view.admin_names) for note in each["notes"]]
+        first = min(verdicts, key=lambda each: each["allowed"])
+        of_people = [] if (sources, destinations) == ([source], [destination]) else verdicts
+        return {"mesh": self._view.name, **first, "version": version, "machines": of_people}
+
+    def _machines_of(self, text: str) -> list[str]:
+        """For `user:NAME`, the ids of the machines of the person whom the rules would mean. Otherwise the text."""
+        kind, _, name = text.strip().partition(":")
+        if kind.lower() != "user":
+            return [text]
+        name, inventory = label_or_text(name), self._view.inventory(self._wall)
+        bound = rules_of(self._current).names.get(f"user:{name}") or (name,)
+        listed = (each for each in inventory.machines if each.state in (State.PRESENT, State.EXPIRED))
+        owned = (each for each in listed if is_called(owner_of(inventory.tags_of(each)), bound[0]))
+        return [each.id for each in sorted(owned, key=lambda each: each.name)] or [text]
 
     def _expired(self, *names: str) -> tuple[list[Entity], frozenset[str]]:
         """The expired members that these names mean, and the ids of these and of all expired devices."""

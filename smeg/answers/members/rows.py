@@ -30,7 +30,6 @@ from smeg.commands.members import (
     OtherAddresses,
     Owned,
     Presence,
-    PublishedPorts,
     Traffic,
 )
 from smeg.commands.meshes import MeshRow
@@ -112,7 +111,7 @@ def member_rows(
     names: DnsNames = NO_NAMES,
 ) -> list[MemberRow]:
     paths = PathReport(view, own, now=now, wall=wall)
-    facts = view.facts
+    facts, admins = view.facts, view.admin_nodes
 
     def row(member: Member, state: MemberState) -> MemberRow:
         key, certified = member.key, member.certified
@@ -133,6 +132,7 @@ def member_rows(
             "dead_since": view.dead_since.get(key) if state == "pruned" else None,
             "version": version_of(member.record),
             "ephemeral": member.is_ephemeral,
+            "admin": key in admins,
             "leader": key == view.leader,
             "self": key == own,
             "wireguard": wireguard_text(certified.wireguard),
@@ -150,7 +150,7 @@ def member_rows(
             "tags": tags,
             **_owner_field(tags),
             **_other_addresses(view, member, facts.shown_ipv4(key), wall),
-            **(PublishedPorts() if ports is None else PublishedPorts(published=ports)),
+            "userspace": None if ports is None else {"published": ports},
         }
 
     return [row(each, state) for each, state in view.member_states() if state in states and only in (None, each.key)]

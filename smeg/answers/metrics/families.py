@@ -214,7 +214,7 @@ METRICS: Mapping[Family, Callable[[Scrape], Samples]] = {
     Family("smegmesh_expired_members", "gauge", "Nodes whose access has ended, and can be extended.", labels=_MESH):
         lambda scrape: scrape.by_mesh(lambda view: len(view.past_end)),
     Family("smegmesh_access_end_timestamp_seconds", "gauge", "When access ends: that of this node (self), and the "
-           "next end of any member or device. Absent if there is none.", "seconds", ("mesh", "holder")):
+           "next expiry of any member or device. Absent if there is none.", "seconds", ("mesh", "holder")):
         lambda scrape: scrape.by_mesh(lambda view: _access_ends(view, scrape.node)),
     Family("smegmesh_member_paths", "gauge", "Live members by their path: direct, relay, tcp, none.",
            labels=("mesh", "path")):

@@ -1,5 +1,6 @@
 // The buttons in the details of a machine.
 
+import { changeAccess } from "./access.js";
 import { renewDevice } from "./devices.js";
 import * as members from "./members.js";
 import { button } from "./panel.js";
@@ -9,10 +10,13 @@ import { errorText } from "./words.js";
 
 export function actions(node, { client, world, changed, refresh, toast, showPath }) {
   const dialog = (text, open, kind) => button(text, () => open(client, world, node, changed), kind);
+  const access = dialog(node.state === "expired" ? "Extend…" : "Owner and expiry…", changeAccess);
+  if (node.first.isOut) return [access, dialog("Evict…", members.evict, "danger")];
   if (node.marks.has("self"))
     return [
       dialog("Rename…", profile.rename),
       dialog("Tags and permissions…", members.rights),
+      access,
       dialog("Alias, description…", profile.editAlias),
       dialog("Services…", profile.editServices),
       dialog("Rotate key…", profile.rotateKey),
@@ -22,13 +26,14 @@ export function actions(node, { client, world, changed, refresh, toast, showPath
     button("Trace path", () => showPath(world.self?.id, node.id)),
   ];
   if (node.marks.has("phone"))
-    return [...tests, ...deviceActions(node.first, { client, world, changed, refresh, toast })];
+    return [...tests, access, ...deviceActions(node.first, { client, world, changed, refresh, toast })];
   const meshes = world.meshesOf(node);
   const offline = meshes
     .map((mesh) => ({ mesh, row: node.rows.get(mesh.id) }))
     .filter(({ row }) => row.status === "offline");
   return [
     ...tests,
+    access,
     dialog("Tags and permissions…", members.rights),
     dialog("Rename…", profile.rename),
     button("Make admin…", () => members.makeAdmin(client, world, meshes, changed, node.id)),
@@ -53,7 +58,7 @@ function deviceActions(device, { client, world, changed, refresh, toast }) {
   return [
     tags,
     button("Renew…", () => renewDevice(client, world, device, refresh)),
-    button(label, toggle),
+    device.status === "expired" ? null : button(label, toggle),
     device.added_here
       ? button("Remove…", () => members.removeDevice(client, device, changed), "danger")
       : button("Evict…", () => members.evictDevice(client, device, changed), "danger"),

@@ -10,6 +10,7 @@
 //
 // Forms and dialogs (dialog.js) call the API (client.js).
 
+import { changeAccess } from "./access.js";
 import { actions } from "./actions.js";
 import { PREFERS_DARK, restoreTheme, toggleTheme } from "./appearance.js";
 import { showAttention } from "./attention.js";
@@ -46,7 +47,11 @@ const graph = new Graph(byId("graph"), {
   onchoose: choose,
   onhover: (id, at) => frame.showTip(world.nodes.get(id), at),
 });
-const table = new Table(byId("table"), { onchoose: choose, onselect: () => showSelection(client, table, changed) });
+const table = new Table(byId("table"), {
+  onchoose: choose,
+  onselect: () => showSelection(client, table, changed),
+  onextend: (node) => changeAccess(client, world, node, changed),
+});
 
 // Getting data.
 
@@ -136,7 +141,7 @@ async function showPanel(tab) {
   const mesh = currentMesh();
   const key = tab.panel && (mesh || tab.worksWithoutMesh) ? `${tab.name} ${mesh?.id}` : null;
   if (key !== panel?.key || client !== panel?.client) {
-    const context = { client, world, mesh, changed, choose: showMachine, signOut };
+    const context = { client, world, mesh, changed, refresh, choose: showMachine, signOut };
     const failure = h("p", { class: "wrong", role: "alert", hidden: true });
     panel = key && { key, client, failure, ...tab.panel(context) };
     byId("panel").replaceChildren(...(panel ? [failure, ...panel.parts] : []));
@@ -243,7 +248,7 @@ function changed(text) {
 }
 
 function invite() {
-  invitations.invite(client, world.meshes, currentMesh()?.id, addPhone);
+  invitations.invite(client, world.meshes, currentMesh()?.id, addPhone, null, refresh);
 }
 
 function addPhone() {

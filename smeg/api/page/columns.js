@@ -14,6 +14,8 @@ const any = (has) => (lines) => lines.some((line) => has(line.row));
 // The badges beside a name, by the marks of world.js. The details show the other marks.
 const BADGES = {
   self: "this machine",
+  admin: "admin",
+  temporary: "temporary",
   exit: "exit node",
   "in use": "in use",
   sharing: "subnet router",
@@ -48,7 +50,7 @@ export const COLUMNS = [
     name: "state",
     title: "Status",
     ...number(absence),
-    cell: ({ row }) => [dot(row.status), h("span", {}, statusWords(row))],
+    cell: stateCell,
   },
   { name: "owner", title: "Owner", ...text((row) => readable(row.owner)), isWanted: any((row) => row.owner) },
   {
@@ -69,6 +71,11 @@ export const COLUMNS = [
   { name: "received", title: "Received", ...traffic("received") },
   { name: "sent", title: "Sent", ...traffic("sent") },
 ];
+
+function stateCell({ row }) {
+  const extend = row.status === "expired" && h("button", { type: "button", class: "plain link extend" }, "Extend");
+  return [dot(row.status), h("span", {}, statusWords(row)), extend];
+}
 
 function nameCell({ row, marks }) {
   const alias = row.alias ? h("small", { title: "Alias" }, readable(row.alias)) : null;

@@ -44,7 +44,7 @@ function unreachedReason(node) {
 }
 
 // Only the peer of a phone sees its handshakes and its traffic.
-const hasTunnel = (row) => (row.role === "phone" ? row.isOwn : !row.self);
+const hasTunnel = (row) => (row.role === "phone" ? row.isOwn : !row.self && !row.isOut);
 
 function inMesh(world, node, mesh, row, elapsed) {
   const isPhone = row.role === "phone";
@@ -101,7 +101,7 @@ const deviceFields = (row) => [
   ["Outdated", row.outdated.join("\n")],
   ["Spare peer", row.spare],
   ["Internet", row.uses_exit && "through its peer"],
-  ["Expires", neverExpires(row) ? "never" : dateAndTime(row.expires)],
+  ["Expires", neverExpires(row) ? !row.ends && "never" : dateAndTime(row.expires)],
 ];
 
 // A chart of the traffic since the page was opened: received above the line, sent below.

@@ -1,23 +1,31 @@
 // Adds or renews a phone or a computer with the WireGuard app, and shows its files.
 
+import { accessFields, expiryWords } from "./access.js";
 import { choice, field, ignoreEscape, meshField, open, secret } from "./dialog.js";
 import { readable } from "./names.js";
 import { commands, errorText, h, splitWords } from "./words.js";
 
 const DEFAULT_MTU = 1280;
 
-export function addDevice(client, world, first, changed) {
+// `person` is a row of the tab "People", or null if the form asks for the owner.
+export function addDevice(client, world, first, changed, person = null) {
+  const access = accessFields(client, first, person);
   const form = fileForm(client, world, first);
-  const meshes = world.meshes.length > 1 ? meshField(world.meshes, first) : null;
-  meshes?.addEventListener("change", (event) => form.chooseMesh(event.target.value));
+  const meshes = world.meshes.length > 1 && !person ? meshField(world.meshes, first) : null;
+  meshes?.addEventListener("change", ({ target }) => [form, access].forEach((part) => part.chooseMesh(target.value)));
+  const value = person && `${readable(person.name)}-phone`;
   const fields = [
     h("p", {}, "Add a phone, a Mac or a Windows PC that runs the WireGuard app."),
     meshes,
-    field("Device name", h("input", { name: "name", required: true, maxlength: 63, placeholder: "phone" })),
+    field("Device name", h("input", { name: "name", value, required: true, maxlength: 63, placeholder: "phone" })),
+    access.fields,
     form.fields,
   ];
-  open("Add a phone", fields, "Add", async ({ mesh = first, ...values }) => {
-    const made = await client.request("POST", `/meshes/${mesh}/device-files?qr=true`, requestBody(values));
+  const title = person ? `Add a phone for ${readable(person.title)}` : "Add a phone";
+  open(title, fields, "Add", async ({ mesh = first, ...values }) => {
+    const body = requestBody({ ...values, ...access.values() });
+    if (body.lasts && body.expires) throw new Error("Choose either 'Access lasts' or 'Valid for'.");
+    const made = await client.request("POST", `/meshes/${mesh}/device-files?qr=true`, body);
     showFile(made, `${values.name.trim()} was added`);
     changed();
   });
@@ -114,7 +122,7 @@ function fileForm(client, world, firstMesh, device = null) {
       "details",
       {},
       h("summary", {}, "Expiry, tags and public key"),
-      field("Valid for", choice("expires", lifetimes)),
+      field("Valid for", choice("expires", lifetimes), "This expiry is final: afterwards the device needs a new file."),
       field(device ? "Additional tags" : "Tags", input("tags", "", "family …"), "Only an admin can assign tags."),
       field(
         "Public key",
@@ -154,6 +162,7 @@ function showFile(made, title, isSpare = false) {
   ];
   const remarks = [
     h("p", {}, "Its DNS name is ", h("code", {}, readable(made.dns_name)), "."),
+    made.ends ? h("p", {}, `Its access ${expiryWords(made.ends)}.`) : null,
     ...made.remarks.map((remark) =>
       h("p", { class: made.warnings.includes(remark) ? "caution" : "hint" }, commands(readable(remark))),
     ),

@@ -64,7 +64,7 @@ export function leave(client, world, first, changed) {
 }
 
 const KEYS = [
-  ["1 … 7", "go to a tab"],
+  ["1 … 8", "go to a tab"],
   ["/", "search machines"],
   ["l", "go to the list of machines"],
   ["g", "go to the map"],

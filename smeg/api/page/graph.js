@@ -34,7 +34,8 @@ export class Graph {
   show(world, only) {
     const meshes = world.meshes.filter((mesh) => !only || mesh.id === only);
     const shown = new Set(meshes.map((mesh) => mesh.id));
-    const nodes = [...world.nodes.values()].filter((node) => [...node.rows.keys()].some((mesh) => shown.has(mesh)));
+    const present = [...world.nodes.values()].filter((node) => !node.first.isOut);
+    const nodes = present.filter((node) => [...node.rows.keys()].some((mesh) => shown.has(mesh)));
     nodes.sort((one, other) => collator.compare(one.name, other.name) || (one.id < other.id ? -1 : 1));
     const drawn = meshes.map((mesh) => ({
       id: mesh.id,

@@ -1,14 +1,30 @@
 // Invites machines by a short code or a token, and lists tokens.
 
+import { accessFields, cautions } from "./access.js";
 import { choice, meshField, field, open, requestButton, secret } from "./dialog.js";
 import { table } from "./lookups.js";
+import { readable } from "./names.js";
 import { empty } from "./panel.js";
 import { commands, h, splitWords } from "./words.js";
 
-export function invite(client, meshes, first, phone) {
+// `person` is a row of the tab "People", or null if the form asks for the owner.
+export function invite(client, meshes, first, phone, person, refresh) {
+  const roles = choice("role", [
+    ["peer", "peer: accepts connections if it can"],
+    ["client", "client: only connects to others"],
+  ]);
+  // A peer relays for others and adds devices, so a guest is a client unless the admin decides otherwise.
+  let isRoleChosen = false;
+  roles.addEventListener("change", () => (isRoleChosen = true));
+  const access = accessFields(client, first, person, (isTemporary) => {
+    if (!isRoleChosen) roles.value = isTemporary ? "client" : "peer";
+  });
+  const pick = meshes.length > 1 ? meshField(meshes, first) : null;
+  pick?.addEventListener("change", (event) => access.chooseMesh(event.target.value));
   const fields = [
-    meshes.length > 1 ? meshField(meshes, first) : null,
+    pick,
     h("p", {}, "You get a command with a one-time code. Run it on the new machine."),
+    access.fields,
     h(
       "details",
       {},
@@ -22,13 +38,7 @@ export function invite(client, meshes, first, phone) {
           ["1000", "Token: 1,000 machines, valid for 1 day"],
         ]),
       ),
-      field(
-        "Role",
-        choice("role", [
-          ["peer", "peer: accepts connections if it can"],
-          ["client", "client: only connects to others"],
-        ]),
-      ),
+      field("Role", roles),
       field(
         "Tags",
         h("input", { name: "tags", placeholder: "server …", autocomplete: "off" }),
@@ -39,22 +49,27 @@ export function invite(client, meshes, first, phone) {
     ),
     h("button", { class: "plain link", type: "button", onclick: phone }, "Add a phone instead"),
   ];
-  open("Invite a machine", fields, "Invite", async ({ mesh = first, uses, role, exit, prefixes, tags }) => {
+  const title = person ? `Invite a machine for ${readable(person.title)}` : "Invite a machine";
+  open(title, fields, "Invite", async ({ mesh = first, uses, role, exit, prefixes, tags }) => {
     const rights = { role, exit: exit === "on", prefixes: splitWords(prefixes), tags: splitWords(tags) };
+    const create = (kind, more) =>
+      client
+        .request("POST", `/meshes/${mesh}/${kind}`, { ...rights, ...access.values(), ...more })
+        .finally(() => void refresh());
     if (uses) {
-      const { token } = await client.request("POST", `/meshes/${mesh}/invites`, { uses: Number(uses), ...rights });
+      const { token, warnings } = await create("invites", { uses: Number(uses) });
       const words = [
         "Save this token to a file on each machine, and run ",
         h("code", {}, "sudo smeg-cli up FILE"),
         " there. Anyone with it can join.",
       ];
-      return secret("Token", "Token", token, null, words);
+      return secret("Token", "Token", token, null, words, cautions(warnings));
     }
-    showCode(await client.request("POST", `/meshes/${mesh}/codes`, rights));
+    showCode(await create("codes"));
   });
 }
 
-function showCode({ command, seconds, note }) {
+function showCode({ command, seconds, note, warnings }) {
   const until = new Date(Date.now() + 1000 * seconds).toLocaleTimeString("en-GB", { timeStyle: "short" });
   const state = h("p", { class: "waiting", role: "status" }, "Waiting for the machine …");
   secret(
@@ -63,7 +78,7 @@ function showCode({ command, seconds, note }) {
     command,
     null,
     [`It works once, until ${until}. Install smegmesh there first.`],
-    [state, note ? h("p", { class: "hint" }, commands(note)) : null],
+    [state, note ? h("p", { class: "hint" }, commands(note)) : null, ...cautions(warnings)],
   );
   const joined = ({ detail }) => {
     if (detail.kind !== "joined" || !state.isConnected) return;
@@ -77,7 +92,9 @@ function showCode({ command, seconds, note }) {
 }
 
 // The tokens of a mesh, for the tab "Settings".
-export function tokenList(client, mesh, { tokens: rows }, changed) {
+export function tokenList(client, mesh, { tokens, other_tokens: others = [] }, changed) {
+  const rows = [...tokens, ...others].map((row) => ({ ...row, owner: readable(row.owner ?? "") }));
+  const columns = [["id", "ID"], ...(rows.some((row) => row.owner) ? ["owner"] : []), "expires", "uses", "used_by"];
   const cancel = (row) =>
     requestButton(
       "Cancel token",
@@ -85,5 +102,5 @@ export function tokenList(client, mesh, { tokens: rows }, changed) {
       () => changed("The token was cancelled"),
       "danger",
     );
-  return [rows.length ? table(rows, [["id", "ID"], "expires", "uses", "used_by"], cancel) : empty("No join tokens.")];
+  return [rows.length ? table(rows, columns, cancel) : empty("No join tokens.")];
 }

@@ -77,8 +77,8 @@ export function evict(client, world, node, changed) {
     "Evict",
     async ({ mesh = meshes[0].id, name, reason, guests }, form) => {
       if (name !== node.name) throw Object.assign(new Error("The name does not match."), { hint: `type ${node.name}` });
-      await warnOfLosses(client, form, "Evict", mesh, node.id, guests === "on");
-      const body = { node: node.id, reason, with_guests: guests === "on" };
+      await warnOfLosses(client, form, "Evict", mesh, node.first.node, guests === "on");
+      const body = { node: node.first.node, reason, with_guests: guests === "on" };
       const { tunnels } = await client.request("POST", `/meshes/${mesh}/evictions`, body);
       close();
       changed(`${node.name} was evicted`);

@@ -43,6 +43,10 @@ function drawHub(graph, hub) {
 }
 
 function drawHops(graph) {
+  // A device that is not connected has no hop. A thin line shows its peer.
+  const idle = graph.nodes.filter((node) => node.marks.has("phone") && node.state !== "online");
+  const toPeers = idle.map((node) => [node, { id: node.first.via[0].node }]);
+  drawLines(graph, "faint", 0.7, toPeers);
   for (const relayed of [true, false]) {
     const ends = graph.hops.filter((hop) => hop.relayed === relayed).map((hop) => [{ id: hop.from }, { id: hop.to }]);
     graph.context.setLineDash(relayed ? [5 * graph.pixel, 5 * graph.pixel] : []);
@@ -90,6 +94,7 @@ function drawLines(graph, colour, width, ends) {
   const path = new Path2D();
   for (const [one, other] of ends) {
     const [a, b] = [positions.get(one.id), positions.get(other.id)];
+    if (!a || !b) continue;
     path.moveTo(a.x, a.y);
     path.lineTo(b.x, b.y);
   }
@@ -121,7 +126,7 @@ function drawNodes(graph) {
     const kind = graph.kinds.get(node.id);
     const radius = graph.radiusOf(node);
     outline(group.shapes, kind, point.x, point.y, radius);
-    inner(group.marks, node.state, point.x, point.y, radius);
+    inner(group.marks, node.state, point.x, point.y, kind === "phone" ? 0.65 * radius : radius);
   }
   const ground = graph.colour("ground");
   const filledFirst = [...groups.values()].sort((one, other) => FILLED.has(other.state) - FILLED.has(one.state));

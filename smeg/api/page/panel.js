@@ -1,6 +1,6 @@
 // The parts that the tabs with lists and forms share.
 //
-// A tab's function gets {client, world, mesh, changed, choose, signOut}, and returns a panel: {parts, refresh}. `parts`
+// A tab's function gets {client, world, mesh, changed, refresh, choose, signOut}, and returns a panel: {parts, refresh}. `parts`
 // are its elements. app.js calls `refresh` at once and after each of its own refreshes, and shows what that throws.
 
 import { errorBox } from "./dialog.js";

@@ -1,5 +1,6 @@
 // The dialog that shows the permissions and the tags of a member, and grants or revokes them.
 
+import { checkRemovable } from "./access.js";
 import { choice, close, field, meshField, open } from "./dialog.js";
 import { comparable, readable } from "./names.js";
 import { h, splitWords } from "./words.js";
@@ -69,6 +70,7 @@ export function rights(client, world, node, changed) {
     const others = { exit: values.exit === "on", prefixes: splitWords(values.prefixes) };
     const hasOthers = others.exit || others.prefixes.length || values.role;
     if (!hasOthers && !added.length && !removed.length) throw new Error("You have not changed anything.");
+    checkRemovable(node.rows.get(chosenMesh()), removed);
     let tags = null;
     if (added.length) ({ tags } = await change("grants", { tags: added }));
     if (removed.length) ({ tags } = await change("revocations", { tags: removed }));

@@ -17,7 +17,7 @@ const PORTS = [
   [CUSTOM, "Other ports…"],
 ];
 
-// `add` gets {source, destination, ports}. `refresh` takes the names of the groups in the text.
+// `add` gets {source, destination, ports}. `refresh` takes the names of the groups in the text, and the owners.
 export function ruleForm(world, mesh, add) {
   const source = h("select", { name: "source", required: true });
   const destination = h("select", { name: "destination", required: true });
@@ -37,8 +37,8 @@ export function ruleForm(world, mesh, add) {
     if (typed.required && !ports.length) throw new Error("Enter at least one port.");
     return add({ source: source.value, destination: destination.value, ports });
   };
-  const refresh = (groups) => {
-    const { sources, destinations } = choices(world, mesh, groups);
+  const refresh = (groups, people) => {
+    const { sources, destinations } = choices(world, mesh, groups, people);
     setOptions(source, [["", "Choose a source"]], sources);
     setOptions(destination, [["", "Choose a destination"]], destinations);
   };
@@ -60,21 +60,26 @@ export function machinesIn(world, mesh, groups) {
   });
 }
 
+// Only an id tells namesakes apart.
+const userWord = ({ id, name, title }) => (title === name ? `user:${readable(name)}` : `tag:${id}`);
+
 // Each list has pairs of a heading and its options.
-function choices(world, mesh, groups) {
+function choices(world, mesh, groups, people) {
   const machines = machinesIn(world, mesh, groups);
   const sorted = (options) => options.sort((one, other) => collator.compare(one[1], other[1]));
   const listed = (names) => sorted([...new Set(names)].map((name) => [readable(name), readable(name)]));
   const all = ["all", "All machines and subnets"];
   const shared = [
     ["Groups", listed(groups)],
+    ["People", people.map((one) => [userWord(one), readable(`user:${one.title}`)])],
     ["Tags", listed(machines.flatMap(({ row }) => row.tags.map((tag) => `tag:${tag}`)))],
     ["Machines", sorted(machines.map(({ word, title }) => [word, title]))],
     ["Subnets", listed(machines.flatMap(({ row }) => row.shares))],
   ];
+  const own = people.length ? [["user:self", "The machines of the source's owner"]] : [];
   const others = world.meshes.filter((other) => other.id !== mesh.id).map((other) => `mesh:${other.name}`);
   return {
     sources: [["General", [all]], ...shared, ["Other meshes", listed(others)]],
-    destinations: [["General", [all, ["internet", "The internet, through an exit node"]]], ...shared],
+    destinations: [["General", [all, ["internet", "The internet, through an exit node"], ...own]], ...shared],
   };
 }

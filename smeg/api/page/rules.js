@@ -48,6 +48,7 @@ class Rules {
     this.path = `/meshes/${mesh.id}/rules`;
     this.present = null; // what the API says about the rules of the mesh
     this.groups = []; // the names of the groups in the editor's text
+    this.people = [];
     this.lockout = null; // how the previewed text would block this browser
     this.previewed = null; // the text whose effects the user has seen
     this.warned = ""; // the button that has shown a warning, and acts if it is pressed again
@@ -68,7 +69,8 @@ class Rules {
 
   // Fills the tab at the first call. Later calls only update the pickers.
   async begin() {
-    this.adding.refresh(this.groups);
+    this.people = (await this.client.get(`/meshes/${this.mesh.id}/owners`)).owners;
+    this.adding.refresh(this.groups, this.people);
     if (this.present) return;
     const present = await this.client.get(this.path);
     if (this.present) return; // a later call was faster
@@ -211,7 +213,7 @@ class Rules {
   async #findGroups() {
     const draft = await this.client.request("POST", "/rule-drafts", { text: this.editor.value }).catch(() => this);
     this.groups = draft.groups;
-    this.adding.refresh(this.groups);
+    this.adding.refresh(this.groups, this.people);
   }
 
   #typed() {

@@ -13,7 +13,7 @@ const EVENTS = {
   evicted: ["NAME was evicted", "bad"],
   forgotten: ["NAME was forgotten"],
   hidden: ["The ephemeral member NAME is offline, and no longer listed"],
-  expired: ["The certificate of NAME expired", "warning"],
+  expired: ["The access of NAME expired", "warning"],
   orphaned: ["NAME is no longer a member, because its admission was revoked", "warning"],
   usurping: ["NAME was excluded, because it uses another member's key", "bad"],
   quarantined: ["NAME was quarantined", "warning"],
@@ -44,7 +44,7 @@ const CHANGES = {
   left: ["NAME left the mesh"],
   "admin-added": ["NAME became an admin"],
   "admin-removed": ["NAME is no longer an admin", "warning"],
-  "token-cancelled": ["BY cancelled a join token"],
+  "token-cancelled": ["BY cancelled the NAME"],
   "rules-changed": ["BY changed the access rules"],
   "ipv4-changed": ["BY changed the IPv4 setting"],
   "tags-changed": ["BY changed the tags of NAME"],
@@ -68,25 +68,25 @@ export function eventSentence({ kind, name, mesh, text }) {
   };
 }
 
+// A daemon of 1.7.0 sends neither `subject` nor `summary`.
 export function changeSentence(row) {
   const [template, tone] = specialChange(row) ?? CHANGES[row.what] ?? [`BY: ${row.what}`];
+  const name = row.subject || row.name || "an unknown machine";
   return {
-    parts: filled(template, { NAME: row.name || "an unknown machine", BY: row.by || "an unknown signer" }),
-    detail: readable(row.detail.replace(OF_DEVICE, "").replace(/(^|; )WireGuard key \S+$/, "")),
+    parts: filled(template, { NAME: name, BY: row.by || "an unknown signer" }),
+    detail: readable(row.summary ?? row.detail),
     tone,
   };
 }
 
-const OF_DEVICE = /^for one of its devices, /;
 const TOKEN_ID_LENGTH = 13;
 
-function specialChange({ what, name, id, by, detail }) {
+function specialChange({ what, name, id, by, owner }) {
   if (what === "admitted" && name && name === by) return ["NAME joined the mesh", "good"];
-  if (what === "limit-changed" && id.length === TOKEN_ID_LENGTH) return ["BY created an invitation with an end"];
-  if (what === "limit-changed" && detail.includes("; device ")) return ["BY changed the access of a device"];
+  const isInvitation = id.length === TOKEN_ID_LENGTH;
+  if (what === "limit-changed" && isInvitation) return ["BY gave temporary access with the NAME"];
   if (what !== "tags-changed") return null;
-  if (OF_DEVICE.test(detail)) return ["BY changed the tags of a device on NAME"];
-  return id.length === TOKEN_ID_LENGTH ? ["BY set the tags of an invitation"] : null;
+  return isInvitation ? ["BY created the NAME"] : owner ? ["BY set the owner and the tags of NAME"] : null;
 }
 
 const filled = (template, names) =>

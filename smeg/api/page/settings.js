@@ -27,7 +27,7 @@ export function showSettings(context) {
       hint(`Admins invite and evict machines. Keep two in ${mesh.name}, in case one is lost.`),
       admins.element,
     ),
-    card("Join tokens", hint("The valid tokens that were created on this machine, or have been used."), tokens.element),
+    card("Join tokens", hint("The valid tokens that this machine knows."), tokens.element),
     card("IPv4", ipv4.element),
   ];
   return {

@@ -12,6 +12,7 @@ export const STATES = {
   unknown: "This machine has not heard from any member since it started.",
   "never-connected": "It has not connected yet.",
   disabled: "It cannot connect until you enable it.",
+  expired: "Its access has expired. After an extension, it reconnects by itself.",
 };
 
 // In the other states, a phone has the state of its peer.
@@ -20,6 +21,7 @@ const PHONE_STATES = {
   unknown: "Only its peer knows whether it is connected.",
   "never-connected": STATES["never-connected"],
   disabled: STATES.disabled,
+  expired: STATES.expired,
 };
 
 export const meaningOf = (node) =>
@@ -53,7 +55,7 @@ export function outline(path, kind, x, y, radius) {
     case "sharing":
       return polygon(path, x, y, radius * 1.3, 4, Math.PI / 4);
     case "phone":
-      return rectangle(path, x, y, radius * 0.68, radius * 1.1);
+      return phone(path, x, y, radius * 0.8, radius * 1.35);
     default:
       path.moveTo(x + radius, y);
       path.arc(x, y, radius, 0, 2 * Math.PI);
@@ -61,12 +63,22 @@ export function outline(path, kind, x, y, radius) {
   }
 }
 
-function rectangle(path, x, y, halfWidth, halfHeight) {
-  path.moveTo(x - halfWidth, y - halfHeight);
-  path.lineTo(x + halfWidth, y - halfHeight);
-  path.lineTo(x + halfWidth, y + halfHeight);
-  path.lineTo(x - halfWidth, y + halfHeight);
+// Round corners and a notch tell it from the box that a font shows for a missing character.
+function phone(path, x, y, halfWidth, halfHeight) {
+  const [left, right, top, bottom] = [x - halfWidth, x + halfWidth, y - halfHeight, y + halfHeight];
+  const corner = 0.6 * halfWidth;
+  path.moveTo(left + corner, top);
+  path.lineTo(right - corner, top);
+  path.quadraticCurveTo(right, top, right, top + corner);
+  path.lineTo(right, bottom - corner);
+  path.quadraticCurveTo(right, bottom, right - corner, bottom);
+  path.lineTo(left + corner, bottom);
+  path.quadraticCurveTo(left, bottom, left, bottom - corner);
+  path.lineTo(left, top + corner);
+  path.quadraticCurveTo(left, top, left + corner, top);
   path.closePath();
+  path.moveTo(left + corner, top + corner / 2);
+  path.lineTo(right - corner, top + corner / 2);
 }
 
 function polygon(path, x, y, radius, corners, first) {
@@ -80,7 +92,7 @@ function polygon(path, x, y, radius, corners, first) {
 }
 
 // Adds the mark of a state: a horizontal bar for daemon-down, a cross for offline, a vertical bar for quarantined, a
-// stroke through the whole sign for unreachable, a dot for never-connected, and two bars for disabled.
+// stroke through the whole sign for unreachable, a dot for never-connected, and two bars for disabled or expired.
 export function inner(path, state, x, y, radius) {
   const r = radius * 0.5;
   if (state === "offline") {
@@ -100,7 +112,7 @@ export function inner(path, state, x, y, radius) {
   } else if (state === "never-connected") {
     path.moveTo(x, y - r / 3);
     path.lineTo(x, y + r / 3);
-  } else if (state === "disabled") {
+  } else if (state === "disabled" || state === "expired") {
     for (const height of [y - r * 0.6, y + r * 0.6]) {
       path.moveTo(x - r, height);
       path.lineTo(x + r, height);
@@ -139,6 +151,7 @@ function recorder() {
     moveTo: (x, y) => commands.push(`M${x} ${y}`),
     lineTo: (x, y) => commands.push(`L${x} ${y}`),
     arc: (x, y, r) => commands.push(`A${r} ${r} 0 1 1 ${x - r} ${y}A${r} ${r} 0 1 1 ${x + r} ${y}`),
+    quadraticCurveTo: (...numbers) => commands.push(`Q${numbers.join(" ")}`),
     closePath: () => commands.push("Z"),
     text: () => commands.join(""),
   };

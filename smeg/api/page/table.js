@@ -13,10 +13,11 @@ const OVERSCAN = 6; // additional rows above and below the visible ones
 
 export class Table {
   // One line at a time is *chosen*, and its details are shown. Any number of lines are *selected* by their checkboxes.
-  constructor(container, { onchoose, onselect }) {
+  constructor(container, { onchoose, onselect, onextend }) {
     this.container = container;
     this.onchoose = onchoose;
     this.onselect = onselect;
+    this.onextend = onextend;
     this.lines = [];
     this.shown = [];
     this.sort = { column: COLUMNS[0], down: false };
@@ -74,11 +75,11 @@ export class Table {
     for (const [column, header] of this.headers) header.hidden = !this.columns.includes(column);
     this.container.classList.toggle(
       "has-ipv6",
-      this.lines.some((line) => !line.row.ipv4),
+      this.lines.some((line) => line.row.address && !line.row.ipv4),
     );
     this.container.classList.toggle(
       "has-absent",
-      this.lines.some((line) => line.row.last_seen),
+      this.lines.some((line) => line.row.last_seen || line.row.status === "expired"),
     );
     this.selected = new Set(this.selectedLines.map((line) => line.key));
     this.arrange();
@@ -101,7 +102,7 @@ export class Table {
   get summary() {
     if (this.matching) return `${count(this.shown.length)} of ${count(this.lines.length)} shown`;
     const phones = this.lines.filter((line) => line.row.role === "phone").length;
-    const nodes = new Set(this.lines.map((line) => line.node)).size;
+    const nodes = new Set(this.lines.filter((line) => !line.row.isOut).map((line) => line.node)).size;
     return plural(nodes - phones, "member") + (phones ? `, ${plural(phones, "device")}` : "");
   }
 
@@ -210,6 +211,7 @@ export class Table {
     element.addEventListener("click", (event) => {
       this.container.focus({ preventScroll: true });
       if (event.target.closest(".select")) this.select([line], !this.selected.has(line.key));
+      else if (event.target.closest(".extend")) this.onextend(line.node);
       else if (event.shiftKey && this.chosen) this.onchoose(line.node.id, true);
       else this.#chooseLine(line);
     });

@@ -3,6 +3,7 @@
 import { showNames } from "./given_names.js";
 import { showHistory } from "./history.js";
 import { showNetworks } from "./networks.js";
+import { showPeople } from "./people.js";
 import { showRules } from "./rules.js";
 import { showSettings } from "./settings.js";
 
@@ -10,6 +11,7 @@ import { showSettings } from "./settings.js";
 // `panel` makes the content of a tab, as panel.js describes. The table and the map are always in the page.
 const TABS = [
   { name: "machines", title: "Machines", meshes: "any" },
+  { name: "people", title: "People", meshes: "one", panel: showPeople },
   { name: "map", title: "Map", meshes: "any" },
   { name: "networks", title: "Routes", meshes: "all", panel: showNetworks },
   { name: "names", title: "DNS", meshes: "one", panel: showNames },

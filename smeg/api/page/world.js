@@ -4,14 +4,16 @@
 // in smeg/commands/members.py. Add a new fact there, so that scripts get it, too.
 
 import { readable } from "./names.js";
+import { neverExpires } from "./words.js";
 
 const MAX_SAMPLES = 180; // samples of traffic that are kept for each node
 const MAX_EVENTS = 400;
 const OWNER_TAG = /^(user|sso|sso-name|sso-tag|sso-state)--/; // see smeg/model/settings/owners.py
+const OWNER_ID = /^(user|sso)--/;
 
 // The one word for the state of a row: its `presence`, or a `condition` that says more. signs.js explains the words.
-function statusOf({ presence, condition }) {
-  if (presence === "disabled") return presence;
+function statusOf({ presence, condition, ends }) {
+  if (presence === "disabled") return ends && ends <= Date.now() / 1000 ? "expired" : presence;
   if (presence === "offline") return ["quarantined", "never-connected"].includes(condition) ? condition : presence;
   return ["daemon-down", "quarantined", "unreachable"].includes(condition) ? condition : presence;
 }
@@ -20,6 +22,9 @@ function statusOf({ presence, condition }) {
 function memberRow(fields, mesh) {
   const presence = { alive: "online", "daemon-down": "online", pruned: "offline" }[fields.state] ?? "unknown";
   const row = { condition: fields.state, presence, owner: "", tags: [], shares: [], ...fields, mesh };
+  row.ownerId = row.tags.find((tag) => OWNER_ID.test(tag));
+  row.signsIn = Boolean(row.ownerId?.startsWith("sso--"));
+  row.policyTags = row.tags.filter((tag) => row.tags.includes(`sso-tag--${tag}`));
   row.tags = row.tags.filter((tag) => !OWNER_TAG.test(tag));
   return { ...row, status: statusOf(row), dnsName: readable(row.dns_name ?? "") };
 }
@@ -44,11 +49,19 @@ function deviceRow(device, mesh, members) {
   return memberRow(fields, mesh);
 }
 
+// An expired member is out of the mesh, so only the table shows it. Its node is separate from that in other meshes.
+function expiredRow(fields, mesh) {
+  const blank = { role: "", endpoints: [], services: [], via: [], received: 0, sent: 0 };
+  return memberRow({ ...blank, ...fields, state: "expired", presence: "expired", isOut: true }, mesh);
+}
+
 // The marks that a row has, in the order in which they are shown. `is:` searches for them.
 export const marksOf = (row) =>
   Object.entries({
     self: row.self,
     leader: row.leader,
+    admin: row.admin,
+    temporary: row.status !== "expired" && (row.ends || (row.role === "phone" && !neverExpires(row))),
     exit: row.exit,
     "in use": row.isExitInUse,
     sharing: row.shares.length,
@@ -75,14 +88,16 @@ export class World {
     this.fetched = now;
     const nodes = new Map();
     meshes.forEach((mesh, index) => {
-      const { members, statics = [] } = lists[index];
+      const { members, statics = [], expired = [] } = lists[index];
       const devices = statics.map((one) => deviceRow(one, mesh.id, members));
-      for (const row of [...members.map((one) => memberRow(one, mesh.id)), ...devices]) {
+      const out = expired.map((one) => expiredRow(one, mesh.id));
+      for (const row of [...members.map((one) => memberRow(one, mesh.id)), ...devices, ...out]) {
         row.isExitInUse = row.exit && status.exit?.used.includes(row.name);
-        const node = nodes.get(row.node) ?? { id: row.node, name: row.name, rows: new Map(), marks: new Set() };
+        const id = row.isOut ? `${mesh.id} ${row.node}` : row.node;
+        const node = nodes.get(id) ?? { id, name: row.name, rows: new Map(), marks: new Set() };
         node.rows.set(mesh.id, row);
         for (const mark of marksOf(row)) node.marks.add(mark);
-        nodes.set(row.node, node);
+        nodes.set(id, node);
       }
     });
     for (const node of nodes.values()) {
@@ -92,7 +107,7 @@ export class World {
       node.state = BEST_FIRST.find((one) => statuses.includes(one)) ?? statuses[0];
     }
     this.nodes = nodes;
-    this.members = [...nodes.values()].filter((node) => !node.marks.has("phone"));
+    this.members = [...nodes.values()].filter((node) => !node.marks.has("phone") && !node.first.isOut);
     this.distantMeshes = this.#findDistantMeshes(routes);
     for (const node of nodes.values()) this.#sample(node, now);
   }

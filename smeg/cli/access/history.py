@@ -95,9 +95,9 @@ def _show_history(result: History, file_fields: _FileFields) -> None:
     columns: dict[str, Cell[HistoryRow]] = {
         "WHEN": lambda row: local_time(row["at"]),
         "WHAT": "what",
-        "WHO": lambda row: str(row["name"] or row["id"][:SHORT_ID_LENGTH]),
+        "WHO": lambda row: str(row.get("subject") or row["name"] or row["id"][:SHORT_ID_LENGTH]),
         "SIGNED BY": lambda row: str(row["by"] or row["signer"][:SHORT_ID_LENGTH]),
-        "DETAIL": "detail",
+        "DETAIL": lambda row: row.get("summary", row["detail"]),
     }
     show_rows(result["entries"], columns)
     if file_fields.get("invalid"):

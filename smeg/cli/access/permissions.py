@@ -1,4 +1,4 @@
-"""Implements `smeg-cli grant` and `revoke`, which change the permissions, ACL tags and end of a member."""
+"""Implements `smeg-cli grant` and `revoke`, which change the permissions, ACL tags and expiry of a member."""
 
 from __future__ import annotations
 

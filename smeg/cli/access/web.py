@@ -124,7 +124,7 @@ def list_sign_ins(settings: CliSettings) -> None:
 def _show_state(state: WebState) -> None:
     if rows := state["sign_ins"]:
         cells = [(r["id"], r["name"], r["address"], local_time(r["created"]), local_time(r["expires"])) for r in rows]
-        show_table(("ID", "NAME", "ADDRESS", "SIGNED IN", "ENDS"), cells, optional=("ADDRESS",))
+        show_table(("ID", "NAME", "ADDRESS", "SIGNED IN", "EXPIRES"), cells, optional=("ADDRESS",))
     else:
         report("note", "no browser is signed in; `smeg-cli web` prints a link")
     urls = " and ".join(state["pages"])

@@ -40,6 +40,7 @@ def why(settings: CliSettings, source: str | None, destination: str, port: str |
 
     With --port or SOURCE, it shows instead which access rule lets SOURCE (by default this node) reach DESTINATION. If
     SOURCE is this node, it also tries to connect to a TCP port. The exit status is 0 whatever the answer is.
+    `user:NAME` stands for each machine of that person.
     """
     if source is None and port is None:
         settings.show(settings.ask(WHY({"destination": destination})), show_path)
@@ -111,7 +112,8 @@ def show_allowed(result: Allowed) -> None:
 
 
 def _show_port_test(result: PortProbeResult) -> None:
-    show_allowed(result)
+    for verdict in result.get("machines") or [result]:
+        show_allowed({**verdict, "mesh": result["mesh"], "version": result["version"], "machines": []})
     for each in result["tried"]:
         outcome = f"{each['result']}: {each['error']}" if each["error"] else each["result"]
         colour = "green" if outcome == "answers" else "red"

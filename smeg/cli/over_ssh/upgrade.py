@@ -78,7 +78,7 @@ def upgrade(
         upgrader = Upgrader(daemon, builds, mesh_id, logins.log_in, common.ask_password, dry_run)
         rows = _upgrade_sequentially(upgrader, selected)
     states = {row["state"] for row in rows}
-    if "unreachable" in states and any(row["self"] and "published" in row for row in all_rows):
+    if "unreachable" in states and any(row["self"] and row.get("userspace") for row in all_rows):
         report(
             "hint", "this node uses userspace networking, so ssh has no route to members; run this on another member"
         )

@@ -128,7 +128,7 @@ def grant_to_device(
 ) -> Change[NodePermissions]:
     """Handle `grant` or `revoke` for a device that `peer` has added. Raises `LocalError`."""
     if limiting.changes_permissions(arguments) or arguments.get("role"):
-        message = f"{device.name} is a device, so it can only have tags, an owner and an end"
+        message = f"{device.name} is a device, so it can only have tags, an owner and an expiry"
         raise LocalError("bad-argument", message, "give only --tag, --owner or --lasts")
     before = context.facts.settings.limit_of_device(device)
     limit = limiting.with_requested_end(context, before, arguments)
@@ -151,7 +151,7 @@ def _check_device_end(context: MeshContext, peer: NodeKey, device: Device, limit
     """Yields warnings. Raises `LocalError` if the device cannot have this end."""
     hint = f"on its peer, give it a new file with `smeg-cli device renew {device.name} --expires never`"
     if device.details is None:
-        raise LocalError("bad-argument", f"{device.name} is from `export --static`, so it cannot have an end", hint)
+        raise LocalError("bad-argument", f"{device.name} is from `export --static`, so it cannot have an expiry", hint)
     if device.expires < (limit.ends or NEVER):
         message = f"the file of {device.name} expires on {utc_text(device.expires)}, and cannot be extended"
         raise LocalError("bad-argument", message, hint)

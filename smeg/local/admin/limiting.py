@@ -35,6 +35,8 @@ def with_requested_end(context: MeshContext, limit: Limit, arguments: GrantReque
         raise LocalError("bad-argument", "`lasts` and `never_expires` exclude each other", "give only one of them")
     now = context.setting_signer.mesh_time()
     check_clock(now)
+    if arguments.get("extend") and (limit.ends is None or limit.ends >= now + lasts):
+        return limit
     return replace(limit, ends=now + lasts, since=now)
 
 
@@ -57,7 +59,7 @@ def sign_limit(context: MeshContext, setting: str, before: Limit, after: Limit) 
 
 def end_warnings(enforcing: Iterable[Member]) -> Iterator[Problem]:
     if names := _older_names(enforcing):
-        yield _upgrade_warning(f"older versions ignore this end, and keep their tunnels after it: {names}")
+        yield _upgrade_warning(f"older versions ignore this expiry, and keep their tunnels after it: {names}")
 
 
 def revocation_warnings(directory: MemberDirectory, holder: Member) -> Iterator[Problem]:

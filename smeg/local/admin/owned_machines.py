@@ -25,9 +25,11 @@ def owned_machines(context: MeshContext, arguments: OwnedMachinesRequest) -> Cha
     rows = _rows(context, wanted, arguments.get("departed", False))
     response = OwnedMachines(machines=sorted(rows, key=lambda row: (row["name"], row["id"])), tokens=[])
     if arguments.get("tokens"):
-        owned = ((token.id, owner_of(token.tags)) for token in inventory.open_tokens(context.wall()))
-        tokens = (OwnedToken(id=id_, owner=owner.name, owner_id=owner.id) for id_, owner in sorted(owned) if owner)
-        response["tokens"] = [token for token in tokens if wanted in (None, token["owner_id"])]
+        response["tokens"] = [
+            OwnedToken(id=token.id, owner=owner.name, owner_id=owner.id, tags=sorted(token.tags), ends=token.ends)
+            for token in sorted(inventory.open_tokens(context.wall()), key=lambda token: token.id)
+            if (owner := owner_of(token.tags)) and wanted in (None, owner.id)
+        ]
     return Change(response=response)
 
 

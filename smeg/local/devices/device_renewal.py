@@ -64,7 +64,7 @@ def carry_over(
     rules = _rules_with_new_key(context, old, new)
     limit = context.facts.settings.limit_of_device(old)
     if (old_tags or rules is not None or limit != UNLIMITED) and not context.authority.is_admin():
-        what = "its tags" if old_tags else "the rules that name it" if rules is not None else "its end"
+        what = "its tags" if old_tags else "the rules that name it" if rules is not None else "its expiry"
         message = f"nothing was changed: {old.name} would lose {what}, because this node is not an admin"
         hint = "run this on an admin; `smeg-cli device remove` locks out a lost device at once"
         raise LocalError("not-an-admin", message, hint)

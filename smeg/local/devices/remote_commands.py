@@ -1,7 +1,7 @@
 """Sends an admin's device commands to a peer (`remote_protocol.py`).
 
 A change is confirmed when it has arrived in this node's replica. Only then can this node sign the tags of a new key,
-and move the old key's tags, end and rules to it. It still does that if the change arrives after the command has timed
+and move the old key's tags, limit and rules to it. It still does that if the change arrives after the command has timed
 out, because a renewed device would lose them otherwise.
 """
 
@@ -159,7 +159,7 @@ class RemoteCommands(Behaviour):
         try:
             documents = self._sign_for_new_key(call) if call.has_new_key else ()
         except LocalError as error:
-            message = f"{call.peer_name} has the new key, but its tags, end and rules were not signed: {error}"
+            message = f"{call.peer_name} has the new key, but its tags, expiry and rules were not signed: {error}"
             hint = "remove the device with `smeg-cli device remove`, and add it again"
             return self._fail(call, Problem(error.problem.code, message, hint))
         del self._calls[call.request.id]

@@ -38,6 +38,14 @@ class HistoryLine(Struct, frozen=True):
     """The name of the subject, if that is a device."""
     time_and_number: tuple[int, int] | None = None
     """The Unix time and the version number to show instead of those of `signed_version`, which may be later."""
+    device: bytes = b""
+    """The key of the device that the line is about. For its tags, the `subject` is its peer."""
+    device_name: str = ""
+    """That device's name, if the setting has it."""
+    tags: frozenset[str] | None = None
+    """The subject's tags after this change."""
+    summary: str | None = None
+    """The text for people, if it differs from `detail`."""
 
 
 def generic_lines(versions: Sequence[Setting], member_name: MemberName) -> Iterator[HistoryLine]:
@@ -62,7 +70,8 @@ def tag_lines(versions: Sequence[Setting], member_name: MemberName) -> Iterator[
         if owner and (each.causal_context is None or each.causal_context.original is None):
             detail = f"tags: {', '.join(sorted(granted))}" if granted else "no tags"
             detail = f"for one of its devices, {detail}" if tags.is_device_setting(each.name) else detail
-            yield HistoryLine(each, detail, owner)
+            key, name = tags.device_in(each.name, each.value)
+            yield HistoryLine(each, detail, owner, device=key, device_name=name, tags=frozenset(granted))
 
 
 def dns_record_lines(versions: Sequence[Setting], member_name: MemberName) -> Iterator[HistoryLine]:
@@ -118,20 +127,32 @@ def device_eviction_lines(versions: Sequence[Setting], member_name: MemberName) 
         if (key := key_in_setting_name(each.name)) is not None:
             name, reason = name_and_reason(each.value)
             detail = f"WireGuard key {wireguard_text(key)}"
-            yield HistoryLine(each, f"{reason}; {detail}" if reason else detail, key, name)
+            yield HistoryLine(
+                each,
+                f"{reason}; {detail}" if reason else detail,
+                key,
+                name,
+                device=key,
+                device_name=name,
+                summary=reason,
+            )
 
 
 def limit_lines(versions: Sequence[Setting], member_name: MemberName) -> Iterator[HistoryLine]:
     for each in versions:
         detail = _describe_limit(read_limit(each.value))
+        if each.causal_context is not None and each.causal_context.original is not None:
+            detail += ", signed again"
         if (holder := limits.holder_in(each.name)) is not None:
             yield HistoryLine(each, detail, holder.node or holder.invite[:PREFIX_BYTES])
         elif (key := limits.device_key_in(each.name)) is not None:
-            yield HistoryLine(each, f"{detail}; device with the WireGuard key {wireguard_text(key)}", key)
+            yield HistoryLine(
+                each, f"{detail}; device with the WireGuard key {wireguard_text(key)}", key, device=key, summary=detail
+            )
 
 
 def _describe_limit(limit: Limit) -> str:
-    parts = ["no end" if limit.ends is None else f"ends {utc_text(limit.ends)}"]
+    parts = ["no expiry" if limit.ends is None else f"ends {utc_text(limit.ends)}"]
     if not limit.exit:
         parts.append("no exit node")
     if limit.prefixes != ALL_PREFIXES:

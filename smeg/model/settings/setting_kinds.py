@@ -111,7 +111,7 @@ def _limit_conflict(merged_states: MergedStates, mesh: MeshAndSigners) -> Proble
     holders |= {limits.device_setting_name(device): device.name for device in mesh.devices}
     if not (names := abridged_list([holders[setting] for setting in contested & holders.keys()])):
         return None
-    change = f"in {mesh.name}, admins changed the permissions or the end of {names} concurrently"
+    change = f"in {mesh.name}, admins changed the permissions or the expiry of {names} concurrently"
     return LIMIT_CONFLICT.problem(f"{change}, so the stricter change applies")
 
 

@@ -102,7 +102,7 @@ def device_value(device: Device, state: MergedState, tags: frozenset[str]) -> by
 
 class _DeviceValue(msgspec.Struct):
     entrance: str
-    name: str = "unnamed"  # Release 1.7 and older sign none.
+    name: str = ""  # Release 1.7 and older sign none.
 
 
 def tagged_devices(settings: Mapping[str, MergedState]) -> Iterator[tuple[NodeKey, Device]]:
@@ -114,10 +114,19 @@ def _tagged_device(state: MergedState) -> tuple[NodeKey, Device] | None:
     with suppress(ValueError):  # A malformed setting gives nobody a tag.
         key, peer = map(_decode, state.name.removeprefix(_DEVICE_PREFIX).split(":"))
         value = msgspec.convert(parse_json(state.setting.value if state.setting else b""), _DeviceValue)
-        device = Device(value.name, key, NEVER, DeviceDetails(key, added=int(_decode(value.entrance))))
+        device = Device(value.name or "unnamed", key, NEVER, DeviceDetails(key, added=int(_decode(value.entrance))))
         if len(peer) == KEY_BYTES and tags_of_device(NodeKey(peer), device, {state.name: state}):
             return NodeKey(peer), device
     return None
+
+
+def device_in(setting: str, value: bytes) -> tuple[bytes, str]:
+    """The key and the name of the device whose tags these are. Each is empty if it is unknown."""
+    key = _decode(setting.removeprefix(_DEVICE_PREFIX).partition(":")[0]) if is_device_setting(setting) else b""
+    with suppress(ValueError):
+        if key and is_label(name := msgspec.convert(parse_json(value), _DeviceValue).name):
+            return key, name
+    return key, ""
 
 
 def audit_subject_of(setting: str) -> bytes:

@@ -99,7 +99,8 @@ class Upgrader:
         try:
             connection = self.log_in(member)
         except LocalError as error:
-            if error.problem.code == "ssh-failed" and _SSH_PORT not in member.get("published", [_SSH_PORT]):
+            userspace = member.get("userspace")
+            if error.problem.code == "ssh-failed" and userspace and _SSH_PORT not in userspace["published"]:
                 return Outcome(
                     "skipped", f"it uses userspace networking, and does not publish port {_SSH_PORT}; upgrade it there"
                 )

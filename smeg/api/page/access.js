@@ -1,0 +1,146 @@
+// The fields for an owner and a duration, and the dialog that changes both for one machine.
+
+import { choice, close, field, meshField, open, setOptions } from "./dialog.js";
+import { comparable, readable } from "./names.js";
+import { hint } from "./panel.js";
+import { capitalized, commands, dateAndTime, errorText, h } from "./words.js";
+
+const DAY = 86400;
+export const WEEK = String(7 * DAY);
+const DURATIONS = [
+  [String(DAY), "1 day"],
+  [WEEK, "7 days"],
+  [String(30 * DAY), "30 days"],
+  [String(90 * DAY), "90 days"],
+  [String(365 * DAY), "1 year"],
+  ["date", "Until a date…"],
+];
+const PERMANENT = ["never", "No expiry"];
+const DEPARTED = ["left", "lapsed", "unserved", "removed"];
+
+export const now = () => Math.floor(Date.now() / 1000);
+export const hasDeparted = (machine) => DEPARTED.includes(machine.state);
+export const expiryWords = (ends) =>
+  ends ? `${ends <= now() ? "expired" : "expires"} on ${dateAndTime(ends)}` : "is permanent";
+export const cautions = (problems = []) =>
+  problems.map((one) => h("p", { class: "caution" }, commands(readable(capitalized(errorText(one))))));
+export const leaseNote = (name) =>
+  `${name} signs in, so the sign-on service sets the expiry. It extends the access while the provider accepts ` +
+  "the account, and after an expiry a new sign-in restores it. To end it, disable the account, and remove the person.";
+
+// `seconds()` is the chosen time from now. It is undefined for one of the `first` options. "@TIME" is a point in time.
+export function durationField(label, first, chosen) {
+  const select = choice(null, [...first, ...DURATIONS], chosen);
+  const date = h("input", { type: "date", required: true, min: new Date().toLocaleDateString("sv") });
+  const lastDay = field("Last day", date);
+  const adapt = () => (lastDay.hidden = date.disabled = select.value !== "date");
+  select.addEventListener("change", adapt);
+  adapt();
+  const seconds = () => {
+    if (select.value === "date") return new Date(`${date.value}T23:59:59`) / 1000 - now() || undefined;
+    return select.value.startsWith("@") ? select.value.slice(1) - now() : Number(select.value) || undefined;
+  };
+  return { fields: [field(label, select), lastDay], select, seconds };
+}
+
+function ownerField(value = "") {
+  const known = h("datalist", { id: "owners" });
+  const input = h("input", { name: "owner", value, list: known.id, autocomplete: "off", autocapitalize: "none" });
+  const element = field("Owner", input, "The person's short name, such as carol. Leave it empty for a server.");
+  let people = [];
+  const load = async (client, mesh) => {
+    try {
+      people = (await client.get(`/meshes/${mesh}/owners`)).owners;
+    } catch (error) {
+      element.querySelector("small").textContent = `The known people were not loaded: ${error.message}`;
+    }
+    known.replaceChildren(...people.map((one) => h("option", { value: ownerWord(one) })));
+  };
+  const person = () => people.find((one) => comparable(ownerWord(one)) === comparable(input.value.trim()));
+  return { fields: [element, known], input, load, person, value: () => person()?.id ?? input.value.trim() };
+}
+
+// People choose their own names at a provider, so a bare name never means somebody who signs in.
+const ownerWord = (person) => readable(person.signs_in ? `${person.title} (signs in)` : person.name);
+
+// For a new machine. If all access of its owner is temporary, the duration begins as hers.
+// `values()` gives {owner, lasts} for the API. `onchange` is told whether the access is temporary.
+export function accessFields(client, mesh, person = null, onchange = () => {}) {
+  const owner = ownerField();
+  const duration = durationField("Access lasts", [PERMANENT]);
+  let isChosen = false;
+  const follow = () => {
+    if (isChosen) return;
+    const known = person ?? owner.person();
+    const held = known ? [...known.machines.filter((one) => !hasDeparted(one)), ...known.tokens] : [];
+    const isTemporary = held.length > 0 && held.every((one) => one.ends);
+    const last = isTemporary ? Math.max(...held.map((one) => one.ends)) : 0;
+    const same = last > now() ? [[`@${last}`, `Until ${dateAndTime(last)}, like this person's other access`]] : [];
+    setOptions(duration.select, [PERMANENT, ...same, ...DURATIONS]);
+    duration.select.value = isTemporary ? (same[0]?.[0] ?? WEEK) : PERMANENT[0];
+    onchange(isTemporary);
+  };
+  duration.select.addEventListener("change", () => {
+    isChosen = true;
+    onchange(duration.select.value !== PERMANENT[0]);
+  });
+  owner.input.addEventListener("input", follow);
+  const chooseMesh = (id) => owner.load(client, id).then(follow);
+  if (person) follow();
+  else chooseMesh(mesh);
+  return {
+    fields: [...(person ? [] : owner.fields), ...duration.fields],
+    chooseMesh,
+    values: () => ({ owner: person?.id ?? (owner.value() || undefined), lasts: duration.seconds() }),
+  };
+}
+
+export function changeAccess(client, world, node, changed, mesh = node.first.mesh) {
+  const row = node.rows.get(mesh);
+  const [name, meshes] = [readable(row.name), world.meshesOf(node)];
+  const pick = meshes.length > 1 ? meshField(meshes, mesh) : null;
+  pick?.addEventListener("change", (event) => changeAccess(client, world, node, changed, event.target.value));
+  const before = row.owner && ownerWord({ name: row.owner, title: row.owner, signs_in: row.signsIn });
+  const owner = ownerField(before);
+  owner.load(client, mesh);
+  const obstacle = row.signsIn ? leaseNote(readable(row.owner)) : row.admin && "An admin cannot have an expiry.";
+  const suggested = row.status === "expired" && !obstacle ? WEEK : "";
+  const duration = durationField("Access lasts, from now", [["", "Unchanged"], PERMANENT], suggested);
+  const fields = [
+    pick,
+    hint(`The access of ${name} ${expiryWords(row.ends)}.`),
+    owner.fields,
+    obstacle ? hint(obstacle) : duration.fields,
+  ];
+  open(`Owner and expiry of ${name}`, fields, "Save", async () => {
+    const change = (operation, body) =>
+      client.request("POST", `/meshes/${mesh}/${operation}`, {
+        node: row.role === "phone" ? row.address : row.node,
+        ...body,
+      });
+    const typed = owner.input.value.trim();
+    const grant = {
+      owner: typed && typed !== before ? owner.value() : undefined,
+      lasts: duration.seconds(),
+      never_expires: duration.select.value === PERMANENT[0],
+    };
+    const granted = Object.values(grant).some(Boolean) && (await change("grants", grant));
+    const revoked = before && !typed && (await change("revocations", { owner: row.ownerId }));
+    if (!granted && !revoked) throw new Error("You have not changed anything.");
+    const belongs = typed ? `belongs to ${typed}` : "has no owner";
+    finish(changed, `${name} ${belongs}, and its access ${expiryWords((revoked || granted).ends)}`, granted.warnings);
+  });
+}
+
+// Closes the dialog. With problems, it stays open to show them, because a message would vanish too soon.
+export function finish(changed, outcome, problems = []) {
+  if (problems.length) open(outcome, cautions(problems), null);
+  else close();
+  changed(outcome);
+}
+
+// Throws if the sign-on service would give one of these tags back.
+export function checkRemovable(row, tags) {
+  const tag = row.policyTags.find((one) => tags.map(comparable).includes(comparable(one)));
+  if (tag) throw new Error(`The sign-on service would give the tag ${tag} back. Change the person's group, or the policy.`);
+}

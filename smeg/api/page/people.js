@@ -1,0 +1,139 @@
+// The tab "People": who owns which machines, and the dialogs that extend or remove all access of a person.
+
+import { WEEK, cautions, durationField, expiryWords, finish, hasDeparted, leaseNote, now } from "./access.js";
+import { addDevice } from "./devices.js";
+import { field, open } from "./dialog.js";
+import { invite } from "./invitations.js";
+import { table } from "./lookups.js";
+import { readable } from "./names.js";
+import { button, card, empty, hint, liveList } from "./panel.js";
+import { count, dateAndTime, h, plural } from "./words.js";
+
+const SHOWN = 200;
+const COLUMNS = ["name", "machines", "devices", "invitations", "tags", "next_expiry", "signs_in"];
+const NOBODY =
+  "Nobody is listed yet. Give machines and phones an owner, and you can write rules for that person, " +
+  "and extend or remove all of their access at once.";
+
+export function showPeople({ client, world, mesh, changed, refresh }) {
+  const addPhone = (person) => addDevice(client, world, mesh.id, refresh, person);
+  const inviteMachine = (person) => invite(client, [mesh], mesh.id, () => addPhone(person), person, refresh);
+  const actions = ({ person }) =>
+    h(
+      "div",
+      { class: "beside" },
+      temporaryMachines(person).length ? button("Extend…", () => extend(client, mesh, person, changed)) : null,
+      button("Invite…", () => inviteMachine(person)),
+      button("Add a phone…", () => addPhone(person)),
+      button("Remove…", () => remove(client, mesh, person, changed), "danger"),
+    );
+  const search = h("input", { type: "search", placeholder: "Search people", "aria-label": "Search people" });
+  const onboard = button("Add a person…", () => inviteMachine(null), "main");
+  const list = liveList(([rows, total, isAdmin]) => [
+    !isAdmin && hint(`${world.ownName} is not an admin. To change access, open the web UI of an admin.`),
+    rows.length
+      ? table(rows.slice(0, SHOWN), filledColumns(rows), isAdmin ? actions : null)
+      : empty(total ? "Nobody matches." : NOBODY),
+    rows.length > SHOWN && hint(`These are ${SHOWN} of ${count(rows.length)} people. Search for the others.`),
+  ]);
+  let rows = [];
+  const show = () => {
+    const text = search.value.trim().toLowerCase();
+    const matches = (row) => [row.name, row.machines, row.devices, row.tags].join("\n").toLowerCase().includes(text);
+    const isAdmin = Boolean(world.self?.rows.get(mesh.id)?.admin);
+    search.hidden = !rows.length;
+    onboard.hidden = !isAdmin;
+    list.show([rows.filter(matches), rows.length, isAdmin]);
+  };
+  search.addEventListener("input", show);
+  return {
+    parts: [card("People", h("p", { class: "beside" }, search, onboard), list.element)],
+    async refresh() {
+      rows = (await client.get(`/meshes/${mesh.id}/owners`)).owners.map(personRow);
+      show();
+    },
+  };
+}
+
+const filledColumns = (rows) => COLUMNS.filter((name) => rows.some((row) => row[name].length ?? row[name]));
+const withState = ({ name, state = "present" }) => readable(state === "present" ? name : `${name} (${state})`);
+const temporaryMachines = (person) => person.machines.filter((one) => one.ends && !hasDeparted(one));
+const pathOf = (mesh, person, operation) => `/meshes/${mesh.id}/owners/${person.id}/${operation}`;
+const items = (lines) => lines.map((line) => h("li", {}, line));
+
+const personRow = (person) => ({
+  person,
+  name: readable(person.title),
+  machines: person.machines.filter((one) => !one.device).map(withState),
+  devices: person.machines.filter((one) => one.device).map(withState),
+  invitations: person.tokens.length ? `${person.tokens.length} open` : "",
+  tags: person.tags.map((tag) => readable(tag)),
+  next_expiry: person.next_expiry ? dateAndTime(person.next_expiry) : temporaryMachines(person).length ? "expired" : "",
+  signs_in: person.signs_in,
+});
+
+function extend(client, mesh, person, changed) {
+  const name = readable(person.title);
+  const title = `Extend the access of ${name}`;
+  if (person.signs_in) return open(title, [h("p", {}, leaseNote(name))], null);
+  const duration = durationField("Access lasts, from now", [], WEEK);
+  // The first duration that adds at least a day.
+  const left = Math.max(...temporaryMachines(person).map((one) => one.ends)) - now();
+  const useful = [...duration.select.options].find((one) => one.value >= Math.max(WEEK, left + 86400));
+  duration.select.value = useful?.value ?? WEEK;
+  const preview = h("ul", { class: "names" });
+  const showPreview = () => {
+    const ends = now() + (duration.seconds() ?? -Infinity);
+    const outcome = (one) => (one.ends && one.ends < ends ? ` → ${dateAndTime(ends)}` : ", unchanged");
+    const present = person.machines.filter((one) => !hasDeparted(one));
+    const lines = present.map((one) => `${readable(one.name)} ${expiryWords(one.ends)}${outcome(one)}`);
+    preview.replaceChildren(...items(lines));
+  };
+  for (const element of duration.fields) element.addEventListener("change", showPreview);
+  showPreview();
+  open(title, [duration.fields, preview], "Extend", async () => {
+    const done = await client.request("POST", pathOf(mesh, person, "extensions"), { lasts: duration.seconds() });
+    const outcome = done.changed
+      ? `Extended ${plural(done.extended.length, "machine")} of ${name} until ${dateAndTime(done.extended[0].ends)}`
+      : `No machine of ${name} was extended`;
+    finish(changed, outcome, [...done.failures, ...done.warnings]);
+  });
+}
+
+async function remove(client, mesh, person, changed) {
+  const name = readable(person.title);
+  const losses = [];
+  for (const machine of person.machines.filter((one) => !one.device)) {
+    const unknown = (error) => ({ losses: [{ message: `${machine.name} was not checked: ${error.message}` }] });
+    losses.push(...(await client.get(`/meshes/${mesh.id}/losses?node=${machine.id}`).catch(unknown)).losses);
+  }
+  if (person.signs_in)
+    losses.push({ message: "this person can sign in again", hint: "First disable the account at the provider." });
+  const lines = [
+    ...person.machines.map((one) => `Evict the ${one.device ? "device" : "machine"} ${withState(one)}`),
+    ...(person.tokens.length ? [`Cancel ${plural(person.tokens.length, "open invitation")}`] : []),
+  ];
+  const fields = [
+    h("p", {}, "This ends all access of this person within seconds. You cannot undo it."),
+    h("ul", { class: "names" }, items(lines)),
+    cautions(losses),
+    field("Reason (visible to all members)", h("input", { name: "reason", maxlength: 200, placeholder: "left" })),
+    field(`Type ${readable(person.name)} to confirm`, h("input", { name: "name", required: true, autocomplete: "off" })),
+  ];
+  const send = async (values) => {
+    if (values.name.trim().toLowerCase() !== readable(person.name)) throw new Error("The name does not match.");
+    const done = await client.request("POST", pathOf(mesh, person, "evictions"), { reason: values.reason });
+    const problems = [...done.failures, ...done.warnings, ...done.evictions.flatMap(evictionWarnings)];
+    finish(changed, done.failures.length ? `${name} still has some access` : `${name} was removed`, problems);
+  };
+  open(`Remove ${name}?`, fields, "Remove", send, true);
+}
+
+function evictionWarnings({ evicted, warnings = [], valid_tokens: valid = [], ended_tokens: ended = [] }) {
+  const hint = "Cancel them under Settings.";
+  return [
+    ...warnings,
+    ...ended.map((id) => ({ message: `this also cancelled the token ${id}, which still had uses left` })),
+    ...(valid.length ? [{ message: `these tokens of the admin ${evicted} still work: ${valid.join(", ")}`, hint }] : []),
+  ];
+}

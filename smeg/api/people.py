@@ -1,0 +1,36 @@
+"""Implements the REST operations that list people, and extend a person's access."""
+
+from __future__ import annotations
+
+from typing import Annotated
+
+from fastapi import APIRouter
+
+from smeg.api.daemon import Daemon
+from smeg.api.operations import operation
+from smeg.commands.declaration import Http
+from smeg.commands.invitations import Lasts
+from smeg.commands.values import Constraints, InMesh
+from smeg.steps.owners import access_of
+from smeg.steps.people import ExtendedOwner, People, extend_access, list_people
+
+router = APIRouter()
+
+
+@operation(router, Http("GET /meshes/{mesh}/owners"))
+def owners(daemon: Daemon, arguments: InMesh) -> People:
+    """The people who own machines, devices or open invitations."""
+    return list_people(daemon.ask, arguments["mesh"])
+
+
+class ExtendOwnerRequest(InMesh):
+    owner: Annotated[str, Constraints("name or id", example="ada")]
+    lasts: Lasts
+    """How long the access lasts at least, counted from now."""
+
+
+@operation(router, Http("POST /meshes/{mesh}/owners/{owner}/extensions"))
+def extend_owner(daemon: Daemon, arguments: ExtendOwnerRequest) -> ExtendedOwner:
+    """Extend one person's temporary members and devices. It shortens nothing. Needs an admin key on this node."""
+    access = access_of(daemon.ask, arguments["mesh"], arguments["owner"])
+    return extend_access(daemon.ask, arguments["mesh"], access, arguments["lasts"])

@@ -1,0 +1,75 @@
+"""Names the machine, device or invitation that each entry of the audit log is about, and its owner at that time."""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Mapping, Sequence
+
+from smeg.clock_check import utc_text
+from smeg.commands.admins import HistorySubject
+from smeg.commands.values import SHORT_ID_LENGTH
+from smeg.documents.addresses import node_id
+from smeg.documents.keys import NodeKey, wireguard_text
+from smeg.documents.records import PREFIX_BYTES
+from smeg.membership.document_store import DocumentStore
+from smeg.membership.history_entry import HistoryEntry, HistoryEvent
+from smeg.model.devices.device_list import published_devices
+from smeg.model.settings.owners import Owner, ordinary_tags, owner_of
+
+_ONE_COMMAND_SECONDS = 5
+"""A command signs the tags and the expiry separately, in either order."""
+
+
+class Subjects:
+    def __init__(self, store: DocumentStore, history: Sequence[HistoryEntry], names: Mapping[bytes, str]) -> None:
+        """`history` has the oldest entry first. `names` are those of nodes and admins."""
+        self._store, self._names = store, names
+        self._devices = {each.device: each.device_name for each in history if each.device_name}
+        if any(each.device for each in history):
+            listed = (device for annexes in store.replica.annexes.values() for device in published_devices(annexes))
+            self._devices = {device.wireguard: device.name for device in listed} | self._devices
+        self._owners: defaultdict[bytes, list[tuple[int, Owner | None]]] = defaultdict(list)
+        for each in history:
+            if each.tags is not None:
+                self._owners[each.device or each.about].append((each.at, owner_of(each.tags)))
+        known = {owner for changes in self._owners.values() for _, owner in changes if owner}
+        self._namesakes = Counter(owner.name for owner in known)
+
+    def of(self, entry: HistoryEntry) -> HistorySubject:
+        owner = owner_of(entry.tags) if entry.tags is not None else self._owner_at(entry)
+        title = "" if owner is None else owner.name if self._namesakes[owner.name] == 1 else f"{owner.name} {owner.id}"
+        summary = entry.detail if entry.summary is None else entry.summary
+        if entry.tags is not None:
+            tags = ", ".join(sorted(ordinary_tags(entry.tags)))
+            summary = (f"owner: {title}, " if title else "") + (f"tags: {tags}" if tags else "no tags")
+        elif entry.what is HistoryEvent.ADMITTED:
+            summary = self._invitation_of(NodeKey(entry.about))
+        return {"subject": self._subject(entry, title), "owner": title, "summary": summary}
+
+    def _invitation_of(self, node: NodeKey) -> str:
+        """The signer of an admission may be a peer, or the admin that has renewed the certificate since."""
+        chain, certified = self._store.chain, self._store.roster.certified(node)
+        invitation = chain.invitation(certified.joined_with) if certified and certified.joined_with else None
+        if invitation is None or (admin := chain.issuer(invitation.issuer)) is None:
+            return ""
+        return f"invited by {self._names[admin.key]}" + (
+            f" until {utc_text(invitation.ends)}" if invitation.ends else ""
+        )
+
+    def _subject(self, entry: HistoryEntry, owner: str) -> str:
+        short_id = node_id(NodeKey(entry.about))[:SHORT_ID_LENGTH]
+        if entry.device:
+            name = self._devices.get(entry.device) or f"device {wireguard_text(entry.device)[:SHORT_ID_LENGTH]}"
+        elif len(entry.about) == PREFIX_BYTES:
+            return f"invitation for {owner}" if owner else f"invitation {short_id}"
+        else:
+            name = self._names.get(entry.about) or f"machine {short_id}"
+        return f"{name} ({owner})" if owner else name
+
+    def _owner_at(self, entry: HistoryEntry) -> Owner | None:
+        """A member without tags of its own has those of its invitation."""
+        changes = self._owners.get(entry.device or entry.about, ())
+        earlier = [owner for at, owner in changes if at <= entry.at + _ONE_COMMAND_SECONDS]
+        if not earlier and not entry.device and (certified := self._store.roster.certified(NodeKey(entry.about))):
+            earlier = [owner for _, owner in self._owners.get((certified.joined_with or b"")[:PREFIX_BYTES], ())]
+        return earlier[-1] if earlier else None

@@ -1,0 +1,99 @@
+"""Lists the people who own machines or tokens, and extends a person's access."""
+
+from __future__ import annotations
+
+import time
+from collections import Counter, defaultdict
+from typing import TypedDict
+
+from smeg.commands.declaration import Ask
+from smeg.commands.owners import OWNED_MACHINES, OwnedMachine, OwnedToken
+from smeg.commands.values import Changed, ProblemRow, problem_row
+from smeg.errors import LocalError, Problem
+from smeg.membership.inventory import State
+from smeg.model.settings.owners import SIGNED_IN, ordinary_tags
+from smeg.steps.granting import change_permissions
+from smeg.steps.owners import OwnerAccess, failure_row
+
+
+class PersonRow(TypedDict):
+    id: str
+    name: str
+    title: str
+    """The name, with the id if several people have that name."""
+    signs_in: bool
+    """Whether a sign-on service has admitted this person."""
+    machines: list[OwnedMachine]
+    """Members and devices, including the absent ones that could return."""
+    tokens: list[OwnedToken]
+    """The invitations that can still be used."""
+    tags: list[str]
+    next_expiry: int | None
+    """The earliest expiry that lies ahead, of a machine or of an invitation's access, in seconds since 1970."""
+
+
+class People(TypedDict):
+    owners: list[PersonRow]
+
+
+class ExtendedOwner(Changed):
+    extended: list[OwnedMachine]
+    """With their new expiries."""
+    unchanged: list[OwnedMachine]
+    """Those that are permanent, or that expire later anyway."""
+    failures: list[ProblemRow]
+    warnings: list[ProblemRow]
+
+
+def list_people(ask: Ask, mesh: str) -> People:
+    listed, now = ask(OWNED_MACHINES({"mesh": mesh, "departed": True, "tokens": True})), time.time()
+    machines: defaultdict[str, list[OwnedMachine]] = defaultdict(list)
+    tokens: defaultdict[str, list[OwnedToken]] = defaultdict(list)
+    names = {}
+    for token in listed.get("tokens", ()):
+        tokens[token["owner_id"]].append(token)
+        names[token["owner_id"]] = token["owner"]
+    for machine in listed["machines"]:
+        has_expired = not _has_departed(machine) and machine["ends"] is not None and machine["ends"] <= now
+        machines[machine["owner_id"]].append({**machine, "state": State.EXPIRED.value} if has_expired else machine)
+        names[machine["owner_id"]] = machine["owner"]
+    uses = Counter(names.values())
+
+    def row(id_: str, name: str) -> PersonRow:
+        held: list[OwnedMachine | OwnedToken] = [*(m for m in machines[id_] if not _has_departed(m)), *tokens[id_]]
+        return {
+            "id": id_,
+            "name": name,
+            "title": name if uses[name] == 1 else f"{name} ({id_})",
+            "signs_in": id_.startswith(SIGNED_IN),
+            "machines": machines[id_],
+            "tokens": tokens[id_],
+            "tags": sorted({tag for each in held for tag in ordinary_tags(each.get("tags", ()))}),
+            "next_expiry": min((ends for each in held if (ends := each.get("ends")) and ends > now), default=None),
+        }
+
+    return {"owners": sorted((row(*each) for each in names.items()), key=lambda each: each["title"])}
+
+
+def _has_departed(machine: OwnedMachine) -> bool:
+    return State(machine.get("state", State.PRESENT)).is_departed
+
+
+def extend_access(ask: Ask, mesh: str, access: OwnerAccess, lasts: int) -> ExtendedOwner:
+    """Give each temporary machine at least `lasts` seconds from now. One that has left gets nothing."""
+    result = ExtendedOwner(extended=[], unchanged=[], failures=[], warnings=[], changed=False)
+    for machine in (each for each in access.machines if not _has_departed(each)):
+        if machine["ends"] is None or machine["ends"] >= time.time() + lasts:
+            result["unchanged"].append(machine)
+            continue
+        try:
+            granted = change_permissions(ask, {"mesh": mesh, "node": machine["id"], "lasts": lasts, "extend": True})
+        except LocalError as error:
+            result["failures"].append(failure_row(machine["name"], error))
+        else:
+            result["extended" if granted["changed"] else "unchanged"].append({**machine, "ends": granted["ends"]})
+            result["warnings"] += [each for each in granted["warnings"] if each not in result["warnings"]]
+    if any(0 < (token.get("ends") or 0) < time.time() + lasts for token in access.tokens):
+        message, hint = "an open invitation keeps its expiry", "extend the access again after the machine has joined"
+        result["warnings"].append(problem_row(Problem("invitation-not-extended", message, hint)))
+    return {**result, "changed": bool(result["extended"])}

@@ -1,0 +1,53 @@
+"""Lists, extends and explains the access of one person."""
+
+import pytest
+
+from tests.access.company import Company
+
+pytestmark = pytest.mark.slow
+
+
+@pytest.fixture
+def admin(monkeypatch):
+    """Ada has a laptop for an hour, a phone for 90 days, a permanent tablet, and an open invitation."""
+    world = Company(2)
+    admin, laptop = world.hosts
+    monkeypatch.setattr("time.time", admin.runtime.wall)
+    laptop.reset("laptop")
+    world.hire(laptop, "--owner", "ada", "--lasts", "1h", "--tag", "dev")
+    admin.does("grant", admin.add_device("phone"), "--owner", "ada", "--lasts", "90d")
+    admin.does("grant", admin.add_device("tablet"), "--owner", "ada")
+    admin.does("invite", "--owner", "ada", "--lasts", "1d")
+    return admin
+
+
+@pytest.mark.also_quick
+def test_an_extension_shortens_nothing_and_skips_permanent_machines(admin):
+    (before,) = admin.does("owners")["owners"]
+    assert (before["tags"], len(before["tokens"]), before["next_expiry"]) == (["dev"], 1, before["machines"][0]["ends"])
+    done = admin.does("extend-owner", "ada", "--lasts", "7d")
+    assert [each["name"] for each in done["extended"]] == ["laptop"]
+    assert [each["code"] for each in done["warnings"]] == ["invitation-not-extended"]
+    assert admin.does("owners")["owners"][0]["machines"][1:] == before["machines"][1:]
+    assert not any(admin.do("grant", node=name, lasts=60, extend=True)["changed"] for name in ("phone", "tablet"))
+
+
+def test_why_answers_for_each_machine(admin):
+    admin.do("rules-apply", text="allow: [{from: user:ada}]")
+    admin.does("grant", "laptop", "--lasts", "1s")
+    answer = admin.does("why", "user:Ada", admin.name)
+    assert {each["from"]: each["allowed"] for each in answer["machines"]} == {
+        "laptop": False,
+        "phone": True,
+        "tablet": True,
+    }
+    assert not answer["allowed"]
+
+
+def test_the_history_names_every_subject_also_after_the_removal(admin):
+    admin.does("evict-owner", "ada")
+    subjects = {each["subject"] for each in admin.does("history")["entries"]}
+    assert subjects == {admin.name, "invitation for ada", "laptop (ada)", "phone (ada)", "tablet (ada)"}
+    text = admin.cli("history").stdout + admin.cli("owners").stdout
+    assert f"invited by {admin.name} until" in text
+    assert "user--" not in text
