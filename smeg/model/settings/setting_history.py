@@ -133,7 +133,7 @@ def device_eviction_lines(versions: Sequence[Setting], member_name: MemberName) 
                 key,
                 name,
                 device=key,
-                device_name=name,
+                device_name=name.partition(".")[0],
                 summary=reason,
             )
 
