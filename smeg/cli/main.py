@@ -110,6 +110,7 @@ COMMON_COMMANDS = {
     "down": "Disconnect this machine until `up`.",
     "status": "Show the state of this machine, and its problems.",
     "members": "List the machines: online or offline, direct or relayed.",
+    "owners": "List people, from `--owner NAME` or single sign-on.",
     "ip [NAME]": "Print the IP address of this machine, or of NAME.",
     "show NAME": "Show a machine's addresses, path and other details.",
     "ping NAME": "Test the connection to a machine.",
@@ -124,7 +125,6 @@ COMMON_COMMANDS = {
 ADMIN_COMMANDS = {
     "add HOST": "Install smegmesh on HOST over ssh, and add it.",
     "invite [--code]": "Create a join token or code; `--lasts 7d` is temporary.",
-    "owners": "List people, from `--owner NAME` or single sign-on.",
     "cancel-token ID": "Cancel a join token; `list-tokens` shows the IDs.",
     "evict NAME": "Remove a machine from the mesh permanently.",
     "grant NAME": "Allow `--prefix NETWORK` or `--exit`, or add a `--tag TAG`.",

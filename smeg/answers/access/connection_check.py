@@ -133,6 +133,8 @@ class ConnectionCheck:
         return found[0]
 
     def _message_and_hint_for_unknown(self, name: str, is_source: bool) -> tuple[str, str]:
+        if name.startswith("user:"):
+            return f"no machine in {self._mesh_name} belongs to {name}", "`smeg-cli owners` lists the people"
         if name.startswith("mesh:") and is_source:
             return f"this node is not in {name}", "give an address in that mesh"
         if name.startswith("mesh:") or as_network(name) is not None:

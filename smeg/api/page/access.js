@@ -3,7 +3,7 @@
 import { choice, close, field, meshField, open, setOptions } from "./dialog.js";
 import { comparable, readable } from "./names.js";
 import { hint } from "./panel.js";
-import { capitalized, commands, dateAndTime, errorText, h } from "./words.js";
+import { capitalized, commands, dateAndTime, h } from "./words.js";
 
 const DAY = 86400;
 export const WEEK = String(7 * DAY);
@@ -23,7 +23,7 @@ export const hasDeparted = (machine) => DEPARTED.includes(machine.state);
 export const expiryWords = (ends) =>
   ends ? `${ends <= now() ? "expired" : "expires"} on ${dateAndTime(ends)}` : "is permanent";
 export const cautions = (problems = []) =>
-  problems.map((one) => h("p", { class: "caution" }, commands(readable(capitalized(errorText(one))))));
+  problems.map((one) => h("p", { class: "caution" }, commands(readable(capitalized([one.message, one.hint].filter(Boolean).join("; "))))));
 export const leaseNote = (name) =>
   `${name} signs in, so the sign-on service sets the expiry. It extends the access while the provider accepts ` +
   "the account, and after an expiry a new sign-in restores it. To end it, disable the account, and remove the person.";
@@ -37,7 +37,7 @@ export function durationField(label, first, chosen) {
   select.addEventListener("change", adapt);
   adapt();
   const seconds = () => {
-    if (select.value === "date") return new Date(`${date.value}T23:59:59`) / 1000 - now() || undefined;
+    if (select.value === "date") return new Date(`${date.value}T23:59:00`) / 1000 - now() || undefined;
     return select.value.startsWith("@") ? select.value.slice(1) - now() : Number(select.value) || undefined;
   };
   return { fields: [field(label, select), lastDay], select, seconds };
@@ -110,6 +110,7 @@ export function changeAccess(client, world, node, changed, mesh = node.first.mes
     pick,
     hint(`The access of ${name} ${expiryWords(row.ends)}.`),
     owner.fields,
+    row.policyTags.length ? hint(`With another owner, it loses the tags ${row.policyTags.join(", ")}.`) : null,
     obstacle ? hint(obstacle) : duration.fields,
   ];
   open(`Owner and expiry of ${name}`, fields, "Save", async () => {

@@ -13,7 +13,7 @@ export function addDevice(client, world, first, changed, person = null) {
   const form = fileForm(client, world, first);
   const meshes = world.meshes.length > 1 && !person ? meshField(world.meshes, first) : null;
   meshes?.addEventListener("change", ({ target }) => [form, access].forEach((part) => part.chooseMesh(target.value)));
-  const value = person && `${readable(person.name)}-phone`;
+  const value = person && !person.name.startsWith("xn--") ? `${person.name}-phone` : ""; // Scripts must not mix.
   const fields = [
     h("p", {}, "Add a phone, a Mac or a Windows PC that runs the WireGuard app."),
     meshes,

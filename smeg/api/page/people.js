@@ -25,7 +25,7 @@ export function showPeople({ client, world, mesh, changed, refresh }) {
       temporaryMachines(person).length ? button("Extend…", () => extend(client, mesh, person, changed)) : null,
       button("Invite…", () => inviteMachine(person)),
       button("Add a phone…", () => addPhone(person)),
-      button("Remove…", () => remove(client, mesh, person, changed), "danger"),
+      button("Remove…", () => remove(client, world, mesh, person, changed), "danger"),
     );
   const search = h("input", { type: "search", placeholder: "Search people", "aria-label": "Search people" });
   const onboard = button("Add a person…", () => inviteMachine(null), "main");
@@ -100,21 +100,28 @@ function extend(client, mesh, person, changed) {
   });
 }
 
-async function remove(client, mesh, person, changed) {
+async function remove(client, world, mesh, person, changed) {
   const name = readable(person.title);
-  const losses = [];
+  if (person.machines.some((one) => one.id === world.self?.id)) {
+    const reason = `${world.ownName} belongs to ${name}, and cannot evict itself. Change its owner, or use another admin.`;
+    return open(`Remove ${name}?`, [h("p", {}, reason)], null);
+  }
+  const losses = world.meshes
+    .filter((other) => other.id !== mesh.id && hasMachineIn(world, other, person))
+    .map((other) => ({ message: `this person keeps access to ${other.name}`, hint: "remove them there, too" }));
+  const kindOf = (one) => (one.device ? "device" : world.nodes.get(one.id)?.rows.get(mesh.id)?.admin ? "admin" : "machine");
   for (const machine of person.machines.filter((one) => !one.device)) {
     const unknown = (error) => ({ losses: [{ message: `${machine.name} was not checked: ${error.message}` }] });
     losses.push(...(await client.get(`/meshes/${mesh.id}/losses?node=${machine.id}`).catch(unknown)).losses);
   }
   if (person.signs_in)
-    losses.push({ message: "this person can sign in again", hint: "First disable the account at the provider." });
+    losses.push({ message: "this person can sign in again", hint: "first disable the account at the provider" });
   const lines = [
-    ...person.machines.map((one) => `Evict the ${one.device ? "device" : "machine"} ${withState(one)}`),
+    ...person.machines.map((one) => `Evict the ${kindOf(one)} ${withState(one)}`),
     ...(person.tokens.length ? [`Cancel ${plural(person.tokens.length, "open invitation")}`] : []),
   ];
   const fields = [
-    h("p", {}, "This ends all access of this person within seconds. You cannot undo it."),
+    h("p", {}, `This ends all of this person's access to ${readable(mesh.name)} within seconds. You cannot undo it.`),
     h("ul", { class: "names" }, items(lines)),
     cautions(losses),
     field("Reason (visible to all members)", h("input", { name: "reason", maxlength: 200, placeholder: "left" })),
@@ -129,8 +136,13 @@ async function remove(client, mesh, person, changed) {
   open(`Remove ${name}?`, fields, "Remove", send, true);
 }
 
+function hasMachineIn(world, mesh, person) {
+  const rows = [...world.nodes.values()].flatMap((node) => node.rows.get(mesh.id) ?? []);
+  return rows.some((row) => row.ownerId === person.id || person.machines.some((one) => one.id === row.node));
+}
+
 function evictionWarnings({ evicted, warnings = [], valid_tokens: valid = [], ended_tokens: ended = [] }) {
-  const hint = "Cancel them under Settings.";
+  const hint = "cancel them under Settings";
   return [
     ...warnings,
     ...ended.map((id) => ({ message: `this also cancelled the token ${id}, which still had uses left` })),

@@ -54,7 +54,9 @@ def _with_state(machine: OwnedMachine) -> str:
 @click.command("extend-owner")
 @mesh_argument
 @click.argument("owner")
-@click.option("--lasts", type=LASTS, required=True, help="The time from now, such as 30d or 6mo, or a date.")
+@click.option(
+    "--lasts", type=LASTS, required=True, help="The time from now, such as 30d or 6mo, or until 00:00 on a date."
+)
 @with_settings
 def extend_owner(settings: CliSettings, mesh: str, owner: str, lasts: int) -> int:
     """Extend the temporary access of a person's machines.
