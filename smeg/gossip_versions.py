@@ -147,3 +147,6 @@ class Since:
     MANY_DEVICES: Final = 11
     """Older members see only the devices in a peer's list (`smeg/model/devices/device_list.py`), and back up fewer:
     `smeg/local/devices/backup_peers.py`."""
+    BALANCED_MONITORS: Final = 11
+    """Older clients, and all clients while a peer is older, are monitored by their successors on two rings:
+    `smeg/model/membership/rings.py`."""

@@ -17,6 +17,7 @@ from scenarios.script.selectors import OfRole, Selection
 from scenarios.script.verb import LinkFeature
 
 NO_NETEM = "this kernel has no netem, nor packet sockets: as root, modprobe sch_netem, or play it on another machine"
+NO_REGIONS = "a real link has one latency, whatever the destination"
 MAX_LATENCY = 0.4
 """One-way, in seconds. A gossip connection's handshake takes 3.5 round trips, and times out after 3 s."""
 TOO_FAR = f"daemons cannot dial hosts that are more than {MAX_LATENCY:g} s away: a handshake has to end within 3 s"
@@ -94,6 +95,8 @@ def _host_limitations(script: Script, features: KernelFeatures) -> Iterator[Limi
             yield Limitation(group.line, f"{about}: certified", NO_CERTIFICATE_EXPIRY, fatal=True)
         if group.speaks != "this":
             yield Limitation(group.line, f"{about}: speaks {group.speaks}", NO_OTHER_VERSIONS, fatal=True)
+        if group.region:
+            yield Limitation(group.line, f"{about}: region", NO_REGIONS, fatal=True)
         if group.processor:
             yield Limitation(group.line, f"{about}: processor", NO_CPU_LIMITS, fatal=True)
         if group.nat and not features.can_nat:

@@ -12,7 +12,7 @@ from typing import Annotated, Literal
 from scenarios.script.actions import Action, Throttle
 from scenarios.script.expectations import Check
 from scenarios.script.selectors import Named, Part, Selection, Some
-from scenarios.script.values import Seconds, Share
+from scenarios.script.values import NO_REGION, RegionName, Seconds, Share
 from smeg.errors import LocalError
 
 REST = "rest"
@@ -76,6 +76,10 @@ class Group:
     processor: Annotated[
         Share, "the share of a core that each has; with this key, the work of all hosts takes time"
     ] = NO_CPU_LIMIT
+    region: Annotated[RegionName, "where they are; with this key, probes have latency and loss, too"] = NO_REGION
+    distance: Annotated[Seconds, "between two regions, each direction takes the distances of both groups longer"] = (
+        NO_TIME
+    )
 
     @property
     def has_special_network(self) -> bool:

@@ -29,6 +29,8 @@ MeshName = NewType("MeshName", str)
 """The name of a mesh. Empty for the first mesh, or the only one."""
 Mesh = Annotated[MeshName, "which mesh; by default the first one"]
 FIRST_MESH = MeshName("")
+RegionName = NewType("RegionName", str)
+NO_REGION = RegionName("")
 EventName = NewType("EventName", str)
 """The name of an event in the timeline. Empty for the last event."""
 ProblemCode = NewType("ProblemCode", str)
@@ -157,6 +159,7 @@ KINDS: dict[object, ValueType] = {
     Mebibytes: ValueType(f"{notation.SIZE_RULE}; a number alone is MiB", mebibytes),
     Factor: ValueType("a number from 0.1 to 1000", factor),
     MeshName: ValueType("a mesh of this script", name),
+    RegionName: ValueType("the name of a region", name),
     EventName: ValueType("an event of this script, by its `as` or its verb", name),
     ProblemCode: ValueType("the code of a problem, like second-daemon", name),
     IPv6Network: ValueType("an IPv6 prefix", prefix),

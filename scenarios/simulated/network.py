@@ -75,6 +75,9 @@ class Link:
     """Whether all messages from the host are dropped."""
     deaf: bool = False
     """Whether all messages to the host are dropped."""
+    region: str = ""
+    distance: float = 0.0
+    """The extra seconds for each message from or to another region."""
 
     @property
     def delay(self) -> float:
@@ -244,7 +247,7 @@ class Network:
         """Change these fields of a host's `Link`."""
         link = replace(station.link or Link(), **faults)
         station.link = link if link != Link() else None
-        self.slow |= 2 * link.delay >= MIN_REPORTED_RTT
+        self.slow |= 2 * (link.delay + 2 * link.distance) >= MIN_REPORTED_RTT
 
     def separate(self, pairs: Iterable[tuple[str, str]]) -> None:
         """Block these pairs permanently, because they have no address family in common."""
@@ -310,6 +313,11 @@ class Network:
         if not self._is_lost(source, target) and self.passes_udp(source.name, target.name):
             self._deliver(self.runtime.time + self._delay(source, target), _arrive_by_udp, (target, datagram, source))
 
+    def packet_delay(self, sender: str, receiver: str) -> float | None:
+        """Sample the one-way latency of a packet between two daemons. None if it is lost."""
+        source, target = self._by_name[sender], self._by_name[receiver]
+        return None if self._is_lost(source, target) else self._delay(source, target)
+
     def _count(self, source: Station, target: Station, payload: bytes, size: int) -> None:
         source.messages += 1
         source.volume += size
@@ -333,7 +341,10 @@ class Network:
 
 
 def _link_delay(one: Station, other: Station) -> float:
-    return (one.link.delay if one.link else 0.0) + (other.link.delay if other.link else 0.0)
+    if one.link is None and other.link is None:
+        return 0.0
+    near, far = one.link or Link(), other.link or Link()
+    return near.delay + far.delay + (near.distance + far.distance if near.region != far.region else 0.0)
 
 
 @cache

@@ -57,7 +57,9 @@ class SimulatedTestbed:
         """By host, mesh and kind of actor."""
         self._warm_up = WARM_UP * min(2, len(script.meshes))
         self.limits = list(limits(script))
-        with_nats = script.uses(a.Block, e.ByPath) or any(group.has_special_network for group in script.hosts)
+        with_nats = script.uses(a.Block, e.ByPath) or any(
+            group.has_special_network or group.region for group in script.hosts
+        )
         with_interfaces = with_nats or script.uses(*NEEDS_INTERFACES)
         running = {name: group for name, group in self._groups.items() if group.begins is not Begins.OFF}
         self._peers_behind_nat = [name for name, group in running.items() if group.nat and group.role == "peer"]
@@ -90,6 +92,8 @@ class SimulatedTestbed:
         internet = Internet(lambda: runtime.time, network.connects, sites, network.tcp)
         network.passes_udp = internet.passes_udp
         wireguard = WireGuard(runtime, internet, lambda name: runtime.time + self.hosts[name].runtime.wall_error)
+        if any(group.region for group in self._script.hosts):
+            wireguard.probe_delay = network.packet_delay
         for host in self.hosts.values():
             host.attach(wireguard)
         pairs = combinations(sites.values(), 2)
@@ -125,7 +129,9 @@ class SimulatedTestbed:
             }
             if self._script.has_processors:
                 host.add_processor(group.processor or 1.0)
-            self.world.network.set_link(host.station, own_delay=group.latency, own_loss=group.loss)
+            self.world.network.set_link(
+                host.station, own_delay=group.latency, own_loss=group.loss, region=group.region, distance=group.distance
+            )
             if group.begins is not Begins.OFF:
                 host.start_daemon()
         self.run(self._warm_up)

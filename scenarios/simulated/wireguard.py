@@ -2,7 +2,7 @@
 
 The timers are WireGuard's: at most one initiation every 5 s, a rekey after two minutes, and a new handshake after 15 s
 without a reply. An initiation with an older timestamp than the previous one is rejected as a replay. Packets arrive at
-once, so a round trip takes no time.
+once, so a round trip takes no time. Only the daemons' probes can have latency.
 
 Packets have WireGuard's sizes, indexes and `mac1`, which relays and daemons read. Nothing is encrypted.
 """
@@ -12,6 +12,7 @@ from __future__ import annotations
 import struct
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
+from functools import partial
 from ipaddress import IPv6Address
 from itertools import count
 from math import inf
@@ -32,6 +33,7 @@ from smeg.model.tunnels.interface import (
     SetPeer,
     WgPeer,
 )
+from smeg.paths.evidence.path_probes import MAGIC
 from smeg.relaying import table
 from smeg.replacing import replace
 
@@ -100,6 +102,8 @@ class WireGuard:
         """By host and port."""
         self.forwarders: dict[tuple[str, int], Forwarder] = {}
         """By host and port."""
+        self.probe_delay: Callable[[str, str], float | None] | None = None
+        """By sender and receiver. It gives None for a lost probe."""
         self.session_ids = count(1)
         self.relays: tuple[str, ...] = ()
         """The hosts that relayed the last packet that arrived."""
@@ -125,10 +129,13 @@ class WireGuard:
         """Deliver a packet, through any relays. Returns the host whose interface accepts it."""
         if (arrival := self.internet.send(host, port, to)) is None:
             return None
+        if self.probe_delay is not None and packet.startswith(MAGIC):
+            if (delay := self.probe_delay(host, arrival[0])) is not None:
+                self.runtime.at(self.runtime.time + delay, partial(self._copy_to_daemon, *arrival, packet))
+            return None
         host, port, source = arrival
-        if packet[:4] != table.DATA and (host, port) in self.arrived:
-            self.arrived[host, port].append((source, packet))
-            self.wake[host]()
+        if packet[:4] != table.DATA:
+            self._copy_to_daemon(host, port, source, packet)
         if (device := self.devices[host].get(port)) is not None and device.up and device.receive(packet, source):
             self.relays = via
             return host
@@ -137,6 +144,11 @@ class WireGuard:
             return None
         receivers = [self.transmit(host, port, *each, (*via, host)) for each in forwarder.forward(source, packet)]
         return next(filter(None, receivers), None)
+
+    def _copy_to_daemon(self, host: str, port: int, source: Endpoint, packet: bytes) -> None:
+        if (host, port) in self.arrived:
+            self.arrived[host, port].append((source, packet))
+            self.wake[host]()
 
     def forget(self, host: str) -> None:
         """Remove the interfaces of a host that has lost power."""

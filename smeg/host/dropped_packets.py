@@ -59,10 +59,12 @@ _FLOWS = (
 
 
 def counting_chains(hook: str) -> Chains:
-    counted = [(flow, family) for flow in _FLOWS if flow.hook == hook for family in (4, 6)]
+    """Every packet passes four of these, so it leaves each at its counter. `accept` ends only that chain."""
+    counted = [(flow, family) for family in (6, 4) for flow in _FLOWS if flow.hook == hook]
     for point, priority in _POINTS.items():
         rules = (
-            f"{only_ipv(family)} {flow.selector} counter name {flow.counter(family, point)}" for flow, family in counted
+            f"{only_ipv(family)} {flow.selector} counter name {flow.counter(family, point)} accept"
+            for flow, family in counted
         )
         yield f"count_{hook}_{point}", f"filter hook {hook} priority {priority}", [*_NOT_COUNTED[hook], *rules]
 

@@ -28,6 +28,7 @@ from smeg.interface.direct_prober import DirectProber
 from smeg.interface.handshakes import HIGHER_KEY_WAIT, WAIT_AFTER_START, HandshakeStarter
 from smeg.interface.interface import Interface, Stats
 from smeg.interface.interface_planner import InterfacePlanner
+from smeg.interface.latency_prober import LatencyProber
 from smeg.interface.meter import PathMeter
 from smeg.interface.relay_feed import RelayFeed
 from smeg.interface.reports import TunnelReports
@@ -83,6 +84,7 @@ class TunnelMonitor:
         self.handshakes = HandshakeStarter(interface, planner, self._searches, self._rtt_margin)
         self._udp_tester = UdpTester(self._udp_tests, interface, planner, underlay, self.port, self._searches)
         self._prober = DirectProber(self._probes, interface, planner, self.port, self._udp_tests)
+        self._latency = LatencyProber(self._probes, planner, self.port, clock)
         self._diagnoser = Diagnoser(
             interface, planner, self.port, self._udp_tester, self._searches, self._rtt_margin, entropy, wall
         )
@@ -137,9 +139,12 @@ class TunnelMonitor:
                     self._restarted_member_until = now + RETURN_GRACE
                     self._poll_fast_while_connecting(now)
                 self._daemon_down = message.down
+                self._latency.update(message.down)
             case m.SleptOrMoved():
                 self._underlay.refresh(now)
-                self._address_changed_at = now if message.has_moved else self._address_changed_at
+                if message.has_moved:
+                    self._address_changed_at = now
+                    self._latency.latencies.restart()
             case m.RttsMeasured():
                 self._rtt_margin.set_rtts(message.tunnels, message.least)  # `least`: the RTT for all other tunnels.
             case m.PeerLagChanged():
@@ -190,6 +195,7 @@ class TunnelMonitor:
         interface_is_new = self._udp_tests.is_new(now)
         self._searches.set_peers(self._interface.planned, relayed)
         self._prober.update(now)
+        self._latency.update(self._daemon_down)
         if interface_is_new or (not self._reports.has_reported_traffic and planner.view.is_client):
             # Members that want a tunnel with a client have to know its addresses. A new peer may have to find clients.
             self._poll_by(now + WAKE_DELAY)
@@ -249,6 +255,7 @@ class TunnelMonitor:
             poll_at = min(self._poll_at, *(part.next_poll() for part in parts))
             if schedule.is_due(max(poll_at, self._retry_read_at)):
                 out = self._poll(schedule.now)
+            out += self._latency.act(schedule)
         return out + self.relay_feed.act(schedule) + self._meter.act(schedule)
 
     def _poll(self, now: float) -> list[Message]:

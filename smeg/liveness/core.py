@@ -235,6 +235,8 @@ class Heartbeat(Scheduled):
             # Clients have to find this node's new address, and a peer that has become a client connects anew.
             clients = (key for key in self._probes.monitored if not members.is_peer(key))
             self._probes.grant_grace([key for key in clients if has_moved or before.rings.is_peer(key)], now)
+            if reassigned := members.rings.reassigned_since(before.rings):
+                self._probes.grace.reassign(members.peers if self._own in reassigned else reassigned, now)
         self._recipients.set_members(members)
         # Answers to epochs are bitmaps, indexed by rank: the position in a member list that all nodes share. Older
         # releases keep the members on that list that an admin has removed with `forget`.

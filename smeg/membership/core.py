@@ -296,6 +296,7 @@ class Membership(Scheduled):
         if goes_to_peers(changes, self._own, sender, self._snapshots.members.rings):
             self._peer_rumours.add(changes, sender, now)
         pause = 0.0 if is_own else self._bursts.add(changes, now)
+        self._client_rumours.note_rings(self._snapshots.members.rings)
         self._client_rumours.add(changes, sender, now, pause)
         self._has_own_documents_queued |= is_own
         return self._send_rumours(Schedule(now))
@@ -306,7 +307,8 @@ class Membership(Scheduled):
         if schedule.is_due(self._peer_rumours.due_at):
             out += self._peer_rumours.send(members.rings.neighbouring_peers(own, self._offline), schedule.now)
         if schedule.is_due(self._client_rumours.due_at):
-            out += self._client_rumours.send(members.rings.clients_of(own, self._offline), schedule.now)
+            clients = self._client_rumours.receivers(members.rings, own, self._offline)
+            out += self._client_rumours.send(clients, schedule.now)
             self._has_own_documents_queued = False
         return out
 

@@ -9,7 +9,7 @@ with the number of clients. After an idle period, the first rumour reaches them 
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Container, Sequence
 
 from smeg import messages as m
 from smeg.core import Message
@@ -87,6 +87,19 @@ class ClientRumours(Rumours):
         self._sent_digest: bytes | None = None
         self.lagging_digest: bytes | None = None
         """While a batch is queued: the digest of a client that has all earlier ones, and so needs no anti-entropy."""
+        self._rings_before: Rings | None = None
+
+    def note_rings(self, rings: Rings) -> None:
+        """Call this before `add`, with the rings from before that change."""
+        if self.due_at is None:
+            self._rings_before = rings
+
+    def receivers(self, rings: Rings, own: NodeKey, offline: Container[NodeKey]) -> list[NodeKey]:
+        """A batch that reassigns clients also goes to the former ones, which have no other way to learn of it soon."""
+        clients, before = rings.clients_of(own, offline), self._rings_before
+        if before is not None and (reassigned := rings.reassigned_since(before)):
+            return sorted(reassigned.intersection(before.clients_of(own, offline)).union(clients))
+        return clients
 
     def add(self, changes: StoreChanges, sender: NodeKey | None, now: float, pause: float = 0.0) -> None:
         # If the last batch had no receivers, `pause` does not apply: a first client should not have to wait.
@@ -96,6 +109,6 @@ class ClientRumours(Rumours):
             self.lagging_digest = self._sent_digest
 
     def send(self, neighbours: Sequence[NodeKey], now: float) -> list[Message]:
-        self._last_client_count = len(neighbours)
+        self._last_client_count, self._rings_before = len(neighbours), None
         self._sent_digest, self.lagging_digest = self._store.replica.digest.of(), None
         return super().send(neighbours, now)

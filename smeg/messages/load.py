@@ -53,3 +53,10 @@ class PeerLagChanged(Struct, frozen=True):
 
     mesh: str
     seconds: int
+
+
+class PeersMeasured(Struct, frozen=True):
+    """A client's RTT to each peer that has answered its probes, in seconds."""
+
+    mesh: str
+    rtts: Mapping[NodeKey, float]

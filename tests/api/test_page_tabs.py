@@ -92,7 +92,7 @@ def test_each_tab_has_an_address_and_the_list_comes_first(browser: Browser, cann
         states = ["online", "online", "offline, last seen 2 h ago", "offline"]
         assert page.locator(".rows .cell.state").all_inner_texts() == states
         addresses = [link.get_attribute("href") for link in page.locator("#tabs a").all()]
-        assert " ".join(addresses) == "#/machines #/map #/networks #/names #/rules #/history #/settings"
+        assert " ".join(addresses) == "#/machines #/people #/map #/networks #/names #/rules #/history #/settings"
         open_tab(page, "Map")
         open_tab(page, "History")
         page.reload()
@@ -131,12 +131,20 @@ def test_the_history_has_sentences_with_names_and_no_keys(browser: Browser, cann
     made.happened("joined", "home", text="7 more members")
     made.serve(daemon)
     changes = [
-        ("device-evicted", "xn--bro-hoa", node_id("büro"), "<i>lost</i>; WireGuard key AAAA="),
-        ("tags-changed", "", "a" * 13, "tags: server"),
+        ("device-evicted", "xn--bro-hoa", node_id("büro"), "<i>lost</i>"),
+        ("tags-changed", "invitation for ada", "a" * 13, "tags: server"),
         ("admitted", "nas", node_id("nas"), ""),
     ]
     entries = [
-        {"at": 0, "what": what, "name": name, "id": about, "by": "gate", "signer": node_id("gate"), "detail": detail}
+        {
+            "at": 0,
+            "what": what,
+            "subject": name,
+            "id": about,
+            "by": "gate",
+            "signer": node_id("gate"),
+            "summary": detail,
+        }
         for what, name, about, detail in reversed(changes)
     ]
     daemon.answers["history"] = {"entries": entries, "missing": 0}
@@ -144,7 +152,7 @@ def test_the_history_has_sentences_with_names_and_no_keys(browser: Browser, cann
         open_tab(page, "History")
         page.get_by_text("gate added nas to the mesh").wait_for()
         assert page.locator("#panel .timeline :is(p, small)").all_inner_texts() == [
-            *("gate evicted the device büro", "<i>lost</i>", "gate set the tags of an invitation", "tags: server"),
+            *("gate evicted the device büro", "<i>lost</i>", "gate created the invitation for ada", "tags: server"),
             *("gate added nas to the mesh", "7 more members", "nas became the leader", "old-1 went offline"),
         ]
 

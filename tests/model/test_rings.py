@@ -16,6 +16,7 @@ from smeg.model.membership import rings as rings_module
 from smeg.model.membership.rings import CLIENT_PEERS, FLOOD_RINGS, NOBODY, RINGS, Rings, ring_positions
 from tests.helpers.builders import QUICK
 from tests.liveness.liveness_bench import Bench, members
+from tests.measuring.monitor_switch import switches
 
 Mesh = tuple[set[NodeKey], set[NodeKey], set[NodeKey]]
 """Peers, clients, and the dead ones among both."""
@@ -23,7 +24,12 @@ KEYS = st.sets(st.binary(min_size=32, max_size=32).map(NodeKey), max_size=40)
 
 
 def rings_of(peers: Iterable[NodeKey], clients: Iterable[NodeKey] = ()) -> Rings:
-    return Rings.of(tuple(sorted(peers)), tuple(sorted(clients)))
+    clients = tuple(sorted(clients))
+    return Rings.of(tuple(sorted(peers)), clients, balanced=upgraded(clients))
+
+
+def upgraded(clients):
+    return frozenset(key for key in clients if sum(key) % 2)
 
 
 @st.composite
@@ -211,7 +217,7 @@ def test_rings_that_came_about_by_changes_are_those_made_at_once(data: st.DataOb
         peers = (peers ^ data.draw(some, label="peers that come or go")) or peers
         clients = (clients ^ data.draw(some, label="clients that come or go")) - peers
         order = tuple(sorted(peers)), tuple(sorted(clients))
-        rings, anew = Rings(*order, rings), Rings(*order)
+        rings, anew = Rings(*order, rings, upgraded(clients)), Rings(*order, None, upgraded(clients))
         for key in keys:
             assert rings.neighbours(key) == anew.neighbours(key)
             assert rings.observers(key) == anew.observers(key)
@@ -251,3 +257,22 @@ def test_a_client_is_watched_by_both_that_it_dials_so_that_a_bad_line_to_one_is_
     assert client not in condemned_by_a_bad_line()
     monkeypatch.setattr(rings_module, "CLIENT_PEERS", 1)
     assert client in condemned_by_a_bad_line()
+
+
+def test_ten_peers_share_3000_clients_evenly_and_a_join_tests_only_the_newcomer(monkeypatch):
+    keys = [blake2b(b"%d" % number, digest_size=32).digest() for number in range(3011)]
+    peers, clients = tuple(sorted(keys[:10])), tuple(sorted(keys[10:]))
+    before = Rings(peers, clients[1:], None, frozenset(clients[1:]))
+    assert max(len(before.clients_of(peer)) for peer in peers) <= 1.25 * 600
+    after, tested = Rings(peers, clients, before, frozenset(clients)), []
+    monkeypatch.setattr(after, "preferred_peers", lambda key, _: tested.append(key) or ())
+    after.clients_of(peers[0], {clients[5]})
+    assert tested == [clients[0]]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("clients", "seconds"), [(12, 25), pytest.param(100, 240, marks=pytest.mark.long)])
+def test_a_rollback_and_an_upgrade_of_the_last_peer_prune_nobody(clients, seconds):
+    for pruned, switched_after in switches(clients, clients // 3, seconds, processor=0.1, peers=6):
+        assert not pruned
+        assert switched_after <= 5

@@ -10,6 +10,7 @@ from collections import Counter
 from collections.abc import Mapping
 from itertools import combinations, permutations, product
 from random import Random
+from typing import Any
 
 from scenarios.script.expectations import ByPath
 from scenarios.script.model import Expectation, Group, Script, When
@@ -19,8 +20,8 @@ TIMEOUT = 180.0
 """Seconds until all paths have to be right."""
 STABLE_FOR = 5.0
 """Seconds for which they have to stay so."""
-PEERS = {"open": {}, "old": {"families": "ipv4"}, "new": {"families": "ipv6"}}
-CLIENTS = {
+PEERS: dict[str, dict[str, Any]] = {"open": {}, "old": {"families": "ipv4"}, "new": {"families": "ipv6"}}
+CLIENTS: dict[str, dict[str, Any]] = {
     "home": {"nat": True},
     "office": {"nat": True, "lan": "shared"},
     "phone": {"nat": True, "ports": "random"},

@@ -24,6 +24,7 @@ from scenarios.script.values import (
     MeshName,
     Offset,
     ProblemCode,
+    RegionName,
     Seconds,
     Share,
     Sides,
@@ -68,7 +69,7 @@ SCALARS: dict[object, tuple[str, Mapping[str, Any] | None]] = {
     Factor: (r"[0-9]+(\.[0-9]+)?", {"type": "number", "minimum": 0.1, "maximum": 1000}),
     bool: (notation.BOOLEAN_PATTERN, None),
     Begins: ("|".join(state.value for state in Begins), None),
-    **dict.fromkeys((MeshName, EventName, ProblemCode), (NAME.pattern, None)),
+    **dict.fromkeys((MeshName, RegionName, EventName, ProblemCode), (NAME.pattern, None)),
 }
 """By type of a field: the pattern of its text, and the schema of bare numbers if these are accepted, too."""
 

@@ -99,6 +99,7 @@ class MeshView(Struct):
     is_overloaded: bool = False
     name_index: MeshNames = field(default_factory=MeshNames)
     """A cache of the DNS labels, which `refreshed_names` updates."""
+    peer_rtts: Mapping[NodeKey, float] = field(default_factory=dict)
 
     def update(self, message: Message, node: NodeKey, wall: int = 0, now: float = 0.0) -> None:
         """Store a message about this mesh. `node` is this node, `wall` Unix time, and `now` monotonic seconds."""
@@ -169,6 +170,8 @@ class MeshView(Struct):
                 self.preshared = message
             case m.MembersFoundAt():
                 self.found_at = message.endpoints
+            case m.PeersMeasured():
+                self.peer_rtts = message.rtts
             case m.PathsMeasured():
                 self.path_quality = message.paths
 

@@ -230,7 +230,9 @@ class Tracer:
         if first_hop is None or first_hop == key:
             return [_step(view.name, "here", name, last_reason)]
         hop_name = view.display_name(first_hop)
-        steps = [_step(view.name, "here", hop_name, f"there is no direct tunnel to {name}, so {hop_name} relays")]
+        latency = f"; its latency is {1000 * rtt:.0f} ms" if (rtt := view.peer_rtts.get(first_hop)) else ""
+        rule = f"there is no direct tunnel to {name}, so {hop_name} relays{latency}"
+        steps = [_step(view.name, "here", hop_name, rule)]
         relays = view.relays.of(view.table[key]) if view.table[key].role is Role.CLIENT else None
         if relays is not None and not relays.carries_packets_of(first_hop):
             relay_name = view.display_name(relays.relay)

@@ -1,5 +1,6 @@
 """Chooses the peers with which this node, as a client, keeps tunnels: its relay first, then its other next hops. They
-are published in the field `via` of its record. Consistent hash rings (`rings`) give its order of preference.
+are published in the field `via` of its record. Consistent hash rings (`rings`) give its order of preference,
+unless a peer is much nearer (`smeg/paths/nearest_relay.py`).
 
 Each client picks its own bridge or exit node, and needs a direct tunnel to it. The relay might pick another one, and
 the replies would then take a different route. A client also leaves a live relay whose tunnel does not answer. If it
@@ -8,7 +9,7 @@ sends nothing itself, it learns that from the other members (`smeg/paths/agreeme
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 
 from smeg import messages as m
 from smeg.core import Message
@@ -18,6 +19,7 @@ from smeg.documents.records import MAX_VIA_PEERS
 from smeg.local.record import OwnRecordWriter
 from smeg.model.membership.members import Members
 from smeg.model.timeouts import relay_move_delay
+from smeg.paths.nearest_relay import nearest_relay
 from smeg.paths.relays import Relays, direct_peers
 from smeg.schedule import Schedule
 
@@ -28,6 +30,8 @@ RELAY_TIMEOUT = 5.0
 MAX_TRIED = 8
 SEARCH_PAUSE = 600.0
 """Seconds between two searches for a relay that answers."""
+FAILED_RELAY_PAUSE = 3600.0
+"""Seconds in which nearness does not lead back to a live relay that has failed. Without a tunnel, nothing tests it."""
 _Keys = frozenset[NodeKey]
 
 
@@ -42,6 +46,7 @@ class OwnRelay:
         self._silent: _Keys = frozenset()
         self._unfit: _Keys = frozenset()
         self._lag = 0.0
+        self._rtts: Mapping[NodeKey, float] = {}
         self._next_hops: _Keys | None = None
         """The next hops of this node's routes. None until the routes are known."""
         self._direct_peers: _Keys | None = None
@@ -64,6 +69,8 @@ class OwnRelay:
                 self._silent = frozenset(message.silent)
             case m.PeerLagChanged():
                 self._lag = message.seconds
+            case m.PeersMeasured():
+                self._rtts = message.rtts
 
     def update_record(self, writer: OwnRecordWriter, schedule: Schedule) -> None:
         if writer.role is not Role.CLIENT:
@@ -73,7 +80,7 @@ class OwnRelay:
         if self._choice is None:
             self._choice = RelayChoice(self._own, next(iter(published), None))
         self._choice.update(
-            self._members, self._pruned, schedule, self._down, silent=self._silent, unfit=self._unfit, lag=self._lag
+            self._members, self._pruned, schedule, self._down, self._silent, self._unfit, self._lag, self._rtts
         )
         writer.set_via(self._choice.via(self._wanted_direct_peers(published)))
 
@@ -103,6 +110,7 @@ class RelayChoice:
         self._next_try_at: float | None = None
         self._last_relay: NodeKey | None = None  # The relay in use since `_relay_since`.
         self._relay_since = 0.0
+        self._failed_until: dict[NodeKey, float] = {}
 
     def update(
         self,
@@ -113,6 +121,7 @@ class RelayChoice:
         silent: _Keys = frozenset(),
         unfit: _Keys = frozenset(),
         lag: float = 0.0,
+        rtts: Mapping[NodeKey, float] | None = None,
     ) -> None:
         """Update `relay`. If no peer is alive, it stays the same.
 
@@ -120,6 +129,9 @@ class RelayChoice:
         `silent`: peers whose tunnels do not answer. `unfit`: peers that another member asked this client to avoid.
         `lag`: the seconds by which the client's overloaded peers are behind with their work.
         """
+        self._failed_until = {
+            key: until for key, until in self._failed_until.items() if key not in pruned and not schedule.is_due(until)
+        }
         best = next(iter(members.rings.preferred_peers(self._own, Relays(members, pruned, down).avoided)), None)
         if best is None:
             self._better_peer = None
@@ -133,15 +145,34 @@ class RelayChoice:
             self._better_peer = None
             if lag and not schedule.is_due(self._relay_since + relay_move_delay(lag)):
                 return
-            self.relay = _replacement(self.relay, self._peers_with_tunnel(members, pruned), silent, unfit)
+            failed, self.relay = (
+                self.relay,
+                _replacement(self.relay, self._peers_with_tunnel(members, pruned), silent, unfit),
+            )
+            if self.relay != failed:
+                self._failed_until[failed] = schedule.now + FAILED_RELAY_PAUSE
         if self.relay in silent:  # No peer with an open tunnel could replace it.
             self._search(members, pruned | down, silent, schedule)
             return
         self._end_search()
+        nearest = self._nearest(best, members, rtts, pruned | down | silent | unfit) if rtts else best
+        if not lag or nearest == self.relay:  # A move adds to the load of lagging peers.
+            best = nearest
         if best == self.relay or best in silent | unfit:
             self._better_peer = None
         else:
             self._return_to(best, schedule)
+
+    def _nearest(self, by_hash: NodeKey, members: Members, rtts: Mapping[NodeKey, float], unusable: _Keys) -> NodeKey:
+        def may_win(peer: NodeKey) -> bool:
+            is_trusted = (
+                members.is_peer(peer) and not members[peer].is_temporary and peer not in members.decrypting_relays
+            )
+            return is_trusted and peer not in unusable and peer not in self._failed_until
+
+        return nearest_relay(
+            self._own, by_hash, {key: rtt for key, rtt in rtts.items() if key == by_hash or may_win(key)}
+        )
 
     def _return_to(self, best: NodeKey, schedule: Schedule) -> None:
         if self._better_peer != best:

@@ -127,6 +127,8 @@ class Members(Mapping[NodeKey, Member]):
         self._declared_clients: frozenset[NodeKey] = frozenset()
         """The members that may be peers, but say in their records that they are clients."""
         self._clients: frozenset[NodeKey] = frozenset()
+        self._unbalanced = NOBODY
+        """The members whose version lacks `Since.BALANCED_MONITORS`."""
         self.decrypting_relays: frozenset[NodeKey] = frozenset()
         self.rekeyed: frozenset[NodeKey] = frozenset()
         """The members that have replaced their WireGuard key, whether or not the former key is still valid."""
@@ -162,6 +164,7 @@ class Members(Mapping[NodeKey, Member]):
         self._oldest_protocol = min((self if part_of is None else part_of)._protocols, default=VERSION)
         self._declared_clients = _update_set(before._declared_clients, changed, _declares_client)
         self.decrypting_relays = _update_set(before.decrypting_relays, changed, _must_decrypt)
+        self._unbalanced = _update_set(before._unbalanced, changed, _lacks_balancing)
         self.rekeyed = _update_set(before.rekeyed, changed, lambda each: each.certified.former is not None)
 
     def _fill_indexes(self, before: Members, changed: Mapping[NodeKey, Member | None]) -> None:
@@ -180,6 +183,7 @@ class Members(Mapping[NodeKey, Member]):
             to_check = changed if before.all_support_idle_epochs else new
             self.metered = _update_set(before.metered, to_check, _is_metered)
         has_same_roles = self.ranks is before.ranks and self._clients is before._clients
+        has_same_roles &= self._unbalanced is before._unbalanced
         self._rings, self._rings_are_current = before._rings, before._rings_are_current and has_same_roles
 
     def changed_since(self, before: Members) -> set[NodeKey]:
@@ -276,7 +280,10 @@ class Members(Mapping[NodeKey, Member]):
             keys = self.ranks.keys
             clients = tuple(filter(self._clients.__contains__, keys)) if self._clients else ()
             peers = tuple(filterfalse(self._clients.__contains__, keys)) if clients else keys
-            self._rings = Rings.of(peers, clients, self._rings)
+            upgraded = self._clients - self._unbalanced if self._unbalanced else self._clients
+            self._rings = Rings.of(
+                peers, clients, self._rings, upgraded if self._unbalanced <= self._clients else NOBODY
+            )
             self._rings_are_current = True
         return self._rings
 
@@ -318,6 +325,10 @@ def _update_set(
     """A set of members, updated after a change. It is the same object if it has the same members."""
     toggled = {key for key, member in changed.items() if (member is not None and belongs(member)) != (key in before)}
     return before ^ toggled if toggled else before
+
+
+def _lacks_balancing(member: Member) -> bool:
+    return member.record.protocol < Since.BALANCED_MONITORS
 
 
 def _declares_client(member: Member) -> bool:

@@ -5,15 +5,16 @@ Each ring orders the peers by a different hash of their keys.
 - On each of the eight rings, a peer (the *subject*) is monitored by the live peer before it (its *observer*).
 - Updates are flooded to both neighbours on the first three rings. This graph is an expander: a flood reaches all peers
   in about log N hops, with a bounded degree.
-- A client cannot be dialled. It connects to the first live peer after its own position on each of the first two rings
-  (its *upstream*), and these peers monitor it.
+- A client cannot be dialled. It connects to two live peers (its *upstream*), and these monitor it.
 
 Dead peers keep their positions and are skipped, so a failure affects only the dead peer's neighbours.
 
-Clients' traffic is assigned differently, to balance the load. With a single position per client, the busiest of ten
+Clients are assigned differently, to balance the load. With a single position per client, the busiest of ten
 peers would carry nearly three times the mean. So a client has `PROBES` positions, and takes the peer that is nearest to
 any of them (multi-probe consistent hashing: Appleton and O'Reilly, 2015, arXiv:1505.00062). As with rendezvous hashing,
 a joining or leaving peer moves only its own clients, but a client need not hash all peers.
+Older versions use that only for relays. So the upstream of a client that is not `balanced` are its successors on the
+first two rings.
 """
 
 from __future__ import annotations
@@ -23,6 +24,7 @@ from array import array
 from bisect import bisect_left, bisect_right
 from collections.abc import Container, Iterable
 from hashlib import blake2b
+from itertools import filterfalse
 from typing import ClassVar
 from weakref import WeakValueDictionary
 
@@ -42,7 +44,8 @@ _RING_LENGTH = 2**64
 _REBUILD_FRACTION = 0.1
 """If a larger fraction of the keys differs, rings are built from scratch instead of being changed."""
 _FEW_KEYS = 32
-NOBODY: frozenset[NodeKey] = frozenset()
+_Keys = frozenset[NodeKey]
+NOBODY: _Keys = frozenset()
 
 
 def ring_positions(key: NodeKey) -> list[int]:
@@ -125,17 +128,33 @@ def _build_rings(keys: tuple[NodeKey, ...], width: int, before: tuple[NodeKey, .
     return tuple(ring.change(on_ring(number, added), on_ring(number, removed)) for number, ring in enumerate(rings))
 
 
+class _Assignment(Struct, frozen=True):
+    """The `clients` of one peer, `among` these balanced ones."""
+
+    dead_peers: _Keys
+    among: _Keys
+    clients: _Keys
+
+
 class Rings:
     """The rings of one set of members. Immutable. Create it with `of`, which returns the same object for equal sets.
 
     `peers` and `clients` are sorted. In all methods, `skip` has the dead nodes.
     """
 
-    _instances: ClassVar[WeakValueDictionary[tuple[bytes, bytes], Rings]] = WeakValueDictionary()
+    _instances: ClassVar[WeakValueDictionary[tuple[bytes, bytes, _Keys], Rings]] = WeakValueDictionary()
 
-    def __init__(self, peers: tuple[NodeKey, ...], clients: tuple[NodeKey, ...], similar: Rings | None = None) -> None:
+    def __init__(
+        self,
+        peers: tuple[NodeKey, ...],
+        clients: tuple[NodeKey, ...],
+        similar: Rings | None = None,
+        balanced: _Keys = NOBODY,
+    ) -> None:
         self.peers = peers
         self.clients = clients
+        self.balanced = balanced
+        """The clients whose upstream are their `preferred_peers`."""
         old_peers, old_rings = (similar.peers, similar._rings) if similar else ((), ())
         old_clients, old_client_rings = (similar.clients, similar._client_rings) if similar else ((), ())
         self._rings: _RingSet = _build_rings(peers, RINGS, old_peers, old_rings)
@@ -144,19 +163,32 @@ class Rings:
         """For each key that was asked about: on each ring, the index of the first peer at or after its position."""
         self._preferred_cache: dict[NodeKey, tuple[NodeKey, ...]] = {}
         """For each client that was asked about: the peers that it prefers if none is skipped."""
-        # Both caches depend only on the peers. They are reset when they have collected many former clients.
+        self._assignments: dict[NodeKey, _Assignment] = {}
+        # These caches depend only on the peers. They are reset when they have collected many former clients.
         cached_keys = max(len(similar._index_cache), len(similar._preferred_cache)) if similar else 0
         if similar is not None and similar.peers == peers and cached_keys <= 2 * (len(peers) + len(clients)):
             self._index_cache, self._preferred_cache = similar._index_cache, similar._preferred_cache
+            self._assignments = similar._assignments
 
     @classmethod
-    def of(cls, peers: tuple[NodeKey, ...], clients: tuple[NodeKey, ...] = (), similar: Rings | None = None) -> Rings:
+    def of(
+        cls,
+        peers: tuple[NodeKey, ...],
+        clients: tuple[NodeKey, ...] = (),
+        similar: Rings | None = None,
+        balanced: _Keys = NOBODY,
+    ) -> Rings:
         """The interned rings for these sorted lists. `similar` has the rings of a similar set, only for speed."""
-        tag = (blake2b(b"".join(peers)).digest(), blake2b(b"".join(clients)).digest())
+        tag = (blake2b(b"".join(peers)).digest(), blake2b(b"".join(clients)).digest(), balanced)
         rings = cls._instances.get(tag)
         if rings is None:
-            rings = cls._instances[tag] = cls(peers, clients, similar)
+            rings = cls._instances[tag] = cls(peers, clients, similar, balanced)
         return rings
+
+    def reassigned_since(self, before: Rings) -> _Keys:
+        """The clients whose upstream now follows the other rule, after an upgrade or a rollback."""
+        changed = NOBODY if self.balanced is before.balanced else self.balanced ^ before.balanced
+        return frozenset(key for key in changed if _has(self.clients, key) and _has(before.clients, key))
 
     def is_peer(self, key: NodeKey) -> bool:
         at = bisect_left(self.peers, key)
@@ -214,7 +246,9 @@ class Rings:
         return _distinct(adjacent)
 
     def upstream(self, key: NodeKey, skip: Container[NodeKey] = NOBODY) -> list[NodeKey]:
-        """The distinct peers to which a client connects: the first after its position on each of two rings."""
+        """The distinct peers to which a client connects."""
+        if key in self.balanced:
+            return list(self.preferred_peers(key, skip))
         peers: list[NodeKey] = []
         for ring, index in enumerate(self._indexes(key)[:CLIENT_PEERS]):
             if (peer := self._after(ring, index, skip, key, *peers)) is not None:
@@ -252,19 +286,38 @@ class Rings:
         return tuple(sorted(distances, key=lambda key: (distances[key], key)))
 
     def clients_of(self, peer: NodeKey, skip: Container[NodeKey] = NOBODY) -> list[NodeKey]:
-        """The clients whose `upstream` has this peer, sorted. Whole arcs of the rings are sliced, because testing each
-        of thousands of clients would be slow."""
+        """The clients whose `upstream` has this peer, sorted."""
         if not self.clients or not self.is_peer(peer) or peer in skip:
             return []
+        found = self._balanced_clients_of(peer, skip) if self.balanced else NOBODY
+        if len(self.balanced) < len(self.clients):
+            found |= self._clients_in_arcs(peer, skip) - self.balanced
+        return sorted(filterfalse(skip.__contains__, found))
+
+    def _balanced_clients_of(self, peer: NodeKey, skip: Container[NodeKey]) -> _Keys:
+        """While the same peers are alive, only the clients that have come or gone since the last call are tested."""
+        dead = frozenset(filter(skip.__contains__, self.peers))
+        last = self._assignments.get(peer)
+        if last is None or last.dead_peers != dead:
+            last = _Assignment(dead, NOBODY, NOBODY)
+        if last.among is not self.balanced:
+            added = (key for key in self.balanced - last.among if peer in self.preferred_peers(key, dead))
+            last = self._assignments[peer] = _Assignment(
+                dead, self.balanced, (last.clients & self.balanced).union(added)
+            )
+        return last.clients
+
+    def _clients_in_arcs(self, peer: NodeKey, skip: Container[NodeKey]) -> set[NodeKey]:
+        """Whole arcs of the rings are sliced, because testing each of thousands of clients would be slow."""
         first_ring, second_ring = 0, 1
         previous = self._previous_live_peer(second_ring, peer, skip)
         if previous is None or self._previous_live_peer(second_ring, previous, skip) == peer:
             # With at most two live peers, every client connects to all of them.
-            return [key for key in self.clients if key not in skip]
+            return set(self.clients)
         found = {*self._arc(first_ring, peer, skip), *self._arc(second_ring, peer, skip)}
         # A client whose first peer is the same on both rings takes the next peer on the second ring.
         found |= set(self._arc(first_ring, previous, skip)).intersection(self._arc(second_ring, previous, skip))
-        return sorted(key for key in found if key not in skip)
+        return found
 
     def _previous_live_peer(self, ring: int, peer: NodeKey, skip: Container[NodeKey]) -> NodeKey | None:
         return self._before(ring, self._rings[ring].index(ring_positions(peer)[ring], peer), skip, peer)
@@ -278,6 +331,10 @@ class Rings:
         start, end = bisect_right(clients.positions, low), bisect_right(clients.positions, high)
         wraps_around = (low, previous) > (high, peer)
         return clients.keys[start:] + clients.keys[:end] if wraps_around else clients.keys[start:end]
+
+
+def _has(keys: tuple[NodeKey, ...], key: NodeKey) -> bool:
+    return bisect_left(keys, key) < bisect_right(keys, key)
 
 
 def _distinct(keys: list[NodeKey | None]) -> list[NodeKey]:

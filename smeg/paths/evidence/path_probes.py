@@ -82,6 +82,14 @@ class PathProbes:
         self._members: dict[bytes, _ProbedMember] = {}
         self.answered: dict[bytes, Endpoint] = {}
         """The members that have answered, and the endpoint of each."""
+        self.take_timed_reply: Callable[[bytes], bool] = lambda packet: False
+        """Gets each packet first, and returns whether it answers a `small_probe`."""
+
+    def small_probe(self, member: bytes) -> tuple[bytes, bytes]:
+        """A probe without padding, which only measures the RTT, and the reply to it. Raises `RemoteError`."""
+        nonce, (send_key, receive_key) = self._entropy(_NONCE_BYTES), self._mac_keys(member)
+        content = nonce + _masked(self._public, member, nonce)
+        return _seal(_REQUEST + content, send_key), _seal(_REPLY + content, receive_key)
 
     def set_members(self, members: Mapping[bytes, tuple[Endpoint, ...]], now: float) -> None:
         """Probe these endpoints, and forget all other members."""
@@ -117,6 +125,8 @@ class PathProbes:
 
     def receive(self, packet: bytes, source: Endpoint) -> bytes | None:
         """Handle a packet. Returns the answer to it, if it needs one."""
+        if self.take_timed_reply(packet):
+            return None
         content = packet[len(MAGIC) : -_MAC_BYTES]
         senders = (key for key, to in self._members.items() if compare_digest(packet, _seal(content, to.receive_key)))
         member = next((key for key in senders if self._may_use(key, source)), None)

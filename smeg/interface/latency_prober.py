@@ -1,0 +1,58 @@
+"""Runs a client's measurements of its peers (`PeerLatencies`) on one interface, and reports the results."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import suppress
+
+from smeg import messages as m
+from smeg.core import Message
+from smeg.documents.keys import NodeKey
+from smeg.errors import RemoteError
+from smeg.interface.interface_planner import InterfacePlanner
+from smeg.paths.evidence.path_probes import PathProbes
+from smeg.paths.evidence.peer_latencies import PeerLatencies
+from smeg.paths.nearest_relay import rendezvous_hash
+from smeg.paths.relays import Relays
+from smeg.relaying.shared_port import SharedPort
+from smeg.schedule import Schedule
+
+_ENDPOINTS_PER_PEER = 2
+
+
+class LatencyProber:
+    def __init__(
+        self, probes: PathProbes, planner: InterfacePlanner, port: SharedPort, clock: Callable[[], float]
+    ) -> None:
+        self._probes, self._planner, self._port, self._clock = probes, planner, port, clock
+        self.latencies = PeerLatencies(self._send_probe, clock)
+        self._peers: set[NodeKey] = set()
+        probes.take_timed_reply = self.latencies.take_reply
+
+    def update(self, down: frozenset[NodeKey]) -> None:
+        """Probes to a peer on TCP could keep a stale NAT mapping alive. With a single peer there is no choice."""
+        view, members = self._planner.view, self._planner.view.members
+        peers: set[NodeKey] = set()
+        if view.is_client and len(members.peers) > 1 and self._port.is_usable:
+            peers = set(members.peers).difference(Relays(members, view.pruned, down).avoided, view.by_tcp)
+        if peers != self._peers:
+            self._peers, own = peers, members.get(view.own)
+            preferred = members.rings.preferred_peers(view.own, set(members.peers) - peers)
+            listed = (key for key in (own.record.via if own else ()) if key in peers)
+            others = sorted(peers, key=lambda key: rendezvous_hash(view.own, key))
+            self.latencies.set_peers(list(dict.fromkeys((*preferred, *listed, *others))))
+
+    def _send_probe(self, peer: NodeKey) -> bytes:
+        view = self._planner.view
+        if peer in self._peers and (member := view.members.get(peer)) is not None:
+            with suppress(RemoteError):  # WireGuard makes no tunnel with such a key, either.
+                probe, reply = self._probes.small_probe(member.certified.wireguard)
+                for endpoint in self._planner.endpoints.resolved_published(member, self._clock())[:_ENDPOINTS_PER_PEER]:
+                    self._port.send(probe, endpoint)
+                return reply
+        return b""
+
+    def act(self, schedule: Schedule) -> list[Message]:
+        before = self.latencies.rtts
+        self.latencies.act(schedule)
+        return [] if self.latencies.rtts is before else [m.PeersMeasured(self._planner.view.mesh, self.latencies.rtts)]

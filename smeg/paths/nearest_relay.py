@@ -1,0 +1,29 @@
+"""Chooses a client's relay by latency. A hash decides among equally near peers, so that one site stays balanced."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from functools import partial
+from hashlib import blake2b
+
+from smeg.documents.keys import NodeKey
+
+MIN_GAIN_SECONDS, MIN_GAIN_FRACTION = 0.02, 1 / 3
+
+
+def nearest_relay(client: NodeKey, by_hash: NodeKey, rtts: Mapping[NodeKey, float]) -> NodeKey:
+    """`rtts` has the hash's choice, if that was measured, and the peers that may win."""
+    if by_hash not in rtts:
+        return by_hash
+    least = min(rtts.values())
+    near = [peer for peer, rtt in rtts.items() if _is_much_less(rtt, rtts[by_hash]) and not _is_much_less(least, rtt)]
+    return min(near, key=partial(rendezvous_hash, client), default=by_hash)
+
+
+def _is_much_less(rtt: float, other: float) -> bool:
+    return other - rtt >= max(MIN_GAIN_SECONDS, MIN_GAIN_FRACTION * other)
+
+
+def rendezvous_hash(client: NodeKey, peer: NodeKey) -> bytes:
+    """Unlike the hash ring, it is even among as few as two peers. No other member has to compute it."""
+    return blake2b(client + peer, digest_size=8).digest()
