@@ -9,7 +9,17 @@ from typing import Annotated, Literal, NotRequired, TypedDict
 
 from smeg.argument_limits import ADMIN_CERTIFICATE_LIFETIME, MAX_OVERLAP
 from smeg.commands.declaration import Command, Http
-from smeg.commands.values import Changed, Constraints, DnsName, InMesh, MeshName, NodeName, NodeRef, ProblemRow
+from smeg.commands.values import (
+    Changed,
+    Constraints,
+    DnsName,
+    InMesh,
+    MeshName,
+    NodeName,
+    NodeRef,
+    ProblemRow,
+    PublishedPorts,
+)
 
 MemberState = Literal["alive", "daemon-down", "pruned", "quarantined", "unknown"]
 Condition = Literal[MemberState, "unreachable"]
@@ -99,11 +109,6 @@ class Advertisements(TypedDict):
 class Owned(TypedDict):
     owner: NotRequired[str]
     """The name of the person to whom the machine belongs, if any. It follows from the tags."""
-
-
-class PublishedPorts(TypedDict):
-    published: list[int]
-    """The TCP ports at which the member can be reached."""
 
 
 class MemberRow(NodeName, Owned, DnsName, MemberProfile, Traffic, PathFields, Advertisements, OtherAddresses):

@@ -79,3 +79,8 @@ class ProblemRow(TypedDict):
 
 def problem_row(problem: Problem) -> ProblemRow:
     return {"code": problem.code, "message": problem.message, "hint": problem.hint}
+
+
+class PublishedPorts(TypedDict):
+    published: list[int]
+    """The TCP ports at which the member can be reached."""

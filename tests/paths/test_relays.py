@@ -292,7 +292,7 @@ def test_a_client_leaves_a_relay_that_does_not_answer_and_tries_others_until_one
 def test_while_all_tunnels_are_silent_a_client_takes_a_relay_that_gossips() -> None:
     own, silent = clients()[0], frozenset(everybody().peers)
     best, second = everybody().rings.preferred_peers(own)
-    choice = RelayChoice(own, best)
+    choice = RelayChoice(own, min(silent - {best, second}))
     for now, down in ((0.0, NOBODY), (10.0, NOBODY), (11.0, frozenset({best}))):
         update(choice, now, silent=silent, down=down)
     assert choice.relay == second

@@ -23,7 +23,9 @@ export const hasDeparted = (machine) => DEPARTED.includes(machine.state);
 export const expiryWords = (ends) =>
   ends ? `${ends <= now() ? "expired" : "expires"} on ${dateAndTime(ends)}` : "is permanent";
 export const cautions = (problems = []) =>
-  problems.map((one) => h("p", { class: "caution" }, commands(readable(capitalized([one.message, one.hint].filter(Boolean).join("; "))))));
+  problems.map((one) =>
+    h("p", { class: "caution" }, commands(readable(capitalized([one.message, one.hint].filter(Boolean).join("; "))))),
+  );
 export const leaseNote = (name) =>
   `${name} signs in, so the sign-on service sets the expiry. It extends the access while the provider accepts ` +
   "the account, and after an expiry a new sign-in restores it. To end it, disable the account, and remove the person.";
@@ -143,5 +145,6 @@ export function finish(changed, outcome, problems = []) {
 // Throws if the sign-on service would give one of these tags back.
 export function checkRemovable(row, tags) {
   const tag = row.policyTags.find((one) => tags.map(comparable).includes(comparable(one)));
-  if (tag) throw new Error(`The sign-on service would give the tag ${tag} back. Change the person's group, or the policy.`);
+  if (tag)
+    throw new Error(`The sign-on service would give the tag ${tag} back. Change the person's group, or the policy.`);
 }

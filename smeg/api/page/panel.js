@@ -1,7 +1,8 @@
 // The parts that the tabs with lists and forms share.
 //
-// A tab's function gets {client, world, mesh, changed, refresh, choose, signOut}, and returns a panel: {parts, refresh}. `parts`
-// are its elements. app.js calls `refresh` at once and after each of its own refreshes, and shows what that throws.
+// A tab's function gets {client, world, mesh, changed, refresh, choose, signOut}, and returns a panel:
+// {parts, refresh}. `parts` are its elements. app.js calls `refresh` at once and after each of its own refreshes, and
+// shows what that throws.
 
 import { errorBox } from "./dialog.js";
 import { commands, h } from "./words.js";

@@ -109,7 +109,8 @@ async function remove(client, world, mesh, person, changed) {
   const losses = world.meshes
     .filter((other) => other.id !== mesh.id && hasMachineIn(world, other, person))
     .map((other) => ({ message: `this person keeps access to ${other.name}`, hint: "remove them there, too" }));
-  const kindOf = (one) => (one.device ? "device" : world.nodes.get(one.id)?.rows.get(mesh.id)?.admin ? "admin" : "machine");
+  const kindOf = (one) =>
+    one.device ? "device" : world.nodes.get(one.id)?.rows.get(mesh.id)?.admin ? "admin" : "machine";
   for (const machine of person.machines.filter((one) => !one.device)) {
     const unknown = (error) => ({ losses: [{ message: `${machine.name} was not checked: ${error.message}` }] });
     losses.push(...(await client.get(`/meshes/${mesh.id}/losses?node=${machine.id}`).catch(unknown)).losses);
@@ -125,7 +126,10 @@ async function remove(client, world, mesh, person, changed) {
     h("ul", { class: "names" }, items(lines)),
     cautions(losses),
     field("Reason (visible to all members)", h("input", { name: "reason", maxlength: 200, placeholder: "left" })),
-    field(`Type ${readable(person.name)} to confirm`, h("input", { name: "name", required: true, autocomplete: "off" })),
+    field(
+      `Type ${readable(person.name)} to confirm`,
+      h("input", { name: "name", required: true, autocomplete: "off" }),
+    ),
   ];
   const send = async (values) => {
     if (values.name.trim().toLowerCase() !== readable(person.name)) throw new Error("The name does not match.");
@@ -146,6 +150,8 @@ function evictionWarnings({ evicted, warnings = [], valid_tokens: valid = [], en
   return [
     ...warnings,
     ...ended.map((id) => ({ message: `this also cancelled the token ${id}, which still had uses left` })),
-    ...(valid.length ? [{ message: `these tokens of the admin ${evicted} still work: ${valid.join(", ")}`, hint }] : []),
+    ...(valid.length
+      ? [{ message: `these tokens of the admin ${evicted} still work: ${valid.join(", ")}`, hint }]
+      : []),
   ];
 }

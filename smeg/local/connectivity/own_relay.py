@@ -145,10 +145,8 @@ class RelayChoice:
             self._better_peer = None
             if lag and not schedule.is_due(self._relay_since + relay_move_delay(lag)):
                 return
-            failed, self.relay = (
-                self.relay,
-                _replacement(self.relay, self._peers_with_tunnel(members, pruned), silent, unfit),
-            )
+            failed = self.relay
+            self.relay = _replacement(failed, self._peers_with_tunnel(members, pruned), silent, unfit)
             if self.relay != failed:
                 self._failed_until[failed] = schedule.now + FAILED_RELAY_PAUSE
         if self.relay in silent:  # No peer with an open tunnel could replace it.
@@ -187,8 +185,10 @@ class RelayChoice:
 
     def _search(self, members: Members, offline: _Keys, silent: _Keys, schedule: Schedule) -> None:
         """No tunnel answers, including that with the relay: try some other peers, each for a while."""
-        if self.relay in offline:  # Only a relay with a gossip connection can repair its tunnel, or carry it by TCP.
-            self.relay = next(iter(members.rings.preferred_peers(self._own, offline)), self.relay)
+        # Only a relay with a gossip connection can repair its tunnel, or carry it by TCP.
+        gossiping = next(iter(members.rings.preferred_peers(self._own, offline)), self.relay)
+        if self.relay in offline:
+            self.relay = gossiping
         if self._next_try_at is None:
             self._next_try_at = schedule.now + RELAY_TIMEOUT
         if not schedule.is_due(self._next_try_at):
@@ -199,7 +199,7 @@ class RelayChoice:
             self.relay = untried[0]
             self._next_try_at = schedule.now + RELAY_TIMEOUT
         else:
-            self._tried = frozenset()
+            self.relay, self._tried = gossiping, frozenset()
             self._next_try_at = schedule.now + SEARCH_PAUSE
 
     def _end_search(self) -> None:
