@@ -80,7 +80,8 @@ class AddressedMesh(World):
         self.members = [WatchedHost(self, number + 1) for number in range(members)]
         self.newcomers = [WatchedHost(self, members + number + 1) for number in range(newcomers)]
         self.running = self.members[: members - off]
-        self.hosts = [*self.running, *self.newcomers]
+        self.watched = [*self.running, *self.newcomers]
+        self.hosts = list(self.watched)
         self.mesh = populate(self, self.members, self.members[members - off :])
         self.holders: dict[int, WatchedHost] = {}
         for host in self.members:
@@ -109,7 +110,7 @@ class AddressedMesh(World):
     def moved(self) -> list[str]:
         """The names of the earlier members that have had another address than theirs, or that are no longer seen with
         it."""
-        seen = self.hosts[-1].numbers()
+        seen = self.watched[-1].numbers()
         lost = [host for number, host in self.holders.items() if seen.get(host.key) != number]
         return [host.name for host in (*lost, *(host for host in self.running if len(host.addresses) != 1))]
 
@@ -120,3 +121,21 @@ class AddressedMesh(World):
         if len(own) < len(hosts) or not own.items() <= first.items():
             return False
         return all(host.numbers() == first for host in hosts)
+
+
+def join_at_once(world: AddressedMesh) -> int:
+    """Checks that no member loses its address. Returns the seconds until the newcomers had all documents."""
+    token, seconds = world.begin(), 0
+    for host in world.newcomers:
+        host.join(token)
+    # A newcomer may lack documents after its initial sync. Anti-entropy brings these, at the same limited rate.
+    while {host.initial_sync for host in world.newcomers} != {InitialSync.COMPLETE} or not world.agree(world.watched):
+        assert seconds < 120
+        world.run(1.0)
+        seconds += 1
+    world.run(10.0)
+    assert world.moved() == []
+    assert world.agree(world.watched)
+    numbers = {int(address.ip) & 0xFFFF for host in world.newcomers for address in host.addresses}
+    assert numbers.isdisjoint(world.holders), "not even for a moment"
+    return seconds

@@ -8,34 +8,16 @@ from smeg import messages as m
 from smeg.membership import repair_sessions
 from smeg.membership.state_transfer import INTERRUPTED_AFTER, OVERDUE_AFTER
 from smeg.model.membership.initial_sync import InitialSync
-from tests.local.addressed_mesh import AddressedMesh
+from tests.local.addressed_mesh import AddressedMesh, join_at_once
 from tests.local.worlds import codes, only_via
 
 pytestmark = pytest.mark.slow
 
 
-def join_at_once(world: AddressedMesh) -> int:
-    """Checks that no member loses its address. Returns the seconds until the newcomers had all documents."""
-    token, seconds = world.begin(), 0
-    for host in world.newcomers:
-        host.join(token)
-    # A newcomer may lack documents after its initial sync. Anti-entropy brings these, at the same limited rate.
-    while {host.initial_sync for host in world.newcomers} != {InitialSync.COMPLETE} or not world.agree(world.hosts):
-        assert seconds < 120
-        world.run(1.0)
-        seconds += 1
-    world.run(10.0)
-    assert world.moved() == []
-    assert world.agree(world.hosts)
-    numbers = {int(address.ip) & 0xFFFF for host in world.newcomers for address in host.addresses}
-    assert numbers.isdisjoint(world.holders), "not even for a moment"
-    return seconds
-
-
 @pytest.mark.long
 @pytest.mark.parametrize(
     ("members", "off", "newcomers"),
-    [(45, 0, 5), pytest.param(1000, 900, 300, marks=pytest.mark.timeout(3600))],
+    [(45, 0, 5), (200, 180, 60)],
 )
 def test_no_member_loses_its_address_to_a_crowd_of_newcomers(members: int, off: int, newcomers: int) -> None:
     """A member that is off is the harder case, because it cannot say that it was earlier."""

@@ -16,6 +16,7 @@ from scenarios.reports.run import RunData
 from scenarios.run import play
 from scenarios.script.reading import read
 from smeg.errors import LocalError
+from tests.local.addressed_mesh import AddressedMesh, join_at_once
 from tests.measuring import (
     beside,
     changes,
@@ -78,6 +79,13 @@ def simulated(name: str, hosts: int) -> Iterator[tuple[str, str]]:
     yield from detection_plot.draw(name, RunData(run, limits, done))
 
 
+def newcomers(members: int) -> Iterator[tuple[str, str]]:
+    """Nine in ten members are off, and the newcomers' keys draw their IPv4 addresses."""
+    count = members * 3 // 10
+    seconds = join_at_once(AddressedMesh(members, count, off=members * 9 // 10, lockstep=True))
+    yield f"until {count} newcomers have all documents, without taking an address", f"{seconds} s"
+
+
 PARTS: dict[str, Part | TimedPart] = {
     "failures": Part(partial(simulated, "failures"), 3000, 200),
     "deaths-among-peers": Part(partial(simulated, "deaths-among-peers"), 3000, 100),
@@ -86,6 +94,7 @@ PARTS: dict[str, Part | TimedPart] = {
     "ten-thousand": Part(partial(simulated, "ten-thousand"), 10_000, 100),
     "monitor-switch": TimedPart(monitor_switch.measure, 3000, 100, 60, 30),
     "idle": Part(partial(simulated, "idle"), 3000, 200),
+    "newcomers": Part(newcomers, 1000, 50),
     "joiner": Part(joiner.measure, 3000, 300),
     "changes": Part(partial(changes.measure, changes.PEERS), 10_000, 300),
     "changes-clients": Part(partial(changes.measure, changes.CLIENTS), 10_000, 300),
