@@ -40,6 +40,7 @@ nav:
       - reference/commands.md
       - reference/configuration.md
       - reference/problems.md
+      - reference/state-folder.md
       - reference/metrics.md
       - reference/api.md
       - reference/security.md

@@ -19,7 +19,7 @@ from smeg.cli.settings import CliSettings
 
 _FORMER_NAMES = {
     "acls": "restrict-access rules",
-    "admins": "back-up second-admin state-folder",
+    "admins": "back-up second-admin",
     "api": "python-api",
     "architecture": "actors host-setup lifecycle",
     "bridges": "bridge-meshes",

@@ -48,5 +48,5 @@ def test_no_damage_is_silent_or_weakens_a_guard(node: Node) -> None:
 
 
 def test_the_manual_names_each_exception() -> None:
-    section = (ROOT / "docs/guides/admins.md").read_text().split("### Exceptions")[1].split("\n#")[0]
+    section = (ROOT / "docs/reference/state-folder.md").read_text().split("## Unnoticed damage")[1].split("\n#")[0]
     assert {name for name, _ in EXCEPTIONS} - set(re.findall("`(.+?)`", section)) == set()
