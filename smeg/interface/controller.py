@@ -232,8 +232,8 @@ class InterfaceController:
         if key_is_published:
             self._former_interface.mirror(planner.reported_state(), planner.view, now)
         self._monitor.plan_applied(added, now)
-        if has_new_relays and not planner.view.is_client:
-            self._monitor.relay_feed.request(now)
+        if has_new_relays:
+            self._monitor.relays_changed(relays_before, now)
         out = self._check_endpoints_and_report_forwarding()
         # An adopted interface may need no operations, but it is still reported once.
         if operations or not self._has_applied:

@@ -23,7 +23,7 @@ MONITOR_AFTER_MOVE = MOVE_GRACE + 1.0
 
 
 class FormerRelays:
-    """The tunnels that have just moved from a relay to a direct path."""
+    """The tunnels that have just left a relay: for a direct path or, on a client, for another relay."""
 
     def __init__(self) -> None:
         self._relays: dict[bytes, tuple[Endpoint, float]] = {}

@@ -55,7 +55,7 @@ class HandshakeStarter:
         self._moved: set[bytes] = set()
         """The tunnels in use that the next plan restarts on another path."""
         self.former_relays = FormerRelays()
-        """The tunnels that have just moved from a relay to a direct path."""
+        """The tunnels that have just left a relay."""
 
     def schedule_keepalives(self, keys: Iterable[bytes], now: float) -> None:
         self._keepalives |= dict.fromkeys(keys, now)
@@ -83,6 +83,9 @@ class HandshakeStarter:
                 self._move_off_relay(key, stats.get(key), before[member], now)
                 if member in planner.view.direct_candidates and member not in planner.view.agreed_hops:
                     self._keep_roamed_endpoint(key, stats.get(key))
+            elif planner.view.is_client and key in self._moved and member in before:
+                # Until the peers know of the move, the other end's handshakes still come through the former relay.
+                self.former_relays.add(self._interface.planned[key], now)
         self._interface.reset_peers(self._moved)
         return True
 
@@ -172,5 +175,9 @@ def sessions_unknown_to_relays(
         tunnel = stats.get(members[key].certified.wireguard) if key in members else None
         return tunnel.endpoint if tunnel is not None else None
 
+    def has_moved_first(key: NodeKey, relay: NodeKey) -> bool:
+        # A relay that was itself relayed until now still has the former relay's endpoint.
+        return relay not in before and endpoint_of(key) == endpoint_of(relay)
+
     moved = ((key, relay) for key, relay in after.items() if relay != before.get(key) and key in members)
-    return [members[key].certified.wireguard for key, relay in moved if endpoint_of(key) != endpoint_of(relay)]
+    return [members[key].certified.wireguard for key, relay in moved if not has_moved_first(key, relay)]

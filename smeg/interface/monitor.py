@@ -35,6 +35,7 @@ from smeg.interface.reports import TunnelReports
 from smeg.interface.udp_tester import UdpTester
 from smeg.interface.underlay import Underlay
 from smeg.model.timeouts import TimeoutMargin
+from smeg.model.tracked_map import changed_keys
 from smeg.model.tunnels.interface import has_session
 from smeg.model.tunnels.path_state import Cause, Diagnosis
 from smeg.paths.evidence.endpoint_search import RETURN_GRACE, WAKE_DELAY, EndpointSearches, Search
@@ -199,7 +200,7 @@ class TunnelMonitor:
         if interface_is_new or (not self._reports.has_reported_traffic and planner.view.is_client):
             # Members that want a tunnel with a client have to know its addresses. A new peer may have to find clients.
             self._poll_by(now + WAKE_DELAY)
-        elif self.handshakes.former_relays.is_monitored:  # Some tunnel has just left its relay for a direct path.
+        elif self.handshakes.former_relays.is_monitored:  # Some tunnel has just left its relay.
             self._poll_by(now + FAST_POLL)
         self._poll_fast_while_connecting(now)
         # After a move between UDP and TCP, the other end learns from a packet where to answer.
@@ -209,6 +210,13 @@ class TunnelMonitor:
         self._tcp_in_last_plan = after
         wait = WAIT_AFTER_START if interface_is_new else HIGHER_KEY_WAIT
         self._expect_handshakes(self.handshakes.plan_applied(added if self._interval else (), wait, now), now)
+
+    def relays_changed(self, before: Mapping[NodeKey, NodeKey], now: float) -> None:
+        """`before`: member → its former relay."""
+        after = self._planner.relayed
+        self._meter.restart({key for key in changed_keys(before, after) if key in before and key in after})
+        if not self._planner.view.is_client:
+            self.relay_feed.request(now)
 
     def _expect_handshakes(self, keys: Iterable[bytes], now: float) -> None:
         planned = self._interface.planned
@@ -315,6 +323,9 @@ class TunnelMonitor:
     def _correct_drift(self, stats: Stats, now: float) -> None:
         view, planned = self._planner.view, self._interface.planned
         corrections = self.handshakes.former_relays.poll_drifted(stats, planned, now)
+        # A new relay forwards only sessions whose handshake it has seen.
+        relayed = corrections.keys() & self._planner.relayed_keys() if corrections else ()
+        self._interface.send_keepalives({key: corrections.pop(key) for key in sorted(relayed)}, restart=True)
         corrections |= drift.former_keys_at_stale_relays(view, stats, planned)  # Keys from before a rotation.
         corrections |= drift.drifted_to_relay(view, self._planner.relayed, stats, planned)
         self._interface.send_keepalives(corrections)

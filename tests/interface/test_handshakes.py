@@ -47,6 +47,12 @@ def test_a_tunnel_that_has_roamed_to_a_direct_path_is_restarted_through_its_new_
     assert restarted(Endpoint("198.51.100.1", 4000), {CLIENT: FORMER}) == [wireguard(CLIENT)]
 
 
+def test_a_tunnel_is_restarted_if_its_new_relay_was_reached_through_the_former_one() -> None:
+    seen = dict.fromkeys(map(wireguard, (CLIENT, NEW)), PeerStats(endpoint(FORMER), 1.0, 0, 0))
+    before = {CLIENT: FORMER, NEW: FORMER}
+    assert sessions_unknown_to_relays(everybody(), before, {CLIENT: NEW}, seen) == [wireguard(CLIENT)]
+
+
 def test_a_tunnel_stays_if_its_relay_does_or_the_other_end_has_moved_first() -> None:
     assert restarted(endpoint(NEW), {CLIENT: NEW}) == []
     assert restarted(endpoint(NEW), {CLIENT: FORMER}) == []

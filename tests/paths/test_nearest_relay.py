@@ -106,10 +106,12 @@ def test_clients_relay_in_their_region_also_after_a_failover(size):
         return sum(client[0] == relay[0] for client, relay in relays().items()) / (3 * size)
 
     assert at_home() < 0.7
-    stage.run(75)
+    pairs = [(f"{region}c-1", f"{region}c-2") for region in "abc"]
+    assert talk(stage, pairs, 80) == []
     assert at_home() >= 0.95
-    pairs = [("ac-1", "ac-2")]
-    assert talk(stage, pairs, 5) == []
+    for one, other in (*pairs, *map(reversed, pairs)):
+        (row,) = (row for row in stage.hosts[one].dashboard.members("demo")["members"] if row["name"] == other)
+        assert row["relay"][0] == one[0], "a busy tunnel moves, too"
     assert "its latency is" in stage.hosts["ac-1"].dashboard.why("ac-2", 0)["steps"][0]["rule"]
     stage.do(ResolvedAction(PowerOff(()), hosts=(relays()["ac-1"],)))
     assert talk(stage, pairs, 5) == []

@@ -234,7 +234,10 @@ class Tracer:
         rule = f"there is no direct tunnel to {name}, so {hop_name} relays{latency}"
         steps = [_step(view.name, "here", hop_name, rule)]
         relays = view.relays.of(view.table[key]) if view.table[key].role is Role.CLIENT else None
-        if relays is not None and not relays.carries_packets_of(first_hop):
+        # Any peer with a tunnel to the client delivers encrypted packets itself.
+        if relays is not None and not (
+            first_hop in relays.all() if owner == key else relays.carries_packets_of(first_hop)
+        ):
             relay_name = view.display_name(relays.relay)
             steps.append(_step(view.name, hop_name, relay_name, f"{name} is a client, and {relay_name} is its relay"))
             hop_name = relay_name
