@@ -35,7 +35,7 @@ def test_the_end_of_a_member_is_shown_before_and_after_it(daemons):
     assert "access expired on" in says(admin, "members")
     assert "grant home other --lasts" in says(admin, "show other")
     assert "is permanent" in says(admin, "grant other --lasts never")
-    assert "no end" in says(admin, "history")
+    assert "no expiry" in says(admin, "history")
 
 
 @pytest.mark.parametrize(

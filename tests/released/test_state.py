@@ -18,6 +18,7 @@ from smeg.documents.keys import Secret
 from smeg.edges.disk.backup_encryption import unseal
 from smeg.errors import LocalError
 from smeg.gossip_versions import VERSION
+from tests.released.comparing import holds
 from tests.released.kept import RELEASES, newest_first
 from tests.released.network import NAMES, PASSPHRASE
 from tests.released.reopening import Reopened, reopened
@@ -83,7 +84,7 @@ def test_admins_tokens_and_history_are_known_as_before(release: int, hosts: Mapp
         host = hosts[name]
         assert host.ask("admin-list", mesh=mesh) == before["admin list"]
         entries = host.ask("history", mesh=mesh)["entries"]
-        assert [entry for entry in before["history"]["entries"] if entry not in entries] == []
+        assert [old for old in before["history"]["entries"] if not any(holds(new, old) for new in entries)] == []
         used = {row["id"]: row["used_by"] for row in before["list-tokens --all"]["tokens"] if row["used_by"]}
         assert (
             used.items() <= {row["id"]: row["used_by"] for row in host.ask("list-tokens", mesh=mesh)["tokens"]}.items()

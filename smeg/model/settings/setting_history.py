@@ -140,15 +140,15 @@ def device_eviction_lines(versions: Sequence[Setting], member_name: MemberName) 
 
 def limit_lines(versions: Sequence[Setting], member_name: MemberName) -> Iterator[HistoryLine]:
     for each in versions:
-        detail = _describe_limit(read_limit(each.value))
+        summary = _describe_limit(read_limit(each.value))
         if each.causal_context is not None and each.causal_context.original is not None:
-            detail += ", signed again"
+            summary += ", signed again"
+        detail = summary.replace("no expiry", "no end")  # Scripts may match the released text.
         if (holder := limits.holder_in(each.name)) is not None:
-            yield HistoryLine(each, detail, holder.node or holder.invite[:PREFIX_BYTES])
+            yield HistoryLine(each, detail, holder.node or holder.invite[:PREFIX_BYTES], summary=summary)
         elif (key := limits.device_key_in(each.name)) is not None:
-            yield HistoryLine(
-                each, f"{detail}; device with the WireGuard key {wireguard_text(key)}", key, device=key, summary=detail
-            )
+            detail += f"; device with the WireGuard key {wireguard_text(key)}"
+            yield HistoryLine(each, detail, key, device=key, summary=summary)
 
 
 def _describe_limit(limit: Limit) -> str:

@@ -41,7 +41,7 @@ def test_neither_a_restart_nor_a_new_file_removes_the_end():
     mesh.first.start()
     views = mesh.first.dashboard.meshes.values()
     assert not mesh.world.run(10, lambda: any(view.plan for view in views) and has_tunnel(mesh.first))
-    assert "its end" in refusal(mesh.first, "renew-device", name="phone", wireguard=new_key).message
+    assert "its expiry" in refusal(mesh.first, "renew-device", name="phone", wireguard=new_key).message
     mesh.founder.ask("admin-add", mesh="demo", node=mesh.first.name)
     mesh.world.run(5)
     mesh.first.ask("renew-device", mesh="demo", name="phone", wireguard=new_key)
