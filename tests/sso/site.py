@@ -2,6 +2,7 @@
 
 import re
 import socket
+import subprocess
 import time
 from contextlib import ExitStack, contextmanager
 from functools import cache
@@ -22,6 +23,13 @@ from tests.helpers.nodes import GENEROUS
 from tests.sso.provider import MockProvider
 
 POLICY = "allow: {groups: [staff]}\ntags: {developers: [dev], operators: [ops]}\nmachines: 2\n"
+_SERVE = """
+import pathlib, socket
+from smeg.sso import service, settings
+folders = settings.Folders(pathlib.Path("config").absolute(), pathlib.Path("state").absolute())
+loaded = settings.load_settings(folders.settings)
+service.http_server(loaded, service.open_accounts(loaded, folders)).run([socket.socket(fileno=0)])
+"""
 _numbers = count(1)
 _authority = cache(trustme.CA)
 
@@ -39,15 +47,18 @@ class Site:
         redirect_uri = f"{self.url}/callback"
         self.provider = make_provider(redirect_uri) if make_provider else MockProvider(redirect_uri, stack)
 
-    def run(self, *argv, stdin=None):
+    def run(self, *argv, stdin=None, python=None):
         folders = ["--config-dir", str(self.folders.config), "--state-dir", str(self.folders.state)]
+        if python:
+            command = [python, "-I", "-c", "from smeg.sso.main import main; main()", *folders, *argv]
+            return subprocess.run(command, input=stdin, text=True, timeout=GENEROUS)
         return CliRunner().invoke(main, [*folders, *argv], input=stdin, catch_exceptions=False)
 
-    def setup(self, *options, secret=None):
+    def setup(self, *options, secret=None, python=None):
         client, tls = self.provider.client, ("--certificate", self._pem, "--key", self._pem)
         provider = "--issuer", self.provider.issuer, "--client-id", client["client_id"], "--secret-file", "-"
         argv = "setup", self.url, *provider, *tls, "--socket", str(self.admin.socket), *options
-        return self.run(*argv, stdin=secret or f"\ufeff{client['client_secret']}\r\n")
+        return self.run(*argv, stdin=secret or f"\ufeff{client['client_secret']}\r\n", python=python)
 
     @contextmanager
     def serving(self, state):
@@ -63,6 +74,16 @@ class Site:
         finally:
             server.should_exit = True
             thread.join()
+
+    @contextmanager
+    def serving_with(self, python):
+        """Run the service in another process, perhaps that of a release."""
+        self.folders.policy.write_text(POLICY)
+        with subprocess.Popen([python, "-c", _SERVE], stdin=self._listening, cwd=self.folders.config.parent) as service:
+            try:
+                yield
+            finally:
+                service.terminate()
 
     def check(self, ahead=0, rounds=1):
         """Rounds of checks, as after a restart, with a clock that is so many seconds ahead."""
