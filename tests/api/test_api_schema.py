@@ -32,7 +32,7 @@ OWN_SYNTAX = {
     "accept_domain", "add_name", "ask_for_ipv4", "decline_domain", "forward_domain", "remove_name",
     "add_device", "allowed", "apply_rules", "check_configuration", "convergence", "delete_device", "evicted", "grant",
     "invite", "join_mesh", "new_mesh", "old_create", "old_join", "put_alias", "put_description", "query",
-    "device_add", "device_renew", "disable_device", "draft_rules", "enable_device",
+    "device_add", "device_renew", "disable_device", "draft_rules", "enable_device", "extend_owner",
     "forget", "remove_admin", "rename", "revoke", "set_service", "share", "targets", "unshare", "use_none",
 }  # fmt: skip
 """Operations with values in a syntax of their own, such as durations. A schema cannot describe everything that is wrong

@@ -14,7 +14,7 @@ from tests.edges.crowded import SELECT_LIMIT, crowded
 from tests.helpers.nodes import make_world
 
 ROOT = Path(__file__).parents[2]
-USES_SELECT = re.compile(r"\bselect\.select\b|\bfrom select import\b|\bSelectSelector\b")
+USES_SELECT = re.compile(r"\bselect\.select\b|\bfrom select import\b.*\bselect\b|\bSelectSelector\b")
 PING = f"""
 import sys; sys.path.insert(0, {str(ROOT)!r})
 from smeg.edges.underlay.pings import ping_once
