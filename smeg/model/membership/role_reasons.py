@@ -27,7 +27,7 @@ def role_reason(member: Member) -> str:
     """Explain a member's role. Empty for an ordinary peer."""
     reason = member.record.client
     if member.certified.role is Role.CLIENT and reason != METERED:
-        return "its token allows only this role"
+        return "its certificate allows only this role"
     if reason and member.role is Role.PEER:
         return f"a client ({why_client(reason)}) that acts as a peer because the mesh needs one"
     return why_client(reason) if reason else ""
