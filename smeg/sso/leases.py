@@ -19,7 +19,6 @@ from smeg.commands.meshes import LIST_MESHES
 from smeg.commands.owners import OWNED_MACHINES, OwnedMachine
 from smeg.commands.rules import RULES
 from smeg.errors import LocalError, SmegError
-from smeg.membership.inventory import State
 from smeg.model.settings import owners
 from smeg.sso.device_pool import KEPT_DAYS, DevicePool
 from smeg.sso.people import Person
@@ -28,6 +27,7 @@ from smeg.steps.device_file_names import BACKUP_SUFFIX, file_name
 from smeg.steps.devices import NewFiles, new_device
 from smeg.steps.granting import change_permissions
 from smeg.steps.inviting import CODE_SECONDS, create_token
+from smeg.steps.people import has_departed
 
 _PEER_UNFIT = (
     "too-many-static", "remote-devices-off", "peer-offline", "static-needs-peer", "key-changing",
@@ -76,7 +76,7 @@ class Leases:
         """Everybody's `leased` machines, from one request."""
         found: dict[str, list[OwnedMachine]] = {}
         for row in self._ask(OWNED_MACHINES({"mesh": self.mesh, "departed": True}))["machines"]:
-            if not _has_departed(row) or row["ends"] is None or row["ends"] > self._wall():
+            if not has_departed(row) or row["ends"] is None or row["ends"] > self._wall():
                 found.setdefault(row["owner_id"], []).append(row)
         return found
 
@@ -181,7 +181,7 @@ class Leases:
             has_tags = _from_policy(machine) <= tags <= set(machine["tags"])
             return has_tags and owners.NEEDS_SIGN_IN not in machine["tags"] and not self._is_due(machine, policy)
 
-        return all(_has_departed(each) or is_current(each) for each in machines)
+        return all(has_departed(each) or is_current(each) for each in machines)
 
     def restrict_tags(self, person: Person, policy: Policy) -> None:
         tags = policy.tags_for(person.claims)
@@ -214,10 +214,6 @@ class Leases:
 
     def _set_end(self, machine: OwnedMachine, seconds: int) -> None:
         change_permissions(self._ask, {"mesh": self.mesh, "node": machine["id"], "lasts": seconds})
-
-
-def _has_departed(machine: OwnedMachine) -> bool:
-    return State(machine.get("state", State.PRESENT)).is_departed
 
 
 def _from_policy(machine: OwnedMachine) -> set[str]:

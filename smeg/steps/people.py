@@ -38,9 +38,9 @@ class People(TypedDict):
 
 class ExtendedOwner(Changed):
     extended: list[OwnedMachine]
-    """With their new expiries."""
+    """The machines with their new expiries."""
     unchanged: list[OwnedMachine]
-    """Those that are permanent, or that expire later anyway."""
+    """The machines that are permanent, or that expire later anyway."""
     failures: list[ProblemRow]
     warnings: list[ProblemRow]
 
@@ -54,13 +54,13 @@ def list_people(ask: Ask, mesh: str) -> People:
         tokens[token["owner_id"]].append(token)
         names[token["owner_id"]] = token["owner"]
     for machine in listed["machines"]:
-        has_expired = not _has_departed(machine) and machine["ends"] is not None and machine["ends"] <= now
+        has_expired = not has_departed(machine) and machine["ends"] is not None and machine["ends"] <= now
         machines[machine["owner_id"]].append({**machine, "state": State.EXPIRED.value} if has_expired else machine)
         names[machine["owner_id"]] = machine["owner"]
     uses = Counter(names.values())
 
     def row(id_: str, name: str) -> PersonRow:
-        held: list[OwnedMachine | OwnedToken] = [*(m for m in machines[id_] if not _has_departed(m)), *tokens[id_]]
+        held: list[OwnedMachine | OwnedToken] = [*(m for m in machines[id_] if not has_departed(m)), *tokens[id_]]
         return {
             "id": id_,
             "name": name,
@@ -75,14 +75,14 @@ def list_people(ask: Ask, mesh: str) -> People:
     return {"owners": sorted((row(*each) for each in names.items()), key=lambda each: each["title"])}
 
 
-def _has_departed(machine: OwnedMachine) -> bool:
+def has_departed(machine: OwnedMachine) -> bool:
     return State(machine.get("state", State.PRESENT)).is_departed
 
 
 def extend_access(ask: Ask, mesh: str, access: OwnerAccess, lasts: int) -> ExtendedOwner:
     """Give each temporary machine at least `lasts` seconds from now. One that has left gets nothing."""
     result = ExtendedOwner(extended=[], unchanged=[], failures=[], warnings=[], changed=False)
-    for machine in (each for each in access.machines if not _has_departed(each)):
+    for machine in (each for each in access.machines if not has_departed(each)):
         if machine["ends"] is None or machine["ends"] >= time.time() + lasts:
             result["unchanged"].append(machine)
             continue

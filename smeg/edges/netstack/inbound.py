@@ -67,7 +67,7 @@ class Inbound:
     def _counted(self, source: Address) -> Iterator[None]:
         with self._lock:
             if self._sources.count(source) >= MAX_PER_SOURCE:
-                self._report(CONNECTION_LIMIT.problem(f"{source} was refused more than {MAX_PER_SOURCE} connections"))
+                self._report(CONNECTION_LIMIT.problem(f"{source} reached its limit of {MAX_PER_SOURCE} connections"))
                 raise ConnectionRefusedError
             self._sources.append(source)
         try:

@@ -1,4 +1,4 @@
-"""Copies between TCP sockets, and passes on how each stream ends: by a half-close or by a reset.
+"""Copies between TCP sockets, and forwards half-closes and resets.
 
 `go/splice.go` does the same for the connections into a mesh.
 """
@@ -85,7 +85,7 @@ class _Flow:
                 self.has_ended = True
 
     def drain(self) -> None:
-        """Pass on what has arrived before an error, such as an early answer to an upload."""
+        """Forward the data that has arrived before an error, such as an early answer to an upload."""
         with suppress(OSError):
             while data := self.pending or self.source.recv(CHUNK_BYTES):
                 self.pending = data[self.target.send(data) :]

@@ -308,7 +308,7 @@ class Rings:
         return last.clients
 
     def _clients_in_arcs(self, peer: NodeKey, skip: Container[NodeKey]) -> set[NodeKey]:
-        """Whole arcs of the rings are sliced, because testing each of thousands of clients would be slow."""
+        """The peer's clients by the older rule. Slicing arcs is quicker than testing thousands of clients."""
         first_ring, second_ring = 0, 1
         previous = self._previous_live_peer(second_ring, peer, skip)
         if previous is None or self._previous_live_peer(second_ring, previous, skip) == peer:

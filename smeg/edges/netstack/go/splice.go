@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	drainTimeout = 5 * time.Second // For passing on what a side had sent before it refused further data.
+	drainTimeout = 5 * time.Second // For forwarding the data that a side had sent before it refused more.
 	pollInterval = time.Second     // For noticing that a half-closed side has gone.
 )
 
@@ -33,7 +33,7 @@ func newSide(connection net.Conn, isDisconnected func() bool) *side {
 // wasReset is needed because a stack reports a reset only once. If a write got it, a read sees an ordinary end.
 func (s *side) wasReset() bool { return s.isDisconnected() && !s.sentFIN.Load() }
 
-// Write delays an error until the side's own data has been passed on, such as an early answer to an upload.
+// Write delays an error until the side's own data has been forwarded, such as an early answer to an upload.
 func (s *side) Write(data []byte) (int, error) {
 	count, err := s.Conn.Write(data)
 	if err != nil {
