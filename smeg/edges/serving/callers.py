@@ -12,6 +12,7 @@ import errno
 import os
 import re
 import socket
+import stat
 import struct
 from contextlib import suppress
 
@@ -60,9 +61,22 @@ def caller_of_message(frame: zmq.Frame) -> Caller | None:
     return Caller(process, user, group)
 
 
+def duplicate_socket(descriptor: int) -> socket.socket:
+    """Raises `OSError` if the descriptor was reused for something else. `socket.fromfd` would leak its duplicate then,
+    and a leaked pipe makes the call of a subprocess hang."""
+    if not stat.S_ISSOCK(os.fstat(descriptor).st_mode):  # Closing a file's duplicate would release its POSIX locks.
+        raise OSError(errno.ENOTSOCK, os.strerror(errno.ENOTSOCK))
+    duplicate = os.dup(descriptor)
+    try:
+        return socket.socket(fileno=duplicate)
+    except OSError:
+        os.close(duplicate)
+        raise
+
+
 def caller_of_connection(descriptor: int) -> Caller | None:
     """None if the descriptor is not a socket. It is duplicated first, so that all queries see the same connection."""
-    with suppress(OSError), socket.fromfd(descriptor, socket.AF_UNIX, socket.SOCK_STREAM) as connection:
+    with suppress(OSError), duplicate_socket(descriptor) as connection:
         credentials = connection.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, _CREDENTIALS.size)
         process, user, group = _CREDENTIALS.unpack(credentials)
         return Caller(process, user, group, _other_groups(connection))

@@ -8,7 +8,7 @@ from contextlib import suppress
 
 import zmq
 
-from smeg.edges.serving.callers import caller_of_connection
+from smeg.edges.serving.callers import caller_of_connection, duplicate_socket
 from smeg.edges.system.zmq_monitor import monitor_events, open_monitor
 
 MAX_CONNECTIONS_PER_USER = 256
@@ -43,7 +43,7 @@ class ConnectionLimit:
         for descriptor in descriptors[:-MAX_CONNECTIONS_PER_USER]:
             del self._open[descriptor]
             # libzmq may have closed the descriptor, and another connection may have it. A duplicate cannot change.
-            with suppress(OSError), socket.fromfd(descriptor, socket.AF_UNIX, socket.SOCK_STREAM) as connection:
+            with suppress(OSError), duplicate_socket(descriptor) as connection:
                 if _user_of(connection.fileno()) == user:
                     connection.shutdown(socket.SHUT_RDWR)
 
