@@ -93,7 +93,8 @@ NAME_CONFLICT = ProblemKind(
     "rename or evict one of them, or pin the name with `smeg-cli name add {mesh} {name} ID`",
     offline="if {offline} was reinstalled or is gone for good, run `smeg-cli evict {mesh} {offline}`; otherwise rename "
     "one of them, or pin the name with `smeg-cli name add {mesh} {name} ID`",
-    device="give one of them another name, or use DEVICE.PEER for a device",
+    device="use DEVICE.PEER for a device; or run `smeg-cli rename NAME` on the member; or remove one of them with "
+    "`smeg-cli evict {mesh} ID`",
 )
 ALIAS_SHARED = ProblemKind(
     "alias-shared",

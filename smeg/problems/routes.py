@@ -41,7 +41,7 @@ ADDRESS_CONFLICT = ProblemKind(
     "Two machines claim one IPv4 address or mapped subnet, or one has lost it in the last day. Only admins show this.",
     "an online member gives up such a claim within seconds; if it does not, run `smeg-cli evict {mesh} ID`",
     device="give it another address with `smeg-cli device renew`, or evict its peer if you distrust that",
-    lost="`smeg-cli members` and `shares` show the new holder; evict that if you distrust it",
+    lost="check that the new holder is the right one; `smeg-cli shares` shows that of a mapped subnet",
 )
 SUBNET_IN_TWO_MESHES = ProblemKind(
     "subnet-in-two-meshes",

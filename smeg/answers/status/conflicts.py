@@ -131,7 +131,7 @@ def _name_note(view: MeshView, names: MeshNames, label: str) -> Problem:
     if losers := [each for each in claimants if each not in holders]:
         message += f", and not to {_describe_all(view, losers)}"
     if len(members) < 2:
-        return NAME_CONFLICT.problem(message, "device")
+        return NAME_CONFLICT.problem(message, "device", mesh=view.name)
     if len(offline := [key for key in members if key in view.pruned]) == 1:
         return NAME_CONFLICT.problem(message, "offline", mesh=view.name, name=label, offline=_short_id(offline[0]))
     return NAME_CONFLICT.problem(message, mesh=view.name, name=label)
@@ -155,7 +155,14 @@ def _address_conflicts(view: MeshView) -> Iterator[Problem]:
             yield note(address, f"claims {ipv4}, which leads to {_describe(view, holders[ipv4])}", "device")
     for node in sorted(annexes_with_label(facts.annexes, seniority.LABEL)):
         if node in facts.members and (losses := seniority.losses(facts.annexes[node])):
-            yield note(node, f"reports that it has lost {first_few(losses)} to another member", "lost")
+            lost = first_few(_with_holder(view, each) for each in losses)
+            yield note(node, f"reports that it has lost {lost}", "lost")
+
+
+def _with_holder(view: MeshView, lost: str) -> str:
+    facts = view.facts
+    holder = next((key for key, number in facts.numbers.kept.items() if str(facts.network[number]) == lost), None)
+    return f"{lost} to {'another member' if holder is None else _describe(view, holder)}"
 
 
 def _are_replicas(view: MeshView, keys: list[NodeKey]) -> bool:

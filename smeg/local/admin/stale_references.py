@@ -13,6 +13,7 @@ from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.documents.records import Member
 from smeg.domains import DEFAULT_ZONE
 from smeg.errors import Problem
+from smeg.local.admin.name_handovers import name_handovers
 from smeg.local.directory import MemberDirectory
 from smeg.model.devices.device_list import Device
 from smeg.model.mesh_facts import MeshFacts
@@ -31,7 +32,8 @@ def stale_reference_warnings(directory: MemberDirectory, removed: Sequence[Membe
     if not removed:
         return []
     references = _StaleReferences(directory, removed)
-    found = (*references.rules(directory.facts.at(wall)), *references.tags(), *references.dns_records())
+    found = [*references.rules(directory.facts.at(wall)), *references.tags(), *references.dns_records()]
+    found += name_handovers(directory, dict.fromkeys(member.key for member in removed))
     return list(map(problem_row, found[:MAX_WARNINGS]))
 
 
