@@ -152,8 +152,9 @@ class PeerHost(TypedDict):  # The network settings of the peer's host.
     has_public_port: bool
     """Whether the key `publicEndpoint` has a port."""
     offers_exit: bool
-    forwards_public_names: NotRequired[bool]
-    """Whether remote devices resolve public names even without an exit node. Absent before 1.8.0."""
+    public_dns: NotRequired[str]
+    """The server that resolves public names for remote devices. Empty if a device could not query it without a tunnel,
+    and absent before 1.8.0."""
 
 
 class PeerHostRequest(InMesh, _MayBeRemote):
@@ -297,6 +298,7 @@ class PoolPeer(TypedDict):
     node: str
     name: str
     preferred: bool
+    self: bool
     online: bool
     devices: int
     capacity: int

@@ -4,10 +4,21 @@ A "document" is a signed entry in the mesh's replicated state. The root key is t
 convergence, open ports, and the impact of removing a member. Field docstrings are published in the OpenAPI document.
 """
 
-from typing import NotRequired, TypedDict
+from typing import Annotated, NotRequired, TypedDict
 
+from smeg.argument_limits import ADMIN_CERTIFICATE_LIFETIME
 from smeg.commands.declaration import Command, Http
-from smeg.commands.values import Changed, DnsName, InMesh, MeshName, NoArguments, NodeName, NodeRef, ProblemRow
+from smeg.commands.values import (
+    Changed,
+    Constraints,
+    DnsName,
+    InMesh,
+    MeshName,
+    NoArguments,
+    NodeName,
+    NodeRef,
+    ProblemRow,
+)
 
 
 class MeshRow(MeshName, DnsName):
@@ -138,6 +149,8 @@ class LossesRequest(InMesh):  # Asks what the mesh would lose if a member were r
     """The member that would be evicted. Without it, the answer is about this node leaving the mesh."""
     with_guests: NotRequired[bool]
     """Whether the members that `node` has admitted would be evicted too."""
+    undo: NotRequired[Annotated[int, Constraints("duration", low=1, high=ADMIN_CERTIFICATE_LIFETIME)] | None]
+    """With this, `node` is an admin that would only be removed as one, undoing its changes of so many seconds."""
 
 
 DEVICES_LOST = "devices-lost"

@@ -8,6 +8,7 @@ from pathlib import Path
 
 from smeg.commands.devices import PeerHost
 from smeg.config.configuration import Config
+from smeg.config.values import PUBLIC_DNS_SERVER, HostPort
 from smeg.documents.endpoints import is_private
 from smeg.edges.dns.local_servers import dns_sockets
 from smeg.edges.dns.nameservers import PORT, effective_nameservers
@@ -35,12 +36,17 @@ def read_peer_host(config: Config, mesh: StoredMesh, forwards_ipv6: bool, offers
             "has_outside_domains": bool(config.domains_in_force({mesh.id: mesh.name})),
             "forwards_ipv6": forwards_ipv6,
             "offers_exit": offers_exit,
-            "forwards_public_names": True,
+            "public_dns": _public_dns(config),
             "has_public_port": any(endpoint.port is not None for endpoint in config.public_endpoint),
         }
     except OSError as error:
         message = f"cannot read the network settings of this host: {error}"
         raise LocalError("file-failed", message, "see `smeg-cli doctor`") from error
+
+
+def _public_dns(config: Config) -> str:
+    server = next(iter(config.public_dns), HostPort(PUBLIC_DNS_SERVER, PORT))
+    return "" if is_private(server.host) or server.port != PORT else server.host
 
 
 def without_lan(host: PeerHost) -> PeerHost:

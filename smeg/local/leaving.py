@@ -14,8 +14,10 @@ from smeg.commands.values import InMesh, problem_row
 from smeg.core import Message
 from smeg.documents.records import Member
 from smeg.errors import LocalError, Problem
+from smeg.local.admin.admins import removed_by_undo
 from smeg.local.admin.certificate_renewal import CertificateRenewer
 from smeg.local.admin.evicting import removed_with
+from smeg.local.admin.name_handovers import name_handovers
 from smeg.local.authority import Authority
 from smeg.local.changes import Change
 from smeg.local.command_handlers import method_handles
@@ -23,7 +25,7 @@ from smeg.local.context import MeshContext
 from smeg.local.devices.lost_devices import device_losses
 from smeg.local.directory import MemberDirectory
 from smeg.local.lifecycle import State
-from smeg.local.lookup import find_member
+from smeg.local.lookup import as_known_node, find_node
 from smeg.schedule import Schedule
 from smeg.wire import PayloadKind, chunks
 
@@ -81,6 +83,9 @@ class LeaveCommands:
         if name is None:
             own = directory.all_members().get(directory.own)
             losses, removed = [*_losses(directory, authority, own), *self._lost_offers()], [own] if own else []
+            losses += name_handovers(directory, {directory.own: None})
+        elif undo := arguments.get("undo"):
+            losses, removed = [], removed_by_undo(self._context, name, undo) if authority.is_admin() else []
         else:
             target = _removal_target(directory, authority, name)
             losses = _losses(directory, authority, target)
@@ -100,7 +105,7 @@ class LeaveCommands:
 def _removal_target(directory: MemberDirectory, authority: Authority, name: str) -> Member | None:
     """None if this node cannot remove that member. The command itself will report why."""
     try:
-        target = find_member(directory, name)
+        target = as_known_node(directory, name, find_node(directory, name))
     except LocalError:
         return None
     return target if authority.is_admin() and target.key != directory.own else None

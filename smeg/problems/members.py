@@ -132,6 +132,12 @@ DEVICE_KEY_CONFLICT = ProblemKind(
     "Another peer claims a device with the same WireGuard key as a device of the node.",
     "remove the device on one of the two, or evict {name}",
 )
+DEVICES_UNSERVED = ProblemKind(
+    "devices-unserved",
+    Severity.PROBLEM,
+    "The node has devices, but it is a client now, so members do not accept them.",
+    "make it a peer again: `smeg-cli members --wide` says why it is a client; or run `smeg-cli device remove NAME`",
+)
 DEVICES_UNSEEN = ProblemKind(
     "devices-unseen",
     Severity.NOTE,

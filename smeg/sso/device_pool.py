@@ -7,7 +7,7 @@ from functools import cached_property
 
 from smeg.commands.declaration import Ask
 from smeg.commands.devices import PEER_POOL, DeviceOptions, PoolPeer
-from smeg.commands.exits import EXITS
+from smeg.commands.exits import EXITS, ExitList
 from smeg.errors import LocalError, Problem
 from smeg.model.settings.setting_kinds import abridged_list
 from smeg.sso.policy import Policy
@@ -30,7 +30,7 @@ class DevicePool:
         )
         pool = ask(PEER_POOL({"mesh": mesh, "preferred": list(policy.peers)}))
         self._peers, self._unusable = pool["peers"], pool["unusable"]
-        self._exits = {row["node"] for row in ask(EXITS({}))["exits"]} if policy.exit else None
+        self._exits = _exit_nodes(ask(EXITS({})), self._peers) if policy.exit else None
         self._preferred = [peer for peer in self._peers if peer["preferred"]]
         self._usual = self._preferred or self._peers
 
@@ -92,6 +92,12 @@ class DevicePool:
             yield "new devices may get no spare: that needs two public admins, or two `peers` in the policy"
         if others := [f"{peer['name']} (has {peer['devices']})" for peer in self._peers if not peer["preferred"]]:
             yield f"as a last resort, devices go to other peers, which can read their traffic: {abridged_list(others)}"
+
+
+def _exit_nodes(listed: ExitList, peers: list[PoolPeer]) -> set[str]:
+    """The daemon lists only the other exit nodes."""
+    own = (peer["node"] for peer in peers if peer["self"] and listed["offers"])
+    return {*own, *(row["node"] for row in listed["exits"])}
 
 
 def _is_low(peers: list[PoolPeer]) -> bool:

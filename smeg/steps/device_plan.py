@@ -80,7 +80,7 @@ class FilePlan(Struct, frozen=True, dict=True):
     @property
     def resolves_only_mesh(self) -> bool:
         """Whether the peer refuses the device's queries for other names, as 1.7.0 does."""
-        return self.is_remote and not self.host["offers_exit"] and not self.host.get("forwards_public_names")
+        return self.is_remote and not self.host["offers_exit"] and "public_dns" not in self.host
 
     @property
     def mtu(self) -> int:
@@ -174,13 +174,13 @@ class FilePlan(Struct, frozen=True, dict=True):
 
         A device that is added remotely needs a second server whenever a peer or spare with 1.7.0 offers no exit.
         """
-        host = self.host
+        host, public_server = self.host, self.host.get("public_dns", PUBLIC_DNS_SERVER)
         may_bypass = not (host["runs_dns_server"] or host["has_device_dns"] or host["has_outside_domains"])
         if self.must_resolve_offline and not self.resolves_only_mesh:
-            return PUBLIC_DNS_SERVER if may_bypass and not (self.options.dns or self.uses_exit) else ""
+            return public_server if may_bypass and not (self.options.dns or self.uses_exit) else ""
         if self.is_remote:
             would_bypass = host["offers_exit"] and (host["has_device_dns"] or host["has_outside_domains"])
-            return "" if self.options.dns or self.uses_exit or would_bypass else PUBLIC_DNS_SERVER
+            return "" if self.options.dns or self.uses_exit or would_bypass else public_server
         if self.options.dns or not (self.is_behind_nat or self.has_host_name) or not may_bypass:
             return ""
         # Use only the first resolver: a later one may be an unfiltered last resort.

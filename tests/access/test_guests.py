@@ -97,3 +97,22 @@ def test_an_invitation_for_a_guest_warns_of_the_default_role():
     admin = Company(1).hosts[0]
     said = [admin.cli("invite", *each).stderr for each in (GUEST, (*GUEST, "--role", "peer"), ())]
     assert ["can become a peer" in each for each in said] == [True, False, False]
+
+
+@pytest.mark.parametrize("command", ["evict", "forget", "leave-mesh", "grant"])
+def test_a_command_that_moves_a_name_says_so(command):
+    world = Company(4)
+    admin, server, guest = world.hosts[0], hire(world, 1, "wiki"), hire(world, 2, "guest", *GUEST)
+    hire(world, 3, "other")
+    configure_name(guest, "wiki")
+    assert not admin.does("grant", guest.id, "--lasts", "2d")["warnings"]
+    server.does("put-alias", "demo", "docs")
+    if command in ("forget", "grant"):
+        server.crash()
+        assert world.run(120, lambda: server.key in admin.view.pruned)
+    host, words = (server, ["demo"]) if command == "leave-mesh" else (admin, [server.id])
+    said = host.cli(command, *words, *(GUEST if command == "grant" else ())).stderr
+    world.run(5)
+    assert holders(admin, "wiki") == (guest.key,)
+    assert f"wiki resolves to wiki {guest.id[:12]} (temporary)" in said
+    assert "docs" not in said

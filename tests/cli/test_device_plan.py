@@ -155,3 +155,10 @@ def test_a_node_behind_nat_gives_the_command_for_a_reachable_peer(endpoint):
 def test_a_device_that_has_to_sign_in_gets_a_second_dns_server_unless_that_bypasses_something(obstacle):
     planned = replace(plan(host={obstacle: True}, exit=obstacle == "exit"), must_resolve_offline=True)
     assert planned.dns_servers == (("mesh",) if obstacle else ("mesh", "9.9.9.9"))
+
+
+@pytest.mark.parametrize("is_remote", [False, True])
+@pytest.mark.parametrize("servers", [("mesh", "192.0.2.53"), ("mesh",)])
+def test_the_second_dns_server_does_not_bypass_the_peers_public_one(is_remote, servers):
+    planned = plan(host={"public_dns": "".join(servers[1:]), "offers_exit": False})
+    assert replace(planned, must_resolve_offline=not is_remote, is_remote=is_remote).dns_servers == servers

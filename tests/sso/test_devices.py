@@ -73,3 +73,12 @@ def test_a_device_with_lasts_is_listed_and_extended(installed):
     admin.does("device", "add", "pc", "--expires", "2d")
     listed = CliRunner().invoke(main, ["--socket", str(admin.socket), "members", "--wide"])
     assert re.search("access ends on .*: pc", listed.output)
+
+
+def test_the_services_own_host_counts_as_an_exit_node(site):
+    site.folders.policy.write_text(POLICY + "exit: true")
+    site.admin.does("exit", "offer")
+    said = " ".join(site.run("status").output.split())
+    site.admin.does("exit", "offer", "--stop")
+    assert "founder takes no new devices" in said
+    assert "admin takes no new devices" not in said

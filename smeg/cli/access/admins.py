@@ -6,13 +6,15 @@ import click
 
 from smeg.argument_limits import ADMIN_CERTIFICATE_LIFETIME
 from smeg.cli.id_prefixes import confirm_id_prefix
-from smeg.cli.membership.removal_warnings import offer_to_cancel
+from smeg.cli.membership.removal_warnings import offer_to_cancel, warn_of_lost_devices
 from smeg.cli.output import Cell, local_time, name_and_id, short_id, show_rows
 from smeg.cli.parameters import NODE, Duration, mesh_argument
 from smeg.cli.program import report, report_with_hint, shared_options, show_done, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.commands.admins import ADMIN_ADD, ADMIN_LIST, ADMIN_REMOVE, AdminList, AdminRow
+from smeg.commands.meshes import DEVICES_LOST
 from smeg.steps.inviting import may_be_admin
+from smeg.steps.removal_impact import removal_warnings
 
 
 @click.group()
@@ -78,6 +80,8 @@ def remove(settings: CliSettings, mesh: str, node: str, undo: int | None, yes: b
     """
     if not yes:
         node = confirm_id_prefix(settings, mesh, node, "Remove {} as an admin")
+    if undo:
+        warn_of_lost_devices(removal_warnings(settings.ask, mesh, node, undo=undo), yes)
     result = settings.ask(ADMIN_REMOVE({"mesh": mesh, "node": node, "undo": undo}))
     removed = name_and_id(result.get("removed"), result.get("node") or result.get("key"))
     show_done(settings, result, f"{removed} is no longer an admin of {mesh}")
@@ -89,6 +93,7 @@ def remove(settings: CliSettings, mesh: str, node: str, undo: int | None, yes: b
         report("warning", f"{machine['name']} is kept out, because its earlier owner, tags or limits are lost")
         report("hint", f"set them again, and extend it: `smeg-cli grant {mesh} {machine['id']} --lasts DURATION`")
     for warning in result.get("warnings", ()):
-        report_with_hint("warning", warning)
+        if warning["code"] != DEVICES_LOST:  # That was shown before.
+            report_with_hint("warning", warning)
     if tokens := result.get("valid_tokens"):
         offer_to_cancel(settings, mesh, tokens, may_ask=not yes and may_be_admin(settings.ask, mesh))

@@ -126,11 +126,12 @@ def evict_owner(settings: CliSettings, mesh: str, owner: str, reason: str, yes: 
     access = access_of(settings.ask, mesh, owner)
     if access.id.startswith(SIGNED_IN) and owner != access.id and settings.machine_format is None:
         report("note", f"{owner} is {access.id}; {WHO_IS_WHO}")
-    if not yes and settings.machine_format is None and sys.stdin.isatty():
+    will_ask = not yes and settings.machine_format is None and sys.stdin.isatty()
+    for machine in access.machines:
+        warn_of_losses(settings, mesh, machine["id"], yes or will_ask)
+    if will_ask:
         names = [each["name"] for each in access.machines] + [f"the token {each['id']}" for each in access.tokens]
         confirm(f"End the access of {', '.join(names)} permanently?", abort=True)
-    for machine in access.machines:
-        warn_of_losses(settings, mesh, machine["id"], yes)
     result = end_access(settings.ask, mesh, access, reason)
     settings.show(result, lambda _: _show_evictions(mesh, result))
     tokens = [token for each in result["evictions"] for token in each["valid_tokens"]]

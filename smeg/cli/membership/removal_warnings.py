@@ -29,8 +29,8 @@ def warn_of_losses(settings: CliSettings, mesh: str, node: str | None, yes: bool
     _warn_and_pause(removal_warnings(settings.ask, mesh, node, with_guests), yes)
 
 
-def warn_of_lost_devices(warnings: Sequence[ProblemRow]) -> None:
-    _warn_and_pause([each for each in warnings if each["code"] == DEVICES_LOST], yes=False)
+def warn_of_lost_devices(warnings: Sequence[ProblemRow], yes: bool = False) -> None:
+    _warn_and_pause([each for each in warnings if each["code"] == DEVICES_LOST], yes)
 
 
 def _warn_and_pause(losses: Sequence[ProblemRow], yes: bool) -> None:

@@ -24,7 +24,7 @@ from smeg.documents.signing import document_hash
 from smeg.errors import LocalError
 from smeg.local.admin.evicting_devices import preserve_evictions
 from smeg.local.admin.invitations import usable_tokens
-from smeg.local.admin.retained_documents import MAX_RETAINED, documents_in_use
+from smeg.local.admin.retained_documents import MAX_RETAINED, documents_in_use, uncertified_members
 from smeg.local.admin.undo_guard import UndoGuard
 from smeg.local.authority import Authority
 from smeg.local.changes import Change
@@ -125,6 +125,14 @@ def remove_admin(context: MeshContext, arguments: commands.RemoveAdminRequest) -
     if guard is not None:
         response["kept_out"], response["warnings"] = guard.kept_out, list(map(problem_row, guard.warnings))
     return Change(documents=documents, response={**response, "left_out": left_out} if left_out else response)
+
+
+def removed_by_undo(context: MeshContext, admin: str, undo: int) -> list[Member]:
+    """The members that `remove_admin` would remove. Raises `LocalError`."""
+    directory = context.directory
+    certificates = directory.certificates_of(_find_admin(directory, admin))
+    in_use = documents_in_use(directory, certificates, context.wall() - undo)
+    return uncertified_members(directory, certificates, frozenset(in_use[:MAX_RETAINED]))
 
 
 def admin_removals(context: MeshContext, member: Member) -> list[SignedRemoval]:

@@ -12,6 +12,7 @@ from ipaddress import IPv6Network
 
 from smeg.clock_check import utc_text
 from smeg.commands.admins import GRANT, GrantRequest, NodePermissions
+from smeg.commands.meshes import DEVICES_LOST
 from smeg.commands.values import problem_row
 from smeg.documents.addresses import node_id
 from smeg.documents.certificates import CERTIFICATE_LIFETIME, Grant, Role
@@ -24,15 +25,18 @@ from smeg.gossip_versions import Since
 from smeg.local.admin import limiting
 from smeg.local.admin.certificate_renewal import CertificateRenewer
 from smeg.local.admin.invitations import usable_tokens
+from smeg.local.admin.name_handovers import name_handovers
 from smeg.local.admin.permission_rows import grant_as_json
 from smeg.local.changes import Change
 from smeg.local.command_handlers import method_handles
 from smeg.local.context import MeshContext
 from smeg.local.devices.device_identity import change_tags
+from smeg.local.devices.lost_devices import devices_of
 from smeg.local.lookup import FoundDevice, as_known_node, as_member, find_node_or_device, resolved_tags
 from smeg.model.addressing.ipv4 import parse_mapped, unmapped
 from smeg.model.devices.device_list import NEVER, Device
 from smeg.model.settings import limits, tags
+from smeg.model.settings.setting_kinds import abridged_list
 from smeg.replacing import replace
 
 _HELP_HINT = "see `smeg-cli grant --help`"
@@ -65,6 +69,7 @@ class GrantCommands:
         changed = is_offered or bool(documents)
         if not changed:
             context.committer.raise_if_write_failed()  # An earlier command may have failed to save this very change.
+        warnings = *_warnings(context, member, arguments), *_tenure_warnings(context, member, limit)
         response: NodePermissions = {
             "name": member.record.name,
             "node": node_id(member.key),
@@ -72,7 +77,7 @@ class GrantCommands:
             "tags": all_tags,
             "device": False,
             "ends": limit.ends,
-            "warnings": list(map(problem_row, _warnings(context, member, arguments))),
+            "warnings": list(map(problem_row, warnings)),
             "already": not changed,
             "changed": changed,
         }
@@ -101,6 +106,15 @@ def _changed_limit(context: MeshContext, member: Member, wanted: Grant, argument
         raise LocalError("bad-argument", f"{member.record.name} is an admin, so it could extend its own access", hint)
     limit = limiting.with_requested_permissions(member.limit, wanted, arguments)
     return limiting.with_requested_end(context, limit, arguments)
+
+
+def _tenure_warnings(context: MeshContext, member: Member, limit: Limit) -> Iterator[Problem]:
+    after = replace(member, limit=limit)
+    if after.is_temporary != member.is_temporary:
+        yield from name_handovers(context.directory, {member.key: after})
+        if after.is_temporary and (names := devices_of(context.inventory, [member])):
+            message = f"the access of these devices ends with that of their peer: {abridged_list(names)}"
+            yield Problem(DEVICES_LOST, message, "add them to a permanent peer, with `smeg-cli device add`")
 
 
 def _warnings(context: MeshContext, member: Member, arguments: GrantRequest) -> Iterator[Problem]:

@@ -6,11 +6,11 @@ documents are ranked, and those that do not fit become invalid.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Container, Iterator
 from enum import IntEnum
 
 from smeg.documents.certificates import InviteCertificate
-from smeg.documents.records import MAX_LIST_ENTRIES, MAX_PARTS, PREFIX_BYTES
+from smeg.documents.records import MAX_LIST_ENTRIES, MAX_PARTS, PREFIX_BYTES, CertifiedNode, Member
 from smeg.documents.removes import AdminChange, AdminDocument, Confirmation, InviteRevocation, NodeEviction, SettingPart
 from smeg.local.directory import MemberDirectory
 from smeg.model.settings import tags
@@ -44,6 +44,18 @@ def documents_in_use(directory: MemberDirectory, certificates: frozenset[bytes],
     ranker = _Ranker(directory, certificates, until)
     ranked = sorted((*ranker.node_certificates(), *ranker.admin_documents()))
     return list(dict.fromkeys(digest[:PREFIX_BYTES] for _rank, _signed_at, digest in ranked))
+
+
+def uncertified_members(
+    directory: MemberDirectory, certificates: Collection[bytes], retained: Container[bytes]
+) -> list[Member]:
+    """The members that are removed if only the `retained` documents of these admin certificates stay valid."""
+
+    def is_void(certified: CertifiedNode) -> bool:
+        return certified.admin in certificates and certified.admin_signed_hash[:PREFIX_BYTES] not in retained
+
+    members = (each.member for each in directory.inventory.nodes.values() if not each.state.is_departed)
+    return [member for member in members if any(map(is_void, member.certified.with_ancestors()))]
 
 
 class _Ranker:

@@ -7,21 +7,24 @@ other access that the undo brings back gets a warning.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Container, Iterable
 
 from smeg.commands.admins import KeptOut
 from smeg.documents.addresses import node_id
 from smeg.documents.certificates import AdminCertificate, InviteCertificate
+from smeg.documents.keys import NodeKey
 from smeg.documents.limits import NO_ACCESS, Limit, write_limit
-from smeg.documents.records import PREFIX_BYTES
+from smeg.documents.records import PREFIX_BYTES, Member
 from smeg.documents.removes import AdminChange
 from smeg.documents.version_vectors import has_seen
 from smeg.errors import Problem
+from smeg.local.admin.retained_documents import uncertified_members
 from smeg.local.context import MeshContext
 from smeg.local.devices.lost_devices import device_losses
 from smeg.membership.inventory import DeviceEntry, Entry, NodeEntry, State
 from smeg.model.settings import limits, tags
 from smeg.model.settings.owners import ordinary_tags
+from smeg.model.settings.setting_kinds import abridged_list
 from smeg.model.settings.setting_versions import vector_of
 from smeg.replacing import replace
 
@@ -51,11 +54,13 @@ class UndoGuard:
         removed = [(each.key, each.serial) for each in context.directory.admins if each.document.hash in certificates]
         facts = replace(facts, settings=self._new, removed_admins=(*facts.removed_admins, *removed))
         self._after = replace(self._before, facts=facts)
+        uncertified = uncertified_members(context.directory, certificates, retained)
         self._check_machines()
-        self._check_new_devices(since)
+        self._check_new_devices(since, {member.key for member in uncertified})
         self._check_admins()
         self._check_tokens()
         self._check_rules()
+        self._report_removed(uncertified)
 
     def _stays(self, admin: bytes, document: bytes) -> bool:
         return admin not in self._certificates or document[:PREFIX_BYTES] in self._retained
@@ -71,7 +76,6 @@ class UndoGuard:
         for entry in sorted(self._after.machines, key=lambda each: each.label):
             chain = entry.member.certified.with_ancestors() if isinstance(entry, NodeEntry) else ()
             if not all(self._stays(each.admin, each.admin_signed_hash) for each in chain):
-                self.warnings += device_losses(self._before, [entry.member] if isinstance(entry, NodeEntry) else [])
                 continue
             if entry.id not in known:
                 self._warn(f"the eviction of {entry.label} is undone", f"evict {self._mesh} {entry.id}")
@@ -135,10 +139,17 @@ class UndoGuard:
         merged = tags.merged_tags(entry.member, self._new.merged_states)
         return merged.next_value(wanted, entry.member.certified.joined_with)
 
-    def _check_new_devices(self, since: int) -> None:
+    def _report_removed(self, members: list[Member]) -> None:
+        if names := abridged_list(sorted(member.record.name for member in members)):
+            message = f"these members are removed, because they joined in that time, and it has certified them: {names}"
+            self.warnings.append(Problem("members-removed", message, "invite those that you trust again"))
+        self.warnings += device_losses(self._before, members)
+
+    def _check_new_devices(self, since: int, removed_peers: Container[NodeKey]) -> None:
         """A device is in its peer's list, which does not say which admin has asked for it."""
         for entry in self._before.devices.values():
-            if (details := entry.device.details) is not None and details.remote and details.added >= since:
+            details = entry.device.details
+            if details is not None and details.remote and details.added >= since and entry.peer not in removed_peers:
                 message = f"{entry.label} stays, although an admin has added it in that time"
                 self._warn(message, f"evict {self._mesh} {entry.id}")
 

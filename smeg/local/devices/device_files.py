@@ -55,6 +55,10 @@ def prepare_config(context: MeshContext, arguments: PrepareDeviceRequest, old: D
     if backup_name:
         backup = find_backup_peer(context, backup_name, old)
         response["spare"], response["spare_id"] = describe_backup_peer(backup), node_id(backup.key)
+        if backup.is_temporary:
+            response["warnings"].append(f"the spare {backup.record.name} is temporary, so its tunnel will expire")
+    if (own := context.directory.members.get(context.directory.own)) is not None and own.is_temporary:
+        response["warnings"].append(f"the peer {own.record.name} is temporary, so the device loses its access with it")
     return response
 
 

@@ -12,8 +12,10 @@ from smeg.model.settings.setting_kinds import abridged_list
 
 
 def devices_of(inventory: Inventory, peers: Iterable[Member]) -> list[str]:
+    """An expired or forgotten peer's devices count, because they would return with it."""
     keys = {peer.key for peer in peers}
-    return sorted(each.name for each in inventory.devices.values() if each.peer in keys and each.state is State.PRESENT)
+    listed = (each for each in inventory.devices.values() if each.state is not State.REMOVED)
+    return sorted(each.name for each in listed if each.peer in keys)
 
 
 def device_losses(inventory: Inventory, peers: Iterable[Member]) -> list[Problem]:

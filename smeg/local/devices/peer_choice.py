@@ -65,6 +65,7 @@ def peer_pool(context: MeshContext, arguments: commands.PeerPoolRequest) -> Chan
             node=node_id(peer.key),
             name=peer.record.name,
             preferred=peer.key in preferred,
+            self=peer.key == directory.own,
             online=peer.key == directory.own or directory.is_up(peer.key),
             devices=load.devices[peer.key],
             capacity=_capacity(peer),

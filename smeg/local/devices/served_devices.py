@@ -18,7 +18,8 @@ from smeg.local.devices.device_expiry import remembered_as_expired
 from smeg.model.devices import handshake_reports
 from smeg.model.devices.device_list import MAX_DEVICES_PER_PEER, Device, valid_listing
 from smeg.model.devices.handshake_reports import MAX_EPOCH, NO_HANDSHAKE, HandshakeReport, published_report
-from smeg.problems.members import DEVICE_KEY_CONFLICT, TOO_MANY_DEVICES
+from smeg.model.settings.setting_kinds import abridged_list
+from smeg.problems.members import DEVICE_KEY_CONFLICT, DEVICES_UNSERVED, TOO_MANY_DEVICES
 from smeg.rate_limits import TokenBuckets
 from smeg.schedule import Schedule
 
@@ -63,7 +64,7 @@ class ServedDevices(Behaviour):
         limited = (context.facts.settings.disabled_past_end(device, context.wall()) for device in own)
         enabled = (device for device in limited if device.details is None or not device.details.disabled)
         self._served = m.DevicesServed(context.mesh, (*enabled, *context.backup_devices), self._standby_devices(keys))
-        self._problems = list(self._key_conflicts())
+        self._problems = [*self._key_conflicts(), *self._role_problems()]
         if (count := len(backed_up)) > MAX_BACKUP_DEVICES:
             message = f"{count} devices have this node as their spare, and it takes only {MAX_BACKUP_DEVICES}"
             self._problems.append(TOO_MANY_DEVICES.problem(message))
@@ -135,6 +136,12 @@ class ServedDevices(Behaviour):
 
     def problems(self) -> list[Problem]:
         return self._problems
+
+    def _role_problems(self) -> Iterator[Problem]:
+        members, own = self._directory.members, self._directory.own
+        if self._own_devices and own in members and not members.is_peer(own):
+            names = abridged_list(sorted(device.name for device in self._own_devices))
+            yield DEVICES_UNSERVED.problem(f"this node is a client, so its devices have no access: {names}")
 
     def _key_conflicts(self) -> Iterator[Problem]:
         """A problem for each device of this node that another peer has taken or blocked by listing its key."""

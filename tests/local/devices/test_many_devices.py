@@ -100,3 +100,45 @@ def test_the_removal_of_a_peer_first_names_its_devices(command):
     assert done
     assert "through a spare: phone" in before
     assert "smeg-cli restore" in before
+
+
+@pytest.mark.slow
+def test_an_undo_first_names_the_devices_of_the_peers_that_it_removes():
+    world = Company(2)
+    admin, peer = world.hosts
+    world.hire(peer)
+    admin.does("admin", "add", "host2")
+    peer.does("grant", "host2", "--prefix", "192.168.7.0/24")
+    peer.do("add-device", name="phone", wireguard=wireguard_text(b"k" * 32), remote=True)
+    world.run(10)
+    before, _, after = admin.cli("admin", "remove", "host2", "--undo", "1h").stderr.partition("done:")
+    world.run(5)
+    assert peer.key not in admin.view.table
+    assert "through a spare: phone" in before
+    assert ("it has certified them: host2" in after, "phone" in after) == (True, False)
+
+
+@pytest.mark.slow
+def test_commands_say_that_devices_end_with_a_temporary_peer():
+    world = Company(2)
+    admin, peer = world.hosts
+    world.hire(peer)
+    peer.add_device("phone")
+    assert "ends with that of their peer: phone" in admin.cli("grant", "host2", "--lasts", "20s").stderr
+    world.run(2)
+    assert "the peer host2 is temporary" in str(peer.do("prepare-device", name="mac")["warnings"])
+    assert "the spare host2 is temporary" in str(admin.do("prepare-device", name="mac", spare="host2")["warnings"])
+    world.run(30)
+    assert "through a spare: phone" in admin.cli("evict", "host2").stderr.partition("done:")[0]
+
+
+@pytest.mark.slow
+def test_a_peer_that_becomes_a_client_reports_its_devices():
+    world = Company(2)
+    admin, peer = world.hosts
+    world.hire(peer)
+    peer.add_device("phone")
+    admin.does("grant", "host2", "--role", "client")
+    world.run(10)
+    (problem,) = peer.dashboard.status(None, peer.runtime.now())["problems"]
+    assert (problem["code"], problem["message"].endswith(": phone")) == ("devices-unserved", True)
