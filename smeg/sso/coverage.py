@@ -11,6 +11,7 @@ from smeg.commands.owners import OwnedMachine
 from smeg.errors import Problem
 from smeg.model.settings import owners
 from smeg.model.settings.setting_kinds import abridged_list
+from smeg.sso.accounts import is_accepted
 from smeg.sso.claims import address_of
 from smeg.sso.people import Person
 from smeg.sso.policy import Policy
@@ -52,7 +53,8 @@ def person_rows(
     for id_ in sorted({*known, *(each for each in machines if each.startswith(owners.SIGNED_IN))}):
         person, owned = known.get(id_), machines.get(id_, ())
         state = _state(person, policy, id_ in failed) if person else _UNKNOWN
-        if person and person.is_shortened and any((each["ends"] or inf) > now + policy.grace for each in owned):
+        is_out = person is not None and person.is_shortened and not is_accepted(person, policy)
+        if is_out and any((each["ends"] or inf) > now + policy.grace for each in owned):
             state = _OUTLASTS
         if state in _REMEDIES:
             state = _excuse(owned, policy, now, state) or state

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any, TypeVar
 
 from msgspec import Struct
-from yaml.nodes import Node, ScalarNode, SequenceNode
+from yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 
 from smeg.commands.devices import ConfigFileOptions
 from smeg.config.yaml_nodes import is_empty, line_of, shown_key
@@ -68,6 +68,8 @@ class Policy(Struct, frozen=True):
     email_tags: Mapping[str, frozenset[str]] = {}
     google_domain_tags: Mapping[str, frozenset[str]] = {}
     misspellings: tuple[Misspelling, ...] = ()
+    misspelt_tags: tuple[tuple[int, str], ...] = ()
+    """The line and the description of each entry of `tags` that a comma has spoilt."""
 
     @property
     def renewal_threshold(self) -> int:
@@ -94,7 +96,9 @@ class Policy(Struct, frozen=True):
 
 def misspelling_problems(file: Path, policy: Policy) -> list[Problem]:
     hint = "correct it; until then, the people whom it may mean cannot sign in, and their leases stay as they are"
-    return [Problem("bad-policy", f"{file}:{each.line}: {each}", hint) for each in policy.misspellings]
+    found = [Problem("bad-policy", f"{file}:{each.line}: {each}", hint) for each in policy.misspellings]
+    hint = "give each group its own entry, with its tags in brackets: `developers: [web, dev]`"
+    return found + [Problem("bad-policy", f"{file}:{line}: tags: {text}", hint) for line, text in policy.misspelt_tags]
 
 
 def load_policy(file: Path) -> Policy:
@@ -181,12 +185,21 @@ def _misspellings(key: str, node: Node) -> Iterator[Misspelling]:
             yield from filter(None, [find_misspelling(line_of(item), key, item.value.strip(), is_bare)])
 
 
+def _misspelt_tags(node: Node | None) -> Iterator[tuple[int, str]]:
+    if isinstance(node, MappingNode):
+        for key, tags in node.value:
+            if isinstance(key, ScalarNode) and ", " in key.value and not key.style:
+                yield line_of(key), f"{key.value[:80]!r} is read as one group. If it is one, put it in quotes"
+            elif isinstance(key, ScalarNode) and node.flow_style and is_empty(tags):
+                yield line_of(key), f"{key.value[:80]!r} is read as a group without tags"
+
+
 class _Reader(YamlReader):
     def __init__(self, text: str) -> None:
         super().__init__(text)
         entries = self._mapping(self._root(_MAX_TEXT, "YAML"), "file", ("allow", *_TAG_MAPS, *_SCALARS, *_DEVICE_LISTS))
         nodes = {key: node for key, (_, node) in entries.items()}
-        values: dict[str, Any] = {"misspellings": ()}
+        values: dict[str, Any] = {"misspellings": (), "misspelt_tags": tuple(_misspelt_tags(nodes.get("tags")))}
         for key in _SCALARS.keys() & nodes.keys():
             name, expected, parse = _SCALARS[key]
             for value in self._scalar(nodes[key], key, expected, parse):

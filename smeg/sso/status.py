@@ -26,7 +26,7 @@ def show_status(ask: Ask, settings: Settings, folders: Folders) -> list[Problem]
     with found.collecting():
         last = read_report(folders.state)
         click.echo(f"last check: {local_time(last.checked)}")
-        found.problems += last.problems
+        found.problems += (each for each in last.problems if each.code != "bad-policy")  # The file is read below.
         if time.time() > last.checked + 2 * max(last.interval, 60):
             found.problems.append(
                 Problem("check-overdue", "the next check is overdue", "see `systemctl status smeg-sso`")

@@ -97,6 +97,6 @@ def extend_access(ask: Ask, mesh: str, access: OwnerAccess, lasts: int) -> Exten
         message, hint = "an open invitation keeps its expiry", "extend the access again after the machine has joined"
         result["warnings"].append(problem_row(Problem("invitation-not-extended", message, hint)))
     if result["extended"] and access.id.startswith(SIGNED_IN):
-        message = "this person signs in, so the sign-on service shortens this access when it next refuses them"
+        message = "this person signs in: a new refusal shortens this access, but an earlier one does not"
         result["warnings"].append(problem_row(Problem("may-sign-in", message, "see `smeg-sso status` on its host")))
     return {**result, "changed": bool(result["extended"])}

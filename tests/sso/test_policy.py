@@ -4,7 +4,7 @@ import pytest
 
 from smeg.errors import LocalError
 from smeg.sso.claims import read_claims
-from smeg.sso.policy import TEMPLATE, Policy, load_policy
+from smeg.sso.policy import TEMPLATE, Policy, load_policy, misspelling_problems
 from smeg.sso.sessions import LIFETIME, MAX_PER_HOLDER, Expiring
 
 TEXT = "allow:\n  groups: [Büro, no, 007]\n  emails: Kim@example.org\n  googleDomains: [Example.com]\n"
@@ -95,3 +95,13 @@ def test_tags_follow_a_verified_address_and_the_google_domain(load):
     raw = [{}, {"email_verified": True}, {"hd": "example.com"}]
     tags = [policy.tags_for(read_claims({"email": "ada@example.com", **each}, "groups")) for each in raw]
     assert tags == [set(), {"ops"}, {"staff"}]
+
+
+@pytest.mark.parametrize(
+    ("text", "said"),
+    [("\n  developers, ops: [dev]", "one group"), ("{developers: web, dev}", "without tags"),
+     ("\n  'Sales, Europe': [dev]\n  interns:", None)],
+)  # fmt: skip
+def test_a_comma_that_spoils_an_entry_of_tags_is_reported(load, text, said):
+    problems = misspelling_problems("policy.yaml", load(f"tags: {text}"))
+    assert [said in each.message for each in problems] == ([True] if said else [])

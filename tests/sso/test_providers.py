@@ -179,3 +179,12 @@ def test_an_outage_that_begins_with_errors_for_some_freezes_them_too(site):
         site.provider.revoke(each.name)
     site.check()
     assert hours(*people) == [WEEK] * 3
+
+
+def test_status_blames_nobody_for_a_policy_that_was_corrected_since_the_last_check(site):
+    Visitor(site).add_phone()
+    for text in ("", "\tallow:"):
+        site.folders.policy.write_text(text)
+        site.check()
+    site.folders.policy.write_text(POLICY + "grace: 1m")
+    assert status(site)[0] == 0
