@@ -193,7 +193,7 @@ class AccessVerdict(_Ends):
     notes: list[str]
     """Further remarks, for example that another mesh decides differently."""
     unpublished: NotRequired[bool]
-    """True if the destination uses userspace networking, and does not publish the port."""
+    """Only if the destination uses userspace networking: whether it does not publish the port."""
 
 
 class Allowed(AccessVerdict):

@@ -54,6 +54,10 @@ class UserspaceRoutes:
                 found.append((mesh.interface, address))
         return found
 
+    def is_in_zone(self, host: str) -> bool:
+        """Whether a name is below the meshes' DNS suffix, even if this node has left that mesh."""
+        return f".{host.lower().removesuffix('.')}".endswith("." + ".".join(self._zone.apex))
+
     def by_name(self, host: str) -> Destinations | None:
         """None unless the meshes define this name. A single label that two meshes have leads nowhere."""
         zone, name = self._zone, tuple(host.lower().removesuffix(".").split("."))

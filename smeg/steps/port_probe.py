@@ -111,6 +111,8 @@ def _failure_hint(overlay: Overlay, verdict: Allowed, attempts: Sequence[Connect
         return (
             f"add {attempts[0]['port']} to `publish` in the configuration of {target}, and run `smeg-cli reload` there"
         )
+    if "unpublished" in verdict and results == {"refused"}:
+        return f"{target} forwards that port to localhost, so the service has to listen on 127.0.0.1 or ::1 there"
     if results == {"answers", "refused"}:
         is_by_ipv6 = any(":" in each["address"] for each in attempts if each["result"] == "answers")
         family, other = (6, "0.0.0.0") if is_by_ipv6 else (4, "::")

@@ -51,3 +51,11 @@ def test_the_history_names_every_subject_also_after_the_removal(admin):
     text = admin.cli("history").stdout + admin.cli("owners").stdout
     assert f"invited by {admin.name} until" in text
     assert "user--" not in text
+
+
+def test_why_says_that_a_removed_person_has_no_machine(admin):
+    admin.do("rules-apply", text="allow: [{from: user:ada}]")
+    admin.does("evict-owner", "ada")
+    said = admin.cli("why", "user:ada", admin.name).output
+    assert "a future machine of user:ada" in said
+    assert ("has no machine now" in said, "user--" in said) == (True, False)

@@ -100,7 +100,8 @@ def test_nc_fails_only_after_a_reset(mesh, is_reset):
 
 def test_commands_know_what_such_a_node_cannot_do(mesh):
     verdicts = [mesh.db.call("why", destination="user", port=port) for port in ("7001", "22")]
-    assert [each.get("unpublished") for each in verdicts] == [None, True]
+    assert [each.get("unpublished") for each in verdicts] == [False, True]
+    assert "has to listen on 127.0.0.1" in mesh.db.cli("why", "user", "--port", "7001").stdout
     assert mesh.user.ask("web")["error"]["code"] == "needs-kernel"
     mesh.db.cli_in_process("name", "add", "wiki", "db")
     wait_for("the name is usable", lambda: "proxy-only" in mesh.user.run("smeg-cli name list"), 20)

@@ -87,3 +87,13 @@ def test_an_early_answer_to_an_upload_arrives(answer, status):
 def test_the_next_proxy_gets_a_plain_request_with_its_login():
     with exchange(behind_proxy=True) as (_, _, head):
         assert head.startswith(b"PUT http://192.0.2.1/x HTTP/1.1\r\nProxy-Authorization: Basic YTpi\r\n")
+
+
+def test_a_request_for_a_mesh_that_was_left_never_reaches_the_next_proxy(monkeypatch):
+    monkeypatch.setattr("smeg.edges.netstack.outbound.look_up", lambda *_: [])  # No query leaves this host.
+    client, accepted = tcp_pair()
+    with client, accepted:
+        proxy = proxy_for_programs(parse("proxy: http://127.0.0.1:9", "node.yaml"), {})
+        client.sendall(b"GET http://DB.home.smeg./?secret HTTP/1.1\r\nHost: h\r\n\r\n")
+        Gateway("smeg", {}, proxy, print).serve(accepted, read_request(partial(read_exactly, accepted), pytest.fail))
+        assert b"No mesh has this destination" in client.recv(999)

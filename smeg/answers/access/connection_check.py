@@ -22,7 +22,7 @@ from smeg.rules.parser import ALL, INTERNET, PREFIXES, canonical_name
 from smeg.rules.rebinding import command_to_rebind
 from smeg.rules.services import EVERYTHING, Service, Services, format_services, intersection, read_service, union
 from smeg.rules.signed_rules import SignedRules
-from smeg.rules.users import with_owner_tags
+from smeg.rules.users import with_owner_tags, with_user_names
 from smeg.rules.verdicts import Evaluator, Side, Verdict
 
 
@@ -61,15 +61,17 @@ class ConnectionCheck:
         if expired := next((each.entity for each in (sender, receiver) if each.entity.id in self._expired), None):
             reason = f"the access of {expired.name} has expired"
             return {**response, "allowed": False, "line": None, "rule": "", "services": "nothing", "reason": reason}
-        if self._is_unpublished(receiver.entity, services):
+        if (served := self._published_services(receiver.entity)) is not None:
+            response["unpublished"] = not intersection(served, services)
+        if response.get("unpublished"):
             note = f"{receiver.entity.name} uses userspace networking, and {port} is not among its published TCP ports"
-            return {**response, "notes": [*response["notes"], note], "unpublished": True}
+            response["notes"].append(note)
         return response
 
-    def _is_unpublished(self, host: Entity, services: Services) -> bool:
+    def _published_services(self, host: Entity) -> Services | None:
+        """None unless the host uses userspace networking."""
         ports = published_ports(self._annexes, min(host.via)) if host.kind is Kind.MEMBER and host.via else None
-        served = union((*read_service("icmp"), *(Service("tcp", port, port) for port in ports or ())))
-        return ports is not None and not intersection(served, services)
+        return None if ports is None else union((*read_service("icmp"), *(Service("tcp", at, at) for at in ports)))
 
     def _response(self, evaluator: Evaluator, sender: Side, receiver: Side, verdict: Verdict) -> AccessVerdict:
         unassigned = dict.fromkeys(each.entity.id for each in (sender, receiver) if evaluator.is_placeholder(each))
@@ -84,8 +86,13 @@ class ConnectionCheck:
             "rule": " ".join(map(str.strip, lines)),
             "services": format_services(verdict.reached),  # All that the source may use at the destination.
             "reason": verdict.reason,
-            "notes": [*(f"nobody has {each} now" for each in unassigned), *filter(None, [verdict.note, *stale])],
+            "notes": [*map(self._unassigned_note, unassigned), *filter(None, [verdict.note, *stale])],
         }
+
+    def _unassigned_note(self, name: str) -> str:
+        if (user := with_user_names(name, self._signed.names)) != name:
+            return f"{user} has no machine now, but the rules still name that person"
+        return f"nobody has {name} now"
 
     def _stale_binding_note(self, host: Entity) -> str:
         """Signing binds the names in the rules to node ids. Explain if this member's name is bound to an older node."""
@@ -170,7 +177,8 @@ class ConnectionCheck:
         for mesh, name in self._other_meshes.items():
             if entity.kind is Kind.OUTSIDE and entity.networks == (overlay_prefix(mesh),):
                 return f"mesh:{name}"
-        return entity.name
+        user = with_user_names(entity.id, self._signed.names)
+        return entity.name if user == entity.id else f"a future machine of {user}"
 
 
 def find_hosts(entities: Iterable[Entity], text: str) -> list[Entity]:

@@ -72,9 +72,8 @@ def nc(settings: CliSettings, host: str, port: int) -> None:
             _copy_standard_streams(connection)
     except (OSError, UnicodeError) as error:
         message = f"the connection to {to} has failed: {getattr(error, 'strerror', None) or error}"
-        raise LocalError(
-            "not-reached", message, "`smeg-cli why HOST --port PORT` shows the path and the rules"
-        ) from error
+        hint = f"`smeg-cli why {to.host} --port {port}` shows the path and the rules"
+        raise LocalError("not-reached", message, hint) from error
 
 
 def _copy_standard_streams(connection: socket.socket) -> None:

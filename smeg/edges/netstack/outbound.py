@@ -98,8 +98,10 @@ class Outbound:
             return by_name
         seconds = SHORT_NAME_SECONDS if by_name or self._proxy else CONNECT_SECONDS
         addresses = [literal] if literal is not None else look_up(host, seconds)
+        if not addresses:  # After an eviction, a request for a member must not go to another proxy.
+            return [] if self._routes.is_in_zone(host) else by_name
         with self._lock:
-            return (self._routes.by_address(addresses) or None) if addresses else by_name
+            return self._routes.by_address(addresses) or None
 
 
 def _dial_first(destinations: Destinations, port: int, echo_data: bytes | None) -> tuple[socket.socket, Address]:
