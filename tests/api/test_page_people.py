@@ -14,8 +14,13 @@ pytestmark = pytest.mark.long
 MARKUP = "<img src=x>"
 
 
-def test_a_contractors_access_follows_each_dialog(world, chromium, tmp_path):
-    home, laptop = Home(world), Node(fresh(world, "laptop"), world.wireguard())
+@pytest.fixture(scope="module")
+def home(world):
+    return Home(world)
+
+
+def test_a_contractors_access_follows_each_dialog(world, home, chromium, tmp_path):
+    laptop = Node(fresh(world, "laptop"), world.wireguard())
     server = home.server
     laptop.start()
     serve_name(server.host)
@@ -98,3 +103,20 @@ def test_a_contractors_access_follows_each_dialog(world, chromium, tmp_path):
         page.get_by_text("server evicted the device carol-phone (carol)").wait_for()
         page.get_by_text(MARKUP).first.wait_for()
         assert not page.locator("main img").count()
+
+
+def test_a_new_person_needs_a_name_and_a_phone_keeps_what_was_entered(home, chromium, tmp_path):
+    with browser_on(home.server.host, chromium, tmp_path) as browser:
+        page = open_in(browser.new_context(), f"http://localhost:51880/#token={home.api_token}")
+        dialog = page.locator("dialog")
+        open_tab(page, "People")
+        press(page, "Add a person…")
+        assert not dialog.get_by_label("Owner").evaluate("input => input.checkValidity()")
+        dialog.get_by_label("Owner").fill("pia")
+        dialog.get_by_label("Access lasts").select_option("7 days")
+        press(page, "Add a phone instead")
+        dialog.get_by_label("Device name").fill("tablet")
+        press(page, "Add")
+        dialog.get_by_text("Its access expires on").wait_for()
+    (row,) = home.server.call("owned-machines", mesh="home")["machines"]
+    assert (row["owner"], round((row["ends"] - time.time()) / 86400)) == ("pia", 7)

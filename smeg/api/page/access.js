@@ -16,6 +16,7 @@ const DURATIONS = [
   ["date", "Until a date…"],
 ];
 const PERMANENT = ["never", "No expiry"];
+const OWNER_HINT = "The person's short name, such as carol.";
 const DEPARTED = ["left", "lapsed", "unserved", "removed"];
 
 export const now = () => Math.floor(Date.now() / 1000);
@@ -48,7 +49,11 @@ export function durationField(label, first, chosen) {
 function ownerField(value = "") {
   const known = h("datalist", { id: "owners" });
   const input = h("input", { name: "owner", value, list: known.id, autocomplete: "off", autocapitalize: "none" });
-  const element = field("Owner", input, "The person's short name, such as carol. Leave it empty for a server.");
+  const element = field("Owner", input, `${OWNER_HINT} Leave it empty for a server.`);
+  const require = () => {
+    input.required = true;
+    element.querySelector("small").textContent = OWNER_HINT;
+  };
   let people = [];
   const load = async (client, mesh) => {
     try {
@@ -59,7 +64,7 @@ function ownerField(value = "") {
     known.replaceChildren(...people.map((one) => h("option", { value: ownerWord(one) })));
   };
   const person = () => people.find((one) => comparable(ownerWord(one)) === comparable(input.value.trim()));
-  return { fields: [element, known], input, load, person, value: () => person()?.id ?? input.value.trim() };
+  return { fields: [element, known], input, load, require, person, value: () => person()?.id ?? input.value.trim() };
 }
 
 // People choose their own names at a provider, so a bare name never means somebody who signs in.
@@ -93,6 +98,7 @@ export function accessFields(client, mesh, person = null, onchange = () => {}) {
   return {
     fields: [...(person ? [] : owner.fields), ...duration.fields],
     chooseMesh,
+    requireOwner: owner.require,
     values: () => ({ owner: person?.id ?? (owner.value() || undefined), lasts: duration.seconds() }),
   };
 }

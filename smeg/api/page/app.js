@@ -248,7 +248,8 @@ function changed(text) {
 }
 
 function invite() {
-  invitations.invite(client, world.meshes, currentMesh()?.id, addPhone, null, refresh);
+  const phone = (mesh, access) => addDevice(client, world, mesh, refresh, null, access);
+  invitations.invite(client, world.meshes, currentMesh()?.id, phone, null, refresh);
 }
 
 function addPhone() {

@@ -7,9 +7,8 @@ import { commands, errorText, h, splitWords } from "./words.js";
 
 const DEFAULT_MTU = 1280;
 
-// `person` is a row of the tab "People", or null if the form asks for the owner.
-export function addDevice(client, world, first, changed, person = null) {
-  const access = accessFields(client, first, person);
+// `person` is a row of the tab "People", or null if the form asks for the owner. `access` may come from an invitation.
+export function addDevice(client, world, first, changed, person = null, access = accessFields(client, first, person)) {
   const form = fileForm(client, world, first);
   const meshes = world.meshes.length > 1 && !person ? meshField(world.meshes, first) : null;
   meshes?.addEventListener("change", ({ target }) => [form, access].forEach((part) => part.chooseMesh(target.value)));
@@ -121,7 +120,7 @@ function fileForm(client, world, firstMesh, device = null) {
     h(
       "details",
       {},
-      h("summary", {}, "Expiry, tags and public key"),
+      h("summary", {}, "Tags, public key and final expiry"),
       field("Valid for", choice("expires", lifetimes), "This expiry is final: afterwards the device needs a new file."),
       field(device ? "Additional tags" : "Tags", input("tags", "", "family …"), "Only an admin can assign tags."),
       field(

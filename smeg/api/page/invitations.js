@@ -7,8 +7,9 @@ import { readable } from "./names.js";
 import { empty } from "./panel.js";
 import { commands, h, splitWords } from "./words.js";
 
-// `person` is a row of the tab "People", or null if the form asks for the owner.
-export function invite(client, meshes, first, phone, person, refresh) {
+// `person` is a row of the tab "People", or null if the form asks for the owner. `phone` gets the chosen mesh, and the
+// fields for the owner and the duration.
+export function invite(client, meshes, first, phone, person, refresh, needsOwner = false) {
   const roles = choice("role", [
     ["peer", "peer: accepts connections if it can"],
     ["client", "client: only connects to others"],
@@ -19,6 +20,8 @@ export function invite(client, meshes, first, phone, person, refresh) {
   const access = accessFields(client, first, person, (isTemporary) => {
     if (!isRoleChosen) roles.value = isTemporary ? "client" : "peer";
   });
+  if (needsOwner) access.requireOwner();
+  const addPhone = () => phone(pick?.querySelector("select").value ?? first, access);
   const pick = meshes.length > 1 ? meshField(meshes, first) : null;
   pick?.addEventListener("change", (event) => access.chooseMesh(event.target.value));
   const fields = [
@@ -47,7 +50,7 @@ export function invite(client, meshes, first, phone, person, refresh) {
       field("Subnets that it may share", h("input", { name: "prefixes", placeholder: "192.168.1.0/24 …" })),
       h("label", { class: "check" }, h("input", { name: "exit", type: "checkbox" }), "Allow it to be an exit node"),
     ),
-    h("button", { class: "plain link", type: "button", onclick: phone }, "Add a phone instead"),
+    h("button", { class: "plain link", type: "button", onclick: addPhone }, "Add a phone instead"),
   ];
   const title = person ? `Invite a machine for ${readable(person.title)}` : "Invite a machine";
   open(title, fields, "Invite", async ({ mesh = first, uses, role, exit, prefixes, tags }) => {

@@ -16,8 +16,9 @@ const NOBODY =
   "and extend or remove all of their access at once.";
 
 export function showPeople({ client, world, mesh, changed, refresh }) {
-  const addPhone = (person) => addDevice(client, world, mesh.id, refresh, person);
-  const inviteMachine = (person) => invite(client, [mesh], mesh.id, () => addPhone(person), person, refresh);
+  const addPhone = (person, access) => addDevice(client, world, mesh.id, refresh, person, access);
+  const inviteMachine = (person) =>
+    invite(client, [mesh], mesh.id, (_, access) => addPhone(person, access), person, refresh, !person);
   const actions = ({ person }) =>
     h(
       "div",
@@ -87,6 +88,7 @@ function extend(client, mesh, person, changed) {
     const outcome = (one) => (one.ends && one.ends < ends ? ` → ${dateAndTime(ends)}` : ", unchanged");
     const present = person.machines.filter((one) => !hasDeparted(one));
     const lines = present.map((one) => `${readable(one.name)} ${expiryWords(one.ends)}${outcome(one)}`);
+    for (const token of person.tokens) lines.push(`The access from an open invitation ${expiryWords(token.ends)}, unchanged`);
     preview.replaceChildren(...items(lines));
   };
   for (const element of duration.fields) element.addEventListener("change", showPreview);
