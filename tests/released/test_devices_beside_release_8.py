@@ -23,6 +23,10 @@ def test_an_unlisted_device_survives_a_rollback_and_a_restore(world, tmp_path):
     folder.commit(folder.describe(with_many_devices(folder.load()[0], key, LISTED + 1)))
 
     def sees(node, count):
+        # A mesh lists its devices before it accepts commands.
+        wait_for_value(
+            "its state", lambda: [row["state"] for row in node.call("list-meshes")["meshes"]], ["active"], 30
+        )
         wait_for_value("devices", lambda: len(node.call("list-devices", mesh="home")["devices"]), count, 30)
 
     def works():
