@@ -73,7 +73,7 @@ class Policy(Struct, frozen=True):
 
     @property
     def renewal_threshold(self) -> int:
-        """A lease with less time left is extended: after a day, or a short one after half its time."""
+        """A lease with less time left is extended. That happens daily, or halfway through a lease of under two days."""
         return max(self.lease - DAY, self.lease // 2)
 
     @property
