@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection
 from functools import cached_property
-from ipaddress import ip_network
+from ipaddress import ip_address, ip_network
 
 from msgspec import Struct
 
@@ -174,7 +174,7 @@ class FilePlan(Struct, frozen=True, dict=True):
 
         A device that is added remotely needs a second server whenever a peer or spare with 1.7.0 offers no exit.
         """
-        host, public_server = self.host, self.host.get("public_dns", PUBLIC_DNS_SERVER)
+        host, public_server = self.host, self._public_dns_server()
         may_bypass = not (host["runs_dns_server"] or host["has_device_dns"] or host["has_outside_domains"])
         if self.must_resolve_offline and not self.resolves_only_mesh:
             return public_server if may_bypass and not (self.options.dns or self.uses_exit) else ""
@@ -186,6 +186,11 @@ class FilePlan(Struct, frozen=True, dict=True):
         # Use only the first resolver: a later one may be an unfiltered last resort.
         remote = [each for each in parse_networks(host["resolvers"]) if not (each.is_loopback or each.is_link_local)]
         return next((str(server.network_address) for server in disjoint_from(remote[:1], self.allowed_ips)), "")
+
+    def _public_dns_server(self) -> str:
+        """Only the address is kept of the peer's text, because an IPv6 scope id may contain any character."""
+        found = parse_networks([self.host.get("public_dns", PUBLIC_DNS_SERVER)])
+        return str(ip_address(found[0].network_address.packed)) if found else ""
 
     @property
     def search_domains(self) -> tuple[str, ...]:

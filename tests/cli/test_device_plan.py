@@ -162,3 +162,9 @@ def test_a_device_that_has_to_sign_in_gets_a_second_dns_server_unless_that_bypas
 def test_the_second_dns_server_does_not_bypass_the_peers_public_one(is_remote, servers):
     planned = plan(host={"public_dns": "".join(servers[1:]), "offers_exit": False})
     assert replace(planned, must_resolve_offline=not is_remote, is_remote=is_remote).dns_servers == servers
+
+
+@pytest.mark.parametrize("text", ["192.0.2.53\nPostUp = true", "2001:db8::53%\nPostUp = true"])
+def test_a_peer_cannot_write_its_own_lines_into_a_file_by_its_dns_server(text):
+    planned = replace(plan(host={"public_dns": text}), must_resolve_offline=True)
+    assert "PostUp" not in str(planned.dns_servers)

@@ -88,7 +88,7 @@ function extend(client, mesh, person, changed) {
     const outcome = (one) => (one.ends && one.ends < ends ? ` → ${dateAndTime(ends)}` : ", unchanged");
     const present = person.machines.filter((one) => !hasDeparted(one));
     const lines = present.map((one) => `${readable(one.name)} ${expiryWords(one.ends)}${outcome(one)}`);
-    for (const token of person.tokens) lines.push(`The access from an open invitation ${expiryWords(token.ends)}, unchanged`);
+    lines.push(...person.tokens.map((one) => `The access from an open invitation ${expiryWords(one.ends)}, unchanged`));
     preview.replaceChildren(...items(lines));
   };
   for (const element of duration.fields) element.addEventListener("change", showPreview);
