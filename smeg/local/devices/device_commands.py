@@ -221,5 +221,6 @@ class DeviceCommands:
         return f"run this on a peer: {', '.join(peers[:_PEERS_SHOWN]) or 'the mesh has none at the moment'}"
 
     def _save_devices(self, devices: tuple[Device, ...], response: R) -> Change[R]:
+        """The response waits for the annexes, because all lists of devices are read from them."""
         files = replace(self._committer.stored, statics=devices)
-        return Change(files=files, response=response, on_saved=lambda now: self.announce())
+        return Change(files=files, response=response, waits_for_annexes=True, on_saved=lambda now: self.announce())

@@ -43,6 +43,7 @@ def test_tags_do_not_follow_a_key_to_another_peer_nor_come_back_with_it() -> Non
     admin, plain = world.hosts
     add(admin, tags=["family"])
     admin.ask("delete-static", mesh="demo", name="phone")
+    assert seen(world, "name") == []
     add(plain)
     assert seen(world, "tags") == [[]]
     plain.ask("delete-static", mesh="demo", name="phone")

@@ -35,6 +35,17 @@ def test_the_handshake_reports_of_a_full_peer_and_spare_fit():
 
 
 @pytest.mark.slow
+def test_the_list_shows_each_change_as_soon_as_its_command_has_returned():
+    (peer,) = Company(1).hosts
+    for name in "abc":
+        peer.do("add-device", name=name, wireguard=wireguard_text(name.encode() * 32))
+        assert name in names(peer)
+    for name in "abc":
+        peer.do("delete-static", name=name)
+        assert name not in names(peer)
+
+
+@pytest.mark.slow
 def test_the_last_device_is_added_renewed_restored_and_removed():
     world = Company(2)
     admin, peer = world.hosts
