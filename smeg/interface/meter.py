@@ -27,6 +27,7 @@ from smeg.interface.interface_planner import InterfacePlanner
 from smeg.interface.measured_paths import Echo, MeasuredPaths
 from smeg.interface.route_mtus import device_routes, ipv4_route_mtus, ipv6_route_mtus
 from smeg.interface.underlay import Underlay
+from smeg.model.membership.members import Members
 from smeg.model.timeouts import TimeoutMargin
 from smeg.model.tracked_map import changed_keys
 from smeg.model.tunnels.interface import Table
@@ -51,6 +52,7 @@ class PathMeter:
         self._planner = planner
         self._underlay = underlay
         self._paths = MeasuredPaths()
+        self._members = Members()
         self._member_mtus: Mapping[NodeKey, int] = {}
         self._route_mtus: Mapping[tuple[Table, IPv6Network], int] | None = None
         """The MTUs that the routes were given last. None if they may still have those of the previous daemon."""
@@ -76,6 +78,13 @@ class PathMeter:
 
     def restart(self, members: Container[NodeKey]) -> None:
         self._paths.restart(members)
+
+    def members_changed(self, after: Members) -> None:
+        """Measure the paths again to the relayed clients that have changed their own relay, which is the second hop."""
+        before, self._members = self._members, after
+        changed = (key for key in after.changed_since(before) if key in before and key in after)
+        moved = {key for key in changed if before[key].record.via[:1] != after[key].record.via[:1]}
+        self._paths.restart({key for key in moved if key in self._planner.relayed})
 
     def paths_changed(self) -> None:
         """Measure the paths again that were renegotiated. A changed path to a peer may concern all members."""

@@ -128,6 +128,8 @@ class TunnelMonitor:
                 self._prober.update(now)
             self._diagnoser.initiator.forget(outdated)
         match message:
+            case m.MembersChanged():
+                self._meter.members_changed(message.members)
             case m.PathsChanged():
                 self._paths_changed(now)
             case m.TcpTunnels():

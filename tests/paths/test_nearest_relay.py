@@ -1,6 +1,6 @@
 """Clients relay within their region, measure rarely, and do not flap."""
 
-from collections import Counter
+from collections import Counter, defaultdict
 from itertools import pairwise
 from random import Random
 
@@ -8,15 +8,14 @@ import pytest
 
 from scenarios.runner.testbed import ResolvedAction
 from scenarios.script.actions import PowerOff
-from scenarios.script.model import Group, Script
-from scenarios.simulated.testbed import SimulatedTestbed
+from scenarios.simulated.underlay import InternetUnderlay as Underlay
 from smeg.documents.limits import Limit
 from smeg.local.connectivity.own_relay import RETURN_AFTER, RelayChoice
 from smeg.paths.evidence.peer_latencies import BURST, PROBES_PER_PEER, PeerLatencies
 from smeg.paths.nearest_relay import nearest_relay
 from smeg.replacing import replace
 from smeg.schedule import Schedule
-from tests.paths.random_networks import Nobody
+from tests.measuring.relay_failover import three_regions
 from tests.paths.sample_members import clients, everybody
 from tests.paths.talking import talk
 
@@ -85,17 +84,28 @@ def test_the_probes_stay_within_their_budget(peers, loss):
 
 
 @pytest.mark.slow
+def test_the_rtt_is_measured_again_when_the_other_end_changes_its_relay(monkeypatch):
+    replies, rtt = defaultdict(list), 0.4
+    monkeypatch.setattr(Underlay, "send_echo", lambda own, _, to, number, size: replies[own].append((to, number, rtt)))
+    monkeypatch.setattr(Underlay, "take_echo_replies", lambda own: replies.pop(own, []))
+    stage, pair = three_regions(1, seed=1), [("ac-1", "bc-1")]
+    stage.run(85)
+
+    def row(own, other):
+        return next(row for row in stage.hosts[own].dashboard.members("demo")["members"] if row["name"] == other)
+
+    talk(stage, pair, 40)
+    assert row("ac-1", "bc-1")["round_trip_ms"] == 400
+    stage.do(ResolvedAction(PowerOff(()), hosts=(row("bc-1", "ac-1")["relay"],)))
+    rtt = 0.1
+    talk(stage, pair, 10)
+    assert row("ac-1", "bc-1")["round_trip_ms"] == 100
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize("size", [2, pytest.param(30, marks=pytest.mark.long)])
 def test_clients_relay_in_their_region_also_after_a_failover(size):
-    groups = []
-    for region in "abc":
-        place = {"region": region, "distance": 0.025}
-        groups += Group(f"{region}p", 2, **place), Group(f"{region}c", size, "client", True, "random", **place)
-    nodes = 3 * (2 + size)
-    stage = SimulatedTestbed(
-        Script("regions", "", nodes, tuple(groups), {"demo": tuple(g.name for g in groups)}), nodes, 1
-    )
-    stage.set_up(Nobody())
+    stage = three_regions(size, seed=1)
     names = {host.key: name for name, host in stage.hosts.items()}
 
     def relays():
