@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from scenarios.simulated.testbed import SimulatedTestbed
+
 STEP = 0.2
 """Seconds between two pings."""
 
 
-def talk(stage, pairs: list[tuple[str, str]], seconds: float) -> list[tuple[str, str]]:
+def talk(stage: SimulatedTestbed, pairs: list[tuple[str, str]], seconds: float) -> list[tuple[str, str]]:
     """Ping for so many seconds. Returns the pairs whose last ping was lost."""
     for _ in range(round(seconds / STEP)):
         stage.ping_pairs(pairs)
