@@ -171,6 +171,8 @@ class Mesh(Scheduled):
     def act(self, schedule: Schedule) -> list[Message]:
         out = self._advance(schedule)
         if self._lifecycle.active:
+            if self._recovery.copy_late_devices():
+                out += self._behaviours.devices.announce()
             for behaviour in self._behaviours.in_order:
                 out += self._background.run(behaviour.act, schedule)
         # Run one command per call, so that the background tasks react to it before anything is published.

@@ -3,6 +3,9 @@
 Other members have this node's newest record and annexes. So a restored node (`StoredMesh.stale`) publishes nothing
 until it has received these, and copies its profile and devices from them. It then publishes its restore time. A daemon
 that sees a later one than its own stops the mesh.
+
+The wait has a timeout, because all other members may be offline. Devices that arrive later are still copied, unless
+this daemon has changed its devices meanwhile.
 """
 
 from __future__ import annotations
@@ -20,6 +23,7 @@ from smeg.local.context import MeshContext
 from smeg.local.identity import restore_annex
 from smeg.local.record import sign_with_counter_jump
 from smeg.model.devices import device_list, evictions
+from smeg.model.devices.device_list import Device
 from smeg.problems.members import REPLACED_BY_RESTORE
 from smeg.replacing import replace
 from smeg.schedule import Schedule
@@ -41,6 +45,8 @@ class BackupRecovery:
         self._replicated_annexes: Mapping[str, Annex] = {}
         self._is_recovering = False
         self._timeout_at = self._wait_until = 0.0
+        self._copied_devices: tuple[Device, ...] | None = None
+        """The devices that the recovery has saved. None once this daemon has changed them."""
         self._duplicate_restored_at = 0
         """The restore time that a daemon with the same keys has reported directly. Its annex may never arrive here."""
 
@@ -107,6 +113,20 @@ class BackupRecovery:
             stale=False,
         )
         self._committer.commit(Change(files=files, documents=(resigned.raw,), retry=True, on_saved=self._introduce))
+        self._copied_devices = files.statics
+
+    def copy_late_devices(self) -> bool:
+        """Save the published devices if they are not the copied ones, and so are newer. Returns whether it did."""
+        stored, annexes = self._committer.stored, self._replicated_annexes
+        if self._copied_devices != stored.statics:
+            self._copied_devices = None
+        if self._copied_devices is None or device_list.LABEL not in annexes or self._committer.is_writing_files:
+            return False
+        self._copied_devices = device_list.published_devices(annexes)
+        if self._copied_devices == stored.statics:
+            return False
+        self._committer.commit(Change(files=replace(stored, statics=self._copied_devices), retry=True))
+        return True
 
     def _introduce(self, now: float) -> list[Message]:
         """Contact some peers. That is the only way to learn of an eviction of this node since the backup."""

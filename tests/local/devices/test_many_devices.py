@@ -66,6 +66,28 @@ def test_the_last_device_is_added_renewed_restored_and_removed():
 
 
 @pytest.mark.slow
+def test_a_peer_that_is_restored_while_alone_gets_its_newest_devices_later():
+    world = Company(2)
+    admin, peer = world.hosts
+    world.hire(peer)
+    peer.add_device("removed")
+    backup = peer.disk.copy()
+    peer.add_device("added")
+    peer.does("device", "remove", "removed")
+    admin.kill()
+    peer.restore(backup)
+    assert names(peer) == {"removed"}
+    admin.start()
+    world.run(60)
+    assert names(admin) == names(peer) == {"added"}
+    peer.add_device("later")
+    peer.does("device", "remove", "added")
+    peer.restart()
+    world.run(10)
+    assert names(admin) == names(peer) == {"later"}
+
+
+@pytest.mark.slow
 def test_an_admin_evicts_more_devices_of_an_offline_peer_than_one_annex_holds():
     world = Company(2)
     admin, peer = world.hosts
