@@ -15,11 +15,11 @@ import pytest
 
 from smeg.edges.netstack.inbound import MAX_PER_SOURCE
 from smeg.edges.netstack.streams import reset_at_close
-from tests.daemons.conversations import by_connect, by_socks, connect, listen, play
+from tests.daemons.conversations import by_connect, by_socks, connect, listen, play, read_to_end
 from tests.daemons.fresh import fresh
 from tests.daemons.unprivileged import Unprivileged, behind_squid, serve_name
 from tests.helpers.left_out import need
-from tests.helpers.nodes import Node, make_world, wait_for, wait_for_value
+from tests.helpers.nodes import GENEROUS, Node, make_world, wait_for, wait_for_value
 from tests.helpers.pasting import recipes
 
 pytestmark = pytest.mark.slow
@@ -85,6 +85,16 @@ def test_conversations_end_as_through_a_tun_interface(mesh, seeds):
             expected = play(seed, partial(connect, tun.host, rows["db"]["address"], 7000), at_db)
             for name, way in ways.items():
                 assert play(seed, *way) == expected, (name, seed)
+
+
+def test_a_reset_right_after_the_handshake_reaches_a_published_port(mesh):
+    with listen(mesh.user.host, 7001) as listening:
+        for attempt in range(200):
+            with connect(mesh.db.host, mesh.rows["user"]["address"], 7001) as client:
+                reset_at_close(client)
+            with listening.accept()[0] as server:
+                server.settimeout(GENEROUS)
+                assert read_to_end(server) == (b"", "reset"), attempt
 
 
 @pytest.mark.parametrize("is_reset", [False, True])

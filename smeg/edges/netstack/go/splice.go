@@ -74,24 +74,26 @@ func splice(h handle, attached net.Conn, queue *waiter.Queue, endpoint tcpip.End
 		state := tcp.EndpointState(endpoint.State())
 		return state == tcp.StateError || state == tcp.StateClose
 	})
-	linger := func(seconds int) {
-		if socket, isTCP := attached.(*net.TCPConn); isTCP {
-			socket.SetLinger(seconds)
-		}
-	}
-	linger(0)
+	setLinger(attached, 0)
 	results := make(chan bool, 2)
 	go func() { results <- pump(remote, local) }()
 	go func() { results <- pump(local, remote) }()
 	select {
 	case isClean := <-results:
 		if isClean {
-			linger(-1)
+			setLinger(attached, -1)
 			return
 		}
 	case <-h.Done():
 	}
 	endpoint.Abort()
+}
+
+// setLinger with 0 makes closing send a reset, and with -1 an ordinary FIN.
+func setLinger(connection net.Conn, seconds int) {
+	if socket, isTCP := connection.(*net.TCPConn); isTCP {
+		socket.SetLinger(seconds)
+	}
 }
 
 func refusesData(socket net.Conn) bool {

@@ -105,6 +105,7 @@ func (n *node) accept(request *tcp.ForwarderRequest) {
 		request.Complete(true)
 		return
 	}
+	setLinger(local, 0) // The handshake fails if a reset follows it at once.
 	var queue waiter.Queue
 	endpoint, failure := request.CreateEndpoint(&queue)
 	if request.Complete(failure != nil); failure == nil {
