@@ -21,8 +21,9 @@ def measure(clients: int) -> Iterator[tuple[str, str]]:
     for peers in PEERS:
         busiest = []
         for _ in range(MESHES):
-            rings = Rings.of(tuple(sorted(NodeKey(random.randbytes(KEY_BYTES)) for _ in range(peers))))
-            busiest.append(max(Counter(peer for key in keys for peer in rings.preferred_peers(key)).values()))
+            drawn = tuple(sorted(NodeKey(random.randbytes(KEY_BYTES)) for _ in range(peers)))
+            rings = Rings.of(drawn, balanced=frozenset(keys))
+            busiest.append(max(Counter(peer for key in keys for peer in rings.upstream(key)).values()))
         mean, usual, most = CLIENT_PEERS * clients / peers, median(busiest), max(busiest)
         of_busiest = f"median {usual:,.0f} ({usual / mean:.2f} times), at most {most:,} ({most / mean:.2f} times)"
         yield f"clients of each of {peers} peers", f"mean {mean:,.0f}; the busiest peer: {of_busiest}"

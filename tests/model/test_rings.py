@@ -265,9 +265,30 @@ def test_ten_peers_share_3000_clients_evenly_and_a_join_tests_only_the_newcomer(
     before = Rings(peers, clients[1:], None, frozenset(clients[1:]))
     assert max(len(before.clients_of(peer)) for peer in peers) <= 1.25 * 600
     after, tested = Rings(peers, clients, before, frozenset(clients)), []
-    monkeypatch.setattr(after, "preferred_peers", lambda key, _: tested.append(key) or ())
+    monkeypatch.setattr(after, "upstream", lambda key, _: tested.append(key) or ())
     after.clients_of(peers[0], {clients[5]})
     assert tested == [clients[0]]
+
+
+@pytest.mark.slow
+def test_peers_that_are_close_together_on_a_ring_still_share_the_clients_evenly():
+    keys = [blake2b(b"%d" % number, digest_size=32).digest() for number in range(1000)]
+    by_position = sorted(keys[:100], key=ring_positions)
+    peers, clients = tuple(sorted([*by_position[:2], by_position[50]])), tuple(sorted(keys[100:]))
+    rings = Rings(peers, clients, None, frozenset(clients))
+    assert max(len(rings.clients_of(peer)) for peer in peers) <= 1.25 * 600
+
+
+@QUICK
+@given(meshes())
+def test_a_client_keeps_one_monitor_when_the_other_fails(mesh):
+    peers, clients, dead = mesh
+    rings = rings_of(peers, clients)
+    for client in rings.balanced:
+        monitors = rings.upstream(client, dead)
+        assert monitors[:1] == list(rings.preferred_peers(client, dead)[:1])
+        for failed in monitors:
+            assert set(monitors) - {failed} <= set(rings.upstream(client, dead | {failed}))
 
 
 @pytest.mark.slow

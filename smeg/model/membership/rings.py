@@ -13,7 +13,9 @@ Clients are assigned differently, to balance the load. With a single position pe
 peers would carry nearly three times the mean. So a client has `PROBES` positions, and takes the peer that is nearest to
 any of them (multi-probe consistent hashing: Appleton and O'Reilly, 2015, arXiv:1505.00062). As with rendezvous hashing,
 a joining or leaving peer moves only its own clients, but a client need not hash all peers.
-Older versions use that only for relays. So the upstream of a client that is not `balanced` are its successors on the
+The first upstream peer is the nearest on the first ring, which is also the default relay. The second is the nearest on
+the second ring. The runner-up on the first ring would be uneven, because it is often just the next peer there.
+Older versions use probes only for relays. So the upstream of a client that is not `balanced` are its successors on the
 first two rings.
 """
 
@@ -53,7 +55,7 @@ def ring_positions(key: NodeKey) -> list[int]:
 
 
 def probes(key: NodeKey) -> list[int]:
-    """The positions on the first ring from which a client searches for the peer that carries its traffic."""
+    """The positions on a ring from which a client searches for its peers."""
     positions: list[int] = []
     for number in range(PROBES // RINGS):
         digest = blake2b(key, digest_size=_POSITIONS.size, salt=bytes([number]), person=b"smeg-probes").digest()
@@ -154,18 +156,18 @@ class Rings:
         self.peers = peers
         self.clients = clients
         self.balanced = balanced
-        """The clients whose upstream are their `preferred_peers`."""
+        """The clients whose upstream are chosen by their `probes`."""
         old_peers, old_rings = (similar.peers, similar._rings) if similar else ((), ())
         old_clients, old_client_rings = (similar.clients, similar._client_rings) if similar else ((), ())
         self._rings: _RingSet = _build_rings(peers, RINGS, old_peers, old_rings)
         self._client_rings: _RingSet = _build_rings(clients, CLIENT_PEERS, old_clients, old_client_rings)
         self._index_cache: dict[NodeKey, tuple[int, ...]] = {}
         """For each key that was asked about: on each ring, the index of the first peer at or after its position."""
-        self._preferred_cache: dict[NodeKey, tuple[NodeKey, ...]] = {}
-        """For each client that was asked about: the peers that it prefers if none is skipped."""
+        self._preferred_cache: tuple[dict[NodeKey, tuple[NodeKey, ...]], ...] = ({}, {})
+        """For two rings, and each client that was asked about: the peers that it prefers if none is skipped."""
         self._assignments: dict[NodeKey, _Assignment] = {}
         # These caches depend only on the peers. They are reset when they have collected many former clients.
-        cached_keys = max(len(similar._index_cache), len(similar._preferred_cache)) if similar else 0
+        cached_keys = max(len(similar._index_cache), len(similar._preferred_cache[0])) if similar else 0
         if similar is not None and similar.peers == peers and cached_keys <= 2 * (len(peers) + len(clients)):
             self._index_cache, self._preferred_cache = similar._index_cache, similar._preferred_cache
             self._assignments = similar._assignments
@@ -248,7 +250,8 @@ class Rings:
     def upstream(self, key: NodeKey, skip: Container[NodeKey] = NOBODY) -> list[NodeKey]:
         """The distinct peers to which a client connects."""
         if key in self.balanced:
-            return list(self.preferred_peers(key, skip))
+            first = self.preferred_peers(key, skip)[:1]
+            return _distinct([*first, *self._preferred_on(1, key, skip)])[:CLIENT_PEERS]
         peers: list[NodeKey] = []
         for ring, index in enumerate(self._indexes(key)[:CLIENT_PEERS]):
             if (peer := self._after(ring, index, skip, key, *peers)) is not None:
@@ -257,20 +260,23 @@ class Rings:
 
     def preferred_peers(self, client: NodeKey, skip: Container[NodeKey] = NOBODY) -> tuple[NodeKey, ...]:
         """The two peers that should preferably carry a client's traffic, the better one first."""
-        cached = self._preferred_cache.get(client)
+        return self._preferred_on(0, client, skip)
+
+    def _preferred_on(self, ring: int, client: NodeKey, skip: Container[NodeKey]) -> tuple[NodeKey, ...]:
+        cached = self._preferred_cache[ring].get(client)
         if cached is None:
-            cached = self._preferred_cache[client] = self._nearest(client, CACHED_PREFERRED_PEERS, NOBODY)
+            cached = self._preferred_cache[ring][client] = self._nearest(client, CACHED_PREFERRED_PEERS, NOBODY, ring)
         # The distance of a peer does not depend on other peers. So skipped peers can simply be left out.
         peers = tuple(key for key in cached if key not in skip)[:CLIENT_PEERS]
         if len(peers) < CLIENT_PEERS and len(cached) < len(self.peers):
-            peers = self._nearest(client, CLIENT_PEERS, skip)
+            peers = self._nearest(client, CLIENT_PEERS, skip, ring)
         return peers
 
-    def _nearest(self, client: NodeKey, count: int, skip: Container[NodeKey]) -> tuple[NodeKey, ...]:
-        """The `count` peers that are nearest, on the first ring, after any of the client's `probes`."""
+    def _nearest(self, client: NodeKey, count: int, skip: Container[NodeKey], number: int = 0) -> tuple[NodeKey, ...]:
+        """The `count` peers that are nearest, on the ring with this `number`, after any of the client's `probes`."""
         if not self._rings:
             return ()
-        ring = self._rings[0]
+        ring = self._rings[number]
         size = len(ring.keys)
         distances: dict[NodeKey, int] = {}
         for probe in probes(client):
@@ -301,7 +307,7 @@ class Rings:
         if last is None or last.dead_peers != dead:
             last = _Assignment(dead, NOBODY, NOBODY)
         if last.among is not self.balanced:
-            added = (key for key in self.balanced - last.among if peer in self.preferred_peers(key, dead))
+            added = (key for key in self.balanced - last.among if peer in self.upstream(key, dead))
             last = self._assignments[peer] = _Assignment(
                 dead, self.balanced, (last.clients & self.balanced).union(added)
             )
