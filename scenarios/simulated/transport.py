@@ -146,12 +146,12 @@ class SimulatedTransport(BaseTransport):
             self._handle_new_sender(curve, socket.round_trip(), socket.remote.local_address(), now)
             socket.send(hello_answer(""))
             return
-        if self._inbound.get(curve) == [socket]:
-            self._events.append(InboundClosed(curve))
         self._close_inbound(socket)
 
     def _close_inbound(self, socket: Socket) -> None:
         curve = self._accepted.pop(socket)
+        if self._inbound.get(curve) == [socket]:
+            self._events.append(InboundClosed(curve))
         self._ready_inbound.pop(socket, None)
         if others := [each for each in self._inbound.pop(curve, ()) if each is not socket]:
             self._inbound[curve] = others
