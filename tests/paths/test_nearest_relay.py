@@ -37,12 +37,16 @@ def test_equally_near_peers_share_the_clients():
     assert max(chosen.values()) < 180
 
 
-@pytest.mark.parametrize("flaw", ["", "temporary", "decrypting", "silent", "unfit", "down", "lag", "failed"])
+@pytest.mark.parametrize("flaw", ["", "temporary", "decrypting", "nat", "silent", "unfit", "down", "lag", "failed"])
 def test_a_flawed_peer_never_wins_by_nearness(flaw):
     own, members = clients()[0], everybody()
     by_hash, near = members.rings.preferred_peers(own)
     peer, choice = members[near], RelayChoice(own, near if flaw == "failed" else by_hash)
-    changes = {"temporary": {"limit": Limit(ends=2**32)}, "decrypting": {"record": replace(peer.record, relays=False)}}
+    changes = {
+        "temporary": {"limit": Limit(ends=2**32)},
+        "decrypting": {"record": replace(peer.record, relays=False)},
+        "nat": {"record": replace(peer.record, diallable=False)},
+    }
     members = members.change({near: replace(peer, **changes.get(flaw, {}))})
     options = {flaw: frozenset([near])} if flaw in ("silent", "unfit", "down") else {"lag": float(flaw == "lag")}
     choice.update(members, frozenset(), Schedule(0), silent=frozenset([near]))

@@ -238,6 +238,27 @@ def test_a_client_moves_at_once_when_its_relay_dies_and_returns_when_that_has_li
     assert update(choice, 5.0 + RETURN_AFTER) is None
 
 
+def test_a_peer_behind_nat_relays_only_while_no_other_peer_can() -> None:
+    own, members = clients()[0], everybody()
+    *gates, public = sorted(peers(), key=lambda key: key not in members.rings.preferred_peers(own))
+    members = members.change(
+        {key: replace(members[key], record=replace(members[key].record, diallable=False)) for key in gates}
+    )
+    choice = RelayChoice(own)
+    choice.update(members, NOBODY, Schedule(0.0))
+    assert choice.relay == public
+    choice.update(members, frozenset([public]), Schedule(1.0))
+    assert choice.relay in gates
+    for now in (2.0, 2.0 + RETURN_AFTER):
+        choice.update(members, NOBODY, Schedule(now))
+    assert choice.relay == public
+    # Only the relay and the standby have tunnels, so the failed peer does not stay silent.
+    choice.update(members, NOBODY, Schedule(100.0), silent=frozenset([public]))
+    for now in (101.0, 101.0 + RETURN_AFTER):
+        choice.update(members, NOBODY, Schedule(now))
+    assert choice.relay in gates
+
+
 def test_a_peer_that_comes_and_goes_gets_no_client_back() -> None:
     own = clients()[0]
     best, second = everybody().rings.preferred_peers(own)

@@ -43,7 +43,9 @@ def paths_after(stage: SimulatedTestbed, pairs: list[tuple[str, str]], seconds: 
     return {stage.path(*pair) for pair in pairs}
 
 
-@pytest.mark.parametrize(("seed", "gates"), [(0, 1), (2, 2), *long_cases((1, 1), (2, 1), (0, 2), (1, 2), (3, 2))])
+@pytest.mark.parametrize(
+    ("seed", "gates"), [(0, 1), (2, 2), *long_cases((1, 1), (2, 1), (0, 2), (1, 2), (3, 2), (0, 4), (1, 4))]
+)
 def test_all_paths_become_direct_and_do_so_again_when_the_nat_has_forgotten_them(seed: int, gates: int) -> None:
     stage = started(seed, gates)
     pairs = list(permutations(stage.hosts, 2))
@@ -52,11 +54,15 @@ def test_all_paths_become_direct_and_do_so_again_when_the_nat_has_forgotten_them
     assert paths_after(stage, pairs, 40.0) == {"direct"}
 
 
-def test_a_client_whose_monitored_peers_are_both_gates_prunes_nobody() -> None:
-    stage = started(seed=2, gates=2)
+def is_monitored_by_gates(stage: SimulatedTestbed) -> bool:
     laptop = stage.hosts["laptop-1"]
     (view,) = laptop.mesh_views.values()
-    assert stage.hosts["hub-1"].key not in view.members.rings.upstream(laptop.key)
+    return stage.hosts["hub-1"].key not in view.members.rings.upstream(laptop.key)
+
+
+def test_a_client_whose_monitored_peers_are_both_gates_prunes_nobody() -> None:
+    stage = next(filter(is_monitored_by_gates, (started(seed, gates=2) for seed in range(20))))
+    (view,) = stage.hosts["laptop-1"].mesh_views.values()
     assert not stage.world.run(300.0, lambda: bool(view.pruned))
 
 

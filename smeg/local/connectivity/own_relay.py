@@ -10,6 +10,7 @@ sends nothing itself, it learns that from the other members (`smeg/paths/agreeme
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
+from collections.abc import Set as AbstractSet
 
 from smeg import messages as m
 from smeg.core import Message
@@ -132,7 +133,7 @@ class RelayChoice:
         self._failed_until = {
             key: until for key, until in self._failed_until.items() if key not in pruned and not schedule.is_due(until)
         }
-        best = next(iter(members.rings.preferred_peers(self._own, Relays(members, pruned, down).avoided)), None)
+        best = self._by_hash(members, Relays(members, pruned, down).avoided)
         if best is None:
             self._better_peer = None
             self._end_search()
@@ -161,12 +162,21 @@ class RelayChoice:
         else:
             self._return_to(best, schedule)
 
+    def _by_hash(self, members: Members, avoided: AbstractSet[NodeKey]) -> NodeKey | None:
+        """A peer behind NAT is a last resort, because a client needs gossip with its relay to negotiate paths."""
+        preferred = members.rings.preferred_peers(self._own, avoided)
+        if preferred and members[preferred[0]].is_undiallable_peer:
+            behind_nat = (key for key in members.peers if members[key].is_undiallable_peer)
+            skipped = {*avoided, *behind_nat, *self._failed_until}
+            preferred = members.rings.preferred_peers(self._own, skipped) or preferred
+        return next(iter(preferred), None)
+
     def _nearest(self, by_hash: NodeKey, members: Members, rtts: Mapping[NodeKey, float], unusable: _Keys) -> NodeKey:
         def may_win(peer: NodeKey) -> bool:
-            is_trusted = (
-                members.is_peer(peer) and not members[peer].is_temporary and peer not in members.decrypting_relays
-            )
-            return is_trusted and peer not in unusable and peer not in self._failed_until
+            if not members.is_peer(peer) or peer in unusable or peer in self._failed_until:
+                return False
+            is_trusted = not members[peer].is_temporary and peer not in members.decrypting_relays
+            return is_trusted and not members[peer].is_undiallable_peer
 
         return nearest_relay(
             self._own, by_hash, {key: rtt for key, rtt in rtts.items() if key == by_hash or may_win(key)}
