@@ -50,6 +50,8 @@ class Change(Struct, Generic[R], frozen=True, kw_only=True):
     """False for routine documents that no command reads, so that a stream of them cannot starve commands."""
     on_saved: Callable[[float], list[Message]] = lambda now: []
     on_failed: Callable[[Problem, float], list[Message]] = lambda problem, now: []
+    annexes_may_fail: bool = False
+    """Whether the command succeeds even if its annexes cannot be written yet. They are retried in any case."""
 
 
 class _PendingChange(Struct):
@@ -72,6 +74,8 @@ class Committer:
         """The numbers of the blocking changes that are on disk but not yet in the directory."""
         self._ready_replies: list[m.Reply] = []
         self._replies_after_annexes: list[m.Reply] = []
+        self._saved_requests: frozenset[int] = frozenset()
+        """The last command that has been saved, and whose `annexes_may_fail`."""
 
     @property
     def is_writing_files(self) -> bool:
@@ -131,6 +135,8 @@ class Committer:
         if not change.waits_for_annexes:
             return replies
         self._replies_after_annexes += replies
+        if change.annexes_may_fail:
+            self._saved_requests = frozenset(reply.request_id for reply in replies)
         for pending in self._pending.values():
             if pending.failure is not None:
                 pending.send_at = 0.0
@@ -192,5 +198,6 @@ class Committer:
         """Keep a failed change for `act` to retry, and report the error to the waiting users now."""
         waiting = [*pending.replies, *self._take_replies_after_annexes()]
         pending.replies, pending.failure = [], problem
-        hint = f"{problem.hint}; smeg-node then completes this by itself"
-        return [m.Reply(reply.request_id, problem=replace(problem, hint=hint)) for reply in waiting]
+        error = replace(problem, hint=f"{problem.hint}; smeg-node then completes this by itself")
+        saved = self._saved_requests
+        return [reply if reply.request_id in saved else m.Reply(reply.request_id, problem=error) for reply in waiting]

@@ -73,6 +73,17 @@ def test_a_command_that_waits_behind_a_failed_change_has_it_repeated_immediately
     committer.raise_if_write_failed()
 
 
+@pytest.mark.parametrize("may_fail", [False, True])
+def test_a_saved_change_is_reported_as_failed_only_if_it_needs_its_annexes(may_fail: bool) -> None:
+    committer, files = Committer(STORED), replace(STORED, statics=(PHONE,))
+    committer.commit(Change(files=files, response={}, waits_for_annexes=True, annexes_may_fail=may_fail), request_id=7)
+    assert committer.saved(1, 0.0) == []
+    committer.commit_annexes((b"annex",))
+    (reply,) = committer.failed(2, FULL, 0.0)
+    assert (reply.request_id, reply.problem is None) == (7, may_fail)
+    assert committer.has_failed_changes
+
+
 def test_a_command_waits_for_the_change_before_it_and_sees_whether_that_was_undone() -> None:
     context = context_of(MESH, OWN, root_seed=MESH.root)
     context.lifecycle.state = State.ACTIVE

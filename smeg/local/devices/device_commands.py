@@ -153,7 +153,8 @@ class DeviceCommands:
             response["unseen_by"] = abridged_list(older)
         if (backup := backup_peer_of(new, self._context.directory.members)) is not None:
             response["spare"] = describe_backup_peer(self._context.directory.members[backup])
-        return replace(self._save_devices((*others, new), response), documents=documents)
+        # After an error, the saved key would stay without its file.
+        return replace(self._save_devices((*others, new), response), documents=documents, annexes_may_fail=True)
 
     @method_handles(commands.DELETE_DEVICE)
     def delete(self, arguments: commands.DeleteDeviceRequest) -> Change[DeletedDevice]:
