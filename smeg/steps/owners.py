@@ -9,7 +9,7 @@ from smeg.commands.admins import ADMIN_LIST, ADMIN_REMOVE
 from smeg.commands.declaration import Ask
 from smeg.commands.invitations import CANCEL_TOKEN
 from smeg.commands.members import EVICT, Evicted
-from smeg.commands.owners import OWNED_MACHINES, OwnedMachine, OwnedToken
+from smeg.commands.owners import OWNED_MACHINES, OwnedMachine, OwnedMachines, OwnedToken
 from smeg.commands.values import Changed, ProblemRow, problem_row
 from smeg.dns_labels import label_or_text
 from smeg.errors import LocalError, Problem, suppress_codes
@@ -35,12 +35,26 @@ class OwnerAccess(NamedTuple):
     tokens: list[OwnedToken]
 
 
+def outdated_daemon_error() -> LocalError:
+    """A daemon of release 1.7 ignores the request for absent machines and tokens, and so seems to know none."""
+    message = "the running smeg-node is too old to list the machines that have left"
+    return LocalError("daemon-outdated", message, "run `smeg-cli service restart`")
+
+
+def list_owned(ask: Ask, mesh: str) -> OwnedMachines:
+    """All machines and tokens that have an owner. Raises `LocalError`."""
+    listed = ask(OWNED_MACHINES({"mesh": mesh, "departed": True, "tokens": True}))
+    if "tokens" not in listed:
+        raise outdated_daemon_error()
+    return listed
+
+
 def access_of(ask: Ask, mesh: str, owner: str) -> OwnerAccess:
     """`owner` is a name or an id. Raises `LocalError` unless exactly one person has it."""
     name = label_or_text(owner.removeprefix("user:"))
-    listed = ask(OWNED_MACHINES({"mesh": mesh, "departed": True, "tokens": True}))
+    listed = list_owned(ask, mesh)
     machines = [row for row in listed["machines"] if is_called(Owner(row["owner_id"], row["owner"]), name)]
-    tokens = [row for row in listed.get("tokens", ()) if is_called(Owner(row["owner_id"], row["owner"]), name)]
+    tokens = [row for row in listed["tokens"] if is_called(Owner(row["owner_id"], row["owner"]), name)]
     examples = {row["owner_id"]: f"the token {row['id']}" for row in tokens}
     examples |= {row["owner_id"]: row["name"] for row in machines}
     if not examples:

@@ -7,13 +7,13 @@ from collections import Counter, defaultdict
 from typing import TypedDict
 
 from smeg.commands.declaration import Ask
-from smeg.commands.owners import OWNED_MACHINES, OwnedMachine, OwnedToken
+from smeg.commands.owners import OwnedMachine, OwnedToken
 from smeg.commands.values import Changed, ProblemRow, problem_row
 from smeg.errors import LocalError, Problem
 from smeg.membership.inventory import State
 from smeg.model.settings.owners import SIGNED_IN, ordinary_tags
 from smeg.steps.granting import change_permissions
-from smeg.steps.owners import OwnerAccess, failure_row
+from smeg.steps.owners import OwnerAccess, failure_row, list_owned
 
 
 class PersonRow(TypedDict):
@@ -46,11 +46,11 @@ class ExtendedOwner(Changed):
 
 
 def list_people(ask: Ask, mesh: str) -> People:
-    listed, now = ask(OWNED_MACHINES({"mesh": mesh, "departed": True, "tokens": True})), time.time()
+    listed, now = list_owned(ask, mesh), time.time()
     machines: defaultdict[str, list[OwnedMachine]] = defaultdict(list)
     tokens: defaultdict[str, list[OwnedToken]] = defaultdict(list)
     names = {}
-    for token in listed.get("tokens", ()):
+    for token in listed["tokens"]:
         tokens[token["owner_id"]].append(token)
         names[token["owner_id"]] = token["owner"]
     for machine in listed["machines"]:

@@ -263,8 +263,8 @@ def list_(settings: CliSettings, mesh: str) -> None:
 def _show_devices(result: DeviceList) -> None:
     rows = sorted(result.get("devices", []), key=lambda row: cell_text(row, "name"))
     if not rows:
-        report("note", "there are no devices; `smeg-cli device add NAME` adds one")
-        report("hint", "`smeg-cli members --all` also lists the devices of absent peers")
+        report("note", "no peer serves a device; `smeg-cli device add NAME` adds one")
+        report("hint", "`smeg-cli members --all` lists the devices whose peer is absent or has become a client")
         return
     empty = {title for title, field in _OPTIONAL_COLUMNS.items() if not any(row.get(field) for row in rows)}
     columns = {title: cell for title, cell in _COLUMNS.items() if title not in empty}
