@@ -5,7 +5,7 @@ from __future__ import annotations
 from functools import cache
 from itertools import permutations
 
-from hypothesis import given
+from hypothesis import example, given
 from hypothesis import strategies as st
 
 from smeg.documents.addresses import overlay_address
@@ -111,11 +111,13 @@ def agrees(store: NodeStore, wall: int = WALL) -> None:
 
 
 def snapshot(store: NodeStore) -> tuple[object, ...]:
-    return store.members, store.roster.quarantined, store.roster.expired
+    roster = store.roster
+    return store.members, roster.quarantined, roster.expired, roster.forgotten, roster.past_end, roster.departed
 
 
 @QUICK
 @given(ORDERS, st.integers(-20, 20))
+@example([8, 9], 5)  # The second statement changes only the entry of a departed node.
 def test_after_every_statement_the_roster_is_what_the_definition_says(order: list[int], ahead: int) -> None:
     store = NodeStore(universe().mesh.id)
     for step, index in enumerate(order):
