@@ -15,6 +15,7 @@ from functools import cache
 from importlib import import_module
 from inspect import getsource, isclass, signature
 from pathlib import PurePath
+from typing import Any
 
 import click
 
@@ -55,13 +56,23 @@ def paths_in(module: str) -> Iterator[str]:
                 yield from (f"{module}:{name}.{member}" for member in _members(value) if _is_public(member))
 
 
-def describe(path: str) -> Signature:
-    """Raises `ModuleNotFoundError` or `AttributeError` if the path is gone."""
+def _resolve(path: str) -> Any:
     module, _, names = path.partition(":")
     value = import_module(module)
     for name in filter(None, names.split(".")):
         # An attribute of instances has no value in the class.
         value = getattr(value, name, None) if isclass(value) and name in _members(value) else getattr(value, name)
+    return value
+
+
+def _is_constructed_by_click(value: object) -> bool:
+    """Such a class inherits its signature, which depends on the installed version of click."""
+    return isclass(value) and getattr(value.__init__, "__module__", "").startswith("click.")
+
+
+def describe(path: str) -> Signature:
+    """Raises `ModuleNotFoundError` or `AttributeError` if the path is gone."""
+    value = _resolve(path)
     if not is_ours(getattr(value, "__module__", None) or "") or (found := parameters(value)) is None:
         return None
     defaults = {name: _literal(each.default) for name, each in signature(value).parameters.items()}
@@ -78,7 +89,7 @@ def breaks(recorded: Mapping[str, Signature]) -> dict[str, str]:
             if found.get(path.rpartition(".")[0]) != "gone":
                 found[path] = "gone"
             continue
-        if before is None:
+        if before is None or _is_constructed_by_click(_resolve(path)):
             continue
         if today is None or not accepts_all_calls(today[0], before[0]):
             found[path] = f"took {before[0]}, and takes {today and today[0]}"
