@@ -12,7 +12,7 @@ from smeg.commands.members import EVICT, Evicted
 from smeg.commands.owners import OWNED_MACHINES, OwnedMachine, OwnedMachines, OwnedToken
 from smeg.commands.values import Changed, ProblemRow, problem_row
 from smeg.dns_labels import label_or_text
-from smeg.errors import LocalError, Problem, suppress_codes
+from smeg.errors import LocalError, Problem, absent_unknown_error, suppress_codes
 from smeg.model.settings.owners import SIGNED_IN, WHO_IS_WHO, Owner, is_called
 from smeg.replacing import replace
 from smeg.steps.inviting import fetch_tokens
@@ -35,17 +35,11 @@ class OwnerAccess(NamedTuple):
     tokens: list[OwnedToken]
 
 
-def outdated_daemon_error() -> LocalError:
-    """A daemon of release 1.7 ignores the request for absent machines and tokens, and so seems to know none."""
-    message = "the running smeg-node is too old to list the machines that have left"
-    return LocalError("daemon-outdated", message, "run `smeg-cli service restart`")
-
-
 def list_owned(ask: Ask, mesh: str) -> OwnedMachines:
     """All machines and tokens that have an owner. Raises `LocalError`."""
     listed = ask(OWNED_MACHINES({"mesh": mesh, "departed": True, "tokens": True}))
     if "tokens" not in listed:
-        raise outdated_daemon_error()
+        raise absent_unknown_error()
     return listed
 
 

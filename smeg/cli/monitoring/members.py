@@ -46,8 +46,8 @@ from smeg.commands.members import (
     PathFields,
 )
 from smeg.commands.values import NEVER
+from smeg.errors import absent_unknown_error
 from smeg.model.settings.owners import ordinary_tags
-from smeg.steps.owners import outdated_daemon_error
 
 STATES = get_args(MemberState)
 _STATE_CHOICES = ("online", "offline", "disabled", *STATES)
@@ -95,7 +95,7 @@ def _members_in(settings: CliSettings, request: MembersRequest, states: Sequence
         return settings.ask(MEMBERS({**request, "state": cast("list[MemberState]", list(states))}))
     result = settings.ask(MEMBERS(request))
     if request.get("all") and "absent" not in result:
-        raise outdated_daemon_error()
+        raise absent_unknown_error()
     if states:
         result["expired"], result["absent"] = [], []
         result["members"] = [row for row in result["members"] if {row["state"], row.get("presence")} & {*states}]
