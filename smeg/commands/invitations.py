@@ -21,7 +21,7 @@ class WithOwner(TypedDict):
 
 class AdmissionArguments(InMesh, WithOwner):
     role: NotRequired[RoleName]
-    """With `client`, the new node can never be a peer. Default: `peer`."""
+    """With `client`, the new node can only be a client. Default: `peer`."""
     prefixes: NotRequired[Prefixes]
     """The subnets that the new node may share or advertise."""
     exit: NotRequired[bool]

@@ -1,4 +1,4 @@
-"""No command implies that nothing is absent, if the daemon cannot know that."""
+"""Commands do not present an incomplete list of machines or devices as complete."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from tests.helpers.canned_daemon import CannedDaemon
 
 
 @pytest.mark.parametrize("words", ["members paris --all", "owners paris", "evict-owner paris bob --yes"])
-def test_a_daemon_of_release_8_is_not_asked_for_what_it_would_leave_out(daemon: CannedDaemon, words: str) -> None:
+def test_the_incomplete_list_of_a_daemon_of_release_8_is_refused(daemon: CannedDaemon, words: str) -> None:
     daemon.answers["members"] = {"mesh": {"name": "paris"}, "members": [], "statics": [], "expired": []}
     daemon.answers["owned-machines"] = {"machines": []}
     result = run(daemon, *words.split())
