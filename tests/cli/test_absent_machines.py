@@ -23,3 +23,13 @@ def test_an_empty_list_of_devices_points_to_those_that_no_peer_serves(daemon: Ca
     said = run(daemon, "device", "list", "paris").stderr
     assert "no peer serves a device" in said
     assert "members --all" in said
+
+
+@pytest.mark.parametrize(("absent", "warns"), [({}, True), ({"absent": []}, False)])
+def test_a_persons_machines_are_listed_with_a_warning_by_a_daemon_of_release_8(
+    daemon: CannedDaemon, absent: dict, warns: bool
+) -> None:
+    daemon.answers["members"] = {"mesh": {"name": "paris"}, "members": [], "statics": [], "expired": [], **absent}
+    result = run(daemon, "members", "paris", "--owner", "bob")
+    assert result.exit_code == 0
+    assert ("too old" in result.stderr, "service restart" in result.stderr) == (warns, warns)

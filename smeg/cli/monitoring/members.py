@@ -33,7 +33,7 @@ from smeg.cli.output import (
     terminal_width,
 )
 from smeg.cli.parameters import mesh_argument, one_of
-from smeg.cli.program import with_settings
+from smeg.cli.program import report, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.commands.members import (
     MEMBERS,
@@ -94,8 +94,13 @@ def _members_in(settings: CliSettings, request: MembersRequest, states: Sequence
     if states and set(states) <= set(STATES):
         return settings.ask(MEMBERS({**request, "state": cast("list[MemberState]", list(states))}))
     result = settings.ask(MEMBERS(request))
-    if request.get("all") and "absent" not in result:
-        raise absent_unknown_error()
+    if "absent" not in result:
+        outdated = absent_unknown_error()
+        if request.get("all"):
+            raise outdated
+        if request.get("owner") and not states:  # Such a daemon knows `--owner`, so the command must not fail.
+            report("warning", outdated.problem.message)
+            report("hint", outdated.problem.hint)
     if states:
         result["expired"], result["absent"] = [], []
         result["members"] = [row for row in result["members"] if {row["state"], row.get("presence")} & {*states}]
