@@ -48,6 +48,9 @@ def test_the_proxys_refusals_are_named(office):
     wait_for("doctor names it", lambda: "407" in run("smeg-cli doctor", check=False), 60)
     run(f"smeg-cli up --proxy {PROXY}")
     peer.reconfigure(gossipPort=51800)
+    wait_for("the peer has moved", lambda: peer.call("status")["gossip"]["port"] == 51800, 10)
+    peer.call("put-alias", mesh="home", alias="moved")  # The record with this alias also has the new port.
+    wait_for("the desk has that record", lambda: "moved" in run("smeg-cli --json members home"), 30)
     peer.stop()
     wait_for("doctor names it", lambda: "only port 443: 403" in run("smeg-cli doctor", check=False), 60)
 
