@@ -73,7 +73,9 @@ def _is_constructed_by_click(value: object) -> bool:
 def describe(path: str) -> Signature:
     """Raises `ModuleNotFoundError` or `AttributeError` if the path is gone."""
     value = _resolve(path)
-    if not is_ours(getattr(value, "__module__", None) or "") or (found := parameters(value)) is None:
+    # Since Python 3.13, a `cached_property` has the module of its function.
+    module = getattr(value, "__module__", None) if callable(value) else None
+    if not is_ours(module or "") or (found := parameters(value)) is None:
         return None
     defaults = {name: _literal(each.default) for name, each in signature(value).parameters.items()}
     return found, {name: text for name, text in defaults.items() if text is not None and (name, text) != _PROTOCOL}
