@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection
-from ipaddress import ip_address
+from ipaddress import IPv6Address, ip_address
 from itertools import islice
 
 from msgspec import Struct, field
@@ -200,7 +200,8 @@ def _packets_to(endpoints: Collection[Endpoint]) -> list[Packet]:
 
 def _with_routes(mesh: MeshOnHost, routing: m.RoutesChanged) -> MeshOnHost:
     subnets = {route.prefix for route in routing.routes if not route.overlay and not is_part_of_default(route.prefix)}
-    fallback_dns = next(host_prefix(each) for each in EXIT_DNS_IPS if each.version == 6)  # An exit node's DNS server.
+    # An exit node's DNS server.
+    fallback_dns = next(host_prefix(each) for each in EXIT_DNS_IPS if isinstance(each, IPv6Address))
     parts_of_meshes = (route.prefix for route in routing.routes if route.overlay)  # Reached through bridges.
     bridged = {part.supernet(new_prefix=min(OVERLAY_BITS, part.prefixlen)) for part in parts_of_meshes} - {mesh.overlay}
     ipv4_subnets = routing.beyond  # The subnets that other members share.

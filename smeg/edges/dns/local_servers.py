@@ -42,7 +42,7 @@ def _address(column: str) -> IPv4Address | IPv6Address:
     """Parse an address from /proc/net, which prints 32-bit words in host byte order."""
     packed = bytes.fromhex(column.partition(":")[0])
     address = ip_address(b"".join(struct.pack("=I", word) for (word,) in struct.iter_unpack(">I", packed)))
-    return (address.ipv4_mapped or address) if address.version == 6 else address
+    return (address.ipv4_mapped or address) if isinstance(address, IPv6Address) else address
 
 
 def _own_descriptor_targets() -> set[str]:
