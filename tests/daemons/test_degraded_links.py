@@ -11,6 +11,7 @@ from collections import Counter
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from functools import partial
+from itertools import permutations
 from typing import NamedTuple
 
 import pytest
@@ -59,6 +60,12 @@ class Use(NamedTuple):
     """The events of all daemons, each with the name of its host."""
 
 
+def _is_established(one: Node, other: Node) -> bool:
+    """A new tunnel rightly moves if its first handshake is lost. Agreeing on the preshared key may restart it."""
+    is_answered = one.pings(other.address(MESH))  # An idle tunnel gets no key.
+    return is_answered and one.members(MESH)[other.name].get("preshared_key") in ("agreed", "used")
+
+
 class Mesh:
     """The peers have the default role and intervals, because these decide what a daemon makes of a bad line."""
 
@@ -68,6 +75,9 @@ class Mesh:
         self._neighbours = list(zip(nodes, [*nodes[1:], nodes[0]], strict=True))
         self._uses: dict[tuple[str, int], Use] = {}
         start_mesh(nodes, MESH)
+        wait_until_all_alive(nodes, MESH)
+        for one, other in permutations(nodes, 2):
+            wait_for(f"{one.name} has a tunnel with {other.name}", partial(_is_established, one, other), 40)
 
     def wait_until_healthy(self) -> None:
         wait_until_all_alive(self._nodes, MESH)
