@@ -13,7 +13,7 @@ import pytest
 from smeg.documents.keys import NodeKey
 from smeg.model.tunnels.relay_comparison import Finding
 from smeg.paths.evidence.relay_comparison import CLEAN_PAIRS, RelayComparer
-from smeg.schedule import act_until_settled
+from smeg.schedule import Schedule, act_until_settled
 
 RELAY, STANDBY = NodeKey(b"r" * 32), NodeKey(b"s" * 32)
 
@@ -87,7 +87,7 @@ def test_loss_on_the_clients_own_link_is_not_blamed_on_the_relay_and_costs_few_e
     client = Client()
     client.loss = {RELAY: 0.19, STANDBY: 0.19}
     assert set(client.run(1800)) == {Finding.BOTH_LOSE}
-    assert client.sent.total() < 3 * 1800
+    assert client.sent.total() < 7 * 1800, "continuous pairs would be 20 a second"
 
 
 @pytest.mark.parametrize("answers_at_first", [False, True])
@@ -121,3 +121,26 @@ def test_a_standby_fails_its_trial_by_a_loss_of_its_own_or_by_being_much_slower(
     client.comparer.begin_trial(client.now)
     assert client.run(10) == [finding]
     assert finding is Finding.STANDBY_FAILS or client.sent[STANDBY] >= CLEAN_PAIRS
+
+
+def test_loss_on_the_clients_own_link_does_not_hide_a_relay_that_turns_lossy():
+    found = 0
+    for seed in range(20):
+        client = Client(seed)
+        client.loss = {RELAY: 0.06, STANDBY: 0.06}
+        assert any(client.run(1) == [Finding.BOTH_LOSE] for _ in range(600))
+        client.loss[RELAY] = 0.54
+        found += Finding.RELAY_LOSES in client.run(12)
+    assert found >= 17
+
+
+def test_a_reply_that_is_read_in_the_turn_of_its_request_does_not_make_the_other_peer_slow():
+    client = Client()
+    client.rtt = {RELAY: 0.2, STANDBY: 0.2}
+    client.comparer.begin_trial(client.now)
+    # This turn blocks for 200 ms, so the reply is there while the time is still that of the request.
+    (_, number), _ = client.comparer.take_due(Schedule(client.now))
+    client.comparer.record_reply(RELAY, number, client.now)
+    client.now += 0.2
+    client.comparer.record_reply(STANDBY, number, client.now)
+    assert client.run(10) == [Finding.STANDBY_PASSES]

@@ -27,6 +27,5 @@ def describe_decision(comparison: Comparison, decision: Decision, relay: str, st
 def _answers(counts: EchoCounts) -> str:
     if counts.rtt is None:
         return "answered none"
-    # The RTT is 0 if the reply was read in the same turn of the actor in which the request was sent.
-    milliseconds = max(1, ceil(counts.rtt * 1000))
+    milliseconds = ceil(counts.rtt * 1000)
     return f"missed {counts.lost} (best reply within {milliseconds} ms)"

@@ -211,8 +211,3 @@ def test_the_log_says_what_was_seen():
         "and the standby two missed 0 (best reply within 100 ms): this node moves to two"
     )
     assert all(describe_decision(seen, decision, "one", "two") for decision in Decision)
-
-
-def test_the_log_shows_a_reply_that_was_read_at_once_as_one_millisecond():
-    seen = Comparison(Finding.RELAY_LOSES, 31, EchoCounts(PEERS[0].key, 16, 0.0), EchoCounts(PEERS[1].key, 0, 0.0))
-    assert describe_decision(seen, Decision.MOVES, "one", "two").count("(best reply within 1 ms)") == 2
