@@ -292,7 +292,7 @@ class StatusCache:
             found += filter(None, [forbidden_exit_problem(view, self.node, needs_dns=not self.policy.local_names)])
             found += unreachable_member_notes(view, self.node, now)
             found += tcp_fallback_notes(view, self.node, now)
-            found += packet_loss_notes(view, self.node)
+            found += packet_loss_notes(view, self.node, now)
             if not isolation_problems(view, self.node):
                 offline = offline_member_notes(view, self.node, now, is_own_fault=is_explained(ISOLATED_PEER, reported))
                 found += map(view.with_admin_hint, offline)

@@ -26,6 +26,16 @@ class RelayCompared(Struct, frozen=True):
     comparison: Comparison
 
 
+class RelayChoiceChanged(Struct, frozen=True):
+    """For `status` and `why`."""
+
+    mesh: str
+    avoided: frozenset[NodeKey] = frozenset()
+    """The peers that are banned because they have lost a comparison, except one that is the relay nevertheless."""
+    compares_from: float | None = None
+    """The end of the pause after two relays in a row have lost a comparison."""
+
+
 class RelayDecided(Struct, frozen=True):
     """For the event log."""
 

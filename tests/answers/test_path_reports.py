@@ -180,6 +180,28 @@ def test_status_has_a_note_while_a_working_path_is_lossy() -> None:
     assert "at this host and at a;" in hint
 
 
+@pytest.mark.parametrize(
+    ("has_ban", "compares_from", "sentence"),
+    [
+        (True, None, "this node avoids {} as a relay for now, because of lost or late test pings"),
+        (
+            False,
+            NOW + 3000,
+            "two relays in a row did worse than their standby, so this node compares no relays for another 50 min",
+        ),
+    ],
+)
+def test_why_and_the_note_on_loss_tell_of_a_ban_and_of_a_pause(has_ban, compares_from, sentence) -> None:
+    fed = FedDashboard(OWN)
+    other = next(node for node in OTHERS if fed.paths()[node.label] == "relay")
+    fed.feed(m.PathsMeasured(HOME.id, {other.key: Quality(0.01, 0.5, 1420, is_lossy=True)}))
+    assert fed.why(other.label)["notes"] == []
+    fed.feed(m.RelayChoiceChanged(HOME.id, frozenset([other.key] if has_ban else []), compares_from))
+    assert fed.why(other.label)["notes"] == [sentence.format(other.label)]
+    (note,) = [note for note in fed.dashboard.status(None, NOW)["notes"] if note["code"] == "packet-loss"]
+    assert note["message"].endswith(f"got no answer; {sentence.format(other.label)}")
+
+
 def test_a_client_is_healthy_while_its_relay_reaches_a_peer_for_it() -> None:
     """For example, a client that has only IPv4 cannot reach a peer that has only IPv6. This is no problem while a relay
     reaches that peer."""

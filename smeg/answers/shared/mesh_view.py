@@ -100,6 +100,7 @@ class MeshView(Struct):
     name_index: MeshNames = field(default_factory=MeshNames)
     """A cache of the DNS labels, which `refreshed_names` updates."""
     peer_rtts: Mapping[NodeKey, float] = field(default_factory=dict)
+    relay_choice: m.RelayChoiceChanged = field(default_factory=lambda: m.RelayChoiceChanged(""))
 
     def update(self, message: Message, node: NodeKey, wall: int = 0, now: float = 0.0) -> None:
         """Store a message about this mesh. `node` is this node, `wall` Unix time, and `now` monotonic seconds."""
@@ -172,6 +173,8 @@ class MeshView(Struct):
                 self.found_at = message.endpoints
             case m.PeersMeasured():
                 self.peer_rtts = message.rtts
+            case m.RelayChoiceChanged():
+                self.relay_choice = message
             case m.PathsMeasured():
                 self.path_quality = message.paths
 

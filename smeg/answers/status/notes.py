@@ -6,6 +6,7 @@ from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Sequence
 
 from smeg import __version__
+from smeg.answers.events.relay_events import describe_relay_choice
 from smeg.answers.paths.path_reports import MemberPaths
 from smeg.answers.paths.silent_tunnels import best_diagnosed, diagnosed_problem, is_confirmed, is_silent_by_gossip
 from smeg.answers.shared.mesh_view import MeshView
@@ -80,7 +81,7 @@ def unreachable_member_notes(view: MeshView, node: NodeKey, now: float) -> list[
     return [diagnosed_problem(MEMBER_UNREACHABLE, message, view, best_diagnosed(view, unreachable))]
 
 
-def packet_loss_notes(view: MeshView, node: NodeKey) -> list[Problem]:
+def packet_loss_notes(view: MeshView, node: NodeKey, now: float) -> list[Problem]:
     """A note about the paths in use that work, but keep losing packets. Its hint is for the worst of them."""
     lossy = {key: quality.lost for key, quality in view.path_quality.items() if quality.is_lossy}
     if not lossy:
@@ -92,6 +93,8 @@ def packet_loss_notes(view: MeshView, node: NodeKey) -> list[Problem]:
     worst = max(working, key=lambda key: lossy[key])
     share = f"up to {lossy[worst]:.0%}" if len(working) > 1 else f"{lossy[worst]:.0%}"
     message = f"{share} of the last test pings to {_names(view, working)} in {view.name} got no answer"
+    if relay_choice := describe_relay_choice(view, now):
+        message += f"; {relay_choice}"
     path, name = paths.path(worst), view.display_name(worst)
     if path.kind == "relay" and path.next_hop is not None:
         return [PACKET_LOSS.problem(message, "relayed", name=name, relay=view.display_name(path.next_hop))]

@@ -13,6 +13,7 @@ from contextlib import suppress
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, ip_address
 from typing import NamedTuple
 
+from smeg.answers.events.relay_events import describe_relay_choice
 from smeg.answers.paths.path_reports import MemberPaths, PathReport, no_relay_reason, pruned_reason
 from smeg.answers.routes.exits import forbidden_exit_problem
 from smeg.answers.routes.route_reports import RouteReports
@@ -58,8 +59,8 @@ class Tracer:
             problem = "a mesh carries neither multicast nor broadcast, so mDNS and other LAN discovery do not cross it"
             return {**_empty_trace(str(to)), "reached": False, "problem": problem}
         if isinstance(to, IPv4Address):
-            return self._with_last_resorts(self._with_nat_notes(self._trace_ipv4(to), to), to)
-        trace = self._with_last_resorts(self._trace_ipv6(to), to)
+            return self._with_notes(self._with_nat_notes(self._trace_ipv4(to), to), to)
+        trace = self._with_notes(self._trace_ipv6(to), to)
         if ":" not in text:  # A name stands for both of its host's addresses.
             trace["addresses"] += map(str, self._ipv4_of_same_host(to))
         for view in self._views.values():
@@ -154,9 +155,19 @@ class Tracer:
         notes = [] if is_in_mesh else mapped_subnet_notes(others, to)[:MAX_NOTES]
         return {**trace, "destination": str(to), "addresses": [str(to)], "notes": notes}
 
-    def _with_last_resorts(self, trace: Trace, to: Address) -> Trace:
+    def _with_notes(self, trace: Trace, to: Address) -> Trace:
         notes = last_resort_notes(subnet_routers_for(self._views.values(), to))[:MAX_NOTES]
-        return {**trace, "notes": [*notes, *trace["notes"]]}
+        return {**trace, "notes": [*notes, *trace["notes"], *self._relay_notes(trace["steps"])]}
+
+    def _relay_notes(self, steps: list[Step]) -> Iterator[str]:
+        """The bans and the pause of this client, if the first step leads to its relay."""
+        for view in self._views.values():
+            note = describe_relay_choice(view, self._now)
+            if not note or not steps or self._own not in view.table:
+                continue
+            relays, first = view.relays.of(view.table[self._own]), steps[0]
+            if relays is not None and (first["mesh"], first["to"]) == (view.name, view.display_name(relays.relay)):
+                yield note
 
     def _steps_to_own_share(self, to: Address, routed: Iterable[Network]) -> list[Step]:
         """One step if this node shares a subnet with this address, and no network in `routed` is more specific."""

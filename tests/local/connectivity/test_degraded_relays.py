@@ -35,6 +35,7 @@ class Client:
         self._relay = OwnRelay(CLIENT.key)
         self.now = 0.0
         self.wanted = m.ComparisonsWanted(MESH.id)
+        self.state = m.RelayChoiceChanged(MESH.id)
         self.decisions: list[Decision] = []
         self.hears(m.MembersChanged(MESH.id, self.members))
 
@@ -56,6 +57,7 @@ class Client:
             out, deadline = act_until_settled(self._act, self.now)
             self.decisions += [each.decision for each in out if isinstance(each, m.RelayDecided)]
             self.wanted = next((each for each in reversed(out) if isinstance(each, m.ComparisonsWanted)), self.wanted)
+            self.state = next((each for each in reversed(out) if isinstance(each, m.RelayChoiceChanged)), self.state)
             if deadline is None or deadline > end:
                 self.now = end
                 return
@@ -129,6 +131,19 @@ def test_under_traffic_a_client_returns_only_after_a_trial(client):
     assert (client.relay, client.wanted.trial) == (client.first, None)
 
 
+@pytest.mark.parametrize(("seconds", "has_traffic", "leaves"), [(9, True, False), (11, True, True), (50, False, False)])
+def test_under_traffic_a_relay_whose_daemon_was_down_for_long_needs_a_trial(client, seconds, has_traffic, leaves):
+    if has_traffic:
+        client.has_traffic()
+    client.hears(m.LivenessChanged(MESH.id, None, frozenset(), frozenset([client.first])))
+    client.waits(seconds)
+    client.prunes()
+    assert (client.relay == client.second) is leaves
+    client.has_traffic()
+    client.waits(RETURN_AFTER)
+    assert (client.wanted.trial == client.first) is leaves
+
+
 def test_if_the_new_relay_loses_too_the_client_stays_and_compares_nothing_for_an_hour(client):
     client.finds(Finding.RELAY_LOSES)
     client.has_traffic()
@@ -141,6 +156,24 @@ def test_if_the_new_relay_loses_too_the_client_stays_and_compares_nothing_for_an
     assert not client.wanted.is_paused
     client.finds(Finding.RELAY_LOSES)
     assert client.relay == client.first
+
+
+def test_the_ban_and_the_pause_are_reported_while_they_last(client):
+    client.finds(Finding.RELAY_LOSES)
+    client.has_traffic()
+    assert client.state == m.RelayChoiceChanged(MESH.id, frozenset([client.first]))
+    client.finds(Finding.RELAY_LOSES)
+    client.waits(OWN_QUEUE_PAUSE - 1)
+    assert client.state == m.RelayChoiceChanged(MESH.id, compares_from=OWN_QUEUE_PAUSE)
+    client.waits(1)
+    assert client.state == m.RelayChoiceChanged(MESH.id)
+
+
+def test_a_banned_relay_that_is_in_use_as_a_last_resort_is_not_reported_as_avoided(client):
+    client.finds(Finding.RELAY_LOSES)
+    client.prunes(client.second)
+    client.waits(REFUTATION_WAIT)
+    assert not client.state.avoided
 
 
 def test_nothing_is_compared_while_peers_lag(client):
