@@ -232,6 +232,16 @@ def test_a_share_that_displaces_another_can_be_undone(browser: Browser, daemon: 
 
 
 @pytest.mark.long
+def test_a_marked_router_is_a_last_resort_in_its_row(browser: Browser, daemon: CannedDaemon, api: Service) -> None:
+    alone().serve(daemon)
+    marked = {"network": "fd07::/64", "name": "rome", "state": "alive", "impairment": "it has got no answer"}
+    daemon.answers |= {"shares": {"shares": [marked], "meshes": []}, "exits": {"exits": [], "meshes": []}}
+    with opened(browser, api) as page:
+        open_tab(page, "Routes")
+        page.get_by_role("row").filter(has_text="rome").get_by_text("last resort").wait_for()
+
+
+@pytest.mark.long
 def test_a_button_in_a_table_shows_why_its_request_failed(browser: Browser, daemon: CannedDaemon, api: Service) -> None:
     alone().serve(daemon)
     daemon.answers["admin-list"] = {"admins": [], "root": False}

@@ -155,6 +155,13 @@ def test_a_share_that_is_withheld_or_only_there_with_earlier_options_is_not_done
     assert (OFFICE in listed.stdout, "nft is missing" in listed.stderr) == (False, True)
 
 
+def test_a_marked_router_is_a_last_resort_in_its_row(daemon: CannedDaemon) -> None:
+    healthy = {**row("a", "paris"), "state": "alive", "impairment": ""}
+    answer(daemon, True, healthy, {**healthy, "impairment": "it has got no answer"})
+    states = [line.split()[-1] for line in run(daemon, "shares").stdout.splitlines()]
+    assert states == ["STATE", "alive", "last-resort"]
+
+
 def test_a_share_fails_if_the_host_cannot_be_set_up(daemon: CannedDaemon) -> None:
     answer(daemon, True, row("a", "paris"))
     daemon.answers["share"] = Problem("no-nftables", "nft is missing")

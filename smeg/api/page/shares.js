@@ -43,7 +43,8 @@ function shareList({ client, changed }, { shares, withheld = [] }) {
           () => showCommand(name, ["unshare", network], `Only ${name} itself can stop sharing ${network}.`),
           "danger",
         );
-  const inWords = (rows) => rows.map((row) => ({ ...row, isOwn: row.state === "self", state: stateWord(row.state) }));
+  const status = (row) => (row.impairment ? "last resort" : stateWord(row.state));
+  const inWords = (rows) => rows.map((row) => ({ ...row, isOwn: row.state === "self", state: status(row) }));
   const columns = COLUMNS.filter(([name]) => shares.some((row) => row[name]));
   return [
     shares.length ? table(inWords(shares), columns, stopButton) : empty("No shared subnets yet."),

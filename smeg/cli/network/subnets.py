@@ -125,6 +125,10 @@ def shares(settings: CliSettings) -> None:
     settings.show(settings.ask(SHARES({})), _show_shares)
 
 
+def _state(row: ShareRow) -> str:
+    return "last-resort" if row.get("impairment") else row.get("state", "")
+
+
 def _show_shares(result: ShareList) -> None:
     columns: dict[str, Cell[ShareRow]] = {
         "NETWORK": "network",
@@ -132,7 +136,7 @@ def _show_shares(result: ShareList) -> None:
         "THROUGH": "name",
         "SITE": "site",
         "MESH": "mesh",
-        "STATE": "state",
+        "STATE": _state,
     }
     show_rows(result.get("shares", []), columns, optional=("SITE",))
     for row in result.get("shares", []):
