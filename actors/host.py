@@ -105,8 +105,10 @@ class HostActor(Actor):
             case m.MeshStopped():
                 self._acls.update(message)
                 self._lans.site_routers.pop(message.mesh, None)
+                self._lans.inherited_marks.pop(message.mesh, None)
             case m.RoutesChanged():
                 self._lans.site_routers[message.mesh] = message.site_routers
+                self._lans.inherited_marks[message.mesh] = message.inherited_marks
             case m.SleptOrMoved():
                 self._counters.reset()
         had_kill_switch = self._meshes.has_kill_switch

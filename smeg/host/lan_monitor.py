@@ -6,12 +6,16 @@ destinations. One answer is enough, so a host that is switched off changes nothi
 take up to a minute to notice the same.
 
 Silence counts only if an answer is expected: from a gateway, from another router, or from a host that has answered.
+
+A mark outlasts a restart for a while (`inherited_marks`). It keeps the traffic away, so the addresses that its reason
+names take the place of the destinations.
 """
 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from ipaddress import IPv6Network
+from contextlib import suppress
+from ipaddress import IPv6Network, ip_address
 from typing import Protocol
 
 from msgspec import Struct
@@ -21,6 +25,7 @@ from smeg.host.layout import Layout
 from smeg.host.nft_text import FAMILIES, MESHES, Chains, only_ipv
 from smeg.model.addressing.ipv4 import mapped
 from smeg.model.host_setup.kernel_routing import Address, Network
+from smeg.model.routes.withheld_offers import Withheld
 from smeg.problems.routes import LAN_SILENT, SUBNET_HOSTS_SILENT
 from smeg.routing.probing import PROBE_INTERVAL, HealthCheck
 from smeg.schedule import Schedule
@@ -109,13 +114,15 @@ class _Subnet:
         if not is_answered and not is_answer_expected:
             self.reset()
             return
-        answering = [each.address for each in probed.hosts if each in answers]
-        self._known_hosts = list(dict.fromkeys((*answering, *self._known_hosts)))[:MAX_TARGETS]
+        self.remember_hosts(each.address for each in probed.hosts if each in answers)
         if self._health.record(is_answered, now):
             self.silent = None if self._health.reached else probed
 
     def reset(self) -> None:
         self._health, self.silent = _healthy(), None
+
+    def remember_hosts(self, hosts: Iterable[Address]) -> None:
+        self._known_hosts = list(dict.fromkeys((*hosts, *self._known_hosts)))[:MAX_TARGETS]
 
     def forget_hosts(self) -> None:
         self._known_hosts = []
@@ -132,6 +139,8 @@ class LanMonitor:
         """This host's address on the LAN of each subnet, for the other routers to probe. IPv4 keys are IPv4-mapped."""
         self.site_routers: dict[str, Mapping[IPv6Network, Sequence[Address]]] = {}
         """By mesh, the `own_addresses` of the other live routers of these subnets."""
+        self.inherited_marks: dict[str, Withheld] = {}
+        """By mesh, the `impairments` from before the restart, for as long as they are published without new probes."""
         self._rounds: dict[Network, _Round] = {}
         self._probe_at = 0.0
         self._verdict_at: float | None = None
@@ -177,7 +186,8 @@ class LanMonitor:
         forwarded = {family: self._lan.forwarded(family) for family in families}
         was_sent: dict[Neighbour, bool] = {}  # Subnets on one link share their gateway and routers.
         for network, subnet in self._subnets.items():
-            destinations = subnet.destinations([each for each in forwarded[network.version] if each in network])
+            in_use = [each for each in forwarded[network.version] if each in network]
+            destinations = subnet.destinations(in_use or self._resume_probing(network, subnet))
             planned = self._plan_round(network, destinations)
             for target in planned.targets:
                 if target not in was_sent:
@@ -190,6 +200,16 @@ class LanMonitor:
                     subnet.forget_hosts()  # One that can no longer be probed would exempt the subnet for good.
         if not self._rounds:
             self._lan.close()
+
+    def _resume_probing(self, network: Network, subnet: _Subnet) -> list[Address]:
+        """Expect answers from the hosts that an inherited mark names. Returns the destinations; none without a mark."""
+        for marks in self.inherited_marks.values():
+            if reason := marks.get(_as_offer(network)):
+                hosts = [each for each in _named_addresses(reason) if each in network]
+                subnet.remember_hosts(hosts)
+                # Behind a gateway the mark names only that gateway, and any address of the subnet leads to it.
+                return hosts or [network[network.num_addresses // 2]]
+        return []
 
     def _plan_round(self, network: Network, destinations: Iterable[Address]) -> _Round:
         """The neighbours to probe. None at all if a destination cannot be probed, because that one may well work."""
@@ -249,3 +269,10 @@ def _describe(silent: _Round) -> str:
     addresses = ", ".join(str(each.address) for each in targets[:MAX_TARGETS])
     more = f" and {len(targets) - MAX_TARGETS} more" if len(targets) > MAX_TARGETS else ""
     return f"no answer to {protocol} on {interfaces} from {addresses}{more}"
+
+
+def _named_addresses(reason: str) -> Iterator[Address]:
+    """The addresses that `_describe` has listed."""
+    for word in reason.split():
+        with suppress(ValueError):  # Most words are not addresses.
+            yield ip_address(word.removesuffix(","))

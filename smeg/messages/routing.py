@@ -44,6 +44,8 @@ class RoutesChanged(Struct, frozen=True):
     """The addresses of expired devices that an older peer still serves."""
     site_routers: Mapping[IPv6Network, tuple[Address, ...]] = field(default_factory=dict)
     """For each of this node's subnets, the LAN addresses of its other live routers. IPv4 subnets are IPv4-mapped."""
+    inherited_marks: Withheld = field(default_factory=dict)
+    """The subnets that were a last resort before this node's restart, while their LANs have to be probed again."""
 
     def all_ipv4(self) -> list[Route]:
         """The routes to IPv4 networks, and those to the addresses of members."""

@@ -128,6 +128,8 @@ class RoutingTable(Scheduled):
         self._changed_meshes = self._poll_timers(schedule)  # The next `act` updates these.
         self._bridged_by_others = bridged_by_others(self._meshes.values())
         self._update_own_tables()
+        for routed in self._meshes.values():
+            routed.expire_inherited_marks(schedule)
         changed = self.path_vector.recompute(schedule)
         self._update_routes(changed | self._update_offers())
         for routed in self._meshes.values():
@@ -147,6 +149,7 @@ class RoutingTable(Scheduled):
             routed.has_restored_distances = True
             own_annexes = routed.facts.annexes.get(self._own, {})
             routed.offers.inherit(own_annexes)
+            routed.inherit_marks(own_annexes, now)
             self._restore_distances(own_annexes, now)
 
     def _reconfigure(self, policy: RoutePolicy) -> None:

@@ -11,6 +11,7 @@ from ipaddress import IPv6Network
 
 from smeg import messages as m
 from smeg.documents.addresses import host_prefix
+from smeg.documents.annexes import Annex
 from smeg.documents.certificates import Grant
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Route
@@ -20,7 +21,7 @@ from smeg.model.addressing.ipv4 import mapped, mapped_host, unmapped
 from smeg.model.host_setup.kernel_routing import Address
 from smeg.model.membership.annex_table import annexes_with_label
 from smeg.model.mesh_facts import MeshFacts
-from smeg.model.routes import lan_addresses
+from smeg.model.routes import lan_addresses, withheld_offers
 from smeg.model.routes.advertised_routes import Advertisement, may_advertise
 from smeg.model.routes.exit_chains import ExitChain
 from smeg.model.routes.exit_choice import EXIT_DNS_IPS
@@ -39,6 +40,9 @@ from smeg.schedule import Schedule
 
 ROUTES_INTERVAL = 0.1
 """The minimum seconds between route updates of an interface. The first is sent at once; later ones are batched."""
+INHERITED_MARK_SECONDS = 20.0
+"""How long a subnet stays a last resort after a restart. The Host actor may wait 10 s for the meshes, and its probes
+then take 5 s to mark the subnet anew."""
 Routes = dict[IPv6Network, tuple[Route, ...]]
 
 
@@ -80,6 +84,9 @@ class RoutedMesh:
         """The reason for each allowed offer that has failed, or that is *impaired*: an exit node that works in part."""
         self.lans = m.LansChecked(addresses={}, impaired={})
         """The LAN addresses and impairments that this node publishes for its allowed subnets."""
+        self._inherited_marks: Withheld = {}
+        """The impairments that this node published before its restart."""
+        self._inherited_until = 0.0
         self._forbidden_offers: frozenset[IPv6Network] = frozenset()
         self.chain = ExitChain()
         """The upstream exit nodes of this node, while it is an exit node in this mesh."""
@@ -214,6 +221,18 @@ class RoutedMesh:
             routes = tuple(route for _, route in next_hops if route.via != self._own)
             self._must_send_routes |= _set_routes(self._own_table_routes, prefix, routes)
 
+    def inherit_marks(self, own: Mapping[str, Annex], now: float) -> None:
+        """Keep the last resorts from before the restart. Otherwise members would return to a router without a LAN."""
+        if withheld_offers.LABEL in own:
+            self._inherited_marks = withheld_offers.read_impaired(own[withheld_offers.LABEL].body)
+            self._inherited_until = now + INHERITED_MARK_SECONDS
+            self._must_send_routes = True
+
+    def expire_inherited_marks(self, schedule: Schedule) -> None:
+        if self._inherited_marks and schedule.is_due(self._inherited_until):
+            self._inherited_marks = {}
+            self._must_send_routes = True
+
     def update_offers(
         self, policy: RoutePolicy, health: UplinkHealth, exit_failure: str, chain: ExitChain
     ) -> frozenset[IPv6Network]:
@@ -223,7 +242,7 @@ class RoutedMesh:
         self._must_send_routes |= forbidden != self._forbidden_offers
         self._forbidden_offers = forbidden
         before = self.withheld, self.chain, self.lans
-        impaired = dict(self.offers.impaired)
+        impaired = {**self._inherited_marks, **self.offers.impaired}
         impaired_exit = {DEFAULT_ROUTE: impaired.pop(DEFAULT_ROUTE)} if DEFAULT_ROUTE in impaired else {}
         reasons = {**impaired_exit, **self.offers.failures}
         self.withheld = {prefix: why for prefix, why in reasons.items() if self.may_offer(prefix)}
@@ -320,6 +339,7 @@ class RoutedMesh:
             legacy_ipv4=self._legacy.networks if self._device_ipv4 else (),
             blocked=self._blocked,
             site_routers=self._site_routers,
+            inherited_marks=self._inherited_marks,
         )
 
 

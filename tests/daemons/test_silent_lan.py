@@ -1,5 +1,7 @@
 """With real daemons: a subnet router is cut off from its LAN while its link stays up."""
 
+import signal
+
 import pytest
 
 from tests.daemons.two_routers import PRINTER, SUBNETS, TwoRouters, codes, cut, reconnect
@@ -32,8 +34,17 @@ def test_members_fail_over_from_a_router_without_its_lan_until_that_answers_agai
         assert "subnet-router-impaired" in codes(office.laptop, "notes")
         for command in (["shares"], ["why", address]):
             assert f"{used.name} is only a last resort" in office.laptop.cli_in_process(*command).output
+        if family:
+            used.stop(signal.SIGUSR1)
+            used.start(*LIKE_THE_SERVICE)
+
+            def is_marked_anew(used=used):
+                assert (used.name, SUBNETS[1]) in office.marks(), "the mark outlasts the restart"
+                return codes(used) == ["lan-silent"]
+
+            wait_for("new probes without traffic", is_marked_anew, 20)
         reconnect(used.host)
-        wait_for_value("the marks", office.marks, set(), 15)
+        wait_for_value("the marks", office.marks, set(), 25)
         assert codes(used) == []
 
 

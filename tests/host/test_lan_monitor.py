@@ -11,6 +11,7 @@ from smeg.model.host_setup.host_plan import HostFacts, HostLink, HostSettings
 from smeg.model.host_setup.kernel_routing import ListedRoute
 from smeg.model.routes.local_shares import LocalShares
 from smeg.model.routes.shares import Share
+from smeg.routing.routed_mesh import INHERITED_MARK_SECONDS
 from smeg.schedule import act_until_settled
 
 OWN, OTHER_ROUTER, PRINTER, NAS, GATEWAY = 1, 2, 20, 30, 254
@@ -155,6 +156,45 @@ def test_the_mark_stays_without_traffic_and_clears_after_10_seconds_of_answers(o
     office.probes = []
     office.run(30)
     assert (office.probes, office.codes) == ([], [])
+
+
+def restart(office):
+    """Start a new monitor, which inherits the mark for as long as the routing table lets it."""
+    marks, site_routers = office.monitor.impairments(), office.monitor.site_routers
+    office.traffic = set()
+    office.now += BUSY_SECONDS
+    office.monitor = LanMonitor(office)
+    office.set_up()
+    office.monitor.site_routers = site_routers
+    office.monitor.inherited_marks["home"] = marks
+    changes = office.run(INHERITED_MARK_SECONDS)
+    office.monitor.inherited_marks["home"] = {}
+    return changes
+
+
+@pytest.mark.parametrize("witness", [OTHER_ROUTER, PRINTER, GATEWAY])
+def test_after_a_restart_the_mark_is_renewed_without_traffic_until_the_lan_answers(office, witness):
+    office.set_up(has_other_router=witness == OTHER_ROUTER)
+    office.is_behind_gateway = witness == GATEWAY
+    office.switched_on = {witness}
+    office.run(10)
+    office.is_cut = True
+    office.run(8)
+    (renewed_after,) = restart(office)
+    assert renewed_after <= 6
+    assert office.run(300) == []
+    office.is_cut = False
+    (cleared_after,) = office.run(30)
+    assert cleared_after <= 13
+
+
+def test_a_mark_is_not_renewed_if_one_host_has_come_back_during_the_restart(office):
+    marked(office)
+    office.is_cut = False
+    office.switched_on = {PRINTER}
+    assert restart(office) == []
+    office.probes = []
+    assert (office.run(60), office.probes) == ([], [])
 
 
 def test_a_flapping_lan_keeps_its_mark(office):

@@ -13,8 +13,10 @@ from smeg.model.addressing import ipv4
 from smeg.model.routes import lan_addresses, withheld_offers
 from smeg.model.routes.route_policy import RoutePolicy
 from smeg.model.routes.shares import Share
+from smeg.routing.core import RoutingTable
+from smeg.routing.routed_mesh import INHERITED_MARK_SECONDS
 from tests.answers.route_views import views, why
-from tests.helpers.builders import grant, secret
+from tests.helpers.builders import WALL, grant, secret
 from tests.routing.routed_meshes import PLAIN, Meshes
 
 OFFICE, LAB = IPv4Network("192.168.1.0/24"), IPv6Network("2001:db8:1::/64")
@@ -89,6 +91,23 @@ def test_a_mark_overrules_the_preference_for_a_router_that_shares_both_ways(firs
     for name, impaired, expected in ((first, OFFERS, second), (second, OFFERS, second), (first, (), first)):
         report(world, name, impaired)
         assert used(world)[1:] == [expected] * 2
+
+
+@either_router
+@pytest.mark.parametrize("renewed", [OFFERS, ()])
+def test_a_mark_outlasts_a_restart_and_then_ends_unless_new_probes_renew_it(first, renewed):
+    world, second = office(both_ways=first), OTHER[first]
+    report(world, first, OFFERS)
+    daemon, mesh = world.daemons[first], world["a"].id
+    daemon.table = RoutingTable(daemon.key, router(both_ways=True), lambda: WALL)
+    daemon.admitted.clear()
+    report(world, first)
+    world.wait(INHERITED_MARK_SECONDS - 2)
+    assert used(world) == [second] * 3
+    assert daemon.routes[mesh].inherited_marks == dict.fromkeys(OFFERS, REASON)
+    report(world, first, renewed)
+    world.wait(2)
+    assert (set(daemon.advertisements[mesh].impaired), daemon.routes[mesh].inherited_marks) == (set(renewed), {})
 
 
 def test_a_mark_applies_only_to_its_subnet():

@@ -74,7 +74,7 @@ def read_body(body: bytes) -> Withheld:
     return withheld
 
 
-def _read_impaired(body: bytes) -> Withheld:
+def read_impaired(body: bytes) -> Withheld:
     _withheld, impaired = _read(body) or ({}, {})
     return impaired
 
@@ -97,7 +97,7 @@ def withheld_offers(members: Members, annexes: Annexes) -> dict[NodeKey, Withhel
 
 def impaired_subnets(members: Members, annexes: Annexes) -> dict[NodeKey, Withheld]:
     """The subnets that each member offers only as a last resort, as far as its certificate allows them."""
-    return _allowed(members, annexes, _read_impaired)
+    return _allowed(members, annexes, read_impaired)
 
 
 def _allowed(members: Members, annexes: Annexes, read: Callable[[bytes], Withheld]) -> dict[NodeKey, Withheld]:
