@@ -90,6 +90,23 @@ def test_packets_soon_are_as_large_as_the_link_takes_and_no_larger(mtu: int, los
         assert link.size > min(mtu, MTU) - STEP_BYTES
 
 
+@pytest.mark.parametrize("lost", [0.1, 0.2, 0.3, 0.5, 0.75])
+def test_random_loss_does_not_lower_the_size(lost: float) -> None:
+    """An echo crosses a link twice, and that of a relay four times. So a link's 30 % become 50 or 75 %."""
+    for seed in range(10):
+        link = Link(1500, lost, seed)
+        assert link.run(600, lambda link=link: link.size < MTU) == 600, seed
+
+
+@pytest.mark.parametrize("lost", [0.1, 0.2, 0.3])
+def test_a_lossy_link_that_takes_less_is_noticed_soon(lost: float) -> None:
+    for seed in range(20):
+        link = Link(1340, lost, seed)
+        assert link.run(60, lambda link=link: link.size < MTU) <= 8, seed
+        assert link.size <= 1340
+        assert not link.paths.small_packets_only()
+
+
 def test_a_link_that_takes_less_is_noticed_soon_and_one_that_takes_more_after_a_while() -> None:
     link = Link(1500)
     link.run(60)
@@ -99,7 +116,7 @@ def test_a_link_that_takes_less_is_noticed_soon_and_one_that_takes_more_after_a_
     link.mtu = 1500
     assert link.run(2 * RAISE_INTERVAL, lambda: link.size == MTU) <= RAISE_INTERVAL + CHECK_INTERVAL + 4
     fresh = Link(1340)
-    assert fresh.run(60, lambda: fresh.size == 1340) <= 3
+    assert fresh.run(60, lambda: fresh.size == 1340) <= 4
 
 
 def test_a_path_that_takes_only_small_packets_is_noticed_soon_and_forgotten_when_packets_take_another() -> None:
@@ -330,10 +347,10 @@ def test_larger_packets_are_tried_even_if_that_falls_due_during_a_routine_check(
                 search.note_answer(size, now)
         return sizes
 
-    for now in (0.0, 1.0, 2.0):
+    for now in (0.0, 1.0, 2.0, 3.0):
         step(now, MIN_MTU)
     assert search.size == MIN_MTU
-    raise_at = 2.0 + RAISE_INTERVAL
+    raise_at = 3.0 + RAISE_INTERVAL
     assert step(raise_at - 0.5, MTU) == [MIN_MTU]
     for delay in (0.5, 0.5 + CHECK_INTERVAL, 1.5 + CHECK_INTERVAL):
         step(raise_at + delay, MTU)

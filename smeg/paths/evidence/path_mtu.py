@@ -2,6 +2,9 @@
 
 Some links silently drop packets above their MTU. Then small packets arrive, but every download hangs. So probes of
 known sizes are sent, and the largest one that is answered counts. The result may be too small for any tunnel.
+
+Random loss must not lower it. So a size that was missed is probed many times, and for longer if smaller probes are
+lost, too.
 """
 
 from __future__ import annotations
@@ -19,9 +22,14 @@ STEP_BYTES = 20
 """The difference between two sizes that are probed."""
 ANSWER_TIMEOUT = 1.0
 """Seconds to wait for an answer. On a slow link it is twice the round-trip time."""
+RETRIES = 2
+"""Rounds that have to repeat a miss before the size is lowered."""
 CONGESTED_RETRIES = 6
-"""Retries before the size is lowered, if a round trip takes longer than `ANSWER_TIMEOUT`. The reason may be a full
-queue, which drops large packets and still has room for small ones."""
+"""The same on a path that loses packets at random, or on which a round trip takes longer than `ANSWER_TIMEOUT`. The
+reason for that may be a full queue, which drops large packets and still has room for small ones."""
+COPIES = 8
+"""The extra probes of the current size in a retry. If half of all probes are lost, `RETRIES` rounds lose all of these
+once in 65,000 times."""
 CHECK_INTERVAL = 15.0
 """Seconds between two checks whether packets of the found size still get through."""
 RAISE_INTERVAL = 600.0
@@ -55,6 +63,8 @@ class PathMtuSearch:
         self._answered: set[int] = set()
         self._misses = 0
         """Rounds in a row without an answer at the current size."""
+        self._largest_in_retries = 0
+        """The largest probe that was answered in those rounds."""
         self._got_no_answer = False
         """Whether not even a small probe was answered in the last round."""
         self._raise_at = inf
@@ -67,6 +77,7 @@ class PathMtuSearch:
         """Measure again, because the path is used again or has changed. A reduced size counts as a first miss."""
         self._round, self._next_step_at, self._sent_at = None, -inf, None
         self._misses = 1 if self.size < self._mtu else 0
+        self._largest_in_retries = 0
         self._got_no_answer = False
         self.size = max(self.size, MIN_MTU)
 
@@ -82,8 +93,13 @@ class PathMtuSearch:
         self._next_step_at = now + max(ANSWER_TIMEOUT, 2 * self.round_trip)
         self._answered.clear()
         if self._round is _Round.FULL_SEARCH:
-            return [*range(MIN_MTU, self._mtu, STEP_BYTES), self._mtu, SMALL_PROBE]
+            copies = [self.size] * COPIES if self._misses else []
+            # The copies come last, so that a short queue drops them and not the other sizes.
+            return [*self._large_sizes(), *copies, SMALL_PROBE]
         return [self.size] if self._round is _Round.ROUTINE else [self.size, SMALL_PROBE]
+
+    def _large_sizes(self) -> list[int]:
+        return [*range(MIN_MTU, self._mtu, STEP_BYTES), self._mtu]
 
     def _next_round(self, now: float) -> _Round:
         is_outage = self._got_no_answer and self.size == self._mtu
@@ -105,8 +121,10 @@ class PathMtuSearch:
         may_retry = outage_just_ended or self._misses < self._retries(largest)
         if largest < self.size and may_retry:
             self._misses += 1
+            self._largest_in_retries = max(self._largest_in_retries, largest)
             return  # `_next_step_at` has passed, so the next round follows at once.
-        self._misses = 0
+        largest = max(largest, self._largest_in_retries)
+        self._misses = self._largest_in_retries = 0
         self._next_step_at = now + CHECK_INTERVAL
         if not self._answered:
             return  # Not even a small packet got through, so the size is not the reason.
@@ -115,7 +133,9 @@ class PathMtuSearch:
         self.size = largest
 
     def _retries(self, largest: int) -> int:
-        """How many rounds have to repeat a lower result. One that would move the tunnel to TCP needs one more."""
-        if self.round_trip > ANSWER_TIMEOUT:
-            return CONGESTED_RETRIES
-        return 1 if largest >= MIN_MTU else 2
+        """How many rounds have to repeat a lower result. `largest` was answered in the last round."""
+        is_slow = self.round_trip > ANSWER_TIMEOUT
+        known_to_fit = max(largest, self._largest_in_retries)
+        fitting = {size for size in (SMALL_PROBE, *self._large_sizes()) if size <= known_to_fit}
+        loses_at_random = not fitting <= self._answered
+        return CONGESTED_RETRIES if is_slow or loses_at_random else RETRIES
