@@ -9,12 +9,14 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Mapping
+from math import ceil
 
 from smeg import messages as m
 from smeg.answers.paths.isolation import describe_dial_results
 from smeg.answers.paths.silent_tunnels import UNDIAGNOSED_SECONDS, cause_clause
 from smeg.answers.shared.mesh_view import MeshView
 from smeg.answers.shared.path_history import Path
+from smeg.answers.shared.wording import first_few
 from smeg.commands.members import Condition, PathFields, PathKind
 from smeg.commands.routes import AttemptRow
 from smeg.documents.endpoints import Endpoint
@@ -223,6 +225,19 @@ def gossip_failed_too(view: MeshView, key: NodeKey) -> bool:
     failed = view.history.gossip.get(member.certified.curve, {})
     endpoints = member.record.gossip
     return bool(endpoints) and all(endpoint in failed and failed[endpoint].at >= since for endpoint in endpoints)
+
+
+def describe_relay_choice(view: MeshView, now: float) -> str:
+    """The bans and the pause that earlier comparisons have left in force. Empty if there are none."""
+    choice, clauses = view.relay_choice, []
+    if choice.avoided:
+        names = first_few(map(view.display_name, choice.avoided))
+        clauses.append(f"this node avoids {names} as a relay for now, because of lost or late test pings")
+    if choice.compares_from is not None and now < choice.compares_from:
+        minutes = ceil((choice.compares_from - now) / 60)
+        cause = "two relays in a row did worse than their standby"
+        clauses.append(f"{cause}, so this node compares no relays for another {minutes} min")
+    return "; ".join(clauses)
 
 
 def no_relay_reason(view: MeshView) -> str:

@@ -6,8 +6,7 @@ from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Sequence
 
 from smeg import __version__
-from smeg.answers.events.relay_events import describe_relay_choice
-from smeg.answers.paths.path_reports import MemberPaths
+from smeg.answers.paths.path_reports import MemberPaths, describe_relay_choice
 from smeg.answers.paths.silent_tunnels import best_diagnosed, diagnosed_problem, is_confirmed, is_silent_by_gossip
 from smeg.answers.shared.mesh_view import MeshView
 from smeg.answers.shared.versions import is_older_than_own

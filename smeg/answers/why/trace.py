@@ -13,8 +13,13 @@ from contextlib import suppress
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, ip_address
 from typing import NamedTuple
 
-from smeg.answers.events.relay_events import describe_relay_choice
-from smeg.answers.paths.path_reports import MemberPaths, PathReport, no_relay_reason, pruned_reason
+from smeg.answers.paths.path_reports import (
+    MemberPaths,
+    PathReport,
+    describe_relay_choice,
+    no_relay_reason,
+    pruned_reason,
+)
 from smeg.answers.routes.exits import forbidden_exit_problem
 from smeg.answers.routes.route_reports import RouteReports
 from smeg.answers.routes.withheld_offers import MAX_NOTES
