@@ -187,7 +187,8 @@ class LanMonitor:
         was_sent: dict[Neighbour, bool] = {}  # Subnets on one link share their gateway and routers.
         for network, subnet in self._subnets.items():
             in_use = [each for each in forwarded[network.version] if each in network]
-            destinations = subnet.destinations(in_use or self._resume_probing(network, subnet))
+            candidates = in_use or self._resume_probing(network, subnet)
+            destinations = subnet.destinations(candidates)
             planned = self._plan_round(network, destinations)
             for target in planned.targets:
                 if target not in was_sent:
