@@ -22,6 +22,7 @@ from smeg.liveness.core import Heartbeat
 from smeg.liveness.local_health import LocalHealth
 from smeg.liveness.roll_call import _HEAD, RollCall, _unpack_ranks
 from smeg.model.routes.advertised_routes import MAX_HOPS
+from smeg.paths.agreements.detours import Detours
 from smeg.paths.view import View
 from smeg.routing.path_vector import CandidateRoute, PathVector
 
@@ -67,6 +68,17 @@ def test_a_scenario_fails_without_the_daemons_own_code(monkeypatch, broken, resu
     assert not attempt(Run(script, nodes, 1, "simulated")).failures
     monkeypatch.setattr(broken, lambda *arguments: result)
     assert attempt(Run(script, nodes, 1, "simulated")).failures.keys() & {"by-path", "known-by-all", "converged"}
+
+
+@pytest.mark.slow
+def test_a_detour_that_is_left_without_proof_of_the_direct_path_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The fault depends on the keys and on a race, so only some seeds show it."""
+    script, _ = read(next(path for path in library() if path.stem == "handshake-overtakes-agreement"))
+    runs = (Run(script, script.nodes, seed, "simulated") for seed in range(8, 48))
+    with monkeypatch.context() as patch:
+        patch.setattr(Detours, "_needs_relay", lambda self, key, detour: self._context.is_unreachable(key))
+        failing = next(run for run in runs if "reachable" in attempt(run).failures)
+    assert not attempt(failing).failures
 
 
 def shrunk(name: str, nodes: int, check: str) -> ShrinkResult:
