@@ -197,8 +197,9 @@ class FailureDetector:
             is_peer = self._recipients.members.is_peer(key)
             if is_peer:
                 out += self._alert_observers(key, read_until)
-            # Only a peer whose connection has closed is redialled. The hosts of other members need a ping.
-            if not is_peer or (self._recipients.is_peer and not self._probes.monitored[key].was_heard):
+            # A stalled daemon closes no connection. Without this ping, only an observer with traffic would find its
+            # host up, and the two meshes of a bridge could disagree.
+            if self._recipients.is_peer or not is_peer:
                 out += self._ping_host(key, now)
         return out
 

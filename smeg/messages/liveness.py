@@ -62,7 +62,7 @@ class DetectionTimes(Struct, frozen=True):
 
 
 class HostProbeNeeded(Struct, frozen=True):
-    """A member is silent and is not redialled, so its host has to be probed through the WireGuard tunnel."""
+    """A member is silent, so its host has to be probed through the WireGuard tunnel."""
 
     mesh: str
     member: NodeKey

@@ -243,3 +243,15 @@ def test_new_observers_ping_a_member_whose_observers_have_failed() -> None:
 def test_a_configured_grace_needs_no_answers(role: str) -> None:
     bench, victim = stopped_member(role, 3, DetectionConfig(HB, restart_grace=60.0))
     assert (pruned_by(bench, victim, 58), pruned_by(bench, victim, 4)) == ({False}, {True})
+
+
+@pytest.mark.parametrize("peers", [2, 5])
+def test_a_stalled_peer_whose_host_answers_is_down_even_if_nobody_has_traffic_with_it(peers: int) -> None:
+    """If traffic decided between down and pruned, the two meshes of a bridge would choose different bridges."""
+    bench = Bench(members(peers))
+    bench.run(12.0)
+    stalled, *others = bench.known
+    bench.hosts = {stalled}
+    bench.stop(stalled, 30.0)
+    bench.run(15.0)
+    assert all((bench.views[key].down, bench.views[key].pruned) == ({stalled}, set()) for key in others)
