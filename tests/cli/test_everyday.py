@@ -103,7 +103,7 @@ def test_a_loss_says_of_which_packets(daemon: CannedDaemon) -> None:
     daemon.answers["why"] = {**WHY, "path": "direct", "round_trip_ms": 3, "loss": 0.15}
     assert words(run(daemon, "why", "lyon").stdout)[-2:] == [
         "path: direct 3 ms",
-        "lost: 15% of the test pings that smeg-node sent recently",
+        "lost earlier: 15% of the test pings that smeg-node sent recently",
     ]
 
 

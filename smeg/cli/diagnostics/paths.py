@@ -50,11 +50,11 @@ def why(settings: CliSettings, source: str | None, destination: str, port: str |
 
 
 def show_path_briefly(result: Trace) -> None:
-    """Like `show_path`, but prints only the path and its packet loss if nothing is unusual."""
+    """Like `show_path`, but prints only the path and its packet loss ("lost earlier") if nothing is unusual."""
     fields = path_fields(result)
     if result.get("reached") is True and fields["path"] and not (result.get("hint") or result.get("notes")):
         _show_destination(result)
-        show_fields([(label, fields[label]) for label in ("path", "lost") if fields[label]])
+        show_fields([(label, fields[label]) for label in ("path", "lost earlier") if fields[label]])
     else:
         show_path(result)
 

@@ -157,7 +157,7 @@ def path_fields(row: PathFields) -> dict[str, str]:
     age, size = row.get("path_age", row.get("silent")), row.get("packet_size")  # `silent`: seconds without a response
     return {
         "path": path_with_rtt(row),
-        "lost": f"{loss} of the test pings that smeg-node sent recently" if (loss := loss_text(row)) else "",
+        "lost earlier": f"{loss} of the test pings that smeg-node sent recently" if (loss := loss_text(row)) else "",
         "reason": _reason_text(str(row.get("reason") or "")),
         "since": "" if age is None else ago(age),
         "path mtu": f"{size} bytes" if size else "",
