@@ -10,7 +10,7 @@ timeline:
     block: {hosts: peers-1, to: peers-2, only-udp: yes}
   - wait: 2.4 s
     heal:
-  - at: 25 s
+  - at: 18 s
     block: {hosts: peers-1, to: peers-2, only-udp: yes}
     as: cut
 lasts: 20 s
