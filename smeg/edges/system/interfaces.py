@@ -24,6 +24,7 @@ MESH_PREFIX = "smeg-"
 _SIOCGIFADDR = 0x8915
 _SIOCGIFNETMASK = 0x891B
 _IFA_F_TEMPORARY = 0x01
+_IFA_F_DEPRECATED = 0x20
 _IFA_F_TENTATIVE = 0x40
 _SYS_CLASS_NET = Path("/sys/class/net")
 _TUNNEL_LINK_TYPES = {"65534", "768", "769", "776", "778", "823"}
@@ -41,6 +42,8 @@ class HostAddress(Struct, Generic[Address], frozen=True):
     """The prefix length on its link; 0 if it is unknown."""
     tentative: bool = False
     """Whether duplicate address detection is still running. Until it ends, the address cannot be bound."""
+    deprecated: bool = False
+    """Whether its preferred lifetime is over (RFC 4862), as after the router has announced a new prefix."""
 
     @property
     def in_mesh(self) -> bool:
@@ -87,8 +90,15 @@ def outside_ipv6() -> tuple[IPv6Interface, ...]:
 
 def _ipv6_address(row: list[str]) -> HostAddress[IPv6Address]:
     address, _index, length, _scope, flags, interface, *_ = row
-    temporary, tentative = (bool(int(flags, 16) & flag) for flag in (_IFA_F_TEMPORARY, _IFA_F_TENTATIVE))
-    return HostAddress(interface, IPv6Address(bytes.fromhex(address)), temporary, int(length, 16), tentative)
+    bits = int(flags, 16)
+    return HostAddress(
+        interface,
+        IPv6Address(bytes.fromhex(address)),
+        temporary=bool(bits & _IFA_F_TEMPORARY),
+        length=int(length, 16),
+        tentative=bool(bits & _IFA_F_TENTATIVE),
+        deprecated=bool(bits & _IFA_F_DEPRECATED),
+    )
 
 
 class LocalNetworks(Struct, frozen=True):
