@@ -81,7 +81,9 @@ class GossipActor(Actor):
 
         self._addresses = OwnAddresses(self._own, self._address_book, self._random, io, runtime.now())
         self._address_book.is_on_link = self._addresses.is_on_link
-        self._interruptions = SuspendAndRoamingDetector(self._addresses.local, io.suspended_seconds())
+        self._interruptions = SuspendAndRoamingDetector(
+            self._addresses.local, io.suspended_seconds(), self._addresses.sources
+        )
 
         self._listen_problem: Problem | None = None
         self._unknown_senders = 0
@@ -264,7 +266,8 @@ class GossipActor(Actor):
             self.transport.addresses_lost(gone, now)
         changes = self._addresses.take_changes()
         self._addresses.confirm_public_address(self.outbox, now)
-        return [*self._on_sleep_or_move(self._interruptions.addresses_read(self._addresses.local), now), *changes]
+        move = self._interruptions.addresses_read(self._addresses.local, self._addresses.sources)
+        return [*self._on_sleep_or_move(move, now), *self._addresses.take_underlay_change(), *changes]
 
     def _on_sleep_or_move(self, message: m.SleptOrMoved | None, now: float) -> list[Message]:
         if message is None:

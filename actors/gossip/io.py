@@ -23,7 +23,7 @@ from smeg.edges.gossip.wireguard_over_tcp import Send, TunnelSockets
 from smeg.edges.netlink.host_watch import AddressWatch
 from smeg.edges.system.interfaces import LocalNetworks, read_local_networks
 from smeg.edges.system.suspend_time import suspended_seconds
-from smeg.edges.underlay.addresses import has_route, local_addresses
+from smeg.edges.underlay.addresses import has_route, internet_sources, local_addresses
 from smeg.edges.underlay.http_proxy import HttpProxy
 from smeg.edges.underlay.resolver import Resolver
 from smeg.replacing import replace
@@ -72,6 +72,7 @@ class GossipIo(Struct, frozen=True):
     has_route: Callable[[Endpoint], bool]
     suspended_seconds: Callable[[], float]
     proxy_may_rescue: Callable[[Endpoint], bool] = lambda endpoint: False
+    internet_sources: Callable[[], tuple[str, ...]] = tuple
 
 
 SYSTEM_IO = GossipIo(
@@ -86,6 +87,7 @@ SYSTEM_IO = GossipIo(
     local_networks=read_local_networks,
     has_route=has_route,
     suspended_seconds=suspended_seconds,
+    internet_sources=internet_sources,
 )
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from hashlib import shake_256
-from ipaddress import IPv6Address
+from ipaddress import IPv4Address, IPv6Address
 from pathlib import Path
 from typing import Protocol
 
@@ -242,6 +242,9 @@ class LiteralUnderlay:
 
     def own_endpoints(self, port: int) -> tuple[Endpoint, ...]:
         return ()
+
+    def source_address(self, endpoint: Endpoint) -> IPv4Address | IPv6Address | None:
+        return None
 
     def recent_addresses(self, interface: str) -> frozenset[IPv6Address]:
         return frozenset()

@@ -121,6 +121,8 @@ class InterfaceController:
                 for key, tunnel in self._interface.read_stats().items():
                     if has_session(tunnel):
                         self._monitor.handle(m.RestartTunnel(self._mesh, key), now)
+            case m.UnderlayChanged():
+                return self._monitor.report_changed_sources()
             case m.HostnameResolved():
                 self._planner.choose_endpoints_again(self._interface.planned, now)
             case m.Readable():

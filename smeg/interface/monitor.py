@@ -41,6 +41,7 @@ from smeg.model.tunnels.path_state import Cause, Diagnosis
 from smeg.paths.evidence.endpoint_search import RETURN_GRACE, WAKE_DELAY, EndpointSearches, Search
 from smeg.paths.evidence.outdated import OutdatedEvidence
 from smeg.paths.evidence.path_probes import PathProbes
+from smeg.paths.evidence.path_sources import PathSources
 from smeg.paths.evidence.traffic import members_at, next_hops_to
 from smeg.paths.evidence.udp_tests import UdpTests
 from smeg.paths.relays import Relays
@@ -102,6 +103,7 @@ class TunnelMonitor:
         self._accepted_tcp_ports: Mapping[NodeKey, int] = {}
         self._address_changed_at: float | None = None
         self._outdated = OutdatedEvidence()
+        self._sources = PathSources(underlay.source_address)
         self._udp_restored: frozenset[NodeKey] = frozenset()
         """Members that are reached over TCP, although UDP works again."""
         self._relayed_by_agreement: set[NodeKey] = set()
@@ -188,6 +190,19 @@ class TunnelMonitor:
                 self._poll_fast_while_connecting(now)
             case m.PeerStatsNeeded():
                 self.poll_soon(now)
+
+    def report_changed_sources(self) -> list[Message]:
+        moved = self._sources.take_moved()
+        return [m.SourcesChanged(self._mesh, moved)] if moved else []
+
+    def _hole_punched_endpoints(self, stats: Stats) -> dict[NodeKey, Endpoint]:
+        view = self._planner.view
+        in_use = [key for key in view.direct_candidates if view.agreed_hops.get(key) == key]
+        endpoints = {}
+        for key, wireguard in self._planner.wireguard_keys(in_use).items():
+            if wireguard in stats and (endpoint := stats[wireguard].endpoint) is not None:
+                endpoints[key] = endpoint
+        return endpoints
 
     def _tunnels_to_keep_open(self) -> list[bytes]:
         """All peers, except relayed ones without a session."""
@@ -303,6 +318,7 @@ class TunnelMonitor:
         answered = self._update_searches(stats, active, in_use, now, has_traffic=bool(addresses))
         self._retry_and_test_udp(stats, now)
         self._correct_drift(stats, now)
+        self._sources.set_paths(self._hole_punched_endpoints(stats))
         devices = self._devices.update(stats, now)
         if active:
             self._set_idle(wake_on=None)

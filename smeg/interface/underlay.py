@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from ipaddress import IPv6Address
+from ipaddress import IPv4Address, IPv6Address
 from typing import Protocol
 
 from smeg.documents.endpoints import Endpoint
@@ -14,6 +14,9 @@ from smeg.relaying.port import WireGuardPort
 class Underlay(Resolver, Protocol):
     def own_endpoints(self, port: int) -> tuple[Endpoint, ...]:
         """The endpoints of this UDP port at this host's own addresses."""
+
+    def source_address(self, endpoint: Endpoint) -> IPv4Address | IPv6Address | None:
+        """The address from which WireGuard's packets to this endpoint leave. None if there is no route."""
 
     def refresh(self, now: float) -> None:
         """This host may be in another network. Forget its routes and links, and look all names up again."""

@@ -27,7 +27,12 @@ class SleptOrMoved(Struct, frozen=True):
     has_slept: bool
     """Whether the host was suspended, or the daemon was not scheduled for a long time."""
     has_moved: bool
-    """Whether the host, or the router in front of the host, has other addresses than before."""
+    """Whether the host, or the router in front of the host, has other addresses or a new default route."""
+
+
+class UnderlayChanged(Struct, frozen=True):
+    """The kernel has reported a change of links, addresses or default routes, and this host has a default route.
+    Gossip connections from a former source address are closed already, so messages that follow are not lost on them."""
 
 
 class MeshAnnounced(Struct, frozen=True):

@@ -191,6 +191,13 @@ class TestStepReceived(Struct, frozen=True):
     body: bytes
 
 
+class SourcesChanged(Struct, frozen=True):
+    """The packets of the hole-punched paths to these members no longer leave from the same source address."""
+
+    mesh: str
+    members: frozenset[NodeKey]
+
+
 class TunnelSuspected(Struct, frozen=True):
     """Packets to a directly connected member may be getting lost, so its tunnel has to be tested."""
 

@@ -133,6 +133,29 @@ def test_a_tunnel_that_falls_silent_is_left_by_both_ends_at_once() -> None:
 
 
 @pytest.mark.parametrize(("own", "other"), DIRECTIONS)
+def test_a_path_with_another_source_address_is_left_and_punched_again_without_a_pause(own, other) -> None:
+    mesh = Mesh()
+    mesh.talk(3.0)
+    mesh.send(own, m.SourcesChanged(MESH.id, frozenset({PEERS[0].key})))
+    assert mesh.hops() == (TWO, ONE)
+    mesh.send(own, m.SourcesChanged(MESH.id, frozenset({other})))
+    mesh.run(0.1)
+    assert mesh.hops() == (None, None)
+    mesh.talk(1.0)
+    assert mesh.hops() == (TWO, ONE)
+
+
+def test_a_relay_passes_on_the_endpoint_that_it_has_read_for_relaying_since_its_last_poll() -> None:
+    mesh, moved_to = Mesh(passable=False), Endpoint("203.0.113.9", 51820)
+    tunnels = {**POLL.stats, NODES[ONE].wireguard_key: PeerStats(moved_to, 1.0, 1, 1)}
+    for peer in PEERS:
+        mesh.send(peer.key, POLL)
+        mesh.send(peer.key, m.EndpointsRead(MESH.id, tunnels, frozenset(), at=mesh.now))
+    mesh.talk(1.0)
+    assert moved_to in mesh.reports[TWO].dialled[ONE]
+
+
+@pytest.mark.parametrize(("own", "other"), DIRECTIONS)
 def test_a_restart_costs_no_tunnel_and_no_message(own: NodeKey, other: NodeKey) -> None:
     mesh = Mesh()
     mesh.talk(3.0)

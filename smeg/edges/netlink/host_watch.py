@@ -25,7 +25,7 @@ from smeg.edges.system.sockets import (
 from smeg.model.host_setup.kernel_routing import PROTOCOL
 
 # From linux/rtnetlink.h.
-_RTM_DELLINK = 17
+_RTM_NEWLINK, _RTM_DELLINK = 16, 17
 _RTM_NEWADDR, _RTM_DELADDR = 20, 21
 _RTM_NEWROUTE, _RTM_DELROUTE = 24, 25
 _RTM_NEWRULE, _RTM_DELRULE = 32, 33
@@ -78,10 +78,12 @@ class _NetlinkWatch:
 
 
 class AddressWatch(_NetlinkWatch):
-    """Notices when this host gets or loses an IP address. Needs no privilege."""
+    """Notices when this host gets or loses an IP address or a default route. It also notices changes of links, which
+    remove IPv4 routes without a notification. Needs no privilege."""
 
     def __init__(self) -> None:
-        super().__init__(_subscribe(socket.NETLINK_ROUTE, _ADDRESS_GROUPS, _bpf_for_types(_RTM_NEWADDR, _RTM_DELADDR)))
+        program = _bpf_for_types(_RTM_NEWLINK, _RTM_DELLINK, _RTM_NEWADDR, _RTM_DELADDR, routes=True)
+        super().__init__(_subscribe(socket.NETLINK_ROUTE, _ROUTE_GROUPS, program))
 
 
 class HostWatch(_NetlinkWatch):

@@ -52,6 +52,12 @@ def _publishable(
     return list(dict.fromkeys(permanent or preferred or [each.address for each in routable]))
 
 
+def internet_sources() -> tuple[str, ...]:
+    """The source addresses of packets to the internet: one for each family that has a default route."""
+    sources = map(_internet_source, _ANY_INTERNET_HOST)
+    return tuple(str(source) for source in sources if source is not None)
+
+
 def has_route(endpoint: Endpoint) -> bool:
     return source_address(endpoint) is not None
 

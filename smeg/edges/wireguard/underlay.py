@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from ipaddress import IPv6Address
+from ipaddress import IPv4Address, IPv6Address
 
 from smeg.documents.endpoints import Endpoint
-from smeg.edges.underlay.addresses import may_be_overlay
+from smeg.edges.underlay.addresses import may_be_overlay, source_address
 from smeg.edges.underlay.pings import Pings
 from smeg.edges.underlay.resolver import Resolver
 from smeg.edges.underlay.short_cache import cached_for_a_second
@@ -28,6 +28,9 @@ class Underlay(Resolver):
 
     def may_be_overlay(self, endpoint: Endpoint, now: float) -> bool:
         return _may_be_overlay(endpoint.host)
+
+    def source_address(self, endpoint: Endpoint) -> IPv4Address | IPv6Address | None:
+        return source_address(endpoint)
 
     def recent_addresses(self, interface: str) -> frozenset[IPv6Address]:
         if self._traffic is None:

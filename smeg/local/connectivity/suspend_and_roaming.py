@@ -22,10 +22,12 @@ another address, and a member may lie."""
 
 
 class SuspendAndRoamingDetector:
-    """`suspended_seconds` is the time for which the host has been suspended since its boot."""
+    """`suspended_seconds` is the time for which the host has been suspended since its boot. `sources` are the source
+    addresses of packets to the internet."""
 
-    def __init__(self, own_addresses: Collection[str], suspended_seconds: float) -> None:
+    def __init__(self, own_addresses: Collection[str], suspended_seconds: float, sources: Collection[str] = ()) -> None:
         self._own_addresses = frozenset(own_addresses)
+        self._sources = frozenset(sources)
         self._suspended_seconds = suspended_seconds
         self._last_wake_up = -inf
         self._reported: dict[tuple[bytes, int], Address] = {}
@@ -46,9 +48,12 @@ class SuspendAndRoamingDetector:
         self._suspended_seconds = suspended_seconds
         return m.SleptOrMoved(has_slept=True, has_moved=False)
 
-    def addresses_read(self, own_addresses: Collection[str]) -> m.SleptOrMoved | None:
+    def addresses_read(self, own_addresses: Collection[str], sources: Collection[str] = ()) -> m.SleptOrMoved | None:
+        """A host keeps its addresses when its default route moves, or its link comes back. Only `sources` show that."""
         before, self._own_addresses = self._own_addresses, frozenset(own_addresses)
-        if before == self._own_addresses:
+        has_new_source = not self._sources.issuperset(sources)
+        self._sources = frozenset(sources)
+        if before == self._own_addresses and not has_new_source:
             return None
         self._reported.clear()
         return m.SleptOrMoved(has_slept=False, has_moved=True)

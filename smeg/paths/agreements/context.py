@@ -43,7 +43,7 @@ class Reports:
         self.direct_works: frozenset[NodeKey] = frozenset()
         """Members whose direct path has answered: a negotiated one, or the one beside a detour."""
         self.stats: Mapping[bytes, PeerStats] = {}
-        """WireGuard's counters at the last poll, by public key."""
+        """WireGuard's counters when they were last read, by public key."""
         self.own_endpoints: tuple[Endpoint, ...] = ()
         """The endpoints at which this node's own WireGuard may be reached on its networks."""
         self.tcp = m.TcpTunnels(mesh)
@@ -84,6 +84,9 @@ class Reports:
                 self.own_endpoints = message.own_endpoints
             case m.PeerStatsRead():
                 self.stats = message.stats
+            case m.EndpointsRead():
+                # A client that has moved asks for a direct path before the next poll shows its new endpoint.
+                self.stats = message.tunnels
             case m.PathsMeasured():
                 self.small_packets_only = frozenset(key for key, path in message.paths.items() if path.size < MIN_MTU)
             case m.HostsReached():

@@ -105,6 +105,8 @@ class Paths(Scheduled):
                 self._preshared.stats_changed(now)
                 waiting, self._awaiting_endpoint = self._awaiting_endpoint, []
                 return [out for path_message, payload in waiting for out in self._forward(path_message, payload, now)]
+            case m.SourcesChanged():
+                return self._direct.leave(message.members)
             case m.PresharedApplied():
                 self._preshared.note_applied(message)
             case m.TunnelsUsed():

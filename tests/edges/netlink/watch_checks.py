@@ -46,8 +46,11 @@ def check_host_watch() -> None:
 def check_address_watch() -> None:
     watch = AddressWatch()
     assert not watch.take_changed()
-    for what in ("add", "del"):
-        subprocess.run(["ip", "address", what, "192.0.2.7/32", "dev", "eth0"], check=True)
+    subprocess.run(["ip", "route", "add", "198.51.100.0/24", "dev", "eth0"], check=True)
+    assert not watch.take_changed()
+    changes = ("address {} 192.0.2.7/32", "-4 route {} default metric 7", "-6 route {} default metric 7")
+    for what in (change.format(verb) for change in changes for verb in ("add", "del")):
+        subprocess.run(["ip", *what.split(), "dev", "eth0"], check=True)
         readable, _, _ = select.select(watch.descriptors, (), (), 10)
         assert readable, what
         assert watch.take_changed(), what

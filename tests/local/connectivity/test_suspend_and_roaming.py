@@ -45,6 +45,13 @@ def test_losing_and_gaining_an_address_are_moves() -> None:
     assert list(map(host.addresses_read, readings)) == [None, MOVED, MOVED, MOVED, None]
 
 
+def test_a_default_route_that_comes_back_or_takes_another_uplink_is_a_move() -> None:
+    host = SuspendAndRoamingDetector(["192.168.1.20", "10.0.0.7"], 500.0, sources=["192.168.1.20"])
+    sources = (["192.168.1.20"], [], ["192.168.1.20"], ["10.0.0.7"], ["10.0.0.7"])
+    moves = [host.addresses_read(["192.168.1.20", "10.0.0.7"], each) for each in sources]
+    assert moves == [None, None, MOVED, MOVED, None]
+
+
 def test_the_router_has_moved_if_the_same_member_sees_another_address() -> None:
     host = at_home()
     assert not reported(host, SERVER, "198.51.100.1")
