@@ -3,16 +3,19 @@
 import resource
 import select
 import socket
+import struct
 from contextlib import ExitStack, closing
+from random import Random
 
 import pytest
 
 from smeg.edges.gossip.wireguard_over_tcp import TunnelSockets
+from smeg.edges.system.sockets import is_readable, set_receive_buffer
 from smeg.messages import TcpTunnels
 from smeg.model.tunnels.path_state import LOCALHOST
 from smeg.relaying.table import DATA, INITIATION
 from smeg.schedule import Schedule
-from smeg.wire import PayloadKind, pack
+from smeg.wire import MAX_PAYLOAD, PayloadKind, pack, unpack
 
 MESH, MEMBER = "mesh", bytes(32)
 
@@ -118,3 +121,67 @@ def test_a_socket_that_has_just_ended_opens_again_only_for_a_member_that_has_ask
     server.send(INITIATION, 1.0)
     server.deliver_to(nas, 1.0)
     assert bool(nas.report(1.0).accepted) is has_asked
+
+
+UDP_SEGMENT, UDP_GRO = 103, 104
+
+
+def data(session, size, filling=0):
+    return (DATA + bytes([session] * 4)).ljust(size, bytes([filling]))
+
+
+def forward_all(end):
+    for _ in range(1000):
+        if select.select([end.sockets.descriptor], [], [], 0)[0]:
+            end.sockets.forward_packets(1.0)
+
+
+def waiting(wireguard):
+    datagrams = []
+    while is_readable(wireguard, 0):
+        datagrams.append(wireguard.recv(65536))
+    return datagrams
+
+
+@pytest.mark.parametrize("seed", range(5))
+def test_batches_and_single_packets_arrive_unchanged_and_in_order(ends, seed):
+    nas, server = ends
+    random, sent = Random(seed), []
+    set_receive_buffer(server.wireguard, 1 << 20)
+    assert waiting(server.wireguard) == [INITIATION]
+    proxy = LOCALHOST, nas.report(1.0).all()[MEMBER]
+    for _ in range(4):
+        size = random.choice([32, 1000, 1452, 1600])
+        batch = [data(random.randrange(2), size, number) for number in range(random.randint(1, 35))] + [data(1, 32)]
+        nas.wireguard.sendmsg(batch, [(socket.SOL_UDP, UDP_SEGMENT, struct.pack("@H", size))], 0, proxy)
+        nas.wireguard.sendto(INITIATION, proxy)
+        sent += [*batch, INITIATION]
+    forward_all(nas)
+    assert max(map(len, nas.sent)) <= MAX_PAYLOAD
+    nas.deliver_to(server, 1.0)
+    assert waiting(server.wireguard) == sent
+
+
+def test_a_burst_that_overflows_a_default_buffer_is_forwarded_in_few_messages(ends):
+    nas, _ = ends
+    burst = [data(1, 1452, number) for number in range(128)]
+    for packet in burst:
+        nas.wireguard.sendto(packet, (LOCALHOST, nas.report(1.0).all()[MEMBER]))
+    forward_all(nas)
+    assert [packet for payload in nas.sent for packet in unpack(payload)[1][1:]] == burst
+    assert len(nas.sent) == 4
+
+
+def test_only_data_packets_of_one_session_and_size_are_written_together(ends):
+    nas, _ = ends
+    nas.wireguard.setsockopt(socket.SOL_UDP, UDP_GRO, 1)
+    batches = [[data(1, 1452)] * 3, [data(2, 1452)] * 2, [data(2, 32)] * 64, [data(2, 32)], [INITIATION], [INITIATION]]
+    packets = [packet for batch in batches for packet in batch]
+    nas.sockets.receive(MESH, MEMBER, pack(PayloadKind.TUNNEL_PACKETS, (bytes(4), *packets)), 1.0)
+    assert waiting(nas.wireguard) == [b"".join(batch) for batch in batches]
+
+
+def test_new_sockets_report_that_they_have_no_proxies():
+    with closing(TunnelSockets(lambda mesh, member, payload: True)) as sockets:
+        sockets.set_port(MESH, 9)
+        assert sockets.poll(Schedule(0.0)) == [TcpTunnels(MESH)]

@@ -1,7 +1,8 @@
 """Tunnels WireGuard over TCP where UDP is blocked, using the gossip connections.
 
 Each such member has a proxy: a UDP socket on 127.0.0.1 that the local WireGuard uses as the member's endpoint. Packets
-stay encrypted end to end. Those that exceed the flow control window (`window.py`) are dropped.
+stay encrypted end to end. Those that exceed the flow control window (`window.py`) are dropped. A system
+call for each packet would cost more than all other work, so a proxy reads and writes in batches (UDP GRO and GSO).
 
 The *initiator* is the node that chose TCP. It keeps testing UDP, and closes the tunnel when UDP works again. The other
 node is the *responder*. WireGuard roams to the source of the latest packet, so a late packet could leave two responders
@@ -13,20 +14,25 @@ from __future__ import annotations
 import select
 import socket
 import struct
-from collections.abc import Callable, Collection, Container
+import sys
+from collections.abc import Callable, Collection, Container, Iterable, Iterator
 from contextlib import suppress
 from enum import Enum, auto
+from itertools import groupby
 
 from msgspec import Struct, field
 
 from smeg import messages as m
 from smeg.documents.keys import NodeKey
 from smeg.edges.gossip.window import Window
-from smeg.edges.system.sockets import closed_on_error
+from smeg.edges.system.datagram_batches import BatchReceiver, control_data
+from smeg.edges.system.sockets import closed_on_error, set_receive_buffer
 from smeg.errors import RemoteError
+from smeg.model.tunnels.flow import MAX_BATCHED_BYTES, PLAIN_TTL, batch_ttl
 from smeg.model.tunnels.path_state import LOCALHOST
+from smeg.relaying.table import DATA
 from smeg.schedule import Schedule
-from smeg.wire import MAX_PAYLOAD, PayloadKind, pack, unpack
+from smeg.wire import MAX_ITEMS, MAX_PAYLOAD, PayloadKind, pack, unpack
 
 MAX_SOCKETS = 256
 """Proxies per daemon."""
@@ -34,15 +40,22 @@ RESPONDER_IDLE_TIMEOUT = 180.0
 """Seconds without a packet until a responder closes its proxy. Equals the lifetime of a WireGuard session."""
 LINGER = 2.0
 """Seconds for which a closing proxy still forwards outgoing packets, while WireGuard gets the new endpoint."""
-BATCH = 32
-"""Packets of one member that are read before others get their turn."""
+BATCH = 64
+"""The most packets that are written with one system call. Older kernels refuse more."""
 MAX_PACKET = 16 * 1024
-"""The read buffer in bytes. A packet that fills it may be truncated, and is dropped."""
+"""Packets of this many bytes or more are dropped."""
+_BUFFER_BYTES = 1 << 20
+"""A proxy's receive buffer. The default holds about 90 packets, which is less than one burst of WireGuard."""
 _HANDSHAKE_INITIATION = b"\x01\x00\x00\x00"
 _NOT_INITIATOR = b"n"
 """The flag in a responder's acknowledgements. Releases up to 1.4 neither send nor read it."""
 _SEQUENCE_NUMBER = struct.Struct(">I")
 _LENGTH_PREFIX_BYTES = 2
+_ROOM_FOR_PACKETS = MAX_PAYLOAD - len(pack(PayloadKind.TUNNEL_PACKETS, [_SEQUENCE_NUMBER.pack(0)]))
+_IP_AND_UDP_HEADER_BYTES = 28
+_UDP_SEGMENT = 103  # From linux/udp.h.
+_UDP_GRO = 104
+_INT = struct.Struct("@i")
 
 Send = Callable[[str, NodeKey, bytes], bool]
 """Queues a payload on the connection to a member of a mesh. Returns False if it was dropped."""
@@ -74,6 +87,7 @@ class TunnelSockets:
     def __init__(self, send: Send) -> None:
         self._send = send
         self._epoll = select.epoll()
+        self._receiver = BatchReceiver()
         self._proxies: dict[tuple[str, NodeKey], _Proxy] = {}
         self._by_descriptor: dict[int, tuple[str, NodeKey]] = {}
         self._ports: dict[str, int] = {}
@@ -90,6 +104,7 @@ class TunnelSockets:
 
     def set_port(self, mesh: str, port: int) -> None:
         self._ports[mesh] = port
+        self._changed = True  # After a restart of the actor, others must learn that its former proxies are closed.
         for (proxy_mesh, _), proxy in self._proxies.items():
             if proxy_mesh == mesh:
                 proxy.socket.connect((LOCALHOST, port))
@@ -123,16 +138,15 @@ class TunnelSockets:
         for descriptor, _ in self._epoll.poll(0):
             mesh, key = self._by_descriptor[descriptor]
             proxy = self._proxies[mesh, key]
-            packets = _read_packets(proxy.socket)
-            if not packets:
-                continue
-            payload = pack(PayloadKind.TUNNEL_PACKETS, (_SEQUENCE_NUMBER.pack(proxy.window.next_number()), *packets))
             proxy.window.expire(now)
-            if proxy.window.is_open(now) and self._send(mesh, key, payload):
-                proxy.window.record_sent(len(payload), now)
-                proxy.used_at = now
-            else:
-                self.dropped += len(packets)
+            for packets in _split_into_messages(_read_packets(self._receiver, proxy.socket)):
+                number = _SEQUENCE_NUMBER.pack(proxy.window.next_number())
+                payload = pack(PayloadKind.TUNNEL_PACKETS, (number, *packets))
+                if proxy.window.is_open(now) and self._send(mesh, key, payload):
+                    proxy.window.record_sent(len(payload), now)
+                    proxy.used_at = now
+                else:
+                    self.dropped += len(packets)
 
     def receive(self, mesh: str, key: NodeKey, payload: bytes, now: float) -> None:
         """Handle a member's packets for WireGuard, or its acknowledgement. Raises `RemoteError` for anything else."""
@@ -179,10 +193,8 @@ class TunnelSockets:
             self.dropped += len(packets)
             return
         proxy.used_at = now
-        for packet in packets:
-            # Nothing listens on WireGuard's port while the interface is being created.
-            with suppress(OSError):
-                proxy.socket.send(packet)
+        for batch in _split_into_batches(packets):
+            _write_packets(proxy.socket, batch)
 
     def poll(self, schedule: Schedule) -> list[m.TcpTunnels]:
         """Close expired proxies. If any proxy has changed since the last call, return the tunnels of each mesh."""
@@ -214,6 +226,11 @@ class TunnelSockets:
             udp = socket.socket(socket.AF_INET, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
             with closed_on_error(udp):
                 udp.bind((LOCALHOST, 0))
+                set_receive_buffer(udp, _BUFFER_BYTES)
+                # A host's default TTL could look like the mark of a batch.
+                udp.setsockopt(socket.IPPROTO_IP, socket.IP_TTL, PLAIN_TTL)
+                with suppress(OSError):  # Before Linux 5.0, the packets arrive one by one.
+                    udp.setsockopt(socket.SOL_UDP, _UDP_GRO, 1)
                 # Connect, so that no other local process can inject packets.
                 udp.connect((LOCALHOST, self._ports[mesh]))
                 self._epoll.register(udp, select.EPOLLIN)
@@ -231,21 +248,50 @@ class TunnelSockets:
         proxy.socket.close()
 
 
-def _read_packets(source: socket.socket) -> list[bytes]:
-    """Read the waiting packets that fit into one message."""
-    packets: list[bytes] = []
-    room = MAX_PAYLOAD - MAX_PACKET
-    for _ in range(BATCH):
-        try:
-            packet = source.recv(MAX_PACKET)
-        except BlockingIOError:
-            break
-        except OSError:
-            # ECONNREFUSED from an earlier send, while nothing listened on WireGuard's port.
-            continue
-        if len(packet) < MAX_PACKET:
-            packets.append(packet)
-            room -= _LENGTH_PREFIX_BYTES + len(packet)
-        if room < 0:
-            break
-    return packets
+def _read_packets(receiver: BatchReceiver, source: socket.socket) -> Iterator[bytes]:
+    """Read waiting packets with one system call. A batch comes as one datagram, with the size of its packets."""
+    for _, control, datagram in receiver.receive(source):
+        size = _INT.unpack_from(control_data(control))[0] if control else len(datagram)
+        if 0 < size < MAX_PACKET:
+            for start in range(0, len(datagram), size):
+                yield datagram[start : start + size]
+
+
+def _split_into_messages(packets: Iterable[bytes]) -> Iterator[list[bytes]]:
+    message: list[bytes] = []
+    room = _ROOM_FOR_PACKETS
+    for packet in packets:
+        size = _LENGTH_PREFIX_BYTES + len(packet)
+        is_full = size > room or len(message) == MAX_ITEMS - 1  # The sequence number is an item, too.
+        if is_full:
+            yield message
+            message = []
+            room = _ROOM_FOR_PACKETS
+        message.append(packet)
+        room -= size
+    if message:
+        yield message
+
+
+def _split_into_batches(packets: Iterable[bytes]) -> Iterator[list[bytes]]:
+    """Group data packets of one size and one session, because a relay's rules see only the first header of a batch."""
+    for (size, type_and_session), group in groupby(packets, key=lambda packet: (len(packet), packet[:8])):
+        alike = list(group)
+        can_batch = type_and_session.startswith(DATA) and _IP_AND_UDP_HEADER_BYTES + size <= MAX_BATCHED_BYTES
+        count = BATCH if can_batch else 1
+        for start in range(0, len(alike), count):
+            yield alike[start : start + count]
+
+
+def _write_packets(udp: socket.socket, batch: list[bytes]) -> None:
+    if len(batch) > 1:
+        size = len(batch[0])
+        segment_size = socket.SOL_UDP, _UDP_SEGMENT, size.to_bytes(2, sys.byteorder)
+        mark = socket.IPPROTO_IP, socket.IP_TTL, _INT.pack(batch_ttl(_IP_AND_UDP_HEADER_BYTES + size))
+        with suppress(OSError):  # A sandbox may refuse batches, and still take single packets.
+            udp.sendmsg(batch, [segment_size, mark])
+            return
+    for packet in batch:
+        # Nothing listens on WireGuard's port while the interface is being created.
+        with suppress(OSError):
+            udp.send(packet)
