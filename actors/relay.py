@@ -33,7 +33,7 @@ class RelayActor(Actor):
         return ()
 
     def act(self, schedule: Schedule) -> Iterable[Message]:
-        return self._relay.act(schedule)
+        return [*self._relay.act(schedule), self._relay.proxy_use]
 
     def problems(self) -> Iterable[Problem]:
         return self._relay.problems

@@ -205,6 +205,9 @@ class NullPort:
     def offload(self, flows: Collection[Flow]) -> None:
         pass
 
+    def can_offload_to_proxies(self) -> bool:
+        return False
+
     def offloaded_flows(self) -> Collection[Flow]:
         return ()
 
@@ -244,6 +247,9 @@ class LiteralUnderlay:
         return ()
 
     def source_address(self, endpoint: Endpoint) -> IPv4Address | IPv6Address | None:
+        return None
+
+    def mtu_to(self, endpoint: Endpoint) -> int | None:
         return None
 
     def recent_addresses(self, interface: str) -> frozenset[IPv6Address]:

@@ -20,6 +20,7 @@ from smeg.model.host_setup.firewall_openings import DNS_LISTENER_PORT, Opening
 from smeg.model.host_setup.forwarding import Mode
 from smeg.model.host_setup.host_plan import HostLink, MeshOnHost, Sysctls
 from smeg.model.host_setup.kernel_routing import Network
+from smeg.model.tunnels.path_state import LOOPBACK_SYSCTLS
 
 _ON = "1"
 _RP_FILTER_STRICT, _RP_FILTER_LOOSE = 1, 2
@@ -115,6 +116,9 @@ class ForwardingPlan(Struct, frozen=True):
 
     def sysctls(self) -> Sysctls:
         wanted = dict([*self._rp_filter_sysctls(), *self._per_interface_sysctls(4), *self._ipv6_sysctls()])
+        if any(mesh.relays_to_proxies for mesh in self.layout.meshes):
+            # These come last, because only the first failure is reported, and theirs costs nothing but speed.
+            wanted |= dict.fromkeys(LOOPBACK_SYSCTLS, _ON)
         return {name: value for name, value in wanted.items() if name in self._baseline}
 
     def persistent_sysctls(self) -> frozenset[str]:

@@ -105,6 +105,9 @@ class HostMeshes:
             case m.Ipv4MtusChanged():
                 mesh = self._mesh(message.mesh)
                 mesh.on_host = replace(mesh.on_host, mtus=message.mtus)
+            case m.RelayingToProxies():
+                mesh = self._mesh(message.mesh)
+                mesh.on_host = replace(mesh.on_host, relays_to_proxies=message.is_active)
             case m.InterfaceReady():
                 mesh = self._mesh(message.mesh)
                 mesh.on_host = replace(mesh.on_host, interface=message.interface)

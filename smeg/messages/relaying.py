@@ -1,4 +1,4 @@
-"""Declares the messages between the WireGuard device actor and the Relay actor of a mesh."""
+"""Declares the messages between the Relay actor of a mesh and the WireGuard device and Host actors."""
 
 from __future__ import annotations
 
@@ -34,3 +34,10 @@ class PortOpened(Struct, frozen=True):
     port: int
     flows: frozenset[Flow]
     """The flows that the previous daemon has offloaded. If there are any, an `EndpointsRead` comes first."""
+
+
+class RelayingToProxies(Struct, frozen=True):
+    """Whether this node relays a busy session to a member that it reaches over TCP. The kernel needs sysctls for it."""
+
+    mesh: str
+    is_active: bool

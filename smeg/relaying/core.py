@@ -6,6 +6,9 @@ that session to the kernel (`smeg/edges/wireguard/relay_offload.py`), which it d
 The members' endpoints come from the WireGuard device actor, and may be stale (`endpoints.py`). So a packet whose sender
 or receiver is unknown is held until newer ones arrive. Any other packet leaves at once, and an initiation leaves again
 if its receiver turns out to have moved.
+
+The kernel forwards to a proxy for WireGuard over TCP only while that proxy is open, because any process can take its
+port afterwards. It also needs sysctls, which the Host actor sets on request, and which others may reset at any time.
 """
 
 from __future__ import annotations
@@ -18,6 +21,7 @@ from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.endpoints import Endpoint
 from smeg.errors import Problem
+from smeg.model.tunnels.path_state import LOCALHOST
 from smeg.problems.host import SLOW_RELAY
 from smeg.relaying.endpoints import KnownEndpoints
 from smeg.relaying.port import Outgoing, WireGuardPort, from_each_address
@@ -27,11 +31,14 @@ from smeg.schedule import Schedule
 
 OFFLOAD_PAUSE_FACTOR = 20.0
 """The pause after an offload to the kernel, as a multiple of the time that it took. It limits the CPU time of `nft`."""
+SYSCTL_CHECK_EVERY = 0.5
+"""Seconds between two reads of the sysctls while a session leads to a proxy. The kernel announces no change of them."""
 
 
 class Relay:
     def __init__(self, mesh: str, own: bytes, open_port: Callable[[int], WireGuardPort] | None) -> None:
         """`own`: the public key of the interface. Without `open_port`, nothing is relayed."""
+        self._mesh = mesh
         self._table = RelayTable(own)
         self._endpoints = KnownEndpoints(mesh)
         self._open_port = open_port
@@ -48,6 +55,15 @@ class Relay:
         """When the sessions of each pair that has moved to a direct path end."""
         self._failing_pairs: Collection[frozenset[bytes]] = ()
         """The pairs whose offloaded sessions keep failing."""
+        self._proxies: frozenset[Endpoint] = frozenset()
+        """The open proxies for WireGuard over TCP."""
+        self._offloads_to_proxies = False
+        self._sysctl_check_at: float | None = None
+        """None while no flow leads to a proxy."""
+
+    @property
+    def proxy_use(self) -> m.RelayingToProxies:
+        return m.RelayingToProxies(self._mesh, is_active=self._sysctl_check_at is not None)
 
     @property
     def problems(self) -> tuple[Problem, ...]:
@@ -84,6 +100,10 @@ class Relay:
             case m.MembersChanged():
                 if self._endpoints.set_members(message.members):
                     self._apply_endpoints(now)
+            case m.TcpTunnels():
+                self._proxies = frozenset(Endpoint(LOCALHOST, port) for port in message.all().values())
+                if self._port is not None and self._flows:
+                    self._offload(self._port, now)
             case m.PairLeftRelay() if len(ends := self._endpoints.wireguard_keys(message.one, message.other)) == 2:
                 self.end_sessions(ends[0], ends[1], now)
 
@@ -96,6 +116,8 @@ class Relay:
         self._table.resume(flows, now)
         self._filtered_indexes = frozenset()
         self._update_filter(port, now)
+        if any(flow.is_to_proxy for flow in flows):  # The previous daemon was killed, and its proxies are closed.
+            self._offload(port, now)
 
     def _apply_endpoints(self, now: float) -> None:
         self._table.set_endpoints(self._endpoints.tunnels(), self._endpoints.relayed, now)
@@ -148,14 +170,29 @@ class Relay:
         if schedule.is_due(max(self._offload_at, paused_until)):
             self._offload_at = self._table.next_offload(schedule.now)
             self._offload(self._port, schedule.now)
+        self._watch_sysctls(self._port, schedule)
         self._failing_pairs = failing = self._table.failing_in_kernel(schedule.now)
         if failing:
             schedule.wake_at(min(failing.values()))
         return self._endpoints.request(bool(self._table.held), schedule)
 
+    def _watch_sysctls(self, port: WireGuardPort, schedule: Schedule) -> None:
+        if schedule.is_due(self._sysctl_check_at):
+            self._sysctl_check_at = schedule.now + SYSCTL_CHECK_EVERY
+            schedule.wake_at(self._sysctl_check_at)
+            if port.can_offload_to_proxies() != self._offloads_to_proxies:
+                self._offload(port, schedule.now)
+
     def _offload(self, port: WireGuardPort, due_by: float) -> None:
         due_flows = self._table.flows(due_by)
-        flows = frozenset(replace(flow, local=port.local_addresses.latest(flow.to)) for flow in due_flows)
+        has_flow_to_proxy = any(flow.to in self._proxies for flow in due_flows)
+        self._sysctl_check_at = due_by + SYSCTL_CHECK_EVERY if has_flow_to_proxy else None
+        self._offloads_to_proxies = has_flow_to_proxy and port.can_offload_to_proxies()
+        proxies = self._proxies if self._offloads_to_proxies else ()
+        flows = frozenset(
+            replace(flow, local=port.local_addresses.latest(flow.to), is_to_proxy=flow.to in proxies)
+            for flow in due_flows
+        )
         if flows != self._flows:
             self._flows, self._offloaded_at = flows, due_by
             port.offload(flows)
@@ -183,12 +220,14 @@ class Relay:
     def close(self) -> None:
         """Close the port. All sessions are offloaded first, due or not, so the kernel goes on forwarding them."""
         if self._port is not None:
+            self._proxies = frozenset()  # They end with the daemon.
             self._offload(self._port, due_by=inf)
             self._close_port(self._port)
 
     def _close_port(self, port: WireGuardPort) -> None:
         port.close()
         self._port = None
+        self._sysctl_check_at = None
 
 
 def _newest_initiations_first(packets: list[tuple[Endpoint, bytes]]) -> list[tuple[Endpoint, bytes]]:

@@ -44,6 +44,9 @@ class WireGuardPort(Protocol):
     def last_offload(self) -> OffloadResult:
         """The result of the last `offload` that has ended."""
 
+    def can_offload_to_proxies(self) -> bool:
+        """Whether the kernel can now forward to the local proxies for WireGuard over TCP."""
+
     def offloaded_flows(self) -> Collection[Flow]:
         """The flows that the kernel still forwards for the previous daemon."""
 

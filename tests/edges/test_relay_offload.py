@@ -130,6 +130,64 @@ with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as line:
     line.send(bytes.fromhex("0400000007000000") + b"by tcp".ljust(24))
     rules.close()
 """
+PROXY = """
+from pathlib import Path
+from smeg.edges.gossip.wireguard_over_tcp import TunnelSockets
+from smeg.edges.host_setup.sysctl_manager import SysctlManager
+from smeg.edges.system.sockets import is_readable
+from smeg.edges.wireguard.relay_offload import loopback_accepts_relayed
+from smeg.model.tunnels.path_state import LOOPBACK_SYSCTLS
+from smeg.schedule import Schedule
+from smeg.wire import PayloadKind, pack, unpack
+
+wireguard, rules, sent = bound("0.0.0.0", 40000), RelayOffload(40000), []
+proxies = TunnelSockets(lambda mesh, member, payload: sent.append(payload) or True)
+proxies.set_port("home", 40000)
+proxies.set_members("home", [b"member"], 0.0)
+proxy = Endpoint("127.0.0.1", proxies.poll(Schedule(0.0))[0].initiated[b"member"])
+
+def data(name, size=32):
+    return bytes.fromhex("0400000007000000") + name.encode().ljust(size - 8)
+
+def sysctls():
+    return SysctlManager(Path.cwd(), lambda *change: None)
+"""
+BATCHES = """
+subprocess.run("ip link set eth0 mtu 1460", shell=True, check=True)
+assert rules.set([Flow(proxy, 7, Endpoint(sys.argv[1], 40000))])
+packets = [data("fits", 1432)] * 3 + [data("too large", 1436)] * 2
+proxies.receive("home", b"member", pack(PayloadKind.TUNNEL_PACKETS, (bytes(4), *packets)), 0.0)
+wireguard.settimeout(10)
+assert [wireguard.recv(5000), wireguard.recv(5000)] == packets[3:]
+rules.close()
+subprocess.run("ip link set eth0 mtu 1500", shell=True, check=True)
+"""
+TO_PROXY = """
+assert not loopback_accepts_relayed()
+assert sysctls().ensure(dict.fromkeys(LOOPBACK_SYSCTLS, "1"), permanent=()) is None
+assert loopback_accepts_relayed()
+flow = Flow(Endpoint(sys.argv[1], 5000), 7, proxy, local="127.0.0.1", is_to_proxy=True)
+assert rules.set([flow]) == rules.offloaded_flows() == {flow}
+print("ready", flush=True)
+assert is_readable(proxies.descriptor, 30)
+proxies.forward_packets(0.0)
+assert unpack(sent[0])[1][1:] == [data("to proxy")] and not is_readable(wireguard, 0)
+rules.close()
+for name in LOOPBACK_SYSCTLS:
+    Path("/proc/sys/net", name).write_text("0")
+    assert not loopback_accepts_relayed()
+    Path("/proc/sys/net", name).write_text("1")
+assert sysctls().restore_all_except(()) is None
+assert [Path("/proc/sys/net", name).read_text().strip() for name in LOOPBACK_SYSCTLS] == ["0", "0"]
+print("done", flush=True)
+"""
+READ_ONLY_SYSCTLS = """
+subprocess.run("mount --bind /proc/sys /proc/sys && mount -o remount,bind,ro /proc/sys", shell=True, check=True)
+problem = sysctls().ensure(dict.fromkeys(LOOPBACK_SYSCTLS, "1"), permanent=())
+assert problem.code == "slow-relay" and "net.ipv4.conf.lo.route_localnet=1" in problem.hint, problem
+assert not loopback_accepts_relayed()
+assert sysctls().restore_all_except(()) is None
+"""
 FAILED_REMOVAL = """
 from smeg.edges.firewalls.nftables import has_table
 subprocess.run("nft add table netdev smeg-relay-7", shell=True, check=True)
@@ -279,6 +337,28 @@ def test_packets_from_a_gossip_connection_are_relayed_like_others(hosts: dict[st
     wait_for("it arrives", lambda: len(listener.log.read_text().splitlines()) == 2, 10)
     assert json.loads(listener.log.read_text().splitlines()[1])[0] == "by tcp"
     listener.kill9()
+
+
+def test_a_proxys_batch_is_relayed_if_its_packets_fit_into_the_next_link(hosts: dict[str, Host]) -> None:
+    relay, far = hosts["relay"], hosts["far"]
+    listener = far.start(python(LISTENER, FAR[4]), log=far.folder / "heard in batches")
+    wait_for("the port is open", lambda: "[]" in listener.log.read_text(), 10)
+    relay.run(python(CHECKSUMS + PROXY + BATCHES, FAR[4]))
+    wait_for("they arrive", lambda: listener.log.read_text().count("fits") == 3, 10)
+    listener.kill9()
+
+
+def test_the_kernel_relays_to_a_proxy_and_the_next_process_restores_the_sysctls(hosts: dict[str, Host]) -> None:
+    near, relay = hosts["near"], hosts["relay"]
+    program = relay.start(python(PROXY + TO_PROXY, str(near.address(4))), log=relay.folder / "to proxy")
+    wait_for("the rule is loaded", lambda: "ready" in program.log.read_text(), 30)
+    packet = "0400000007000000" + b"to proxy".ljust(24).hex()
+    near.run(python(SENDER), input=json.dumps([(str(relay.address(4)), 5000, packet)]))
+    wait_for("it arrives", lambda: "done" in program.log.read_text(), 30)
+
+
+def test_read_only_sysctls_only_make_the_relay_slow(hosts: dict[str, Host]) -> None:
+    hosts["relay"].run(["unshare", "--mount", *python(PROXY + READ_ONLY_SYSCTLS)])
 
 
 @pytest.mark.parametrize("without", ["mount --bind /dev/null $(command -v nft) &&", "unshare --user"])

@@ -7,16 +7,19 @@ from random import Random
 
 import pytest
 
+from smeg import messages as m
 from smeg.host.forwarding import forwarding_sysctl
 from smeg.host.ipv6_rules import ipv6_rules
 from smeg.host.layout import GLOBAL_FORWARDING
+from smeg.host.meshes import HostMeshes
 from smeg.host.packet_path import EXIT_CHAINS, KILL_SWITCH_CHAIN
 from smeg.model.host_setup.forwarding import Mode
-from smeg.model.host_setup.host_plan import HostFacts, HostLink, HostPlan
+from smeg.model.host_setup.host_plan import HostFacts, HostLink, HostPlan, HostSettings
 from smeg.model.host_setup.kernel_routing import MAIN_TABLE, METRIC
 from smeg.model.routes.exit_choice import ExitOverride
 from smeg.model.routes.local_shares import LocalShares
 from smeg.model.routes.shares import Share
+from smeg.model.tunnels.path_state import LOOPBACK_SYSCTLS
 from smeg.replacing import replace
 from tests.host.hosts import (
     ADVERTISED,
@@ -49,6 +52,16 @@ def random_plans(random_cases: list[Case]) -> list[HostPlan]:
 
 def test_a_host_without_meshes_and_exit_needs_nothing() -> None:
     assert Case(meshes=()).plan() == HostPlan()
+
+
+@pytest.mark.parametrize("is_active", [False, True])
+def test_only_a_host_that_relays_to_proxies_changes_the_sysctls_of_loopback(is_active: bool) -> None:
+    meshes = HostMeshes(HostSettings(), had_kill_switch=False)
+    meshes.handle(m.InterfaceReady(HOME.id, HOME.interface, "kernel", 51820))
+    meshes.handle(m.RelayingToProxies(HOME.id, is_active))
+    plan = Case(meshes=meshes.on_host()).with_facts(sysctls=sysctls() | dict.fromkeys(LOOPBACK_SYSCTLS, "0")).plan()
+    expected = {"ipv4/conf/lo/route_localnet": "1", "ipv4/conf/lo/accept_local": "1"} if is_active else {}
+    assert (plan.sysctls, plan.persistent_sysctls) == (expected, frozenset())
 
 
 def test_an_ordinary_member_changes_no_setting_rule_or_firewall_and_holds_no_table() -> None:

@@ -26,6 +26,7 @@ class Port:
     descriptors = (7,)
     is_usable = True
     last_offload = OffloadResult()
+    has_sysctls = True
 
     def __init__(self) -> None:
         self.arriving: list[tuple[Endpoint, bytes]] = []
@@ -43,6 +44,9 @@ class Port:
 
     def offload(self, flows: Collection[Flow]) -> None:
         self.flows = set(flows)
+
+    def can_offload_to_proxies(self) -> bool:
+        return self.has_sysctls
 
     def offloaded_flows(self) -> set[Flow]:
         return self.flows

@@ -29,6 +29,8 @@ from smeg.edges.system.sysctls import read_kernel_file
 from smeg.errors import LocalError, Problem
 from smeg.host.layout import GLOBAL_FORWARDING
 from smeg.model.host_setup.host_plan import Sysctls
+from smeg.model.tunnels.path_state import LOOPBACK_SYSCTLS
+from smeg.problems.host import SLOW_RELAY
 from smeg.problems.interfaces import NO_PERMISSION
 from smeg.replacing import replace
 
@@ -43,7 +45,8 @@ _PER_INTERFACE = (
     "ipv6/conf/{}/force_forwarding",
     "ipv6/conf/{}/accept_ra",
 )
-_MANAGED_SYSCTL = re.compile("|".join(each.format("[^/]+") for each in (_IPV6_FORWARDING, *_PER_INTERFACE)))
+_FIXED_NAMES = (_IPV6_FORWARDING, *LOOPBACK_SYSCTLS)
+_MANAGED_SYSCTL = re.compile("|".join(each.format("[^/]+") for each in (*_FIXED_NAMES, *_PER_INTERFACE)))
 """An allowlist for the names in the file, which a less privileged daemon may have written."""
 _ON = "1"
 _BORROWED = "2"
@@ -67,7 +70,7 @@ class SysctlManager:
     def read(interfaces: Iterable[str]) -> dict[str, str]:
         """The present values for the host and these interfaces, if the kernel has them. A borrowed 2 reads as 1."""
         names = (each.format(name) for name in ("all", "default", *interfaces) for each in _PER_INTERFACE)
-        found = {name: value for name in (_IPV6_FORWARDING, *names) if (value := read_kernel_file(_NET / name))}
+        found = {name: value for name in (*_FIXED_NAMES, *names) if (value := read_kernel_file(_NET / name))}
         return found | {_IPV6_FORWARDING: _ON} if found.get(_IPV6_FORWARDING) == _BORROWED else found
 
     def update_baseline(self, interfaces: Iterable[str]) -> Sysctls:
@@ -107,7 +110,7 @@ class SysctlManager:
                     self._has_borrowed = True
                     self._save()
             except LocalError as error:
-                problems.append(error.problem)
+                problems.append(_consequence(name, error.problem))
         self._last_wanted = wanted
         return problems[0] if problems else None
 
@@ -211,9 +214,18 @@ def _parse(data: bytes) -> _State:
     raise ValueError("it lacks a field, or one has the wrong type")
 
 
+def _consequence(name: str, failure: Problem) -> Problem:
+    """What to report if this sysctl cannot be set."""
+    if name in LOOPBACK_SYSCTLS:
+        return SLOW_RELAY.caused_by(failure, "this host relays to members over TCP in userspace, which is slower")
+    return failure
+
+
 def _container_option(name: str, value: str) -> str:
     """The `--sysctl` value to suggest for a container. It uses `all`, because the mesh interface comes later."""
     family, _, _, setting = name.split("/")
+    if name in LOOPBACK_SYSCTLS:  # With `all`, neighbours could reach the services on 127.0.0.1.
+        return f"net.{family}.conf.lo.{setting}={value}"
     if setting.endswith("forwarding"):
         setting, value = "forwarding", _ON
     return f"net.{family}.conf.all.{setting}={value}"

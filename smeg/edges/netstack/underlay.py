@@ -90,6 +90,9 @@ class NetstackPort:
     def offload(self, flows: Collection[Flow]) -> None:
         pass
 
+    def can_offload_to_proxies(self) -> bool:
+        return False
+
     def offloaded_flows(self) -> Collection[Flow]:
         return ()
 

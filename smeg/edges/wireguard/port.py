@@ -34,7 +34,7 @@ from smeg.edges.system.sockets import IP_PKTINFO, JUMP_IF_EQUAL, attach_filter, 
 from smeg.edges.underlay.addresses import source_address
 from smeg.edges.underlay.short_cache import cached_for_a_second
 from smeg.edges.wireguard.background_offload import BackgroundOffload
-from smeg.edges.wireguard.relay_offload import RelayOffload
+from smeg.edges.wireguard.relay_offload import RelayOffload, loopback_accepts_relayed
 from smeg.edges.wireguard.rtnetlink import RouteSocket
 from smeg.errors import LocalError
 from smeg.model.tunnels.interface import INITIATION_BYTES
@@ -119,6 +119,9 @@ class WireGuardPort:
     @property
     def last_offload(self) -> OffloadResult:
         return self._background.result
+
+    def can_offload_to_proxies(self) -> bool:
+        return loopback_accepts_relayed()
 
     def offloaded_flows(self) -> Collection[Flow]:
         return self._offload.offloaded_flows() if self.is_usable else ()

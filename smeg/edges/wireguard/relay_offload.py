@@ -17,13 +17,14 @@ from smeg.edges.firewalls.nftables import has_table, removal_script
 from smeg.edges.netlink.host_watch import nftables_generation
 from smeg.edges.system.commands import run
 from smeg.edges.system.interfaces import MESH_PREFIX
+from smeg.edges.system.sysctls import read_kernel_file
 from smeg.edges.underlay.addresses import source_address
 from smeg.edges.wireguard import relay_rules
 from smeg.edges.wireguard.gro import may_coalesce, wireguard_uses_udp_gro
-from smeg.edges.wireguard.relay_rules import EMPTY_RULESET, Route, Ruleset
+from smeg.edges.wireguard.relay_rules import EMPTY_RULESET, LOOPBACK_INDEX, Route, Ruleset
 from smeg.edges.wireguard.rtnetlink import Link, RouteSocket
 from smeg.errors import LocalError, Problem
-from smeg.model.tunnels.path_state import LOCALHOST
+from smeg.model.tunnels.path_state import LOCALHOST, LOOPBACK_SYSCTLS
 from smeg.problems.host import SLOW_RELAY
 from smeg.problems.nftables import nft_remedy
 from smeg.relaying.table import Flow
@@ -31,7 +32,6 @@ from smeg.relaying.table import Flow
 _MIN_NFT_FOR_RAW_KEYS = (1, 0, 6)
 """The oldest nft known to accept raw payload expressions in map keys. Some older ones crash on them."""
 _SLOW_MESSAGE = "this host relays in userspace, which is slower than in the kernel"
-_LOOPBACK_INDEX = 1
 
 
 class RelayOffload:
@@ -64,7 +64,7 @@ class RelayOffload:
         if not routes:
             self.close()
             return frozenset()
-        real_links = {link for link in links if link.index != _LOOPBACK_INDEX}
+        real_links = {link for link in links if link.index != LOOPBACK_INDEX}
         uses_gro = {link: link in real_links and may_coalesce(link.name, self._socket_uses_gro) for link in links}
         wanted = relay_rules.build_ruleset(self._port, routes, uses_gro)
         if nft_error := self._write(relay_rules.for_old_nft(wanted) if self._nft_is_old else wanted):
@@ -114,6 +114,14 @@ class RelayOffload:
             self._written = None if has_table("netdev", self._table) else EMPTY_RULESET
 
 
+def loopback_accepts_relayed() -> bool:
+    """Whether the kernel would deliver the packets that a rule forwards to a proxy."""
+    try:
+        return all(read_kernel_file(f"/proc/sys/net/{name}") == "1" for name in LOOPBACK_SYSCTLS)
+    except OSError:  # Descriptors or memory are short. Relaying in the daemon works whatever the values are.
+        return False
+
+
 def _routes(flows: Collection[Flow], ip: RouteSocket) -> tuple[dict[Flow, Route], set[Link]]:
     """The egress route of each flow that can be offloaded, and the set of their ingress links."""
     link_at = cache(ip.link_at)
@@ -136,15 +144,19 @@ def _routes(flows: Collection[Flow], ip: RouteSocket) -> tuple[dict[Flow, Route]
             return None
         return Route(link, hop.neighbour, source, min(hop.mtu or link.mtu, link.mtu))
 
+    def route_to_proxy() -> Route:
+        link = link_at(LOOPBACK_INDEX)
+        return Route(link, neighbour=ip_address(LOCALHOST), source=ip_address(LOCALHOST), mtu=link.mtu)
+
     routes: dict[Flow, Route] = {}
     links: set[Link] = set()
     for flow in flows:
-        forward = route_to(flow.to)
+        forward = route_to_proxy() if flow.is_to_proxy else route_to(flow.to)
         changes_ip_version = (":" in flow.source.host) != (":" in flow.to.host)
         if forward is None or changes_ip_version:
             continue
         if flow.source.host == LOCALHOST:  # The proxy for WireGuard over TCP.
-            links.add(link_at(_LOOPBACK_INDEX))
+            links.add(link_at(LOOPBACK_INDEX))
             routes[flow] = forward
         elif reverse := route_to(flow.source):
             links.add(reverse.link)

@@ -24,11 +24,14 @@ from msgspec import Struct
 
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.wireguard.rtnetlink import Link
+from smeg.model.tunnels.flow import PLAIN_TTL, fitting_batch_ttls
+from smeg.model.tunnels.path_state import LOCALHOST
 from smeg.relaying.local_addresses import DEFAULT_SOURCE
 from smeg.relaying.table import MIN_DATA_BYTES, Flow
 
 SUSPENSION_MILLISECONDS = 500
 """How long a sender's offload stays suspended after it has mixed packets for several receivers."""
+LOOPBACK_INDEX = 1
 _NO_GRO_CHAIN, _GRO_CHAIN = "separate", "joined"
 _FLOW_MAP, _BULK_FLOW_MAP, _SUSPENDED_SET = "flows", "transfers", "mixed"  # Each name is followed by an IP version.
 _UDP_HEADER_BYTES = 8
@@ -100,7 +103,13 @@ def _receiver_rules(port: int, to: Endpoint, route: Route, links: Iterable[Link]
     """Packets above the egress MTU are left to the daemon, which can fragment them."""
     larger_mtu_links = sorted(link.index for link in links if link.mtu > route.mtu)
     skip_oversized = (f"meta iif {index} meta length > {route.mtu} accept" for index in larger_mtu_links)
-    return *skip_oversized, _forward_rule(port, to, route)
+    forward = _forward_rule(port, to, route)
+    marks = fitting_batch_ttls(route.mtu)
+    if LOOPBACK_INDEX not in larger_mtu_links or _ip_version(to) == 6 or not marks:
+        return *skip_oversized, forward
+    # A batch from a proxy for WireGuard over TCP is longer than the MTU, although each of its packets may fit.
+    is_fitting_batch = f"meta iif {LOOPBACK_INDEX} ip ttl >= {marks[0]} ip ttl <= {marks[-1]}"
+    return f"{is_fitting_batch} ip ttl set {PLAIN_TTL} {forward}", *skip_oversized, forward
 
 
 def _bulk_flow_rules(port: int, flows: list[Flow], route: Route) -> tuple[str, ...]:
@@ -150,6 +159,7 @@ def listed_flows(listing: str) -> frozenset[Flow]:
             int.from_bytes(int(index, 16).to_bytes(4, "big"), "little"),  # The inverse of `_receiver_index`.
             Endpoint(to.replace("_", ":"), int(to_port)),
             local=sources.get(f"to-{to}-{to_port}", DEFAULT_SOURCE),
+            is_to_proxy=to == LOCALHOST,
         )
         for host, port, index, to, to_port in _ELEMENT.findall(listing)
     )

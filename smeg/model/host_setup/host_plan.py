@@ -75,6 +75,8 @@ class MeshOnHost(Struct, frozen=True):
     """Whether DNS queries go to another exit node, because the daemon of one in use is down."""
     mtus: tuple[tuple[IPv4Network, int], ...] = ()
     """The IPv4 destinations whose path MTU is below the MTU of the interface."""
+    relays_to_proxies: bool = False
+    """Whether this host relays a busy session to a member that it reaches over TCP."""
 
 
 class HostLink(Struct, frozen=True):

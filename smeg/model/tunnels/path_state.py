@@ -14,6 +14,8 @@ from smeg.documents.keys import NodeKey
 
 LOCALHOST = "127.0.0.1"
 """The host of the local proxy endpoints through which WireGuard reaches members over TCP."""
+LOOPBACK_SYSCTLS = ("ipv4/conf/lo/route_localnet", "ipv4/conf/lo/accept_local")
+"""Both must be 1 for the kernel to relay to such a proxy. Otherwise it drops the packets as martians."""
 
 
 def is_by_tcp(endpoint: Endpoint | None) -> bool:
