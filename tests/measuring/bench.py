@@ -33,6 +33,7 @@ from tests.measuring import (
     fallback,
     flood_loads,
     floods,
+    join_and_roam,
     joiner,
     many_daemons,
     monitor_switch,
@@ -40,6 +41,7 @@ from tests.measuring import (
     new_pairs,
     pairs,
     relay_failover,
+    relayed_fallback,
     relays,
     rules,
     sign_on,
@@ -98,6 +100,7 @@ PARTS: dict[str, Part | TimedPart] = {
     "relay-failover": Part(relay_failover.measure, 20, 2),
     "degraded-paths": Part(degraded_paths.measure, 1, 1),
     "degraded-paths-release-9": Part(partial(degraded_paths.measure_release, 9), 1, 1),
+    "join-and-roam": Part(join_and_roam.measure, 3, 1),
     "idle": Part(partial(simulated, "idle"), 3000, 200),
     "newcomers": Part(newcomers, 1000, 50),
     "joiner": Part(joiner.measure, 3000, 300),
@@ -131,6 +134,7 @@ PARTS: dict[str, Part | TimedPart] = {
     "relays": Part(relays.measure, 4, 1),
     "pairs": Part(pairs.measure, len(pairs.KINDS), 2),
     "fallback": Part(fallback.measure, 3, 1),
+    "fallback-beside-release-9": Part(relayed_fallback.measure, 3, 1),
     "userspace": Part(userspace.measure, 3, 1),
 }
 

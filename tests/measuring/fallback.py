@@ -14,7 +14,11 @@ from tests.measuring.watching import wait_until
 
 RELEASE = 7
 SECONDS = 5
-SHAPER = ["tc", "qdisc", "add", "dev", "eth0", "root", "tbf", "rate", "50mbit", "burst", "32kb", "latency", "50ms"]
+
+
+def shaper(rate: str) -> list[str]:
+    """The command that limits what a host sends to a rate like `50mbit`."""
+    return ["tc", "qdisc", "add", "dev", "eth0", "root", "tbf", "rate", rate, "burst", "32kb", "latency", "50ms"]
 
 
 def measure(transfers: int) -> Iterator[tuple[str, str]]:
@@ -40,5 +44,5 @@ def rates(transfers: int, launch: Sequence[str]) -> dict[str, float]:
                 runs = [speed(sender.host, receiver.host, receiver.address("home"), SECONDS) for _ in range(transfers)]
                 found[f"{link}, {name}"] = median(runs)
             for node in (peer, client) if link == "fast link" else ():
-                node.host.run(SHAPER)
+                node.host.run(shaper("50mbit"))
         return found

@@ -54,6 +54,13 @@ TRANSFER = 3
 class Ping:
     number: int
     at: float
+    milliseconds: float
+
+
+def answered_pings(log: Path) -> list[Ping]:
+    """The answers in the output of `ping -D` so far."""
+    found = re.findall(r"\[([\d.]+)\].* icmp_seq=(\d+) ttl=\d+ time=([\d.]+) ms", log.read_text())
+    return [Ping(int(number), float(at), float(rtt)) for at, number, rtt in found]
 
 
 def ask(host: Host, command: str, **arguments: object) -> Any:
@@ -118,11 +125,6 @@ class Pair:
         half = rate * 1e6 / 8 * TRANSFER / 2
         return rate, next((path for path in counters if received(*counters[path]) - before[path] > half), "direct")
 
-    def pings(self, log: Path) -> list[Ping]:
-        """The pings that were answered so far."""
-        found = re.findall(r"\[([\d.]+)\].* icmp_seq=(\d+) ttl", log.read_text())
-        return [Ping(int(number), float(at)) for at, number in found]
-
     def watch(self, address: str) -> tuple[float, list[Ping], float | None]:
         """Let the second host join and ping the first one. Returns when this began, the pings that were answered, and
         when the path became direct."""
@@ -135,7 +137,7 @@ class Pair:
         direct: float | None = None
         while True:
             time.sleep(0.05)
-            pings, now = self.pings(log), time.time()
+            pings, now = answered_pings(log), time.time()
             if not pings and now > began + PATIENCE:
                 break
             if not pings and not pinging.running:
@@ -147,7 +149,7 @@ class Pair:
                 break
         pinging.terminate()
         pinging.wait(10)
-        return began, self.pings(log), direct
+        return began, answered_pings(log), direct
 
 
 def measure(count: int) -> Iterator[tuple[str, str]]:
