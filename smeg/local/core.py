@@ -260,6 +260,7 @@ class Mesh(Scheduled):
     def _joined(self, result: JoinResult, now: float) -> list[Message]:
         self._handshake = None
         self._committer.stored = replace(self._committer.stored, admission=result.admission, contacts=result.contacts)
+        self._behaviours.role.joined_at(each for contact in result.contacts for each in contact.dial_endpoints)
         writer = self._new_writer(result.certified)
         _start_lease(writer, result.certified.admitted_at)
         if result.earlier_counter:

@@ -28,6 +28,7 @@ from smeg.documents.keys import KEY_BYTES, Entropy, NodeKey, Secret, new_secret,
 from smeg.documents.records import Record
 from smeg.gossip_versions import Since
 from smeg.local.connectivity.address_discovery import parse_reported_address
+from smeg.model.membership import role_reasons
 from smeg.model.membership.members import Members
 from smeg.model.tunnels.round_trip import RoundTrip
 from smeg.rate_limits import TokenBucket, TokenBuckets
@@ -68,6 +69,8 @@ class Outcome(Enum):
     NEITHER = "tcp+udp"
     PRIVATE = "private"
     """Only testers in the node's own network have responded, and the mesh extends beyond that network."""
+    UNTESTED = role_reasons.UNTESTED
+    """The node has joined from behind NAT, and waits for the tests. No round has this outcome."""
 
     @staticmethod
     def of_result(result: m.DialBackResult) -> Outcome:

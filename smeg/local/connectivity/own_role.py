@@ -6,9 +6,11 @@ row applies:
 | the certificate allows only a client | client | no endpoints |
 | `role` is `client` or `metered` | client | no endpoints, and that reason |
 | `role` is `peer`, or dial-back tests succeed (`reachability.py`) | peer | endpoints |
-| it serves devices, or forwards packets | peer | endpoints, and `diallable=False` |
-| it is a fallback peer, because no peer is alive | peer | endpoints, and `diallable=False` |
-| otherwise | client | endpoints for later tests, and the failed protocols |
+| it serves devices, or forwards packets | peer | endpoints, and `diallable=False` if the tests fail |
+| it is a fallback peer, because no peer is alive | peer | the same |
+| otherwise | client | endpoints for later tests, and the failed protocols or `untested` |
+
+A node counts as diallable until tests fail, unless it has joined from behind NAT (`joined_at`).
 
 Other members accept the published role, with one exception (`smeg/model/membership/members.py`): while the mesh has no
 other peer, or has a node of release 0.1, a client counts as a peer if its certificate allows that.
@@ -16,12 +18,13 @@ other peer, or has a node of release 0.1, a client counts as a peer if its certi
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from contextlib import suppress
 
 from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.certificates import Grant, Role
-from smeg.documents.endpoints import MAX_ENDPOINTS, Endpoint, is_private
+from smeg.documents.endpoints import MAX_ENDPOINTS, Endpoint, is_private, may_be_public_ipv4
 from smeg.documents.records import OwnRecord, Record
 from smeg.errors import RemoteError
 from smeg.local.connectivity.dial_backs import DialBackResponder, Outcome
@@ -61,6 +64,16 @@ class OwnRole(Behaviour):
             public = (endpoint.host for endpoint in record.gossip if not is_private(endpoint.host))
             self._nat_address = next(filter(self._may_be_behind_nat, public), None)
             self._reachability.resume(Outcome.in_record(record), self._nat_address)
+
+    def joined_at(self, contacts: Iterable[Endpoint]) -> None:
+        """Start as a client if this host seems to be behind NAT. Members reach a client at once through its relay,
+        but they would dial a peer at its private address until that times out."""
+        own_ipv4 = [endpoint.host for endpoint in self._settings.gossip if ":" not in endpoint.host]
+        is_private_host = bool(own_ipv4) and all(map(is_private, own_ipv4))
+        has_public_contact = any(may_be_public_ipv4(endpoint.host) for endpoint in contacts)
+        will_be_tested = self._settings.role is RoleSetting.AUTO and self._can_answer_tests()
+        if is_private_host and has_public_contact and will_be_tested:
+            self._reachability.resume(Outcome.UNTESTED, None)
 
     def update(self, message: Message, now: float) -> None:
         match message:
@@ -102,8 +115,10 @@ class OwnRole(Behaviour):
         outcome = self._reachability.outcome
         if self._settings.role is RoleSetting.PEER or outcome is Outcome.DIALLABLE:
             return contents
-        contents = replace(contents, keepalive=self._settings.keepalive)
         stays_peer = self._reason_to_stay_peer() is not None or self._reachability.is_fallback_peer
+        if stays_peer and outcome is Outcome.UNTESTED:
+            return contents
+        contents = replace(contents, keepalive=self._settings.keepalive)
         return replace(contents, diallable=False) if stays_peer else replace(contents, client=outcome.value)
 
     def update_record(self) -> None:
@@ -132,12 +147,15 @@ class OwnRole(Behaviour):
         return bool(own) and all(map(is_private, own))
 
     def act(self, schedule: Schedule) -> list[Message]:
-        # In a dry run there is no interface that could answer a test.
-        self._reachability.enabled = self._interface.backend != "dry-run" and self._needs_tests()
+        self._reachability.enabled = self._can_answer_tests() and self._needs_tests()
         out = self._reachability.act(schedule)
         if self._reachability.enabled:
             self._nat_address = self._reachability.nat_address
         return [*out, m.RoleReason(self._context.mesh, self._why_peer())]
+
+    def _can_answer_tests(self) -> bool:
+        """In a dry run there is no interface that could answer."""
+        return self._interface.backend != "dry-run"
 
     def _needs_tests(self) -> bool:
         """With the role `peer`, tests only verify a NAT address that was learned earlier with the role `auto`."""
@@ -151,7 +169,8 @@ class OwnRole(Behaviour):
             return ""
         is_diallable = self._reachability.outcome is Outcome.DIALLABLE
         if (reason := self._reason_to_stay_peer()) is not None:
-            return reason if is_diallable else f"{reason}, although other members cannot connect to it"
+            has_failed_tests = not is_diallable and self._reachability.outcome is not Outcome.UNTESTED
+            return f"{reason}, although other members cannot connect to it" if has_failed_tests else reason
         if not is_diallable:
             return "it acts as a peer because no other peer answers" if self._reachability.is_fallback_peer else ""
         is_confirmed_by_test = self._reachability.last_outcome is Outcome.DIALLABLE

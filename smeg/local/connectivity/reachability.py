@@ -9,6 +9,7 @@ endpoints (`is_proven`) stays diallable while any outside tester gets through. A
 LAN, where nobody can reach this node: the outcome is `PRIVATE`.
 
 A role change moves tunnels, so rounds must agree first (`hysteresis.py`). With no live tester, `FallbackPeer` decides.
+A newcomer behind NAT is `UNTESTED` during its first rounds. That changes only its first role, not the one it ends with.
 """
 
 from __future__ import annotations
@@ -88,6 +89,7 @@ class Reachability:
         self._round_trip = UNKNOWN_RTT
         self._had_outside_tester = False
         """Whether an outside or port-forwarded tester has answered since the endpoints last changed."""
+        self._is_untested = False
         self.enabled = False
         self.last_outcome: Outcome | None = None
         self.nat_address: str | None = None
@@ -96,14 +98,16 @@ class Reachability:
     @property
     def outcome(self) -> Outcome:
         """The debounced outcome, which decides the role."""
-        return self._hysteresis.accepted
+        return Outcome.UNTESTED if self._is_untested else self._hysteresis.accepted
 
     @property
     def is_fallback_peer(self) -> bool:
         return self._fallback.active
 
     def resume(self, outcome: Outcome, nat_address: str | None) -> None:
-        self._hysteresis.accepted = outcome
+        self._is_untested = outcome is Outcome.UNTESTED
+        if not self._is_untested:
+            self._hysteresis.accepted = outcome
         self.nat_address = nat_address
 
     def update(self, message: m.MembersChanged | m.LivenessChanged | m.RttsMeasured, now: float) -> None:
@@ -147,7 +151,7 @@ class Reachability:
             return self._end_round(self._round, schedule.now) if schedule.is_due(self._round.ends_at) else []
         if not self.enabled:
             return []
-        if self._hysteresis.accepted is not Outcome.DIALLABLE:
+        if self.outcome is not Outcome.DIALLABLE:
             self._fallback.begin_if_due(schedule)
         if not schedule.is_due(self._next_round_at):
             return []
@@ -218,10 +222,20 @@ class Reachability:
             self._fallback.end()
         if self.enabled:
             wait = self._hysteresis.count_round(outcome, now, from_outside=counts_as_outside)
-            if ended.inconclusive and not counts_as_outside:
+            if self._ends_untested_state(ended, outcome):
+                self._is_untested = False
+            needs_first_answer = self._is_untested and outcome is None
+            if needs_first_answer or (ended.inconclusive and not counts_as_outside):
                 wait = min(wait, self._retry_backoff.failed(now))
             self._next_round_at = now + wait * self._random.uniform(1.0, 1.1)
         self._update_nat_address(ended, outcome)
+
+    def _ends_untested_state(self, ended: Round, outcome: Outcome | None) -> bool:
+        if outcome is None:
+            # Testers that cannot tell, as about a public IPv6 address, must not keep a reachable node a client.
+            return bool(ended.results or ended.inconclusive) or not ended.unanswered
+        is_failure_accepted = self._hysteresis.accepted is not Outcome.DIALLABLE
+        return outcome is Outcome.DIALLABLE or is_failure_accepted
 
     def _update_nat_address(self, ended: Round, outcome: Outcome | None) -> None:
         """Adopt an unpublished address at which testers reached this node, until it is accepted as unreachable."""

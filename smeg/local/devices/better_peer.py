@@ -6,7 +6,7 @@ from smeg.documents.certificates import Role
 from smeg.documents.endpoints import is_private, may_be_public_ipv4
 from smeg.documents.records import Member, Record
 from smeg.local.directory import MemberDirectory
-from smeg.model.membership.role_reasons import CHOSEN, METERED
+from smeg.model.membership.role_reasons import CHOSEN, METERED, UNTESTED
 
 
 def better_peer(directory: MemberDirectory, own: Record, can_serve: bool = True) -> str:
@@ -18,8 +18,8 @@ def better_peers(directory: MemberDirectory, own: Record, can_serve: bool = True
     """The online peers that are easier to reach than this node, or all suitable ones if this node refuses connections
     (not `can_serve`). Public peers come first, then older certificates."""
     peers = [each for each in directory.members.values() if each.key != directory.own and _is_suitable(directory, each)]
-    # `client` is the reason for being a client, and empty for a peer. `CHOSEN` and `METERED` are configured reasons.
-    is_reachable = own.diallable and own.client in ("", CHOSEN, METERED)
+    # `client` is the reason for being a client, and empty for a peer. These reasons are not failed tests.
+    is_reachable = own.diallable and own.client in ("", CHOSEN, METERED, UNTESTED)
     if can_serve and is_reachable:
         if not all(is_private(endpoint.host) for endpoint in own.wireguard):
             return []

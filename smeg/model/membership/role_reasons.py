@@ -7,10 +7,13 @@ from smeg.documents.records import Member
 
 CHOSEN = "chosen"
 METERED = "metered"
-"""This reason and `CHOSEN` are configured. The others are results of reachability tests (dial-back)."""
+"""This reason and `CHOSEN` are configured."""
+UNTESTED = "untested"
+"""A newcomer behind NAT has this reason until its reachability is tested (dial-back). The others are test results."""
 _REASONS = {
     CHOSEN: "its configuration says so",
     METERED: "its link is metered",
+    UNTESTED: "it has no public IPv4 address, and its reachability is not tested yet",
     "tcp": "its gossip port (TCP) is not reachable",
     "udp": "its WireGuard port (UDP) is not reachable",
     "tcp+udp": "it is behind NAT or a firewall",

@@ -109,3 +109,51 @@ def test_a_mapped_endpoint_that_is_known_already_is_published_once() -> None:
     node = Resumed(replace(AUTO, gossip=(HERE, public)), OwnRecord("own"))
     node.role.update(m.PortsMapped(MESH.id, (public, replace(public, port=51820))), 1.0)
     assert node.next_record().gossip == (public, HERE)
+
+
+def newcomer(settings: MeshSettings, contact: str, backend: str = "kernel") -> OwnRecord:
+    """The first record of a node that has joined at this address."""
+    role = OwnRole(context_of(MESH, NODE), settings)
+    role.update(m.InterfaceReady(MESH.id, "smeg0", backend, 51820), 0.0)
+    role.joined_at([Endpoint(contact, 51800)])
+    return role.record_contents(Role.PEER)
+
+
+@pytest.mark.parametrize(
+    ("own", "contact", "reason"),
+    [
+        (["192.168.1.2"], "8.8.4.4", "untested"),
+        (["192.168.1.2"], "vpn.example.net", "untested"),
+        (["100.64.0.7"], "8.8.4.4", "untested"),
+        (["192.168.1.2", "2620:fe::9"], "8.8.4.4", "untested"),
+        (["192.168.1.2"], "192.168.1.3", ""),
+        (["192.168.1.2", "2620:fe::9"], "2620:fe::7", ""),
+        (["2620:fe::9"], "8.8.4.4", ""),
+        (["10.0.0.5", "9.9.9.9"], "8.8.4.4", ""),
+        (["home.example.net"], "8.8.4.4", ""),
+    ],
+)
+def test_a_newcomer_starts_as_a_client_if_it_seems_to_be_behind_nat(own: list[str], contact: str, reason: str) -> None:
+    contents = newcomer(replace(AUTO, gossip=tuple(Endpoint(host, 51800) for host in own)), contact)
+    assert contents.client == reason
+    assert [endpoint.host for endpoint in contents.gossip] == own
+
+
+@pytest.mark.parametrize(
+    ("settings", "backend"),
+    [
+        (replace(AUTO, role=RoleSetting.PEER), "kernel"),
+        (replace(AUTO, forwards_for_others=True), "kernel"),
+        (AUTO, "dry-run"),
+    ],
+)
+def test_a_newcomer_starts_as_a_peer_if_it_must_be_one_or_cannot_be_tested(settings, backend) -> None:
+    contents = newcomer(settings, "8.8.4.4", backend)
+    assert (contents.client, contents.diallable) == ("", True)
+
+
+def test_a_newcomer_that_restarts_before_its_test_stays_a_client_unless_it_has_a_device() -> None:
+    earlier = OwnRecord("own", (HERE,), client="untested")
+    assert Resumed(AUTO, earlier).next_record().client == "untested"
+    contents = Resumed(AUTO, earlier, (PHONE,)).next_record()
+    assert (contents.client, contents.diallable) == ("", True)

@@ -477,3 +477,59 @@ def test_a_laptop_that_comes_home_while_the_line_is_down_stays_a_client() -> Non
     wire.run(HOUR)
     assert wire.dialled > 0
     assert wire.asker.outcome is Outcome.NEITHER
+
+
+def untested(result: m.DialBackResult | None) -> Wire:
+    wire = Wire(lambda _: result)
+    wire.asker.resume(Outcome.UNTESTED, None)
+    wire.know(members(*NODES[:2]))
+    return wire
+
+
+def test_one_success_makes_an_untested_newcomer_a_peer() -> None:
+    wire = untested(m.DialBackResult(True, True, True, unpublished="8.8.4.4"))
+    wire.run(1)
+    assert (wire.asker.outcome, wire.asker.nat_address, wire.dialled) == (Outcome.DIALLABLE, "8.8.4.4", 1)
+
+
+@pytest.mark.parametrize(("tcp", "udp"), [(False, False), (True, False), (False, True)])
+def test_an_unreachable_newcomer_is_never_a_peer_and_learns_why(tcp: bool, udp: bool) -> None:
+    result = m.DialBackResult(tcp, udp, True)
+    wire = untested(result)
+    outcomes = []
+    for _ in range(200):
+        outcomes.append(wire.asker.outcome)
+        wire.run(0.25)
+    assert list(dict.fromkeys(outcomes)) == [Outcome.UNTESTED, Outcome.of_result(result)]
+
+
+def test_one_failed_test_does_not_keep_a_reachable_newcomer_a_client() -> None:
+    wire = untested(m.DialBackResult(False, False, True))
+    wire.run(1)
+    wire.dial = lambda _: m.DialBackResult(True, True, True)
+    wire.run(1)
+    assert wire.asker.outcome is Outcome.DIALLABLE
+
+
+def test_a_newcomer_that_its_testers_cannot_judge_is_a_peer_like_any_other_node() -> None:
+    wire = untested(None)
+    wire.run(1)
+    assert (wire.asker.outcome, wire.asker.last_outcome) == (Outcome.DIALLABLE, None)
+
+
+def test_a_newcomer_asks_again_soon_if_its_tester_does_not_know_it_yet() -> None:
+    wire = untested(m.DialBackResult(True, True, True))
+    known = wire.members
+    wire.members = Members()
+    wire.run(6)
+    assert wire.asker.outcome is Outcome.UNTESTED
+    wire.members = known
+    wire.run(3)
+    assert wire.asker.outcome is Outcome.DIALLABLE
+
+
+def test_an_untested_newcomer_acts_as_a_peer_if_all_peers_are_dead() -> None:
+    wire = untested(None)
+    wire.lose(NODES[1].key)
+    wire.run(FALLBACK_AFTER + 1)
+    assert wire.asker.is_fallback_peer
