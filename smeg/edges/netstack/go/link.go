@@ -123,6 +123,7 @@ func (n *node) Read(buffers [][]byte, sizes []int, offset int) (count int, _ err
 			break
 		}
 	}
+	noteBatch(count)
 	return count, nil
 }
 
@@ -140,6 +141,7 @@ func (n *node) Write(buffers [][]byte, offset int) (int, error) {
 			n.Streams.send(append([]byte("packet "+p.source.String()+" "), p.data...))
 		}
 	}
+	noteBatch(len(buffers))
 	return len(buffers), nil
 }
 
