@@ -21,6 +21,7 @@ from smeg.model.tunnels.interface import (
     KINDS,
     Backend,
     BackendOnHost,
+    BatchingBackend,
     InterfaceSpec,
     InterfaceState,
     Operation,
@@ -231,6 +232,15 @@ class Interface:
         try:
             if self.backend is not None:
                 self.backend.limit_packet_sizes(sizes)
+        except LocalError:
+            return False
+        return self.backend is not None
+
+    def limit_batches(self, packets: int | None) -> bool:
+        """Limit the packets in a batch, if this WireGuard may send batches. Returns whether that worked."""
+        try:
+            if isinstance(self.backend, BatchingBackend):
+                self.backend.limit_batches(packets)
         except LocalError:
             return False
         return self.backend is not None

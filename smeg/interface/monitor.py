@@ -315,6 +315,7 @@ class TunnelMonitor:
         active = members_at(addresses, view)
         in_use = active | next_hops_to(addresses, view)
         self._meter.note_traffic(in_use, addresses, now)
+        self._meter.follow_uplink(in_use, addresses, stats, now)
         answered = self._update_searches(stats, active, in_use, now, has_traffic=bool(addresses))
         self._retry_and_test_udp(stats, now)
         self._correct_drift(stats, now)

@@ -21,6 +21,9 @@ class Underlay(Resolver, Protocol):
     def refresh(self, now: float) -> None:
         """This host may be in another network. Forget its routes and links, and look all names up again."""
 
+    def mtu_to(self, endpoint: Endpoint) -> int | None:
+        """The largest IP packet that this host sends to the endpoint unfragmented. None if there is no route."""
+
     def recent_addresses(self, interface: str) -> frozenset[IPv6Address]:
         """Some of the addresses in packets that have passed the interface since the last call."""
 

@@ -163,7 +163,7 @@ def test_every_check_has_a_result_on_a_healthy_host() -> None:
         ({"synchronised": False}, "", "clock", State.WARNING),
         ({"synchronised": None}, "", "clock", State.UNKNOWN),
         ({"wall": 0.0}, "", "clock", State.WRONG),
-        ({"link": ("ppp0", 1492)}, "", "mtu", State.WARNING),
+        ({"link": ("ppp0", 1492)}, "", "mtu", State.GOOD),
         ({"link": ("ppp0", 1492)}, "mtu: 1412", "mtu", State.GOOD),
         ({"link": ("tiny", 1300)}, "", "mtu", State.WRONG),
         ({"link": None}, "", "mtu", State.UNKNOWN),

@@ -248,10 +248,10 @@ def _check_mtu(facts: Facts, config: Config) -> Iterable[Finding]:
     name, mtu = facts.link
     needed_link_mtu, max_tunnel_mtu = config.mtu + WIREGUARD_OVERHEAD, mtu - WIREGUARD_OVERHEAD
     if needed_link_mtu > mtu:
-        message = f"the tunnel MTU {config.mtu} needs a link MTU of {needed_link_mtu}, but {name} has {mtu}"
         if max_tunnel_mtu >= MIN_MTU:
-            yield Finding("mtu", State.WARNING, message, f"set `mtu: {max_tunnel_mtu}`")
+            yield Finding("mtu", State.GOOD, f"{name} has the MTU {mtu}, so routes through it get a lower tunnel MTU")
         else:
+            message = f"the tunnel MTU {config.mtu} needs a link MTU of {needed_link_mtu}, but {name} has {mtu}"
             hint = f"raise the MTU of {name}: IPv6 needs a tunnel MTU of {MIN_MTU}"
             yield Finding("mtu", State.WRONG, message, hint)
     else:

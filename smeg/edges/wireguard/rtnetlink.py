@@ -113,6 +113,11 @@ class RouteSocket:
             with translate_errors("bring up the interface", name):
                 self._request(rtnl.RTM_NEWLINK, CHANGE, set_up)
 
+    def set_gso_max_segments(self, link: Link, segments: int) -> None:
+        """The kernel splits a larger batch into single packets before it hands them to the interface."""
+        with translate_errors("set the batch size", link.name):
+            self._request(rtnl.RTM_NEWLINK, CHANGE, message(ifinfmsg, index=link.index, IFLA_GSO_MAX_SEGS=segments))
+
     def addresses(self, index: int) -> tuple[IPv6Interface, ...]:
         """The IPv6 addresses of an interface, sorted, without the link-local ones. Empty if it is gone."""
         on_link = (each for link_index, each in self._addresses(6, index) if link_index == index)

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import socket
 from ipaddress import IPv4Address, IPv6Address
 
 from smeg.documents.endpoints import Endpoint
+from smeg.edges.system.sockets import family_of, underlay_socket
 from smeg.edges.underlay.addresses import may_be_overlay, source_address
 from smeg.edges.underlay.pings import Pings
 from smeg.edges.underlay.resolver import Resolver
@@ -15,6 +17,8 @@ from smeg.edges.wireguard.port import WireGuardPort
 from smeg.relaying import port as relaying
 
 _may_be_overlay = cached_for_a_second(may_be_overlay)
+_MTU_OPTION = {socket.AF_INET: (socket.IPPROTO_IP, 14), socket.AF_INET6: (socket.IPPROTO_IPV6, 24)}
+"""IP_MTU and IPV6_MTU, from linux/in.h and linux/in6.h."""
 
 
 class Underlay(Resolver):
@@ -31,6 +35,15 @@ class Underlay(Resolver):
 
     def source_address(self, endpoint: Endpoint) -> IPv4Address | IPv6Address | None:
         return source_address(endpoint)
+
+    def mtu_to(self, endpoint: Endpoint) -> int | None:
+        """The kernel knows the MTU of the link and of the route, and what ICMP errors have reported."""
+        try:
+            with underlay_socket(family_of(endpoint.host), socket.SOCK_DGRAM) as probe:
+                probe.connect((endpoint.host, endpoint.port))  # This only looks up the route.
+                return probe.getsockopt(*_MTU_OPTION[probe.family])
+        except OSError:
+            return None
 
     def recent_addresses(self, interface: str) -> frozenset[IPv6Address]:
         if self._traffic is None:

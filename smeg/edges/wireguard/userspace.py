@@ -36,6 +36,8 @@ POLL_SECONDS = 0.002
 PEERS_PER_REQUEST = 250
 ATTEMPTS_UNTIL_HUNG = 2
 """Consecutive timeouts after which the process counts as hung. A single one may be a pause of the whole host."""
+_GSO_MAX_SEGS = 65535
+"""From linux/netdevice.h: the default for the packets in a batch."""
 
 
 class UserspaceBackend(HostBackend):
@@ -61,6 +63,10 @@ class UserspaceBackend(HostBackend):
 
     def program_version(self) -> str:
         return version_text(running_version(self._require_open().spec.name))
+
+    def limit_batches(self, packets: int | None) -> None:
+        interface = self._require_open()
+        interface.ip.set_gso_max_segments(interface.link(), packets or _GSO_MAX_SEGS)
 
     def _create(self, spec: InterfaceSpec, ip: RouteSocket) -> Link:
         socket = uapi_socket(spec.name)

@@ -199,6 +199,14 @@ class BackendOnHost(Protocol):
         """Close the backend's sockets, but leave the interface and its tunnels to the next `open`."""
 
 
+@runtime_checkable
+class BatchingBackend(Protocol):
+    """A `Backend` whose WireGuard may send the batches that it reads from its interface as they are (UDP GSO)."""
+
+    def limit_batches(self, packets: int | None) -> None:
+        """Let a batch have at most so many packets. None removes the limit."""
+
+
 class Backend(Protocol):
     """One implementation of WireGuard interfaces. Every method raises `LocalError` with code, message and hint.
 

@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"encoding/binary"
+	"errors"
 	"net"
 	"os"
 	"sync/atomic"
@@ -74,6 +75,22 @@ func (p *sharedPort) Open(port uint16) ([]conn.ReceiveFunc, uint16, error) {
 		}
 	}
 	return receivers, port, err
+}
+
+// Send repeats a refused batch packet by packet, because the kernel fragments only single packets. The receiver
+// drops those that it gets twice.
+func (p *sharedPort) Send(packets [][]byte, to conn.Endpoint) error {
+	err := p.Bind.Send(packets, to)
+	mayNeedFragments := errors.Is(err, syscall.EMSGSIZE) || errors.Is(err, syscall.EINVAL) // Older kernels say EINVAL.
+	if !mayNeedFragments {
+		return err
+	}
+	for i := range packets {
+		if err := p.Bind.Send(packets[i:i+1], to); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (p *sharedPort) copyToDaemon(packet []byte, from conn.Endpoint) {
