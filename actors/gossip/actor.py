@@ -277,6 +277,8 @@ class GossipActor(Actor):
             self._links.monitored.host_moved()
         self._resolver.network_changed()
         self.outbox.name_resolved(now)
+        # After an outage, TCP would wait for seconds before its next retransmission.
+        self.transport.close_stalled(self.transport.dialled(), now)
         self.transport.reset_backoff(now)
         self._search.restart(now)
         return [message]

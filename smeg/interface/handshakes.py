@@ -33,7 +33,8 @@ HIGHER_KEY_WAIT = 1.5
 WAIT_AFTER_START = 0.5
 """The same on a new interface, where the others may have tried before it was ready."""
 WAIT_AFTER_MOVE = 0.3
-"""The same for a tunnel with a new relay: the other end may not notice the change."""
+"""The same for a tunnel with a new relay: the other end may not notice the change. It also applies to a member that was
+pruned: each end adds the other when it learns that it is alive, so the first end's handshake is often refused."""
 
 
 class HandshakeStarter:
@@ -54,6 +55,8 @@ class HandshakeStarter:
         self._keepalive_after_plan: set[bytes] = set()
         self._moved: set[bytes] = set()
         """The tunnels in use that the next plan restarts on another path."""
+        self._returned: set[bytes] = set()
+        """The members that are no longer pruned since the last plan."""
         self.former_relays = FormerRelays()
         """The tunnels that have just left a relay."""
 
@@ -64,6 +67,9 @@ class HandshakeStarter:
         """Restart these tunnels with the next plan."""
         self._interface.reset_peers(keys)
         self._keepalive_after_plan.update(keys)
+
+    def note_returned(self, members: Iterable[NodeKey]) -> None:
+        self._returned.update(self._planner.wireguard_keys(members).values())
 
     def change_relays(self, before: Mapping[NodeKey, NodeKey], peers: Container[bytes], now: float) -> bool:
         """Prepare the tunnels whose relay the next plan, with these `peers`, changes, and return whether there are any.
@@ -128,10 +134,12 @@ class HandshakeStarter:
                 self._keepalives[key] = now
             else:
                 margin = self._margin.through_peers(key) if key in relayed else self._margin.of(key)
-                self._restarts[key] = now + (WAIT_AFTER_MOVE if key in self._moved else wait) + margin
+                is_soon = key in self._moved or key in self._returned
+                self._restarts[key] = now + (WAIT_AFTER_MOVE if is_soon else wait) + margin
         self.schedule_keepalives(sorted(self._keepalive_after_plan), now)
         self._keepalive_after_plan.clear()
         self._moved.clear()
+        self._returned.clear()
         return [key for key in needed if planned[key].keepalive]
 
     def act(self, schedule: Schedule) -> list[bytes]:

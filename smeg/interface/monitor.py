@@ -108,6 +108,7 @@ class TunnelMonitor:
         """Members that are reached over TCP, although UDP works again."""
         self._relayed_by_agreement: set[NodeKey] = set()
         self._daemon_down: frozenset[NodeKey] = frozenset()
+        self._pruned: frozenset[NodeKey] = frozenset()
         self._restarted_member_until = 0.0
         """Until when a handshake is expected from a silent member whose daemon is back."""
         self._reports = TunnelReports(planner, self._searches, lambda: underlay.own_endpoints(planner.view.listen_port))
@@ -146,6 +147,8 @@ class TunnelMonitor:
                     self._restarted_member_until = now + RETURN_GRACE
                     self._poll_fast_while_connecting(now)
                 self._daemon_down = message.down
+                self.handshakes.note_returned(self._pruned - message.pruned)
+                self._pruned = message.pruned
                 self._latency.update(message.down)
             case m.SleptOrMoved():
                 self._underlay.refresh(now)

@@ -6,25 +6,18 @@ that read routes raise `LocalError`.
 
 from __future__ import annotations
 
-import fcntl
-import os
-import socket
-import struct
 from collections.abc import Iterable, Mapping
-from contextlib import suppress
 from enum import IntEnum
 from ipaddress import IPv4Network, IPv6Network, ip_network
 
 from smeg.edges.netlink.host_watch import Ipv4RouteWatch
 from smeg.edges.netlink.route_listing import routes_to
-from smeg.edges.system.interfaces import MESH_PREFIX
+from smeg.edges.system.interfaces import MESH_PREFIX, has_carrier
 from smeg.model.addressing.ipv4 import ALL_IPV4, PRIVATE, mapped, unmapped
 from smeg.model.host_setup.kernel_routing import MAIN_TABLE, SINK_INTERFACE, ListedRoute
 from smeg.model.routes.exit_choice import EXIT_DNS_IPS
 from smeg.model.routes.shares import MIN_PREFIX_LENGTH
 
-_SIOCGIFFLAGS = 0x8913
-_IFF_RUNNING = 0x40
 """Set while the interface has carrier (netdevice(7))."""
 _LINK_LOCAL_AND_MULTICAST = (IPv6Network("fe80::/10"), IPv6Network("ff00::/8"))
 _IPV6_DEFAULT = IPv6Network("::/0")
@@ -46,7 +39,7 @@ def read_route_coverage(networks: Iterable[IPv6Network]) -> dict[IPv6Network, tu
     IPv4 networks are given as IPv4-mapped prefixes."""
     wanted = frozenset(networks)
     routes = routes_to([unmapped(network) for network in wanted])
-    return route_coverage(routes, wanted, {name: _has_carrier(name) for name in {route.interface for route in routes}})
+    return route_coverage(routes, wanted, {name: has_carrier(name) for name in {route.interface for route in routes}})
 
 
 def default_routes(family: int) -> list[ListedRoute]:
@@ -122,11 +115,3 @@ def _coverage(network: IPv6Network, route_prefix: IPv6Network, is_own_address: b
     if is_own_address or is_default_for_subnet or is_subnet_for_internet:
         return Coverage.INCONCLUSIVE
     return Coverage.WHOLE if network.subnet_of(route_prefix) else Coverage.PARTLY
-
-
-def _has_carrier(interface: str) -> bool:
-    """Also True if the interface's flags cannot be read."""
-    with suppress(OSError), socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
-        response = fcntl.ioctl(sock, _SIOCGIFFLAGS, struct.pack("256s", os.fsencode(interface)))
-        return bool(struct.unpack_from("=H", response, 16)[0] & _IFF_RUNNING)
-    return True

@@ -21,8 +21,10 @@ from smeg.edges.system.sysctls import read_kernel_file
 MESH_PREFIX = "smeg-"
 """The prefix of the names of all mesh interfaces."""
 
+_SIOCGIFFLAGS = 0x8913
 _SIOCGIFADDR = 0x8915
 _SIOCGIFNETMASK = 0x891B
+_IFF_RUNNING = 0x40
 _IFA_F_TEMPORARY = 0x01
 _IFA_F_DEPRECATED = 0x20
 _IFA_F_TENTATIVE = 0x40
@@ -58,6 +60,14 @@ class HostAddress(Struct, Generic[Address], frozen=True):
 
 def mesh_interfaces() -> set[str]:
     return {name for _, name in socket.if_nameindex() if name.startswith(MESH_PREFIX)}
+
+
+def has_carrier(interface: str) -> bool:
+    """Also True if the interface's flags cannot be read."""
+    with suppress(OSError), socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
+        response = fcntl.ioctl(sock, _SIOCGIFFLAGS, struct.pack("256s", os.fsencode(interface)))
+        return bool(struct.unpack_from("=H", response, 16)[0] & _IFF_RUNNING)
+    return True
 
 
 def ipv4_addresses() -> list[HostAddress[IPv4Address]]:
