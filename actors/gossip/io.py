@@ -21,9 +21,9 @@ from smeg.edges.gossip.proxied import ProxyConnector, ProxyResolver, ProxyRoutes
 from smeg.edges.gossip.transport import Transport
 from smeg.edges.gossip.wireguard_over_tcp import Send, TunnelSockets
 from smeg.edges.netlink.host_watch import AddressWatch
-from smeg.edges.system.interfaces import LocalNetworks, read_local_networks
+from smeg.edges.system.interfaces import LocalNetworks
 from smeg.edges.system.suspend_time import suspended_seconds
-from smeg.edges.underlay.addresses import has_route, internet_sources, local_addresses
+from smeg.edges.underlay.addresses import has_route, internet_sources, local_addresses, publishable_networks
 from smeg.edges.underlay.http_proxy import HttpProxy
 from smeg.edges.underlay.resolver import Resolver
 from smeg.replacing import replace
@@ -84,7 +84,7 @@ SYSTEM_IO = GossipIo(
     key_queries=KeyQueries,
     address_watch=AddressWatch,
     local_addresses=local_addresses,
-    local_networks=read_local_networks,
+    local_networks=publishable_networks,
     has_route=has_route,
     suspended_seconds=suspended_seconds,
     internet_sources=internet_sources,

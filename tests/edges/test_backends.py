@@ -19,10 +19,11 @@ import pytest
 from scenarios.real.sysctls import RESET_SYSCTLS
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.system.interfaces import MESH_PREFIX
-from smeg.edges.underlay.addresses import has_route, leads_into_mesh, local_addresses
+from smeg.edges.underlay.addresses import has_route, internet_sources, leads_into_mesh, local_addresses
 from smeg.edges.underlay.remote_hosts import resolve
 from smeg.edges.wireguard.backends import open_backend
 from smeg.errors import LocalError
+from smeg.model.tunnels.interface import DIRECT_MARK
 from tests.edges import backend_conformance
 from tests.edges.backend_conformance import CHECKS
 from tests.edges.interfaces import PROGRAM, kernel_refusal, spec
@@ -179,6 +180,8 @@ def test_addresses_of_meshes_loopback_and_links_are_not_offered() -> None:
 
 PLAIN = "ip link add plain type veth peer name far; ip link set plain up; ip link set far up; ip addr add {} dev plain"
 FOUR, SIX = PLAIN.format("192.0.2.9/32"), PLAIN.format("2001:db8:5::9/64 nodad")
+DEPRECATED = "ip addr add {}/64 dev plain nodad preferred_lft 0"
+OLD_PREFIX = DEPRECATED.format("2001:db8:4::9")
 CONTAINERS = "ip link add docker0 type bridge; ip link set docker0 up; ip addr add {} dev docker0"
 TUNNEL = "ip tuntap add tun0 mode tun; ip link set tun0 up; ip addr add {} dev tun0"
 MESH = (
@@ -191,6 +194,11 @@ MESH = (
     ("setup", "offered"),
     [
         ([FOUR, "ip addr add 2001:db8:5::1/64 dev plain nodad"], ["192.0.2.9", "2001:db8:5::1"]),
+        ([SIX, OLD_PREFIX], ["2001:db8:5::9"]),
+        ([SIX, OLD_PREFIX, "ip -6 route add default dev plain src 2001:db8:4::9"], ["2001:db8:5::9"]),
+        ([FOUR, OLD_PREFIX], ["192.0.2.9", "2001:db8:4::9"]),
+        ([FOUR, OLD_PREFIX, CONTAINERS.format("2001:db8:17::1/64 nodad")], ["192.0.2.9", "2001:db8:4::9"]),
+        ([PLAIN.format("fd00:9::9/64 nodad"), DEPRECATED.format("fd00:8::9")], ["fd00:9::9"]),
         ([FOUR, MESH.format("fd00:5::1/64")], ["192.0.2.9"]),
         ([FOUR, MESH.format("fd00:5::1/64"), f"ip -6 route add default dev {MESH_PREFIX}x"], ["192.0.2.9"]),
         ([CONTAINERS.format("172.17.0.1/16"), FOUR], ["192.0.2.9"]),
@@ -216,6 +224,36 @@ def test_addresses_are_offered_by_which_others_reach_this_host(setup: list[str],
 def test_addresses_of_both_ip_versions_can_lead_into_a_mesh(host: str, in_mesh: bool) -> None:
     setup = [PLAIN.format("192.0.2.9/24"), MESH.format("fd00:5::1/64"), f"ip addr add 10.9.0.1/24 dev {MESH_PREFIX}x"]
     assert call_in_child(leads_into_mesh, host, wrapper=apart_with(setup), timeout=SECONDS) == in_mesh
+
+
+AWAIT_STATE = "timeout 10 sh -c 'until ip link show plain | grep -q \"state {}\"; do sleep 0.05; done'"
+"""The kernel applies a change of the carrier up to a second later."""
+ONLINE = [
+    FOUR,
+    AWAIT_STATE.format("UP"),
+    "ip addr add 2001:db8:5::9/64 dev plain nodad",
+    "ip route add default dev plain",
+    "ip -6 route add default dev plain",
+]
+EXIT_NODE = [
+    MESH.format("fd00:5::1/64"),
+    "ip -6 route add default dev smeg-x table 7",
+    f"ip -6 rule add not fwmark {DIRECT_MARK} lookup 7",
+]
+UNPLUGGED = ["ip link set far down", AWAIT_STATE.format("LOWERLAYERDOWN")]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("setup", "sources"),
+    [
+        ([FOUR], []),
+        ([*ONLINE, *EXIT_NODE], ["192.0.2.9", "2001:db8:5::9"]),
+        ([*ONLINE, *UNPLUGGED], []),
+    ],
+)
+def test_each_family_with_a_default_route_and_a_carrier_has_a_source(setup: list[str], sources: list[str]) -> None:
+    assert list(call_in_child(internet_sources, wrapper=apart_with(setup), timeout=SECONDS)) == sources
 
 
 def apart_with(setup: list[str]) -> list[str]:

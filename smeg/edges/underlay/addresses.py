@@ -6,12 +6,23 @@ import socket
 from collections.abc import Sequence
 from ipaddress import IPv4Address, IPv6Address, ip_address
 
-from smeg.documents.endpoints import Endpoint
+from smeg.documents.endpoints import Endpoint, is_private
 from smeg.edges.netlink.route_lookup import egress_for
-from smeg.edges.system.interfaces import HostAddress, ipv4_addresses, ipv6_addresses, is_internal, is_tun_or_tap
+from smeg.edges.system.interfaces import (
+    HostAddress,
+    LocalNetworks,
+    all_addresses,
+    has_carrier,
+    ipv4_addresses,
+    ipv6_addresses,
+    is_internal,
+    is_tun_or_tap,
+    read_local_networks,
+)
 from smeg.edges.system.sockets import family_of, underlay_socket
 from smeg.model.tunnels.interface import DIRECT_MARK
 from smeg.public_addresses import is_public
+from smeg.replacing import replace
 
 _IPV6_ADDR_PREFERENCES = 72
 _IPV6_PREFER_SRC_PUBLIC = 2
@@ -19,25 +30,47 @@ _IPV6_PREFER_SRC_PUBLIC = 2
 _ANY_INTERNET_HOST = {socket.AF_INET: "192.0.2.1", socket.AF_INET6: "2001:db8::1"}
 """Documentation addresses (RFC 5737, RFC 3849), which stand for any host on the internet. Nothing is sent to them."""
 _ANY_PORT = 9
+_Listed = Sequence[HostAddress[IPv4Address] | HostAddress[IPv6Address]]
 
 
 def local_addresses() -> tuple[str, ...]:
     """Addresses at which other hosts may reach this one, IPv4 first, without loopback, link-local and mesh addresses.
 
     For each family this is the source address of packets to the internet. If there is none, or if it belongs to a
-    tunnel, these are the addresses of all interfaces. Addresses of tunnels and container bridges, and temporary ones,
-    are used only if there are no others.
+    tunnel, these are the addresses of all interfaces. Addresses of tunnels and container bridges, and temporary or
+    deprecated ones, are used only if there are no others.
     """
     ipv4 = _publishable(ipv4_addresses(), _internet_source(socket.AF_INET))
     ipv6 = _publishable(ipv6_addresses(), _internet_source(socket.AF_INET6))
     return tuple(map(str, (*ipv4, *ipv6)))
 
 
-def _publishable(
-    listed: Sequence[HostAddress[IPv4Address] | HostAddress[IPv6Address]], source: IPv4Address | IPv6Address | None
-) -> list[IPv4Address | IPv6Address]:
+def publishable_networks() -> LocalNetworks:
+    """The local networks, without the own addresses that must no longer be published. Temporary addresses stay,
+    because they are deprecated every day while connections still use them."""
+    networks = read_local_networks()
+    permanent = [each for each in ipv6_addresses() if not each.temporary]
+    return replace(networks, own=networks.own.difference(map(str, _superseded(permanent))))
+
+
+def _superseded(listed: _Listed) -> set[IPv4Address | IPv6Address]:
+    """The deprecated addresses that have a successor. A private address cannot succeed a public one."""
+    deprecated = [each.address for each in listed if each.deprecated]
+    if not deprecated:
+        return set()
+    usable = (each for each in listed if each.is_routable and not (each.deprecated or each.tentative or each.in_mesh))
+    successors = [str(each.address) for each in usable if not is_internal(each.interface)]
+    if not successors:
+        return set()
+    if all(map(is_private, successors)):
+        return {address for address in deprecated if is_private(str(address))}
+    return set(deprecated)
+
+
+def _publishable(listed: _Listed, source: IPv4Address | IPv6Address | None) -> list[IPv4Address | IPv6Address]:
     """`local_addresses` for one family. `source` is the source address of packets to the internet."""
-    routable = [each for each in listed if each.is_routable and not each.in_mesh]
+    superseded = _superseded(listed)
+    routable = [each for each in listed if each.is_routable and not each.in_mesh and each.address not in superseded]
     external = [each for each in routable if not is_internal(each.interface)]
     preferred: list[IPv4Address | IPv6Address] = [each.address for each in external]
     if source is not None:
@@ -53,9 +86,12 @@ def _publishable(
 
 
 def internet_sources() -> tuple[str, ...]:
-    """The source addresses of packets to the internet: one for each family that has a default route."""
-    sources = map(_internet_source, _ANY_INTERNET_HOST)
-    return tuple(str(source) for source in sources if source is not None)
+    """The source addresses of packets to the internet: one for each family that has a default route, unless its link
+    has no carrier. A pulled cable leaves all addresses and routes in place."""
+    sources = [source for source in map(_internet_source, _ANY_INTERNET_HOST) if source is not None]
+    listed = (each for each in all_addresses() if each.address in sources)
+    unplugged = {each.address for each in listed if not has_carrier(each.interface)}
+    return tuple(str(source) for source in sources if source not in unplugged)
 
 
 def has_route(endpoint: Endpoint) -> bool:
