@@ -124,8 +124,8 @@ class Reachability:
             self._next_round_at = soon
         # A new peer may be the first one outside this node's network.
         looks_for_tester = self.enabled and not self._had_outside_tester
-        if looks_for_tester and self._testers.poll_new_peers() and self._next_round_at is not None:
-            self._next_round_at = min(self._next_round_at, soon)
+        if looks_for_tester and self._testers.poll_new_peers():
+            self._next_round_at = soon if self._next_round_at is None else min(self._next_round_at, soon)
 
     def endpoints_changed(self, now: float) -> None:
         """Test again, because this host has new addresses or forwarded ports, or a new configuration."""
@@ -155,7 +155,7 @@ class Reachability:
             self._fallback.begin_if_due(schedule)
         if not schedule.is_due(self._next_round_at):
             return []
-        if not self._testers.has_peer():
+        if not self._testers.has_tester():
             self._next_round_at = None
             return []
         self._round = self._new_round(self._testers.choose_peers(), schedule.now)

@@ -11,6 +11,7 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import Record
 from smeg.gossip_versions import Since
 from smeg.model.membership.members import Members
+from smeg.model.membership.role_reasons import UNTESTED
 
 TESTERS_PER_ROUND = 3
 REQUESTERS_PER_NEW_PEER = 8
@@ -27,7 +28,7 @@ class TesterSelector:
         """The last round's testers that show that the mesh extends beyond the LAN: outside or port-forwarded ones."""
         self._polled_members, self._polled_pruned = self.members, self.pruned
         self._known_peers: set[NodeKey] = set()
-        """The eligible peers as of the last `poll_new_peers`."""
+        """The eligible peers and newcomers as of the last `poll_new_peers`."""
         self._new_peers: frozenset[NodeKey] = frozenset()
 
     def is_live_peer(self, key: NodeKey) -> bool:
@@ -39,12 +40,24 @@ class TesterSelector:
     def has_peer(self) -> bool:
         return next(self._eligible(self.members.peers), None) is not None
 
+    def has_tester(self) -> bool:
+        return self.has_peer() or bool(self._newcomers())
+
+    def _newcomers(self) -> list[NodeKey]:
+        return sorted(self._eligible(filter(self._is_newcomer, self._known_peers)))
+
+    def _is_newcomer(self, key: NodeKey) -> bool:
+        """An untested client tests peers as a new peer does. A mesh's only peer has no other tester, and it needs one
+        to learn its address behind 1:1 NAT."""
+        return key in self.members and self.members[key].record.client == UNTESTED and self.members.is_peer(self._own)
+
     def poll_new_peers(self) -> bool:
         """Record the peers that are new since the last call. Returns whether to start a round with them now, which in a
         large mesh only a few random nodes do."""
         changed = self.members.changed_since(self._polled_members) | (self._polled_pruned ^ self.pruned)
         self._polled_members, self._polled_pruned = self.members, self.pruned
-        eligible = frozenset(self._eligible(filter(self.members.is_peer, changed)))
+        testers = (key for key in changed if self.members.is_peer(key) or self._is_newcomer(key))
+        eligible = frozenset(self._eligible(testers))
         new = eligible - self._known_peers
         self._known_peers -= changed
         self._known_peers |= eligible
@@ -57,6 +70,7 @@ class TesterSelector:
         """Pick up to two peers that were outside in the last round, or else seem to be by their addresses. Fill up with
         new peers, then with any. A fleet behind one NAT would otherwise mostly test itself."""
         peers = list(self._eligible(self.members.peers))
+        peers += [key for key in self._newcomers() if not self.members.is_peer(key)]
         chosen = [key for key in peers if key in self.beyond_lan][: TESTERS_PER_ROUND - 1]
         chosen = chosen or self._sample(self._on_other_networks(peers), ())[: TESTERS_PER_ROUND - 1]
         chosen += self._sample([key for key in peers if key in self._new_peers], chosen)

@@ -533,3 +533,14 @@ def test_an_untested_newcomer_acts_as_a_peer_if_all_peers_are_dead() -> None:
     wire.lose(NODES[1].key)
     wire.run(FALLBACK_AFTER + 1)
     assert wire.asker.is_fallback_peer
+
+
+@pytest.mark.parametrize(("reason", "address"), [("untested", "8.8.4.4"), ("tcp+udp", None)])
+def test_the_only_peer_learns_its_public_address_from_an_untested_newcomer(reason: str, address: str | None) -> None:
+    wire = Wire(lambda _: m.DialBackResult(True, True, True, unpublished="8.8.4.4"))
+    store = NodeStore(MESH.id)
+    store.take(NODES[0].documents())
+    store.take([*NODES[1].certificates, NODES[1].record(1, OwnRecord("n1", client=reason)).raw])
+    wire.know(m.MembersChanged(MESH.id, store.members))
+    wire.run(1)
+    assert wire.asker.nat_address == address
