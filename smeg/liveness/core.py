@@ -132,6 +132,8 @@ class Heartbeat(Scheduled):
                 self._reports.discount_silence(SILENCE_SECONDS, now)
                 # The alarm warns of false reports that this node is dead. Those about this absence are not false.
                 self._dissemination.alarm.suppress(now)
+                if message.has_moved:
+                    self._pruner.host_moved(now)
                 if message.has_slept:
                     self._reports.woke_up(now)
             case m.LinkRefused() if self._has_heartbeats:

@@ -8,6 +8,7 @@ waits until this node has read its queued messages, and longer while it or a mon
 from __future__ import annotations
 
 from collections.abc import Iterable
+from math import inf
 
 from msgspec import Struct
 
@@ -33,11 +34,19 @@ class Pruner:
         self._states = states
         self._probes = probes
         self._pending: dict[NodeKey, PendingPrune] = {}
+        self._paused_until = -inf
+
+    def host_moved(self, now: float) -> None:
+        """This host may have been offline, and have missed the answers. Wait for those to the next epoch."""
+        self._paused_until = now + self._roll_call.interval + self._roll_call.window
+        for pending in self._pending.values():
+            pending.due_at = max(pending.due_at, self._paused_until)
 
     def add(self, silent: Iterable[NodeKey], first_missed: int, last_missed: int, now: float) -> None:
+        due_at = max(now, self._paused_until)
         for key in silent:
             if key not in self._states.offline:
-                self._pending.setdefault(key, PendingPrune(first_missed, last_missed, now))
+                self._pending.setdefault(key, PendingPrune(first_missed, last_missed, due_at))
 
     @property
     def due_at(self) -> float | None:

@@ -29,9 +29,10 @@ def report_addresses(stage, addresses) -> None:
     [
         (2, 3, 10.0),  # Both ends have removed the tunnel, and the first handshake comes before the other has it again.
         (4, 0, 4.0),  # The gossip connections are still open, but wait for a retransmission.
+        (3, 0, 12.6),  # The peer is about to prune those whose answers to the roll call it could not receive.
     ],
 )
-def test_a_peer_is_reached_a_second_after_its_link_is_back(peers: int, seed: int, away: float) -> None:
+def test_a_peer_stays_reachable_from_a_second_after_its_link_is_back(peers: int, seed: int, away: float) -> None:
     stage = started_stage({"open": peers}, seed)
     host = stage.hosts[RETURNING]
     links = {frozenset((RETURNING, other)) for other in stage.hosts if other != RETURNING}
@@ -46,3 +47,5 @@ def test_a_peer_is_reached_a_second_after_its_link_is_back(peers: int, seed: int
     # A further address is a move that closes no connection, like a link that comes back.
     report_addresses(stage, (*host.addresses, "2001:db8:ffff::1"))
     assert talk(stage, PAIRS, 1.0) == []
+    for _ in range(10):
+        assert talk(stage, PAIRS, 0.4) == []
