@@ -45,6 +45,11 @@ def test_routes_follow_the_uplink_and_files_arrive(family, fitting):
             sender.pings(addresses[0])
             return route_mtus(sender, addresses)
 
+        def reported_mtu():
+            """None until the daemon has read a reply to its echo requests."""
+            sender.pings(addresses[0])
+            return sender.members(MESH)["server"].get("packet_size")
+
         for link_mtu, expected in (1460, fitting), (1300, 1280):
             # Only the route is narrow, so the server's packets arrive, and the probes find nothing.
             to_server = str(server.host.address(family))
@@ -52,4 +57,4 @@ def test_routes_follow_the_uplink_and_files_arrive(family, fitting):
             wait_for_value("the routes' MTUs", mtus_under_traffic, [expected, expected], 15)
             assert (batch_size(sender) == 1) == (backend == "userspace" and link_mtu == 1300)
             assert sender.host.run([*TRANSFER, *addresses], input="").stdout.split() == ["connected", "tcp", "udp"]
-            assert sender.members(MESH)["server"]["packet_size"] == expected
+            wait_for_value("the reported MTU", reported_mtu, expected, 10)
