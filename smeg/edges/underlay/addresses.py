@@ -58,8 +58,9 @@ def _superseded(listed: _Listed) -> set[IPv4Address | IPv6Address]:
     deprecated = [each.address for each in listed if each.deprecated]
     if not deprecated:
         return set()
-    usable = (each for each in listed if each.is_routable and not (each.deprecated or each.tentative or each.in_mesh))
-    successors = [str(each.address) for each in usable if not is_internal(each.interface)]
+    preferred = (each for each in listed if not each.deprecated and not each.tentative)
+    routable = (each for each in preferred if each.is_routable and not each.in_mesh)
+    successors = [str(each.address) for each in routable if not is_internal(each.interface)]
     if not successors:
         return set()
     if all(map(is_private, successors)):
