@@ -27,12 +27,10 @@ table inet uplink {{
 """
 
 
-def put_on_default_route(host, family, addresses):
-    """Leave the host only these addresses, and no route but the default one, which uses the first."""
-    host.run(["ip", "address", "flush", "dev", "eth0", "scope", "global"])
-    for each in addresses:
-        host.run(["ip", "address", "add", str(each), "dev", "eth0", *(["nodad"] if family == 6 else [])])
-    host.run(["ip", f"-{family}", "route", "replace", "default", "dev", "eth0", "src", str(addresses[0])])
+def use_as_source(host, family, source):
+    """Add an address without a subnet, and make it the source address of the default route."""
+    host.run(["ip", "address", "add", str(source), "dev", "eth0", *(["nodad"] if family == 6 else [])])
+    host.run(["ip", f"-{family}", "route", "replace", "default", "dev", "eth0", "src", str(source)])
 
 
 @pytest.mark.parametrize("family", [4, 6])
@@ -43,7 +41,8 @@ def test_a_direct_path_is_left_before_it_times_out_and_punched_again(family) -> 
         hosts = world.host("laptop"), world.host("desktop")
         laptop, desktop = (Node(host, world.wireguard(), role="client", publicEndpoint=None) for host in hosts)
         former, new = laptop.host.address(family), address(200, family)
-        put_on_default_route(laptop.host, family, [former, new])
+        laptop.host.run(["ip", "address", "flush", "dev", "eth0", "scope", "global"])
+        use_as_source(laptop.host, family, former)
         for host in hosts:
             host.run(["nft", "-f", "-"], input=FIREWALL)
         start_mesh([server, laptop, desktop], MESH)
@@ -60,7 +59,8 @@ def test_a_direct_path_is_left_before_it_times_out_and_punched_again(family) -> 
         laptop.host.run(["ping", "-c10", "-i0.1", target])
         rules = DEAD_UPLINK.format(ip="ip" if family == 4 else "ip6", former=former)
         laptop.host.run(["nft", "-f", "-"], input=rules)
-        laptop.host.run(["ip", f"-{family}", "route", "replace", "default", "dev", "eth0", "src", str(new)])
+        # An address that the laptop had before would have been probed, and so be open in the desktop's firewall.
+        use_as_source(laptop.host, family, new)
 
         answers = laptop.host.run(["ping", f"-c{PINGS}", "-i0.1", "-W1", target], check=False).stdout
         assert PINGS - answers.count("bytes from") < LOST_BEFORE_SUSPICION, answers
