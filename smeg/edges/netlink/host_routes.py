@@ -18,7 +18,6 @@ from smeg.model.host_setup.kernel_routing import MAIN_TABLE, SINK_INTERFACE, Lis
 from smeg.model.routes.exit_choice import EXIT_DNS_IPS
 from smeg.model.routes.shares import MIN_PREFIX_LENGTH
 
-"""Set while the interface has carrier (netdevice(7))."""
 _LINK_LOCAL_AND_MULTICAST = (IPv6Network("fe80::/10"), IPv6Network("ff00::/8"))
 _IPV6_DEFAULT = IPv6Network("::/0")
 _DEFAULT_PREFIXES = (_IPV6_DEFAULT, ALL_IPV4)
