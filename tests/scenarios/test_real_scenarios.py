@@ -54,11 +54,10 @@ ONLY_SIMULATED = (
     "a-day-of-jobs", "clocks-disagree", "far-away", "jobs-beside-release-3", "mixed-versions", "return-after-a-week",
     "return-too-late", "slow-bridges", "crowded-peer", "crowded-peers", "late-leader", "always-late",
     "crowded-peer-has-mishaps", "all-short-of-time", "own-dropout", "relay-drops-offloaded",
-    "handshake-overtakes-agreement",
 )  # fmt: skip
 """Scenarios of the library that only the simulated world can run: with hosts a second away, certificates that end
-early, a look into the replicas, a share of a core, regions, a faulty kernel, a race that a seed decides, or a version
-that the daemons do not run."""
+early, a look into the replicas, a share of a core, regions, a faulty kernel, or a version that the daemons do not
+run."""
 BUSY = 3.0
 """The factor by which a busy machine may miss the times in scripts."""
 
