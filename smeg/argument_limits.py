@@ -10,3 +10,8 @@ MAX_OVERLAP = 30 * _DAY_SECONDS
 """Seconds for which the old WireGuard key may stay valid after a key rotation."""
 LONGEST_PAUSE = _DAY_SECONDS
 """Seconds for which `exit off --for` can let traffic bypass the exit node."""
+SHORTEST_ALERT_DELAY = 10
+LONGEST_ALERT_DELAY = 7 * _DAY_SECONDS
+"""The range of `notify add --after`, in seconds."""
+MAX_ALERT_SELECTORS = 256
+"""The most names and tags in each of `notify add --watch` and `--ignore`."""

@@ -53,10 +53,12 @@ SIGN_IN_PATH = "/api/v2/sign-in"
 _API_TOKEN_ONLY = re.compile(
     r"\w+ /api/v2/(web(/.*)?|meshes/[^/]*/web-links)"
     r"|POST /api/v2/meshes(/join|/[^/]*/admins)?"
+    r"|\w+ /api/v2/meshes/[^/]*/notify"
     r"|POST /api/v1/mesh/(create|join)",
     re.S,
 )
-"""Operations with which a browser session could keep access after its revocation, or revoke other sessions."""
+"""Operations with which a browser session could keep access after its revocation, or revoke other sessions.
+A webhook is such access: it goes on receiving the members' names and outages."""
 _TOO_MANY_REQUESTS = Problem("too-many-requests", "too many requests at once", "wait a second")
 _PORT = re.compile(r":[0-9]{1,5}$")
 _PAGE_CSP = (

@@ -10,6 +10,7 @@ from typing import Any
 
 from smeg.commands import (
     admins,
+    alerts,
     details,
     devices,
     exits,
@@ -42,6 +43,7 @@ _MODULES = (
     shares,
     names,
     rules,
+    alerts,
 )
 COMMANDS: tuple[Command[Any, Any], ...] = tuple(
     each for module in _MODULES for each in vars(module).values() if isinstance(each, Command)
