@@ -124,6 +124,12 @@ def _resolve_directly(host: str, bypass_cache: bool) -> tuple[str, ...]:
     return resolve_bypassing_cache(host) if bypass_cache else resolve_bypassing_exit(host)
 
 
+def is_kill_switch_blocking() -> bool:
+    """Whether internet traffic has to use an exit node, and no IP version has a route to one."""
+    egresses = _exit_egresses()
+    return bool(egresses) and all(egress is None for egress in egresses)
+
+
 def _exit_egresses() -> list[Egress | None]:
     """The egress of internet traffic for each IP version that is routed to an exit node; None if it is blocked."""
     with suppress(OSError):

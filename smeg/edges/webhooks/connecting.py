@@ -1,0 +1,79 @@
+"""Opens a TCP connection to a webhook.
+
+It takes the route of any program on this host, so it reaches members and shared subnets, and uses the exit node.
+Only what the kill switch blocks goes over the underlay, because the exit node may be the very member that has failed.
+"""
+
+from __future__ import annotations
+
+import socket
+from collections.abc import Sequence
+from contextlib import suppress
+from ipaddress import IPv4Address, IPv6Address, ip_address
+
+from smeg.documents.endpoints import Endpoint
+from smeg.edges.netlink.route_lookup import egress_for
+from smeg.edges.system.sockets import closed_on_error, underlay_socket
+from smeg.edges.underlay.http_proxy import HttpProxy
+from smeg.edges.underlay.remote_hosts import is_kill_switch_blocking, resolve, resolve_member
+from smeg.errors import LocalError
+
+CONNECT_SECONDS = 4.0
+"""For each address."""
+PROXY_SECONDS = 10.0
+MAX_ADDRESSES = 2
+"""Of each IP version, so that a broken version cannot use up all attempts."""
+_NO_MARK = 0
+
+_Address = IPv4Address | IPv6Address
+
+
+def connect_to_webhook(endpoint: Endpoint, proxy: HttpProxy | None) -> socket.socket:
+    """Raises `OSError`, or `LocalError` if the name cannot be resolved."""
+    if proxy is not None and proxy.serves(endpoint.host) and not _is_routed_into_mesh(endpoint):
+        return proxy.tunnel(endpoint, PROXY_SECONDS)
+    failures = []
+    for address in _first_of_each_version(_addresses(endpoint)):
+        try:
+            return _connect(address, endpoint.port)
+        except OSError as error:
+            failures.append(error)
+    # The resolver sorts addresses without a route last, and their errors say the least.
+    raise failures[0]
+
+
+def _is_routed_into_mesh(endpoint: Endpoint) -> bool:
+    # Behind a proxy, often only the proxy can resolve public names.
+    with suppress(LocalError):
+        egresses = (egress_for(address, _NO_MARK) for address in _addresses(endpoint))
+        return any(egress is not None and egress.in_mesh for egress in egresses)
+    return False
+
+
+def _addresses(endpoint: Endpoint) -> list[_Address]:
+    """At least one. Raises `LocalError`."""
+    if not is_kill_switch_blocking():
+        return [ip_address(found.host) for found in resolve(endpoint.host, endpoint.port)]
+    hosts = resolve_member(endpoint.host)
+    if not hosts:
+        raise LocalError("unresolvable", f"cannot resolve {endpoint.host!r}, with or without the exit node")
+    return [ip_address(host) for host in hosts]
+
+
+def _first_of_each_version(addresses: Sequence[_Address]) -> list[_Address]:
+    chosen: list[_Address] = []
+    for address in addresses:
+        if sum(other.version == address.version for other in chosen) < MAX_ADDRESSES:
+            chosen.append(address)
+    return chosen
+
+
+def _connect(address: _Address, port: int) -> socket.socket:
+    family = socket.AF_INET if address.version == 4 else socket.AF_INET6
+    is_blocked = is_kill_switch_blocking() and egress_for(address, _NO_MARK) is None
+    make_socket = underlay_socket if is_blocked else socket.socket
+    connection = make_socket(family, socket.SOCK_STREAM)
+    with closed_on_error(connection):
+        connection.settimeout(CONNECT_SECONDS)
+        connection.connect((str(address), port))
+    return connection

@@ -1,0 +1,77 @@
+"""Words an alert, and encodes it as the body of a request.
+
+Members choose their own names. So a name is sent only as a DNS label, which cannot be a mention, a link or markup.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from typing import Literal
+
+from msgspec import Struct, json
+
+from smeg.dns_labels import label, readable
+from smeg.model.alerts.webhook import BodyFormat
+
+MAX_TEXT_BYTES = 1900
+"""Without the last line, which counts the omitted changes. Discord allows 2,000 characters, and ntfy 4,095 bytes."""
+CONTENT_TYPES: dict[BodyFormat, str] = {"text": "text/plain; charset=utf-8", "json": "application/json"}
+
+State = Literal["offline", "online"]
+_WORDS: dict[State, str] = {"offline": "is offline", "online": "is back online"}
+
+
+class Change(Struct, frozen=True):
+    """A subject, such as a member, has a new state."""
+
+    name: str
+    id: str
+    state: State
+
+
+class Alert(Struct, frozen=True):
+    """One message. `sender` is this node's name."""
+
+    mesh: str
+    sender: str
+    changes: tuple[Change, ...]
+    is_test: bool = False
+
+
+def alert_text(alert: Alert) -> str:
+    """One line for each change, such as `nas in home is offline (seen from vps)`."""
+    mesh = readable(_as_label(alert.mesh))
+    sender = readable(_as_label(alert.sender))
+    lines = [f"Test: {sender} will report here when a member of {mesh} goes offline."] if alert.is_test else []
+    for change in alert.changes:
+        name = readable(_as_label(change.name))
+        lines.append(f"{name} in {mesh} {_WORDS[change.state]} (seen from {sender})")
+    return "\n".join(_shortened(lines))
+
+
+def alert_body(alert: Alert, body_format: BodyFormat) -> bytes:
+    text = alert_text(alert)
+    if body_format == "text":
+        return text.encode()
+    events = [Change(_as_label(change.name), change.id, change.state) for change in alert.changes]
+    # Slack, Mattermost and Telegram read `text`, Discord reads `content`, and Gotify reads `message`.
+    for_people = {"text": text, "content": text, "message": text}
+    for_programs = {"mesh": _as_label(alert.mesh), "sender": _as_label(alert.sender), "events": events}
+    return json.encode({**for_people, **for_programs})
+
+
+def _shortened(lines: Sequence[str]) -> Sequence[str]:
+    size = 0
+    for index, line in enumerate(lines):
+        size += len(line.encode()) + len("\n")
+        if size > MAX_TEXT_BYTES:
+            return [*lines[:index], f"and {len(lines) - index} more"]
+    return lines
+
+
+def _as_label(name: str) -> str:
+    try:
+        return label(name)
+    except ValueError:
+        return "-".join(re.findall("[a-z0-9]+", name.lower())) or "unnamed"
