@@ -17,7 +17,7 @@ from smeg.notation import short_repr
 from smeg.steps.redaction import problem_fields
 
 V1_PREFIX = "/api/v1"
-_SECRET_FIELDS = ("token", "bootstrap", "secret")
+_SECRET_FIELDS = ("token", "bootstrap", "secret", "url")
 """The fields whose values must not appear in error messages."""
 _MAX_REPORTED_ERRORS = 5
 

@@ -51,6 +51,7 @@ COMMANDS = {
     "Monitoring": (
         CommandEntry("status", "monitoring.status", "Show whether smeg-node and its meshes are healthy."),
         CommandEntry("watch", "monitoring.watch", "Show events as they happen, until you press Ctrl-C."),
+        CommandEntry("notify", "monitoring.alerts", "Get an alert when a machine goes offline, and when it is back."),
         CommandEntry("get-graph", "monitoring.graphs", "Draw the meshes, their members, routes and services."),
         CommandEntry("query-mesh", "monitoring.query", "Query the members with a JMESPath expression."),
         CommandEntry("metrics", "monitoring.status", "Print the metrics of smeg-node in Prometheus format."),

@@ -19,6 +19,17 @@ PRESENCE = {"alive": "online", "daemon-down": "online", "pruned": "offline", "qu
 NOW = 1_790_000_000
 Row = dict[str, Any]
 
+WEBHOOK: Row = {
+    "mesh": {"name": "home", "id": "abcdefghijklmnop"}, "sender": {"name": "vps", "node": "v" * 52},
+    "host": "ntfy.example.org", "format": "text", "after": 180, "watch": [], "ignore": [], "configured": False,
+    "error": "",
+    "watched": [
+        {"name": "laptop", "node": "l" * 52, "offline": False, "reported": False},
+        {"name": "nas", "node": "n" * 52, "offline": True, "reported": True},
+        {"name": "pi", "node": "p" * 52, "offline": True, "reported": False},
+    ],
+}  # fmt: skip
+
 
 def node_id(name: str) -> str:
     return b32encode(blake2b(name.encode(), digest_size=32).digest()).decode().lower().rstrip("=")
@@ -75,6 +86,7 @@ class Meshes:
         daemon.answers["list-meshes"] = lambda said: {"meshes": self._briefs()}
         daemon.answers["members"] = lambda said: self._members(str(said["mesh"]))
         daemon.answers["owned-machines"] = lambda said: {"machines": [], "tokens": []}
+        daemon.answers["notify-list"] = {"webhooks": []}
         daemon.answers["routes"] = lambda said: {"routes": self.routes, "offers": []}
         daemon.answers["events"] = lambda said: self._since(said.get("since"), int(said.get("last") or 0))
         daemon.answers["why"] = lambda said: self._why(str(said["destination"]))

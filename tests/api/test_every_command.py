@@ -30,7 +30,8 @@ OTHER_NAMES = {
     "watch": "events", "why": "allowed", "name add": "add_name", "name forward": "forward_domain",
     "name remove": "remove_name", "name list": "list_names", "name accept": "accept_domain",
     "name decline": "decline_domain", "web list": "web_list", "web remove": "web_remove", "web off": "web_off",
-    "ip": "show", "exit list": "exits",
+    "ip": "show", "exit list": "exits", "notify add": "notify_add", "notify list": "notify_list",
+    "notify off": "notify_off",
 }  # fmt: skip
 """The id of the operation for each command, where it differs."""
 TERMINAL = {
@@ -61,6 +62,7 @@ ELSEWHERE = {
     "history --verify": "this needs no daemon",
     "exit offer --stop": "an operation of its own",
     "inventory --list": "the answer always has this form",
+    "notify add --as": "the field `format`",
     "members --wide": "the answer has all fields",
     "ip --ipv4": "the answer has both addresses",
     "ip --ipv6": "the answer has both addresses",

@@ -90,6 +90,7 @@ def test_the_page_is_closed_to_other_interfaces_even_without_a_firewall(home, wo
 def test_a_sign_in_can_end_itself_but_not_make_itself_last(home):
     token = home.sign_in()
     refused = "POST /meshes/home/web-links", "POST /meshes/home/admins", "GET /web", "DELETE /web/sign-ins/a"
+    refused += "PUT /meshes/home/notify", "DELETE /meshes/home/notify"
     assert {operation: home.status(token, *operation.split()) for operation in refused} == dict.fromkeys(refused, 403)
     assert home.status(token, "POST", "/meshes/home/web%2dlinks%0a") in (403, 405)
     assert home.status(home.api_token, "DELETE", "/web/sign-ins/no%2Fbody") == 404

@@ -11,7 +11,7 @@ import pytest
 
 from smeg.errors import Problem
 from tests.api.api_service import Service, api_service
-from tests.api.canned_meshes import Meshes, many, node_id
+from tests.api.canned_meshes import WEBHOOK, Meshes, many, node_id
 from tests.api.pages import choose, open_tab, opened, press, row, until, wait_for_message
 from tests.helpers.canned_daemon import CannedDaemon, canned_daemon
 from tests.helpers.loopback import Daemon, daemon_factory, form_mesh
@@ -250,3 +250,20 @@ def test_machines_are_tagged_and_evicted_together_and_this_one_is_renamed(browse
         press(page, "Rename")
         wait_for_value("it has the name", lambda: list(ada.members("home")), ["berlin"], 20)
         row(page, "berlin").wait_for()
+
+
+def test_the_settings_show_the_state_of_the_alerts(browser: Browser, canned: Canned) -> None:
+    daemon, api = canned
+    four().serve(daemon)
+    # This daemon has no answers for the other cards.
+    with opened(browser, api, refused=(404,)) as page:
+        card = page.get_by_role("region", name="Alerts")
+        for answer, words in (
+            ({"webhooks": []}, "smeg-cli notify add home URL"),
+            ({"webhooks": [{**WEBHOOK, "error": "HTTP status 503"}]}, "HTTP status 503"),
+            (Problem("unknown-command", "no such command"), "cannot send alerts"),
+        ):
+            daemon.answers["notify-list"] = answer
+            open_tab(page, "Settings")
+            card.get_by_text(words).wait_for()
+            open_tab(page, "Machines")

@@ -1,5 +1,6 @@
-// The tab "Settings": this machine, its meshes, and the admins, join tokens and IPv4 setting of one mesh.
+// The tab "Settings": this machine, its meshes, and the admins, join tokens, alerts and IPv4 setting of one mesh.
 
+import { alertState, fetchWebhooks } from "./alerts.js";
 import { close, open, requestButton } from "./dialog.js";
 import * as dialogs from "./dialogs.js";
 import { tokenList } from "./invitations.js";
@@ -14,6 +15,7 @@ export function showSettings(context) {
   const machine = liveList(() => thisMachine(context));
   const admins = liveList((answer) => adminList(client, world, mesh, answer, changed));
   const tokens = liveList((answer) => tokenList(client, mesh, answer, changed));
+  const alerts = liveList((webhooks) => alertState(world, mesh, webhooks));
   const ipv4 = liveList(({ meshes }) =>
     ipv4Setting(
       client,
@@ -28,6 +30,7 @@ export function showSettings(context) {
       admins.element,
     ),
     card("Join tokens", hint("The valid tokens that this machine knows."), tokens.element),
+    card("Alerts", alerts.element),
     card("IPv4", ipv4.element),
   ];
   return {
@@ -41,7 +44,12 @@ export function showSettings(context) {
       if (!mesh) return;
       const fill = async (list, path) => list.show(await client.get(path));
       const path = `/meshes/${mesh.id}`;
-      await Promise.all([fill(admins, `${path}/admins`), fill(tokens, `${path}/tokens`), fill(ipv4, "/shares")]);
+      await Promise.all([
+        fill(admins, `${path}/admins`),
+        fill(tokens, `${path}/tokens`),
+        fetchWebhooks(client, mesh).then(alerts.show),
+        fill(ipv4, "/shares"),
+      ]);
     },
   };
 }

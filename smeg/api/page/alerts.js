@@ -1,0 +1,52 @@
+// The card "Alerts" of the settings. It only shows the state: a signed-in browser may not change the webhook.
+
+import { readable } from "./names.js";
+import { hint } from "./panel.js";
+import { count, h, plural } from "./words.js";
+
+const MAX_NAMED = 20;
+
+// The webhooks of a mesh, or null if the daemon is of a release without alerts.
+export async function fetchWebhooks(client, mesh) {
+  try {
+    return (await client.get(`/notify?mesh=${mesh.id}`)).webhooks;
+  } catch (error) {
+    if (error.code === "unknown-command") return null;
+    throw error;
+  }
+}
+
+export function alertState(world, mesh, webhooks) {
+  if (!webhooks) return [hint(`The version of smeg-node on ${world.ownName} cannot send alerts.`)];
+  if (!webhooks.length) {
+    const command = `sudo smeg-cli notify add ${readable(mesh.name)} URL`;
+    return [hint(`${world.ownName} sends no alerts. To hear when a machine goes offline, run \`${command}\` there.`)];
+  }
+  const [{ host, format, after, watched, error, configured }] = webhooks;
+  const facts = {
+    Webhook: `${host} (${format})`,
+    After: `${delay(after)} offline`,
+    Watched: names(watched) || "nobody",
+    "Reported offline": names(watched.filter((one) => one.reported)),
+    "Not reported yet": names(watched.filter((one) => one.offline && !one.reported)),
+    "Last error": error,
+  };
+  const known = Object.entries(facts).filter(([, value]) => value);
+  const means = configured ? "the configuration key `notify`" : "`smeg-cli notify`";
+  return [
+    h(
+      "dl",
+      {},
+      known.flatMap(([name, value]) => [h("dt", {}, name), h("dd", {}, value)]),
+    ),
+    hint(`${world.ownName} sends these alerts. Change them there, with ${means}.`),
+  ];
+}
+
+const delay = (seconds) => (seconds % 60 ? plural(seconds, "second") : plural(seconds / 60, "minute"));
+
+function names(members) {
+  const shown = members.slice(0, MAX_NAMED).map((one) => readable(one.name));
+  const omitted = members.length - shown.length;
+  return shown.join(", ") + (omitted ? ` and ${count(omitted)} more` : "");
+}

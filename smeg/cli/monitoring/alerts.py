@@ -1,0 +1,181 @@
+"""Implements `smeg-cli notify`, which makes this node post to a webhook when a member goes offline.
+
+The webhook's URL is a password. It is never printed. The daemon checks it, and sends the test message.
+"""
+
+from __future__ import annotations
+
+import re
+import sys
+from collections.abc import Iterable
+from typing import Any
+
+import click
+
+from smeg.argument_limits import LONGEST_ALERT_DELAY
+from smeg.cli.output import duration_text, show_fields
+from smeg.cli.parameters import MESH, NODE, Duration, mesh_argument, one_of
+from smeg.cli.program import UNHEALTHY, report, report_error, shared_options, show_done, with_settings
+from smeg.cli.settings import CliSettings
+from smeg.commands.alerts import (
+    NOTIFY_ADD,
+    NOTIFY_LIST,
+    NOTIFY_OFF,
+    TEST_FAILED,
+    AddWebhookRequest,
+    BodyFormat,
+    WatchedMember,
+    WebhookList,
+    WebhookRow,
+)
+from smeg.errors import LocalError, SmegError
+from smeg.steps.redaction import problem_fields
+
+_MAX_INPUT_BYTES = 64 * 1024
+_MAX_NAMED = 20
+_AFTER_SCHEME = re.compile(r"://[\w:\[][^\s']*")
+
+
+class _UrlHidingGroup(click.Group):
+    """Cuts URLs out of errors. An error quotes a misplaced word, such as the URL in `notify off URL`."""
+
+    def invoke(self, ctx: click.Context) -> Any:
+        try:
+            return super().invoke(ctx)
+        except click.UsageError as error:
+            raise click.UsageError(_without_url(error.format_message()), error.ctx) from None
+        except SmegError as error:
+            problem = error.problem
+            raise LocalError(problem.code, _without_url(problem.message), problem.hint) from None
+
+
+def _without_url(text: str) -> str:
+    return _AFTER_SCHEME.sub("://…", text)
+
+
+@click.group(cls=_UrlHidingGroup)
+@shared_options
+def notify() -> None:
+    """Get an alert when a machine goes offline, and when it is back.
+
+    This machine posts the alerts to a webhook, such as one of ntfy or Slack. So use a machine that is always on.
+    """
+
+
+@notify.command()
+@mesh_argument
+@click.argument("url")
+@click.option("--watch", multiple=True, type=NODE, metavar="NAME",
+              help="Watch only this member, or tag:TAG. Repeatable. Default: all permanent members.")  # fmt: skip
+@click.option("--ignore", multiple=True, type=NODE, metavar="NAME",
+              help="Do not watch this member, or tag:TAG. Repeatable.")  # fmt: skip
+@click.option("--after", type=Duration(LONGEST_ALERT_DELAY), metavar="TIME",
+              help="How long a member must be offline, at least 10s. Default: 3m.")  # fmt: skip
+@click.option("--as", "body_format", type=one_of(("text", "json")),
+              help="The format of a post. Default: text, or json if the webhook refuses text.")  # fmt: skip
+@with_settings
+def add(
+    settings: CliSettings,
+    mesh: str,
+    url: str,
+    watch: tuple[str, ...],
+    ignore: tuple[str, ...],
+    after: int | None,
+    body_format: BodyFormat | None,
+) -> int:
+    """Send a test message to the webhook at URL, and then alerts.
+
+    This replaces the mesh's previous webhook on this machine, with all its options. The URL is a password: give - to
+    read it from standard input, which keeps it out of the shell's history and the process list.
+
+    The exit status is 3 if the test message fails. Nothing changes then.
+    """
+    request: AddWebhookRequest = {
+        "mesh": mesh,
+        "url": _read_url() if url == "-" else url,
+        "watch": list(watch),
+        "ignore": list(ignore),
+        "after": after,
+        "format": body_format,
+    }
+    try:
+        result = settings.ask(NOTIFY_ADD(request))
+    except SmegError as error:
+        if error.problem.code != TEST_FAILED:
+            raise
+        if settings.machine_format is not None:
+            settings.write({"error": problem_fields(error.problem)})
+        report_error(error.problem)
+        return UNHEALTHY
+    settings.show(result, lambda _: _show_added(result["webhook"]))
+    return 0
+
+
+def _read_url() -> str:
+    if sys.stdin.isatty():
+        typed: str = click.prompt("URL of the webhook", hide_input=True, err=True)
+        return typed.strip()
+    data = sys.stdin.buffer.read(_MAX_INPUT_BYTES + 1)
+    words = data.decode("utf-8-sig", errors="replace").split()
+    if len(words) != 1 or len(data) > _MAX_INPUT_BYTES:
+        raise click.UsageError("standard input must contain one URL, and nothing else")
+    return words[0]
+
+
+def _show_added(webhook: WebhookRow) -> None:
+    sender = webhook["sender"]["name"]
+    report("done", f"{webhook['host']} has accepted a test message")
+    _show_webhook(webhook)
+    if not webhook["watch"]:
+        report("hint", "to ignore a laptop, repeat this command with `--ignore NAME`")
+    command = f"smeg-cli notify add URL --watch {sender}"
+    report("hint", f"{sender} cannot report its own outage, so run this on a second machine: `{command}`")
+
+
+@notify.command("list")
+@click.argument("mesh", type=MESH, required=False)
+@with_settings
+def list_webhooks(settings: CliSettings, mesh: str | None) -> None:
+    """Show this machine's webhooks, who is watched, and the last error."""
+    settings.show(settings.ask(NOTIFY_LIST({"mesh": mesh})), _show_webhooks)
+
+
+def _show_webhooks(result: WebhookList) -> None:
+    if not result["webhooks"]:
+        report("note", "this machine sends no alerts; `smeg-cli notify add URL` turns them on")
+    for index, webhook in enumerate(result["webhooks"]):
+        if index > 0:
+            click.echo()
+        _show_webhook(webhook)
+
+
+def _show_webhook(webhook: WebhookRow) -> None:
+    watched = webhook["watched"]
+    origin = ", from the configuration" if webhook["configured"] else ""
+    fields = {
+        "mesh": webhook["mesh"]["name"],
+        "webhook": f"{webhook['host']} ({webhook['format']}{origin})",
+        "after": f"{duration_text(webhook['after'])} offline",
+        "only": ", ".join(webhook["watch"]),
+        "ignored": ", ".join(webhook["ignore"]),
+        "watched": _names(watched) or "nobody",
+        "reported offline": _names(each for each in watched if each["reported"]),
+        "not reported yet": _names(each for each in watched if each["offline"] and not each["reported"]),
+        "last error": webhook["error"],
+    }
+    show_fields((label, value) for label, value in fields.items() if value)
+
+
+def _names(members: Iterable[WatchedMember]) -> str:
+    names = [member["name"] for member in members]
+    shown = ", ".join(names[:_MAX_NAMED])
+    omitted = len(names) - _MAX_NAMED
+    return f"{shown} and {omitted} more" if omitted > 0 else shown
+
+
+@notify.command()
+@mesh_argument
+@with_settings
+def off(settings: CliSettings, mesh: str) -> None:
+    """Stop this machine's alerts, and forget the webhook."""
+    show_done(settings, settings.ask(NOTIFY_OFF({"mesh": mesh})), f"this machine sends no alerts for {mesh}")

@@ -1,0 +1,76 @@
+"""`smeg-cli notify` and its REST operations say who is watched, and never repeat the webhook's URL."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+
+from smeg.commands.alerts import TEST_FAILED
+from smeg.errors import Problem
+from tests.api.api_service import api_service
+from tests.api.canned_meshes import WEBHOOK
+from tests.cli.commands import run
+
+URL = "https://ada:s3cret@ntfy.example.org/s3cret"
+
+
+@pytest.fixture(autouse=True)
+def one_mesh(daemon):
+    daemon.answers["list-meshes"] = {"meshes": [WEBHOOK["mesh"]]}
+    daemon.answers["notify-add"] = {"changed": True, "webhook": WEBHOOK}
+
+
+def test_add_sends_its_options_and_says_what_to_do_next(daemon):
+    done = run(
+        daemon, "notify", "add", URL, "--watch", "tag:server", "--ignore", "tv", "--after", "10m", "--as", "JSON"
+    )
+    options = {"watch": ["tag:server"], "ignore": ["tv"], "after": 600, "format": "json"}
+    assert daemon.last() == {"mesh": "home", "url": URL, **options}
+    assert done.exit_code == 0
+    assert "laptop, nas, pi" in done.stdout
+    assert "`--ignore NAME`" in done.stderr
+    assert "smeg-cli notify add URL --watch vps`" in done.stderr
+
+
+def test_a_dash_reads_the_url_from_standard_input(daemon):
+    assert run(daemon, "notify", "add", "-", stdin=f"\ufeff{URL}\r\n").exit_code == 0
+    assert daemon.last()["url"] == URL
+
+
+@pytest.mark.parametrize("text", ["", f"{URL}\n{URL}\n", URL * 10_000], ids=["empty", "two", "huge"])
+def test_standard_input_without_exactly_one_url_is_refused(daemon, text):
+    done = run(daemon, "notify", "add", "home", "-", stdin=text)
+    assert (done.exit_code, daemon.asked) == (2, [])
+    assert "s3cret" not in done.output
+
+
+@pytest.mark.parametrize(("code", "status"), [(TEST_FAILED, 3), ("bad-argument", 1)])
+def test_only_a_failed_test_message_exits_with_3(daemon, code, status):
+    daemon.answers["notify-add"] = Problem(code, "it has failed", "try again")
+    done = run(daemon, "--json", "notify", "add", URL)
+    assert (done.exit_code, json.loads(done.stdout)["error"]["code"]) == (status, code)
+    assert "error: it has failed" in done.stderr
+
+
+@pytest.mark.parametrize("line", ["URL", "off URL", "add URL home", "add home x URL", "add x --as URL", "list URL"])
+def test_an_error_does_not_repeat_a_misplaced_url(daemon, line):
+    for command in ("notify-add", "notify-list", "notify-off"):
+        daemon.answers[command] = lambda said: Problem("unknown-mesh", f"there is no mesh {said['mesh']!r}")
+    done = run(daemon, "--json", "notify", *line.replace("URL", URL).split())
+    assert "https://…" in done.stderr
+    assert "s3cret" not in done.output
+
+
+def test_list_tells_reported_outages_from_the_others(daemon):
+    daemon.answers["notify-list"] = {"webhooks": [{**WEBHOOK, "error": "HTTP status 503"}]}
+    lines = [" ".join(line.split()) for line in run(daemon, "notify", "list").stdout.splitlines()]
+    assert lines[-3:] == ["reported offline: nas", "not reported yet: pi", "last error: HTTP status 503"]
+
+
+@pytest.mark.parametrize("body", [{"url": [URL]}, {"url": {"a": URL}}, {"url": URL, "after": 1}, {"uri": URL}, URL])
+def test_the_api_does_not_repeat_the_url_of_an_invalid_request(daemon, body):
+    with api_service(daemon.path) as api:
+        status, answer = api.ask("PUT", "/api/v2/meshes/home/notify", body)
+    assert status == 422
+    assert "ada:" not in str(answer)
