@@ -27,7 +27,8 @@ from tests.helpers.loopback import daemon_factory
 pytestmark = pytest.mark.slow
 EXAMPLES = 4
 """The number of valid requests, and of invalid ones, for an operation that has parameters or a body."""
-TESTED_ELSEWHERE = {"leave_mesh", "make_code", "offer", "ping", "rotate_key", "stream", "use"}
+TESTED_ELSEWHERE = {"leave_mesh", "make_code", "notify_add", "offer", "ping", "rotate_key", "stream", "use"}
+"""`notify_add` would make the daemon connect to a generated URL."""
 OWN_SYNTAX = {
     "accept_domain", "add_name", "ask_for_ipv4", "decline_domain", "forward_domain", "remove_name",
     "add_device", "allowed", "apply_rules", "check_configuration", "convergence", "delete_device", "evicted", "grant",
