@@ -22,6 +22,7 @@ from collections.abc import Callable, Iterable
 from math import inf
 
 from actors.node.accepted_domains import domain_state
+from actors.node.alert_support import AlertSupport
 from actors.node.commands import CommandContext, dispatch
 from actors.node.configured_join import ConfiguredJoin
 from actors.node.damaged_files import NODE_KEYS_REGAINED, DamagedFiles
@@ -247,6 +248,8 @@ class Node(Actor):
 
     def _is_needed(self, kind: ActorKind) -> bool:
         """A fallback for systemd-resolved runs only while it is in use, or to remove an earlier daemon's entries."""
+        if kind is ActorKind.NOTIFY:
+            return AlertSupport(self._factory, self._supervisor).is_needed
         actor = self._factory.environment.optional[kind]
         if not isinstance(actor, ResolvedFallbackActor):
             return True

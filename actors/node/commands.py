@@ -8,6 +8,7 @@ from typing import Any
 from msgspec import Struct
 
 from actors.node.accepted_domains import accept_domain, decline_domain
+from actors.node.alert_support import AlertSupport
 from actors.node.configured_join import ConfiguredJoin
 from actors.node.device_support import DeviceSupport
 from actors.node.factory import ActorFactory
@@ -19,6 +20,7 @@ from actors.runtimes.address import ActorKind
 from smeg import messages as m
 from smeg.commands import names
 from smeg.commands.admins import ROOT_EXPORTED
+from smeg.commands.alerts import NOTIFY_ADD, NOTIFY_LIST, NOTIFY_OFF, AddWebhookRequest
 from smeg.commands.catalogue import find
 from smeg.commands.checking import validate_arguments
 from smeg.commands.declaration import A, Command
@@ -26,7 +28,7 @@ from smeg.commands.devices import ADD_DEVICE, DEVICE_HOST, RENEW_DEVICE, AddDevi
 from smeg.commands.meshes import JOIN_MESH, LEAVE_MESH, NEW_MESH, JoinMeshRequest, NewMeshRequest
 from smeg.commands.node import BACKUP, BACKUP_WRITTEN, RELOAD, BackupWrittenRequest
 from smeg.commands.rules import RULES_APPLY, ApplyRulesRequest
-from smeg.commands.values import InMesh, NoArguments
+from smeg.commands.values import InAnyMesh, InMesh, NoArguments
 from smeg.config.accepted_domains import mesh_zones, parse_domain
 from smeg.core import Message
 from smeg.documents.tokens import read_token
@@ -49,6 +51,10 @@ class CommandContext(Struct, frozen=True):
     """Joins a mesh automatically, with the token in `tokenFile` or `SMEG_TOKEN`."""
     devices: DeviceSupport
     defer: Callable[[m.Request], None]  # Queues a request, to be dispatched again later.
+
+    @property
+    def alerts(self) -> AlertSupport:
+        return AlertSupport(self.factory, self.supervisor)
 
     def to_mesh(self, kind: ActorKind = ActorKind.MESH, **extra_arguments: object) -> list[Message]:
         """Forward the request to an actor of its mesh. Raises `LocalError`."""
@@ -163,6 +169,33 @@ def _accept_domain(context: CommandContext, arguments: names.AcceptDomainRequest
 @handles(names.DECLINE_DOMAIN)
 def _decline_domain(context: CommandContext, arguments: names.DomainArguments) -> list[Message]:
     return decline_domain(context.reloading, context.request.request_id, parse_domain(arguments["domain"]), context.now)
+
+
+@handles(NOTIFY_ADD)
+def _add_webhook(context: CommandContext, arguments: AddWebhookRequest) -> list[Message]:
+    mesh = context.meshes.find_running(arguments["mesh"]).stored.id
+    context.alerts.start()
+    return context.alerts.forward(context.request, [mesh])
+
+
+@handles(NOTIFY_OFF)
+def _remove_webhook(context: CommandContext, arguments: InMesh) -> list[Message]:
+    mesh = context.meshes.find_running(arguments["mesh"]).stored.id
+    if not context.alerts.is_needed:
+        return [m.Reply(context.request.request_id, {"changed": False})]
+    return context.alerts.forward(context.request, [mesh])
+
+
+@handles(NOTIFY_LIST)
+def _list_webhooks(context: CommandContext, arguments: InAnyMesh) -> list[Message]:
+    if name := arguments.get("mesh"):
+        entries = [context.meshes.find_running(name)]
+    else:
+        entries = [entry for entry in context.meshes.values() if entry.is_member]
+    if not context.alerts.is_needed:
+        return [m.Reply(context.request.request_id, {"webhooks": []})]
+    entries.sort(key=lambda entry: entry.stored.name)
+    return context.alerts.forward(context.request, [entry.stored.id for entry in entries])
 
 
 @handles(RELOAD)

@@ -51,6 +51,13 @@ class ResolvedFallbackActor(OptionalActor, frozen=True, kw_only=True):
     """Whether it ran in an earlier daemon. Then it also runs until the first report, to clean up when it stops."""
 
 
+class ActorOnDemand(OptionalActor, frozen=True, kw_only=True):
+    """An optional actor that a command starts. `make` raises `LocalError` if its code cannot be loaded."""
+
+    is_in_use: bool
+    """Whether it runs without such a command, because the configuration or an earlier command asks for it."""
+
+
 def new_document_store(mesh: str) -> DocumentStore:
     return DocumentStore(mesh, Verifier())
 

@@ -7,12 +7,13 @@ dnspython and the port mapping clients, they would make every daemon a tenth lar
 from __future__ import annotations
 
 from functools import partial
+from glob import glob
 from hashlib import blake2b
 from importlib import import_module
 from ipaddress import ip_address
 
 from actors.host import HostActor
-from actors.node.environment import ActorForDevices, OptionalActor, ResolvedFallbackActor
+from actors.node.environment import ActorForDevices, ActorOnDemand, OptionalActor, ResolvedFallbackActor
 from actors.prober import ProberActor
 from actors.rules import RulesActor
 from actors.runtimes.address import ActorKind
@@ -20,7 +21,7 @@ from actors.runtimes.base import Actor
 from actors.runtimes.runtime import Runtime
 from smeg.config.configuration import Config
 from smeg.documents.keys import node_key
-from smeg.edges.disk import short_names_file
+from smeg.edges.disk import short_names_file, state_files
 from smeg.edges.system.late_imports import late_imports
 from smeg.host.dry_run import DryRunRulesTable
 from smeg.host.plan import host_settings
@@ -80,7 +81,22 @@ def _enabled_actors(config: Config, runtime: Runtime) -> dict[ActorKind, Optiona
         ports = config.socks_port, config.socks_users, config.local_forward, config.publish, config.dns_zone
         actors[ActorKind.USERSPACE] = OptionalActor(lambda _: UserspaceActor(runtime, config), depends_on=ports)
     actors[ActorKind.RULES] = OptionalActor(lambda keys: RulesActor(runtime, node_key(keys.identity), table_type))
+    actors[ActorKind.NOTIFY] = _notify_actor(runtime, config)
     return actors
+
+
+def _notify_actor(runtime: Runtime, config: Config) -> OptionalActor:
+    def make(keys: Keys) -> Actor:
+        with late_imports():
+            from actors.notify import NotifyActor, perform_in_thread
+            from smeg.edges.disk.alerts_file import AlertsFiles
+        files = AlertsFiles(config.state_dir)
+        return NotifyActor(runtime, node_key(keys.identity), config, files, partial(perform_in_thread, config))
+
+    by_mesh = {mesh: values["notify"] for mesh, values in config.meshes.items() if "notify" in values}
+    has_file = bool(glob(f"{state_files.MESHES}/*/{state_files.ALERTS.name}", root_dir=config.state_dir))
+    is_in_use = bool(config.notify) or any(by_mesh.values()) or has_file
+    return ActorOnDemand(make, depends_on=(config.notify, by_mesh), is_in_use=is_in_use)
 
 
 def _dns_actor(runtime: Runtime, config: Config, upstream: tuple[tuple[str, int], ...]) -> OptionalActor:

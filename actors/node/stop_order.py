@@ -14,7 +14,7 @@ from smeg import messages as m
 from smeg.errors import Problem
 
 STAGES: tuple[tuple[tuple[ActorKind, ...], float], ...] = (
-    ((ActorKind.CONTROL,), 2.0),
+    ((ActorKind.CONTROL, ActorKind.NOTIFY), 2.0),
     ((ActorKind.MESH, ActorKind.HEARTBEAT, ActorKind.PATHS), 2.0),
     ((ActorKind.MEMBERSHIP,), 2.0),
     ((ActorKind.WIREGUARD_DEVICE, ActorKind.RELAY), 8.0),

@@ -27,6 +27,7 @@ class ActorKind(StrEnum):
     CONTAINER_DNS = "container-dns"
     RULES = "rules"
     USERSPACE = "userspace"
+    NOTIFY = "notify"
     MESH = "mesh"
     MEMBERSHIP = "membership"
     HEARTBEAT = "heartbeat"

@@ -1,6 +1,6 @@
-"""Validates the keys that are declarative forms of commands: `share`, `services`, `alias`, `exitOffer` and `exitUse`.
+"""Validates the keys that are declarative forms of commands: `share`, `services`, `notify`, `exitUse` and others.
 
-An entry of `share` (a shared subnet) or `services` is a short string, or a mapping with the options of its command. As
+An entry of `share`, `services` or `notify` is a short string, or a mapping with the options of its command. As
 in `values.py`, the validators raise `ValueError`. The caller prepends the key, and appends what was expected.
 """
 
@@ -9,13 +9,16 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Mapping
 from ipaddress import IPv4Network, IPv6Network
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple, TypeVar, cast
 
 from smeg import notation
+from smeg.argument_limits import LONGEST_ALERT_DELAY, MAX_ALERT_SELECTORS, SHORTEST_ALERT_DELAY
 from smeg.commands.shares import ShareRequest
-from smeg.config.values import boolean, integer, label, normalised_text
+from smeg.config.values import boolean, integer, label, normalised_text, one_of, seconds
 from smeg.documents.profile import NodeProfile, Service
 from smeg.errors import LocalError
+from smeg.model.alerts.subscription import DEFAULT_DELAY, Subscription, selector
+from smeg.model.alerts.webhook import BodyFormat, WebhookUrl, webhook_url
 from smeg.model.routes.local_shares import LocalShares, read_network
 from smeg.notation import short_repr
 
@@ -117,6 +120,38 @@ def check_services(services: list[Service]) -> None:
         raise ValueError(f"has {'/'.join(duplicates[0])} twice")
     # The constructor enforces the size limit of a node's profile, and raises `ValueError`.
     NodeProfile(services=tuple(sorted(services, key=lambda each: each.name_and_protocol)))
+
+
+def webhook(value: str | None) -> Subscription:
+    return Subscription(_webhook_url(value))
+
+
+def webhook_with_options(options: Options) -> Subscription:
+    _check_option_names(options, required=["url"], optional=["as", "watch", "ignore", "after"])
+    body_format = _optional(options, "as", one_of("text", "json"), default="text")
+    after = _optional(options, "after", seconds(SHORTEST_ALERT_DELAY, LONGEST_ALERT_DELAY), default=DEFAULT_DELAY)
+    return Subscription(
+        url=_required(options, "url", _webhook_url),
+        format=cast(BodyFormat, body_format),
+        watch=_selectors(options, "watch"),
+        ignore=_selectors(options, "ignore"),
+        after=round(cast(float, after)),
+    )
+
+
+def _webhook_url(value: str | None) -> WebhookUrl:
+    return webhook_url(value or "")
+
+
+def _selectors(options: Options, name: str) -> tuple[str, ...]:
+    value = options.get(name) or []
+    texts = [value] if isinstance(value, str) else value
+    if len(texts) > MAX_ALERT_SELECTORS:
+        raise ValueError(f"{name} has more than {MAX_ALERT_SELECTORS} values")
+    try:
+        return tuple(dict.fromkeys(map(selector, texts)))
+    except ValueError as error:
+        raise ValueError(f"{name} has a value that {error}") from None
 
 
 def optional_label(value: str | None) -> str:

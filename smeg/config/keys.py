@@ -60,6 +60,7 @@ from smeg.config.values import (
 from smeg.dns_labels import LABEL_RULE
 from smeg.documents.profile import MAX_SERVICES, Service
 from smeg.domains import MAX_DOMAINS
+from smeg.model.alerts.subscription import Subscription
 from smeg.model.host_setup.firewall_openings import CONTAINER_DNS
 from smeg.model.host_setup.hooks import MAX_COMMANDS, Command
 from smeg.model.routes.load_balancing import MAX_WEIGHT
@@ -386,6 +387,12 @@ class FileConfig:
         "Where to serve metrics for Prometheus, at /metrics. A port without an address is opened on 127.0.0.1. Port 0 "
         "means any free port.",
         max_values=1)] = ()
+    notify: Annotated[tuple[Subscription, ...], Key(
+        ValueType("a URL, or a mapping of url, as, watch, ignore and after",
+                  command_keys.webhook, "", command_keys.webhook_with_options),
+        "The webhook that is told when a member goes offline, as with `smeg-cli notify add`. Whoever can read this "
+        "file learns its URL.",
+        max_values=1, per_mesh=True)] = field(default=(), kw_only=True)
     log_level: Annotated[Literal["debug", "info", "warning", "error"], Key(
         choice("debug", "info", "warning", "error"), "The lowest level to log.")] = "info"
     log_format: Annotated[Literal["text", "json"], Key(choice("text", "json"), "The format of the log.")] = "text"

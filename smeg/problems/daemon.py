@@ -33,6 +33,7 @@ STATE_FILE_DAMAGED = ProblemKind(
     exit="run `smeg-cli exit use` or `smeg-cli exit off`, and on an exit node `smeg-cli exit offer`; until then the "
     "kill switch stays as it was",
     shares="repeat your `smeg-cli share` and `smeg-cli ipv4` commands, or delete the file; until then none applies",
+    alerts="run `smeg-cli notify add` again, or `smeg-cli notify off`; with the key notify, delete the file",
     domains="correct or delete the file, or run `smeg-cli name accept` again for each domain",
     short_names="delete the file; short names are then assigned anew, so check what each one resolves to",
     sysctls="reboot; until then, IP forwarding that smeg-node has turned on may stay on without its filter",
@@ -131,6 +132,18 @@ IDLE_CONNECTIONS = ProblemKind(
 )
 METRICS_UNUSABLE = ProblemKind(
     "metrics-unusable", Severity.PROBLEM, "The port for metrics cannot be opened.", "choose another metricsListen"
+)
+NOTIFY_FAILED = ProblemKind(
+    "notify-failed",
+    Severity.PROBLEM,
+    "The webhook for alerts cannot be reached, or refuses them.",
+    "smeg-node keeps trying; if the URL has changed, give the new one to `smeg-cli notify add` or the key notify",
+)
+NOTIFY_UNMATCHED = ProblemKind(
+    "notify-unmatched",
+    Severity.NOTE,
+    "A name or tag to watch for alerts matches no member.",
+    "correct it; for a machine that has joined with new keys, repeat `smeg-cli notify add`",
 )
 ACTOR_DOWN = ProblemKind(
     "actor-down",

@@ -227,7 +227,7 @@ class MeshFolder:
 
     def retire(self) -> Path | None:
         """Remove the mesh from this node, if it has a folder. A folder with a root or admin key is renamed instead, and
-        loses only its WireGuard keys. Returns the new path in that case."""
+        loses only its WireGuard keys and its webhook. Returns the new path in that case."""
         if not self.path.is_dir():
             return None
         # No other node has ever heard of a mesh that was not committed.
@@ -235,7 +235,7 @@ class MeshFolder:
             self.remove()
             return None
         kept = self._rename("left")
-        for name in (*_key_file_names("wireguard", *ROTATION_KEYS), MANIFEST):
+        for name in (*_key_file_names("wireguard", *ROTATION_KEYS), MANIFEST, files.ALERTS.name):
             (kept / name).unlink(missing_ok=True)
         sync_folder(kept)
         return kept

@@ -138,6 +138,9 @@ MESH_FILES = (
         "admin.key", Policy.SETTING, "The first admin's key. Later admins sign with their identity key.", "admin"),
     ROOT_KEY := _key("root.key", Policy.SETTING, "The secret root key, until `root forget`.", "root"),
     STAGED_KEY := _key("*.key.next", Policy.CACHE, "A new key, until `mesh.json` names it.", DEFAULT_REMEDY),
+    ALERTS := StateFile(
+        "notify.json", Format.JSON, Policy.SETTING,
+        "The webhook from `notify add`, and the members that were reported as offline.", remedy="alerts"),
     ENDPOINTS := StateFile("endpoints", Format.TEXT, Policy.CACHE, "The endpoints that have worked."),
     BACKED_UP := StateFile("backed-up", Format.MARKER, Policy.CACHE, "The keys are in a backup.",
                            never_follows_links=True),

@@ -1,0 +1,81 @@
+"""Times the outages and recoveries of the watched members, and says which ones are due to be reported.
+
+It keeps no queue of events. What is due follows from the present state and from what was reported, so a retry sends
+what is true then. Times are monotonic seconds.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+
+from smeg.documents.keys import NodeKey
+from smeg.model.alerts.alert import State
+from smeg.schedule import Schedule
+
+RECOVERY_SECONDS = 30.0
+"""How long a reported member must be alive to count as back."""
+GATHER_SECONDS = 5.0
+"""A change waits this long at most for others. The machines of one site are not all pruned at the same instant."""
+
+
+class Outages:
+    def __init__(self, reported: Iterable[NodeKey]) -> None:
+        self.reported = frozenset(reported)
+        self._watched: frozenset[NodeKey] = frozenset()
+        self._pruned: frozenset[NodeKey] = frozenset()
+        self._alive: frozenset[NodeKey] = frozenset()
+        self._offline_at: dict[NodeKey, float] = {}
+        """When to report each pruned member whose timer runs."""
+        self._back_at: dict[NodeKey, float] = {}
+        """When to report the recovery of each reported member that is alive."""
+
+    @property
+    def untimed(self) -> frozenset[NodeKey]:
+        """The unreported outages whose timers wait until the webhook is reached."""
+        return self._pruned.difference(self.reported, self._offline_at)
+
+    @property
+    def has_unreported(self) -> bool:
+        return bool(self._back_at or self._pruned - self.reported)
+
+    def observe(
+        self, watched: frozenset[NodeKey], pruned: frozenset[NodeKey], alive: frozenset[NodeKey], now: float
+    ) -> None:
+        """A member may be neither `pruned` nor `alive`, such as while its daemon restarts."""
+        self._watched = watched
+        self._pruned = pruned & watched
+        self._alive = alive
+        self._update_timers(now)
+
+    def start_timers(self, members: frozenset[NodeKey], end: float) -> None:
+        self._offline_at |= dict.fromkeys(members & self.untimed, end)
+
+    def cancel_timers(self) -> None:
+        self._offline_at.clear()
+
+    def restart_recoveries(self, now: float) -> None:
+        self._back_at = dict.fromkeys(self._back_at, now + RECOVERY_SECONDS)
+
+    def due(self, schedule: Schedule) -> dict[NodeKey, State]:
+        """The changes for one message. Empty if it is too early."""
+        times = self._offline_at | self._back_at
+        if not times:
+            return {}
+        latest = min(times.values()) + GATHER_SECONDS
+        send_at = max(time for time in times.values() if time <= latest)
+        if not schedule.is_due(send_at):
+            return {}
+        members = (key for key, time in times.items() if time <= schedule.now)
+        return {key: "online" if key in self.reported else "offline" for key in members}
+
+    def delivered(self, changes: Mapping[NodeKey, State], now: float) -> None:
+        offline = {key for key, state in changes.items() if state == "offline"}
+        self.reported = self.reported.difference(changes) | offline
+        self._update_timers(now)
+
+    def _update_timers(self, now: float) -> None:
+        # A member that has left, has expired, or was evicted or forgotten is dropped without a message.
+        self.reported &= self._watched
+        unreported = self._pruned - self.reported
+        self._offline_at = {key: time for key, time in self._offline_at.items() if key in unreported}
+        self._back_at = {key: self._back_at.get(key, now + RECOVERY_SECONDS) for key in self.reported & self._alive}

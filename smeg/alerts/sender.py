@@ -1,0 +1,188 @@
+"""Decides what one mesh's webhook is sent next, and when a failed attempt is retried. It does no I/O."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from hashlib import sha256
+
+from msgspec import Struct
+
+from smeg import messages as m
+from smeg.alerts.outages import Outages
+from smeg.alerts.selection import Selection
+from smeg.backoff import Backoff
+from smeg.commands.alerts import WatchedMember, WebhookRow
+from smeg.documents.addresses import node_id
+from smeg.documents.keys import NodeKey
+from smeg.errors import Problem
+from smeg.model.alerts.alert import Alert, Change, State
+from smeg.model.alerts.subscription import SavedAlerts, Subscription
+from smeg.model.alerts.webhook import Attempt
+from smeg.model.membership.members import Members
+from smeg.problems.daemon import NOTIFY_FAILED, NOTIFY_UNMATCHED
+from smeg.replacing import replace
+from smeg.schedule import Schedule
+
+FIRST_RETRY_SECONDS = 5.0
+LONGEST_RETRY_SECONDS = 300.0
+RECONNECT_SECONDS = 60.0
+"""The shortest timer after the webhook was unreachable. If that was this node's own outage, it must redial members."""
+
+
+class MeshState(Struct, frozen=True):
+    """What this node knows of a mesh."""
+
+    name: str
+    own: NodeKey
+    facts: m.FactsChanged
+    liveness: m.LivenessChanged
+
+    @property
+    def members(self) -> Members:
+        return self.facts.members.with_hidden
+
+    @property
+    def is_usable(self) -> bool:
+        """Without all documents, members seem to have left. To a node that is no member, all of them seem offline."""
+        return self.own in self.members and not self.facts.members.initial_sync.is_awaited
+
+    @property
+    def selection(self) -> Selection:
+        return Selection(self.members, self.facts.facts.settings, self.own)
+
+
+class Job(Struct, frozen=True, eq=False):
+    """One attempt. Without an `alert`, it only connects."""
+
+    subscription: Subscription
+    alert: Alert | None = None
+    changes: Mapping[NodeKey, State] = {}
+
+
+class Sender:
+    def __init__(self, subscription: Subscription, saved: SavedAlerts, mesh: MeshState, now: float) -> None:
+        self.subscription = subscription
+        self._added = saved.added
+        self._bindings = saved.bindings
+        self._url_hash = sha256(subscription.url.secret.encode()).hexdigest()
+        self._outages = Outages(saved.reported if saved.reported_to == self._url_hash else ())
+        self._backoff = Backoff(None, FIRST_RETRY_SECONDS, LONGEST_RETRY_SECONDS, 2 * LONGEST_RETRY_SECONDS)
+        self._retry_at = now
+        self._job: Job | None = None
+        self._probed: frozenset[NodeKey] = frozenset()
+        """The members whose timers start if the running job connects."""
+        self._failure: Attempt | None = None
+        self._mesh = mesh
+        self._select()
+        self.observe(mesh, now)
+
+    @property
+    def is_configured(self) -> bool:
+        return self.subscription is not self._added
+
+    @property
+    def saved(self) -> SavedAlerts:
+        return SavedAlerts(self._added, self._bindings, self._outages.reported, self._url_hash)
+
+    def observe(self, mesh: MeshState, now: float) -> None:
+        has_new_facts = mesh.facts is not self._mesh.facts
+        self._mesh = mesh
+        if has_new_facts:
+            self._select()
+        self._outages.observe(self._watched, mesh.liveness.pruned, self._watched - mesh.liveness.offline, now)
+
+    def restart_timers(self, now: float) -> None:
+        """After a gap in this node's knowledge, such as a suspension."""
+        self._probed = frozenset()
+        self._outages.cancel_timers()
+        self._outages.restart_recoveries(now)
+
+    def test_job(self) -> Job:
+        """The test message names the members that are offline already."""
+        changes: dict[NodeKey, State] = dict.fromkeys(self._watched & self._mesh.liveness.pruned, "offline")
+        return Job(self.subscription, replace(self._alert(changes), is_test=True), changes)
+
+    def next_job(self, schedule: Schedule) -> Job | None:
+        """The attempt to start now. There is none until the previous one has `finished`."""
+        if self._job is not None:
+            return None
+        if schedule.now < self._retry_at:
+            schedule.wake_at(self._retry_at)
+        elif changes := self._outages.due(schedule):
+            self._job = Job(self.subscription, self._alert(changes), changes)
+            self._probed = self._outages.untimed
+        elif self._outages.untimed or self._is_unreachable:
+            self._job = Job(self.subscription)
+            self._probed = self._outages.untimed
+        return self._job
+
+    def is_waiting_for(self, job: Job) -> bool:
+        return job is self._job
+
+    def finished(self, job: Job, attempt: Attempt, now: float) -> None:
+        self._job = None
+        if attempt.has_succeeded or attempt.status:
+            delay = max(self.subscription.after, RECONNECT_SECONDS if self._is_unreachable else 0)
+            self._outages.start_timers(self._probed, now + delay)
+        else:
+            # This node may be the one that is offline, and then its view of the members means nothing.
+            self._outages.cancel_timers()
+        if not attempt.has_succeeded:
+            self._failure = attempt
+            self._retry_at = now + max(self._backoff.failed(now), attempt.retry_after)
+        elif job.alert is not None:
+            self._failure = None
+            self._backoff.succeeded()
+            self._outages.delivered(job.changes, now)
+        elif self._is_unreachable:
+            self._failure = None
+
+    def problems(self) -> Iterator[Problem]:
+        # Only a post can show that a refusal has ended, so a refusal counts only while there is something to post.
+        if self._failure is not None and (self._is_unreachable or self._outages.has_unreported):
+            yield NOTIFY_FAILED.problem(f"alerts cannot be sent: {self._failure.error}")
+        if self._unmatched:
+            yield NOTIFY_UNMATCHED.problem(
+                f"alerts are set up for {', '.join(self._unmatched)}, which no member matches"
+            )
+
+    def row(self) -> WebhookRow:
+        mesh, subscription = self._mesh, self.subscription
+        watched = map(self._watched_member, self._watched)
+        return WebhookRow(
+            mesh={"name": mesh.name, "id": mesh.facts.mesh},
+            sender={"node": node_id(mesh.own), "name": self._name_of(mesh.own)},
+            host=subscription.url.host,
+            format=subscription.format,
+            after=subscription.after,
+            watch=list(subscription.watch),
+            ignore=list(subscription.ignore),
+            watched=sorted(watched, key=lambda each: (each["name"], each["node"])),
+            configured=self.is_configured,
+            error=self._failure.error if self._failure is not None else "",
+        )
+
+    @property
+    def _is_unreachable(self) -> bool:
+        return self._failure is not None and not self._failure.status
+
+    def _select(self) -> None:
+        selection = self._mesh.selection
+        if self.is_configured:
+            self._bindings = selection.bind_missing(self.subscription, self._bindings)
+        self._watched = selection.watched(self.subscription, self._bindings)
+        self._unmatched = selection.unmatched(self.subscription, self._bindings)
+
+    def _alert(self, states: Mapping[NodeKey, State]) -> Alert:
+        changes = [Change(self._name_of(key), node_id(key), state) for key, state in states.items()]
+        # Outages come first, because a long message is cut.
+        changes.sort(key=lambda change: (change.state != "offline", change.name, change.id))
+        return Alert(self._mesh.name, self._name_of(self._mesh.own), tuple(changes))
+
+    def _watched_member(self, key: NodeKey) -> WatchedMember:
+        is_offline = key in self._mesh.liveness.pruned
+        is_reported = key in self._outages.reported
+        return WatchedMember(node=node_id(key), name=self._name_of(key), offline=is_offline, reported=is_reported)
+
+    def _name_of(self, key: NodeKey) -> str:
+        return self._mesh.members[key].record.name

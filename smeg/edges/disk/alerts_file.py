@@ -1,0 +1,79 @@
+"""Reads and writes a mesh's `notify.json`: the webhook from `notify add`, and the members that were reported.
+
+The file is in the mesh's folder, so it ends with the membership. No error quotes it, because the URL is a password.
+"""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Annotated
+
+import msgspec
+from msgspec import Meta, Struct
+
+from smeg.argument_limits import LONGEST_ALERT_DELAY, SHORTEST_ALERT_DELAY
+from smeg.documents.keys import NodeKey
+from smeg.edges.disk import loader
+from smeg.edges.disk.state_files import ALERTS, MESHES
+from smeg.model.alerts.subscription import SavedAlerts, Subscription
+from smeg.model.alerts.webhook import BodyFormat, webhook_url
+from smeg.model.storage.damage import Damage
+
+
+class _Webhook(Struct):
+    url: str
+    format: BodyFormat
+    watch: tuple[str, ...]
+    ignore: tuple[str, ...]
+    after: Annotated[int, Meta(ge=SHORTEST_ALERT_DELAY, le=LONGEST_ALERT_DELAY)]
+
+
+class _Contents(Struct):
+    """Unknown fields are ignored."""
+
+    webhook: _Webhook | None
+    bindings: dict[str, NodeKey]
+    reported: list[NodeKey]
+    reported_to: str
+
+
+class AlertsFiles:
+    def __init__(self, state_dir: Path) -> None:
+        self._meshes = state_dir / MESHES
+
+    def load(self, mesh: str) -> tuple[SavedAlerts, Damage | None]:
+        """Empty without a usable file."""
+        saved, damage = loader.load(self._meshes / mesh, ALERTS, _parse)
+        return saved or SavedAlerts(), damage
+
+    def save(self, mesh: str, saved: SavedAlerts) -> None:
+        """An empty value removes the file. Raises `LocalError`."""
+        if saved == SavedAlerts():
+            loader.remove(self._meshes / mesh, ALERTS, _parse)
+        else:
+            loader.save(self._meshes / mesh, ALERTS, _parse, _encode(saved))
+
+
+def _encode(saved: SavedAlerts) -> bytes:
+    webhook = None
+    if (added := saved.added) is not None:
+        webhook = _Webhook(added.url.secret, added.format, added.watch, added.ignore, added.after)
+    contents = _Contents(webhook, dict(saved.bindings), sorted(saved.reported), saved.reported_to)
+    return msgspec.json.encode(contents) + b"\n"
+
+
+def _parse(data: bytes) -> SavedAlerts:
+    try:
+        contents = msgspec.json.decode(data, type=_Contents)
+    except (msgspec.DecodeError, RecursionError):
+        raise ValueError("it does not have the settings of `notify`") from None
+    added = _subscription(contents.webhook) if contents.webhook is not None else None
+    return SavedAlerts(added, contents.bindings, frozenset(contents.reported), contents.reported_to)
+
+
+def _subscription(webhook: _Webhook) -> Subscription:
+    try:
+        url = webhook_url(webhook.url)
+    except ValueError as error:
+        raise ValueError(f"its URL {error}") from None
+    return Subscription(url, webhook.format, webhook.watch, webhook.ignore, webhook.after)
