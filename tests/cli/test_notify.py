@@ -33,6 +33,17 @@ def test_add_sends_its_options_and_says_what_to_do_next(daemon):
     assert "smeg-cli notify add URL --watch vps`" in done.stderr
 
 
+def test_add_warns_if_it_watches_nobody(daemon):
+    daemon.answers["notify-add"] = {"changed": True, "webhook": {**WEBHOOK, "watched": []}}
+    assert "warning: no member is watched" in run(daemon, "notify", "add", URL).stderr
+
+
+def test_a_delay_that_is_too_short_is_refused(daemon):
+    done = run(daemon, "notify", "add", "home", URL, "--after", "9s")
+    assert (done.exit_code, daemon.asked) == (2, [])
+    assert "at least 10s" in done.stderr
+
+
 def test_a_dash_reads_the_url_from_standard_input(daemon):
     assert run(daemon, "notify", "add", "-", stdin=f"\ufeff{URL}\r\n").exit_code == 0
     assert daemon.last()["url"] == URL

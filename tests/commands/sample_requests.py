@@ -4,6 +4,9 @@ from __future__ import annotations
 
 from base64 import b64encode
 from collections.abc import Iterator
+from contextlib import contextmanager
+from http.server import BaseHTTPRequestHandler, HTTPServer
+from threading import Thread
 from typing import Any
 
 from smeg.commands.catalogue import COMMANDS
@@ -11,6 +14,23 @@ from tests.helpers.loopback import Daemon
 from tests.helpers.nodes import wait_for
 
 KEY = b64encode(b"k" * 32).decode()
+
+
+class _AcceptingHandler(BaseHTTPRequestHandler):
+    def do_POST(self) -> None:
+        self.rfile.read(int(self.headers["Content-Length"]))
+        self.wfile.write(b"HTTP/1.0 204 No Content\r\n\r\n")
+
+
+@contextmanager
+def _webhook() -> Iterator[str]:
+    """The URL of a server on loopback that accepts every post."""
+    with HTTPServer(("127.0.0.1", 0), _AcceptingHandler) as server:
+        Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
+        try:
+            yield f"http://127.0.0.1:{server.server_port}/topic"
+        finally:
+            server.shutdown()
 
 
 def requests(admin: Daemon, two: Daemon) -> Iterator[tuple[str, dict[str, Any]]]:
@@ -49,6 +69,8 @@ def requests(admin: Daemon, two: Daemon) -> Iterator[tuple[str, dict[str, Any]]]
         yield "rules-apply", {"text": "allow: [{from: two}]", "trial": 600, "replace": True}
         yield end, {}
     yield "admin-add", {"node": "two"}
+    with _webhook() as url:
+        yield "notify-add", {"url": url, "watch": ["two"], "ignore": ["tag:laptop"]}
     yield from (
         (each.name, {})
         for each in COMMANDS
@@ -58,6 +80,7 @@ def requests(admin: Daemon, two: Daemon) -> Iterator[tuple[str, dict[str, Any]]]
     yield "why", {"destination": "two", "port": "ssh"}
     yield "rules-check", {"text": "allow: [{from: two}]"}
     yield "evicted", {"wireguard": KEY}
+    yield "notify-off", {}
     yield "rules-remove", {}
     yield "remove-name", {"name": "wiki"}
     yield "decline-domain", {"domain": "office.lan"}

@@ -12,7 +12,7 @@ from typing import Any
 
 import click
 
-from smeg.argument_limits import LONGEST_ALERT_DELAY
+from smeg.argument_limits import LONGEST_ALERT_DELAY, SHORTEST_ALERT_DELAY
 from smeg.cli.output import duration_text, show_fields
 from smeg.cli.parameters import MESH, NODE, Duration, mesh_argument, one_of
 from smeg.cli.program import UNHEALTHY, report, report_error, shared_options, show_done, with_settings
@@ -90,6 +90,8 @@ def add(
 
     The exit status is 3 if the test message fails. Nothing changes then.
     """
+    if after is not None and after < SHORTEST_ALERT_DELAY:
+        raise click.UsageError(f"--after must be at least {duration_text(SHORTEST_ALERT_DELAY)}")
     request: AddWebhookRequest = {
         "mesh": mesh,
         "url": _read_url() if url == "-" else url,
@@ -126,7 +128,9 @@ def _show_added(webhook: WebhookRow) -> None:
     sender = webhook["sender"]["name"]
     report("done", f"{webhook['host']} has accepted a test message")
     _show_webhook(webhook)
-    if not webhook["watch"]:
+    if not webhook["watched"]:
+        report("warning", "no member is watched at the moment")
+    elif not webhook["watch"]:
         report("hint", "to ignore a laptop, repeat this command with `--ignore NAME`")
     command = f"smeg-cli notify add URL --watch {sender}"
     report("hint", f"{sender} cannot report its own outage, so run this on a second machine: `{command}`")
