@@ -33,6 +33,7 @@ nav:
           - guides/acls.md
           - guides/firewall.md
       - Operation:
+          - guides/alerts.md
           - guides/mounts.md
           - guides/web-ui.md
           - guides/troubleshooting.md
