@@ -57,6 +57,7 @@ class NotifyActor(Actor):
         self._names: dict[str, str] = {}
         self._facts: dict[str, m.FactsChanged] = {}
         self._liveness: dict[str, m.LivenessChanged] = {}
+        self._is_isolated: dict[str, bool] = {}
         self._alerts: dict[str, MeshAlerts] = {}
         self._ready: set[str] = set()
         """The meshes whose state is known and usable. The alerts of the others are paused."""
@@ -78,6 +79,9 @@ class NotifyActor(Actor):
                 self._observe(mesh, now)
             case m.LivenessChanged(mesh):
                 self._liveness[mesh] = message
+                self._observe(mesh, now)
+            case m.IsolationChanged(mesh, is_isolated):
+                self._is_isolated[mesh] = is_isolated
                 self._observe(mesh, now)
             case m.MeshStopped(mesh):
                 return self._forget(mesh)
@@ -104,7 +108,8 @@ class NotifyActor(Actor):
     def _observe(self, mesh: str, now: float) -> None:
         if mesh not in self._names or mesh not in self._facts or mesh not in self._liveness:
             return
-        state = MeshState(self._names[mesh], self._own, self._facts[mesh], self._liveness[mesh])
+        is_isolated = self._is_isolated.get(mesh, False)
+        state = MeshState(self._names[mesh], self._own, self._facts[mesh], self._liveness[mesh], is_isolated)
         if not state.is_usable:
             self._ready.discard(mesh)
             return
@@ -120,6 +125,7 @@ class NotifyActor(Actor):
         self._names.pop(mesh, None)
         self._facts.pop(mesh, None)
         self._liveness.pop(mesh, None)
+        self._is_isolated.pop(mesh, None)
         self._ready.discard(mesh)
         alerts = self._alerts.pop(mesh, None)
         return alerts.cancel_test(_STOPPED) if alerts is not None else []

@@ -14,6 +14,9 @@ from smeg.schedule import Schedule
 
 RECOVERY_SECONDS = 30.0
 """How long a reported member must be alive to count as back."""
+UNCONFIRMED_SECONDS = 300.0
+"""The same for a member that was not pruned since this node's start. After a start all members seem alive, and a
+metered one does so for four minutes."""
 GATHER_SECONDS = 5.0
 """A change waits this long at most for others. The machines of one site are not all pruned at the same instant."""
 
@@ -21,6 +24,8 @@ GATHER_SECONDS = 5.0
 class Outages:
     def __init__(self, reported: Iterable[NodeKey]) -> None:
         self.reported = frozenset(reported)
+        self._unconfirmed = self.reported
+        """The members that were reported before this start, and have not been pruned since."""
         self._watched: frozenset[NodeKey] = frozenset()
         self._pruned: frozenset[NodeKey] = frozenset()
         self._alive: frozenset[NodeKey] = frozenset()
@@ -45,6 +50,7 @@ class Outages:
         self._watched = watched
         self._pruned = pruned & watched
         self._alive = alive
+        self._unconfirmed -= pruned
         self._update_timers(now)
 
     def start_timers(self, members: frozenset[NodeKey], end: float) -> None:
@@ -53,8 +59,12 @@ class Outages:
     def cancel_timers(self) -> None:
         self._offline_at.clear()
 
-    def restart_recoveries(self, now: float) -> None:
-        self._back_at = dict.fromkeys(self._back_at, now + RECOVERY_SECONDS)
+    def restart(self, now: float) -> None:
+        """After a gap in this node's knowledge of the members."""
+        self._unconfirmed = self.reported - self._pruned
+        self._offline_at.clear()
+        self._back_at.clear()
+        self._update_timers(now)
 
     def due(self, schedule: Schedule) -> dict[NodeKey, State]:
         """The changes for one message. Empty if it is too early."""
@@ -71,6 +81,7 @@ class Outages:
     def delivered(self, changes: Mapping[NodeKey, State], now: float) -> None:
         offline = {key for key, state in changes.items() if state == "offline"}
         self.reported = self.reported.difference(changes) | offline
+        self._unconfirmed = self._unconfirmed.difference(changes)
         self._update_timers(now)
 
     def _update_timers(self, now: float) -> None:
@@ -78,4 +89,8 @@ class Outages:
         self.reported &= self._watched
         unreported = self._pruned - self.reported
         self._offline_at = {key: time for key, time in self._offline_at.items() if key in unreported}
-        self._back_at = {key: self._back_at.get(key, now + RECOVERY_SECONDS) for key in self.reported & self._alive}
+        recovering = self.reported & self._alive
+        self._back_at = {key: self._back_at.get(key, now + self._recovery_seconds(key)) for key in recovering}
+
+    def _recovery_seconds(self, key: NodeKey) -> float:
+        return UNCONFIRMED_SECONDS if key in self._unconfirmed else RECOVERY_SECONDS

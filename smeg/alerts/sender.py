@@ -25,8 +25,9 @@ from smeg.schedule import Schedule
 
 FIRST_RETRY_SECONDS = 5.0
 LONGEST_RETRY_SECONDS = 300.0
-RECONNECT_SECONDS = 60.0
-"""The shortest timer after the webhook was unreachable. If that was this node's own outage, it must redial members."""
+RECONNECT_SECONDS = 90.0
+"""The shortest timer after the webhook was unreachable. That may have been this node's own outage, after which a
+metered client needs a minute to return."""
 
 
 class MeshState(Struct, frozen=True):
@@ -36,6 +37,7 @@ class MeshState(Struct, frozen=True):
     own: NodeKey
     facts: m.FactsChanged
     liveness: m.LivenessChanged
+    is_isolated: bool
 
     @property
     def members(self) -> Members:
@@ -45,6 +47,11 @@ class MeshState(Struct, frozen=True):
     def is_usable(self) -> bool:
         """Without all documents, members seem to have left. To a node that is no member, all of them seem offline."""
         return self.own in self.members and not self.facts.members.initial_sync.is_awaited
+
+    @property
+    def failed(self) -> frozenset[NodeKey]:
+        """A metered client leaves pruning to its peers, so without any it has only its own timeouts."""
+        return self.liveness.pruned | self.liveness.timed_out_peers if self.is_isolated else self.liveness.pruned
 
     @property
     def selection(self) -> Selection:
@@ -89,17 +96,18 @@ class Sender:
         self._mesh = mesh
         if has_new_facts:
             self._select()
-        self._outages.observe(self._watched, mesh.liveness.pruned, self._watched - mesh.liveness.offline, now)
+        # A client that reaches no peer never prunes other clients.
+        alive = frozenset() if mesh.is_isolated else self._watched - mesh.liveness.offline
+        self._outages.observe(self._watched, mesh.failed, alive, now)
 
     def restart_timers(self, now: float) -> None:
         """After a gap in this node's knowledge, such as a suspension."""
         self._probed = frozenset()
-        self._outages.cancel_timers()
-        self._outages.restart_recoveries(now)
+        self._outages.restart(now)
 
     def test_job(self) -> Job:
         """The test message names the members that are offline already."""
-        changes: dict[NodeKey, State] = dict.fromkeys(self._watched & self._mesh.liveness.pruned, "offline")
+        changes: dict[NodeKey, State] = dict.fromkeys(self._watched & self._mesh.failed, "offline")
         return Job(self.subscription, replace(self._alert(changes), is_test=True), changes)
 
     def next_job(self, schedule: Schedule) -> Job | None:
@@ -180,7 +188,7 @@ class Sender:
         return Alert(self._mesh.name, self._name_of(self._mesh.own), tuple(changes))
 
     def _watched_member(self, key: NodeKey) -> WatchedMember:
-        is_offline = key in self._mesh.liveness.pruned
+        is_offline = key in self._mesh.failed
         is_reported = key in self._outages.reported
         return WatchedMember(node=node_id(key), name=self._name_of(key), offline=is_offline, reported=is_reported)
 
