@@ -128,8 +128,9 @@ def webhook(value: str | None) -> Subscription:
 
 def webhook_with_options(options: Options) -> Subscription:
     _check_option_names(options, required=["url"], optional=["as", "watch", "ignore", "after"])
-    body_format = _optional(options, "as", one_of("text", "json"), default="text")
-    after = _optional(options, "after", seconds(SHORTEST_ALERT_DELAY, LONGEST_ALERT_DELAY), default=DEFAULT_DELAY)
+    body_format: object = _optional(options, "as", one_of("text", "json"), default="text")
+    delay = seconds(SHORTEST_ALERT_DELAY, LONGEST_ALERT_DELAY)
+    after: object = _optional(options, "after", delay, default=DEFAULT_DELAY)
     return Subscription(
         url=_required(options, "url", _webhook_url),
         format=cast(BodyFormat, body_format),
@@ -140,7 +141,9 @@ def webhook_with_options(options: Options) -> Subscription:
 
 
 def _webhook_url(value: str | None) -> WebhookUrl:
-    return webhook_url(value or "")
+    if not value:
+        raise ValueError("is empty")
+    return webhook_url(value)
 
 
 def _selectors(options: Options, name: str) -> tuple[str, ...]:

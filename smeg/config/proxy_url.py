@@ -36,5 +36,12 @@ def proxy_url(value: str | None) -> ProxyUrl | None:
 
 
 def without_passwords(mistakes: str) -> str:
-    """A message about broken YAML quotes the text, perhaps shortened. This hides what may be a proxy's login."""
-    return re.sub(r"(?im)(proxy: \W*(?:\w+://)?[^\s:]+:)(?:.*@|\S+)", r"\1...", mistakes)
+    """A message about broken YAML quotes the text, perhaps shortened. This hides a proxy's login and other URLs."""
+    return "\n".join(map(_line_without_passwords, mistakes.split("\n")))
+
+
+def _line_without_passwords(line: str) -> str:
+    if re.search(r"(?i)(^|[ _])proxy:", line):
+        return re.sub(r"(?i)(proxy: \W*(?:\w+://)?[^\s:]+:)(?:.*@|\S+)", r"\1...", line)
+    # The path of a webhook's URL is a password too.
+    return re.sub(r"(?i)(https?://)(?![;,] )\S+", r"\1...", line)

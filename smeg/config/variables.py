@@ -16,6 +16,7 @@ import orjson
 from smeg.config.configuration import Config
 from smeg.config.declaration import Key
 from smeg.config.keys import KEYS, MESHES
+from smeg.config.proxy_url import without_passwords
 from smeg.config.reading import ParsedFile, read
 from smeg.config.values import hook
 from smeg.documents.keys import Secret
@@ -50,7 +51,7 @@ def with_variables(config: Config, environ: Mapping[str, str]) -> Config:
         mistakes.append("SMEG_RUNTIME_DIR: is the same folder as stateDir; expected a separate folder")
     if mistakes:
         hint = "correct these environment variables; `smeg-cli manual configuration` explains every key"
-        raise LocalError("bad-configuration", "\n".join(mistakes), hint)
+        raise LocalError("bad-configuration", without_passwords("\n".join(mistakes)), hint)
     token = environ.get(TOKEN_VARIABLE, "").strip()
     return replace(config, token=Secret(token.encode(errors="surrogateescape"))) if token else config
 

@@ -16,6 +16,7 @@ from smeg.config.configuration import Config
 from smeg.config.declaration import Key
 from smeg.config.keys import KEYS, MESHES, PER_MESH_KEYS
 from smeg.documents.profile import Service
+from smeg.model.alerts.subscription import Subscription
 
 _WIDTH = 100
 _SHORT_TYPE_CHARACTERS = 40
@@ -31,6 +32,8 @@ def value_text(value: Any) -> str:
             return "none"
         case ConfiguredShare():
             return value_text(value.options())
+        case Subscription():
+            return value_text(_webhook_options(value))
         case Service():
             return value_text(value.fields())
         case dict():
@@ -48,6 +51,12 @@ def value_text(value: Any) -> str:
             plain = isinstance(value, str | PurePath) and _PLAIN.fullmatch(text) and text not in _YAML_KEYWORDS
             # In YAML's double quotes, printable text stays as it is, except for quotes and backslashes.
             return text if plain else '"' + text.replace("\\", "\\\\").replace('"', '\\"') + '"'
+
+
+def _webhook_options(webhook: Subscription) -> dict[str, object]:
+    selectors = {"watch": webhook.watch, "ignore": webhook.ignore}
+    options = {"url": webhook.url.secret, "as": webhook.format, "after": webhook.after}
+    return options | {name: values for name, values in selectors.items() if values}
 
 
 def commented_template(config: Config) -> str:

@@ -89,6 +89,8 @@ def _changed_settings(parsed: Config) -> dict[str, str]:
     base = default_config()
     keys = [key for key in KEYS if getattr(parsed, key.field) != getattr(base, key.field)]
     changed = {key.name: readable(value_text(getattr(parsed, key.field))) for key in keys}
+    if parsed.notify:
+        changed["notify"] = f"(a webhook at {parsed.notify[0].url.host})"  # The rest of its URL is a password.
     if parsed.meshes:
         names = ", ".join(value_text(readable(mesh)) for mesh in parsed.meshes)
         changed["meshes"] = f"[{names}]"

@@ -53,6 +53,7 @@ preDown: "/bin/true 'two words'"
 postDown: [/bin/true]
 hookTimeout: 3
 metricsListen: "[::1]:9478"
+notify: {url: "https://hooks.example.org/topic", as: json, watch: [nas, "tag:db"], ignore: laptop, after: 5m}
 logLevel: debug
 logFormat: json
 """
@@ -121,6 +122,7 @@ WRONG = {
     "postDown": "[/bin/true, /bin/true]",
     "hookTimeout": "0",
     "metricsListen": "localhost:9478",
+    "notify": "ntfy.example.org/topic",
     "logLevel": "loud",
     "logFormat": "xml",
 }

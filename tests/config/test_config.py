@@ -17,6 +17,8 @@ from smeg.config.userspace_ports import LocalForward, PublishedPort
 from smeg.config.values import HostPort, parse_public_endpoint, zone
 from smeg.documents.endpoints import Endpoint
 from smeg.errors import LocalError
+from smeg.model.alerts.subscription import Subscription
+from smeg.model.alerts.webhook import webhook_url
 from smeg.model.host_setup.hooks import Command
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.route_policy import MeshPolicy, PrefixFilter, PrefixRule
@@ -76,6 +78,9 @@ def test_every_key_takes_effect() -> None:
         device_dns=(HostPort("127.0.0.1", 53),),
         remote_devices=False,
         proxy=ProxyUrl(Endpoint("proxy.example", 3128)),
+        notify=(
+            Subscription(webhook_url("https://hooks.example.org/topic"), "json", ("nas", "tag:db"), ("laptop",), 300),
+        ),
         socks_port=1055,
         socks_users=(0, 1000),
         local_forward=(LocalForward(5432, Endpoint("db", 5432)),),
