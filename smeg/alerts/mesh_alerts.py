@@ -53,7 +53,9 @@ class MeshAlerts:
         self._configured = configured
         self._files = files
         self._start = start
+        self._sender: Sender | None = None
         self._test: _Test | None = None
+        self._disk_retry_at = now
         self._save_failure: Problem | None = None
         self._load(now)
 

@@ -33,7 +33,7 @@ STATE_FILE_DAMAGED = ProblemKind(
     exit="run `smeg-cli exit use` or `smeg-cli exit off`, and on an exit node `smeg-cli exit offer`; until then the "
     "kill switch stays as it was",
     shares="repeat your `smeg-cli share` and `smeg-cli ipv4` commands, or delete the file; until then none applies",
-    alerts="run `smeg-cli notify add` again, or `smeg-cli notify off`; with the key notify, delete the file",
+    alerts="run `smeg-cli notify add` again, or `smeg-cli notify off`",
     domains="correct or delete the file, or run `smeg-cli name accept` again for each domain",
     short_names="delete the file; short names are then assigned anew, so check what each one resolves to",
     sysctls="reboot; until then, IP forwarding that smeg-node has turned on may stay on without its filter",

@@ -23,6 +23,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.signing import document_hash
 from smeg.documents.verifier import Verifier
 from smeg.edges.disk import state_files as files
+from smeg.edges.disk.alerts_file import AlertsFiles
 from smeg.edges.disk.configured_token import NoRejoinMarkers
 from smeg.edges.disk.mesh_description import secret_keys
 from smeg.edges.disk.mesh_folder import MeshFolder
@@ -35,6 +36,8 @@ from smeg.edges.underlay.proxy_password import save_password, saved_password
 from smeg.errors import LocalError, Problem
 from smeg.membership.document_store import DocumentStore
 from smeg.membership.recovery import Recovery
+from smeg.model.alerts.subscription import SavedAlerts, Subscription
+from smeg.model.alerts.webhook import webhook_url
 from smeg.model.devices.details import DeviceDetails
 from smeg.model.devices.device_list import NEVER, Device
 from smeg.model.storage.stored_mesh import StoredMesh
@@ -47,7 +50,7 @@ KILL_SWITCHES = (files.KILL_SWITCH, files.LIFTED_KILL_SWITCH)
 
 
 def add_files_of_other_programs() -> None:
-    """The files of `smeg-api`, `restore`, `up` and `down`, and those that need systemd-resolved, a NAT or a crash."""
+    """The files of `smeg-api`, `restore`, `up` and `down`, and those that need a server, a NAT or a crash."""
     _crash_after_a_change()
     sign_ins = _sign_ins()
     sign_ins.redeem(sign_ins.new_link("home"), "home", "fd00::1", "laptop")
@@ -59,6 +62,7 @@ def add_files_of_other_programs() -> None:
     (home,) = (key.parent for key in STATE.glob("meshes/*/root.key"))
     MeshFolder(home).write_endpoints([Endpoint("192.0.2.1", 51820)])
     shutil.copy(home / "former.key", home / "wireguard.key.next")
+    AlertsFiles(STATE).save(home.name, SavedAlerts(Subscription(webhook_url("https://hooks.example.org/topic"))))
     unlisted = Device("phone", b"k" * 32, NEVER, DeviceDetails(b"k" * 32))  # As after a rollback.
     (home / "devices.json").write_bytes(orjson.dumps([unlisted.fields()]))
 
@@ -160,6 +164,9 @@ def _load_settings(seen: Seen) -> None:
     seen.access.update([config.exit_in_force, *config.shared.ipv4, *config.accepted.items()])
     for file in (files.SHORT_NAMES, files.DNS_SHORT_NAMES):
         seen.values[file.name], found = load_bindings(STATE / file.name)
+        seen.problems.extend([found.problem] if found else [])
+    for mesh in os.listdir(INTACT / "meshes"):
+        seen.values[f"alerts of {mesh}"], found = AlertsFiles(STATE).load(mesh)
         seen.problems.extend([found.problem] if found else [])
     # Forwarding that passes for the owner's is neither filtered nor turned off again.
     baseline = SysctlManager(STATE, changed=lambda *_: None).update_baseline(["lan"])

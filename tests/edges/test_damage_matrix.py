@@ -17,7 +17,7 @@ from tests.helpers.nodes import GENEROUS, Node
 UNREPORTED, WEAKER = {"a change is not reported"}, {"a guard is weaker"}
 WITHOUT_WITNESS = (
     "renamed", "shares.json", "accepted-names", "short-names.json", "short-names-dns.json", "ended.json",
-    "manifest.json", "root.key", "api.token", "api.token.sign-ins", "proxy-password", "devices.json",
+    "manifest.json", "root.key", "api.token", "api.token.sign-ins", "proxy-password", "devices.json", "notify.json",
 )  # fmt: skip
 EXCEPTIONS = {
     **{(name, "missing"): UNREPORTED for name in WITHOUT_WITNESS},

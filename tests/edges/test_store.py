@@ -126,6 +126,16 @@ def test_forgetting_leaves_nothing_and_the_other_meshes(tmp_path: Path) -> None:
     assert loaded.problems == ()
 
 
+def test_the_folder_that_an_admin_keeps_after_leaving_has_no_webhook(tmp_path: Path) -> None:
+    with opened(tmp_path / "state") as store:
+        store.load()
+        store.save_mesh(mesh(root=seed(2)))
+        (tmp_path / "state" / "meshes" / ID / "notify.json").touch()
+        store.forget_mesh(ID)
+    assert any(tmp_path.rglob("root.key"))
+    assert not any(tmp_path.rglob("notify.json"))
+
+
 def test_why_a_mesh_has_ended_is_remembered_until_the_node_enters_one(tmp_path: Path) -> None:
     why = Problem("evicted", "an admin evicted this node", "ask")
     with opened(tmp_path) as store:
