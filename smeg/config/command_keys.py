@@ -128,15 +128,13 @@ def webhook(value: str | None) -> Subscription:
 
 def webhook_with_options(options: Options) -> Subscription:
     _check_option_names(options, required=["url"], optional=["as", "watch", "ignore", "after"])
-    body_format: object = _optional(options, "as", one_of("text", "json"), default="text")
-    delay = seconds(SHORTEST_ALERT_DELAY, LONGEST_ALERT_DELAY)
-    after: object = _optional(options, "after", delay, default=DEFAULT_DELAY)
+    body_format = _optional(options, "as", _body_format, default="text")
     return Subscription(
         url=_required(options, "url", _webhook_url),
         format=cast(BodyFormat, body_format),
         watch=_selectors(options, "watch"),
         ignore=_selectors(options, "ignore"),
-        after=round(cast(float, after)),
+        after=_optional(options, "after", _alert_delay, default=DEFAULT_DELAY),
     )
 
 
@@ -144,6 +142,15 @@ def _webhook_url(value: str | None) -> WebhookUrl:
     if not value:
         raise ValueError("is empty")
     return webhook_url(value)
+
+
+def _body_format(value: str | None) -> str:
+    return str(one_of("text", "json")(value))
+
+
+def _alert_delay(value: str | None) -> int:
+    delay = seconds(SHORTEST_ALERT_DELAY, LONGEST_ALERT_DELAY)(value)
+    return round(cast(float, delay))
 
 
 def _selectors(options: Options, name: str) -> tuple[str, ...]:

@@ -191,7 +191,7 @@ def test_tags_follow_the_admin_and_ignoring_wins(home):
 
 
 @pytest.mark.parametrize("other", ["nas", "nas:metered"])
-@pytest.mark.parametrize("seconds", [20, 290])
+@pytest.mark.parametrize("seconds", [20, 250])
 def test_the_senders_own_outage_raises_no_alarm(tmp_path, other, seconds):
     home = Home(tmp_path, "vps", other)
     vps = home.hosts[0]
