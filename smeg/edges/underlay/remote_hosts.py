@@ -19,6 +19,7 @@ from smeg.edges.netlink.route_lookup import Egress, egress_for
 from smeg.edges.system.sockets import underlay_socket
 from smeg.edges.underlay import nat64
 from smeg.errors import LocalError
+from smeg.model.host_setup.kernel_routing import SINK_INTERFACE
 from smeg.model.routes.exit_choice import EXIT_DNS_IPS
 from smeg.model.tunnels.interface import DIRECT_MARK, EXIT_MARK
 
@@ -108,7 +109,7 @@ def resolve_member(host: str, is_unresponsive: bool = False) -> tuple[str, ...]:
     if found and not is_unresponsive:
         return found
     egresses = _exit_egresses()
-    is_exit_in_use, is_exit_blocked = bool(egresses), all(egress is None for egress in egresses)
+    is_exit_in_use, is_exit_blocked = bool(egresses), all(map(is_blocked, egresses))
     if is_exit_in_use and (is_exit_blocked or has_timed_out):
         return tuple(dict.fromkeys((*_resolve_directly(host, bypass_cache=True), *found)))
     return found
@@ -127,11 +128,16 @@ def _resolve_directly(host: str, bypass_cache: bool) -> tuple[str, ...]:
 def is_kill_switch_blocking() -> bool:
     """Whether internet traffic has to use an exit node, and no IP version has a route to one."""
     egresses = _exit_egresses()
-    return bool(egresses) and all(egress is None for egress in egresses)
+    return bool(egresses) and all(map(is_blocked, egresses))
+
+
+def is_blocked(egress: Egress | None) -> bool:
+    """The kill switch refuses a packet, or routes it to an interface that leads nowhere."""
+    return egress is None or egress.interface == SINK_INTERFACE
 
 
 def _exit_egresses() -> list[Egress | None]:
-    """The egress of internet traffic for each IP version that is routed to an exit node; None if it is blocked."""
+    """The egress of internet traffic for each IP version that is routed to an exit node, or blocked."""
     with suppress(OSError):
         egresses = [(egress_for(address, EXIT_MARK), egress_for(address, DIRECT_MARK)) for address in EXIT_DNS_IPS]
         return [egress for egress, direct in egresses if egress != direct]

@@ -15,7 +15,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.edges.netlink.route_lookup import egress_for
 from smeg.edges.system.sockets import closed_on_error, underlay_socket
 from smeg.edges.underlay.http_proxy import HttpProxy
-from smeg.edges.underlay.remote_hosts import is_kill_switch_blocking, resolve, resolve_member
+from smeg.edges.underlay.remote_hosts import is_blocked, is_kill_switch_blocking, resolve, resolve_member
 from smeg.errors import LocalError
 
 CONNECT_SECONDS = 4.0
@@ -30,6 +30,17 @@ _Address = IPv4Address | IPv6Address
 
 def connect_to_webhook(endpoint: Endpoint, proxy: HttpProxy | None) -> socket.socket:
     """Raises `OSError`, or `LocalError` if the name cannot be resolved."""
+    was_blocking = is_kill_switch_blocking()
+    try:
+        return _connect_by_present_routes(endpoint, proxy)
+    except (OSError, LocalError):
+        if was_blocking or not is_kill_switch_blocking():
+            raise
+    # An exit node's failure starts this attempt a moment before it removes the routes to that node.
+    return _connect_by_present_routes(endpoint, proxy)
+
+
+def _connect_by_present_routes(endpoint: Endpoint, proxy: HttpProxy | None) -> socket.socket:
     if proxy is not None and proxy.serves(endpoint.host) and not _is_routed_into_mesh(endpoint):
         return proxy.tunnel(endpoint, PROXY_SECONDS)
     failures = []
@@ -70,8 +81,8 @@ def _first_of_each_version(addresses: Sequence[_Address]) -> list[_Address]:
 
 def _connect(address: _Address, port: int) -> socket.socket:
     family = socket.AF_INET if address.version == 4 else socket.AF_INET6
-    is_blocked = is_kill_switch_blocking() and egress_for(address, _NO_MARK) is None
-    make_socket = underlay_socket if is_blocked else socket.socket
+    needs_bypass = is_kill_switch_blocking() and is_blocked(egress_for(address, _NO_MARK))
+    make_socket = underlay_socket if needs_bypass else socket.socket
     connection = make_socket(family, socket.SOCK_STREAM)
     with closed_on_error(connection):
         connection.settimeout(CONNECT_SECONDS)
