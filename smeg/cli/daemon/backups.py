@@ -116,6 +116,7 @@ def _show_restored(result: Mapping[str, Any]) -> None:
         report("note", f"the previous keys and meshes are in {result['set_aside']}")
         lost = "rules, tags, DNS records, token cancellations and evictions"
         report("warning", f"{lost} from after the backup are lost, unless another member has them")
+    report("note", "backups have no webhooks, so repeat `smeg-cli notify add` if this machine sent alerts")
     if os.geteuid() == 0 or has_own_daemon():
         report("hint", "start smeg-node with `smeg-cli up`")
     else:
