@@ -29,7 +29,7 @@ from smeg.membership.document_store import DocumentStore
 from smeg.model.addressing import ipv4
 from smeg.model.devices import evictions
 from smeg.model.membership.members import Members
-from smeg.model.settings import enforced_rules, name_merging, split_dns_options, tags
+from smeg.model.settings import enforced_rules, name_merging, service_addresses, split_dns_options, tags
 from smeg.model.settings.limits import Holder
 from smeg.model.settings.merged_state import merged_state_of
 from smeg.model.storage.manifest import Loss, Manifest, ManifestEntry, Topic
@@ -41,6 +41,7 @@ _TOPICS_OF_SETTINGS = {
     tags.PREFIX: Topic.TAGS,
     name_merging.SETTING: Topic.DNS,
     split_dns_options.SETTING: Topic.DNS,
+    service_addresses.SETTING: Topic.DNS,
     evictions.PREFIX: Topic.EVICTIONS,
     ipv4.SETTING: Topic.IPV4,
 }

@@ -20,7 +20,7 @@ from smeg.documents.records import PREFIX_BYTES
 from smeg.documents.signed_settings import Setting
 from smeg.model.addressing import ipv4
 from smeg.model.devices.evictions import key_in_setting_name, name_and_reason
-from smeg.model.settings import limits, split_dns_options, tags
+from smeg.model.settings import limits, service_addresses, split_dns_options, tags
 from smeg.model.settings.dns_records import DNS_PORT, SplitDnsOptions, SubnetHost
 from smeg.model.settings.name_merging import RecordWrite, unpack
 from smeg.model.settings.tag_merging import signed_tags
@@ -120,6 +120,22 @@ def _describe_options(options: SplitDnsOptions, member_name: MemberName) -> str:
     second = "" if options.second is None else f"the second server {options.second.text(member_name)}"
     site = f"the site {options.site}" if options.site else ""
     return ", ".join(filter(None, (port, second, site)))
+
+
+def service_address_lines(versions: Sequence[Setting], member_name: MemberName) -> Iterator[HistoryLine]:
+    """A line for each entry of a service address, from the oldest version in which its author has signed it."""
+    lines = {}
+    for version in versions:  # Older versions come later, and overwrite the lines of newer ones.
+        for (key, change_id), service in (service_addresses.unpack(version.value) or {}).items():
+            admin, number = change_id
+            if admin != version.by:
+                continue
+            providers = ", ".join(map(member_name, service.providers))
+            detail = f"{key} is served by {providers} at {', '.join(service.port_texts)}"
+            if service.check_path:
+                detail += f", with the check {service.check_path}"
+            lines[key, change_id] = HistoryLine(version, detail, time_and_number=(version.at, number))
+    return iter(lines.values())
 
 
 def device_eviction_lines(versions: Sequence[Setting], member_name: MemberName) -> Iterator[HistoryLine]:

@@ -25,7 +25,15 @@ from smeg.errors import Problem
 from smeg.model.addressing import ipv4
 from smeg.model.devices import evictions
 from smeg.model.devices.device_list import Device
-from smeg.model.settings import enforced_rules, limits, name_merging, setting_history, split_dns_options, tags
+from smeg.model.settings import (
+    enforced_rules,
+    limits,
+    name_merging,
+    service_addresses,
+    setting_history,
+    split_dns_options,
+    tags,
+)
 from smeg.model.settings.merged_state import ChangeVersion, MergedState
 from smeg.model.settings.setting_history import HistoryLine, MemberName
 from smeg.problems.kind import ProblemKind
@@ -176,6 +184,14 @@ KINDS = (
         conflict=None,  # `_names_conflict` above also reports the lost changes of this kind.
         event="names-changed",
         history=setting_history.split_dns_lines,
+        importance=Importance.WHOLE_MESH,
+    ),
+    SettingKind(
+        name=service_addresses.SETTING,
+        merge=MergePolicy.ITEM_BY_ITEM,
+        conflict=None,  # `_names_conflict` above also reports the lost changes of this kind.
+        event="names-changed",
+        history=setting_history.service_address_lines,
         importance=Importance.WHOLE_MESH,
     ),
     SettingKind(

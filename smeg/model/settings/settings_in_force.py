@@ -17,9 +17,10 @@ from smeg.documents.removes import AdminDocument, SettingPart
 from smeg.model.addressing import ipv4
 from smeg.model.devices.device_list import Device
 from smeg.model.devices.evictions import evicted_by_settings
-from smeg.model.settings import enforced_rules, limits, name_merging, split_dns_options, tags
+from smeg.model.settings import enforced_rules, limits, name_merging, service_addresses, split_dns_options, tags
 from smeg.model.settings.dns_records import DnsRecords
 from smeg.model.settings.merged_state import MergedState, SettingsClock, merge_settings, merged_state_of
+from smeg.model.settings.service_addresses import ServiceAddress
 from smeg.model.storage.manifest import Loss
 from smeg.replacing import replace
 
@@ -68,6 +69,11 @@ class SettingsInForce(Struct, frozen=True, eq=False, dict=True):
     @cached_property
     def dns_records(self) -> DnsRecords:
         return name_merging.records_in(self.merged_names.writes.values())
+
+    @cached_property
+    def service_addresses(self) -> Mapping[str, ServiceAddress]:
+        """By name, in alphabetical order."""
+        return service_addresses.in_force(self.merged_names, self.merged_state(service_addresses.SETTING).concurrent)
 
     @cached_property
     def evicted_devices(self) -> frozenset[bytes]:

@@ -1,0 +1,161 @@
+"""Defines the *service address*: one name and one IPv4 address that several members (its *providers*) serve.
+
+It is a shared subnet of one address, whose site has the service's name. An ordinary DNS record holds the name and the
+address, so that every release resolves it. This mesh-wide setting holds the rest, as compressed JSON. As in
+`split_dns_options.py`, an entry is keyed by the record's write, so it lapses when an admin of any release changes or
+removes the record. Entries are immutable, so concurrent versions merge by set union.
+"""
+
+from __future__ import annotations
+
+import re
+import zlib
+from collections.abc import Mapping, Sequence
+from functools import lru_cache
+from ipaddress import IPv4Address, IPv4Network
+from typing import Annotated, Final, Literal
+
+import msgspec
+from msgspec import Meta, Struct
+
+from smeg.dns_labels import label
+from smeg.documents.keys import KEY_BYTES, NodeKey
+from smeg.documents.version_vectors import ChangeId
+from smeg.model.settings.dns_records import MAX_PORT, DnsRecord, SubnetHost
+from smeg.model.settings.merged_state import ChangeVersion
+from smeg.model.settings.name_merging import MAX_UNPACKED, MergedNames
+from smeg.untrusted_json import parse_json
+
+SETTING = "service-addresses"
+MAX_PROVIDERS: Final = 16
+MAX_PORT_RANGES: Final = 32
+CHECK_PATH = re.compile(r"/[!-~]{0,255}")
+"""Printable ASCII without spaces, so that the path cannot break the line of an HTTP request."""
+_Port = Annotated[int, Meta(ge=1, le=MAX_PORT)]
+_Keys = Annotated[
+    list[Annotated[bytes, Meta(min_length=KEY_BYTES, max_length=KEY_BYTES)]], Meta(max_length=MAX_PROVIDERS)
+]
+
+
+class PortRange(Struct, frozen=True, array_like=True):
+    protocol: Literal["tcp", "udp"]
+    first: _Port
+    last: _Port
+
+    def __post_init__(self) -> None:
+        if self.first > self.last:
+            raise ValueError("the lower port must come first")
+
+    @property
+    def ports(self) -> str:
+        return str(self.first) if self.first == self.last else f"{self.first}-{self.last}"
+
+    def __str__(self) -> str:
+        return f"{self.ports}/{self.protocol}"
+
+
+class ServiceAddress(Struct, frozen=True):
+    name: str
+    """One DNS label. It is the key of the record, and the name of the site."""
+    address: IPv4Address
+    providers: tuple[NodeKey, ...]
+    """The nodes that the admin has named. Some may no longer be members."""
+    ports: tuple[PortRange, ...]
+    """In the order in which the admin gave them."""
+    check_path: str = ""
+    """The path for the health check's HTTP GET. If it is empty, the check only connects."""
+    granted: tuple[NodeKey, ...] = ()
+    """The providers whose permission to advertise the address was granted for this service, and ends with it."""
+
+    @property
+    def network(self) -> IPv4Network:
+        return IPv4Network(self.address)
+
+    @property
+    def record(self) -> DnsRecord:
+        return DnsRecord(self.name, SubnetHost(self.name, self.address))
+
+    @property
+    def check_port(self) -> int | None:
+        """The first TCP port. A service without one has no health check."""
+        return next((each.first for each in self.ports if each.protocol == "tcp"), None)
+
+    @property
+    def port_texts(self) -> list[str]:
+        """The ports as arguments of `--port`, where a port without a protocol is both TCP and UDP."""
+        texts = []
+        for each in self.ports:
+            protocols = {other.protocol for other in self.ports if other.ports == each.ports}
+            texts.append(each.ports if len(protocols) > 1 else str(each))
+        return list(dict.fromkeys(texts))
+
+
+Entries = Mapping[tuple[str, ChangeId], ServiceAddress]
+"""By the key and the change id of the record's write."""
+
+
+class _Entry(Struct, omit_defaults=True):
+    key: str
+    admin: bytes
+    version: int
+    address: str
+    providers: _Keys
+    ports: Annotated[list[PortRange], Meta(min_length=1, max_length=MAX_PORT_RANGES)]
+    check: str = ""
+    granted: _Keys = []
+
+
+def in_force(names: MergedNames, concurrent: Sequence[ChangeVersion]) -> Mapping[str, ServiceAddress]:
+    """The service addresses whose records are in force, by name and sorted. `concurrent` are this setting's versions."""
+    found = {}
+    for (key, change), service in union(concurrent).items():
+        write = names.writes.get(key)
+        if write is not None and write.change == change and write.record == service.record:
+            found[key] = service
+    return dict(sorted(found.items()))
+
+
+def union(concurrent: Sequence[ChangeVersion]) -> Entries:
+    return dict(entry for version in concurrent for entry in (unpack(version.setting.value) or {}).items())
+
+
+def pack(entries: Entries) -> bytes:
+    packed = [
+        _Entry(
+            key=key,
+            admin=admin,
+            version=version,
+            address=str(service.address),
+            providers=list(service.providers),
+            ports=list(service.ports),
+            check=service.check_path,
+            granted=list(service.granted),
+        )
+        for (key, (admin, version)), service in entries.items()
+    ]
+    return zlib.compress(msgspec.json.encode(packed))
+
+
+@lru_cache(maxsize=16)
+def unpack(value: bytes) -> Entries | None:
+    """The inverse of `pack`. None if the value is malformed. Unknown fields are ignored."""
+    try:
+        text = zlib.decompressobj().decompress(value, MAX_UNPACKED)
+        entries = msgspec.convert(parse_json(text), list[_Entry])
+        return {(each.key, (each.admin, each.version)): _service_of(each) for each in entries}
+    except (zlib.error, ValueError):
+        return None
+
+
+def _service_of(entry: _Entry) -> ServiceAddress:
+    """Raises `ValueError`."""
+    if entry.check and not CHECK_PATH.fullmatch(entry.check):
+        raise ValueError("the check is not a path")
+    return ServiceAddress(
+        name=label(entry.key),
+        address=IPv4Address(entry.address),
+        providers=tuple(map(NodeKey, entry.providers)),
+        ports=tuple(entry.ports),
+        check_path=entry.check,
+        granted=tuple(map(NodeKey, entry.granted)),
+    )
