@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from ipaddress import IPv4Interface, IPv4Network, IPv6Network
+from ipaddress import IPv4Address, IPv4Interface, IPv4Network, IPv6Network
 
 from msgspec import Struct, field
 
@@ -15,6 +15,7 @@ from smeg.model.routes.exit_chains import ExitChain
 from smeg.model.routes.lan_addresses import LanAddresses
 from smeg.model.routes.shares import Share
 from smeg.model.routes.withheld_offers import Withheld
+from smeg.model.settings.service_addresses import ServiceAddress
 
 
 class RoutesChanged(Struct, frozen=True):
@@ -46,10 +47,23 @@ class RoutesChanged(Struct, frozen=True):
     """For each of this node's subnets, the LAN addresses of its other live routers. IPv4 subnets are IPv4-mapped."""
     inherited_marks: Withheld = field(default_factory=dict)
     """The subnets that were a last resort before this node's restart, while their LANs have to be probed again."""
+    service_addresses: tuple[ServiceAddress, ...] = ()
+    """The service addresses that the host is to translate to `address`: those that this node provides, while their
+    checks pass. They are in neither `shares` nor `ipv4`. Each is offered once `AdvertisementsChecked` lists it."""
+    has_inherited_routers: bool = False
+    """Whether `RoutersInherited` was known when these routes were chosen."""
 
     def all_ipv4(self) -> list[Route]:
         """The routes to IPv4 networks, and those to the addresses of members."""
         return [*self.ipv4, *(Route(prefix, member) for member, prefix in self.ipv4_addresses.items())]
+
+
+class RoutersInherited(Struct, frozen=True):
+    """The subnet routers that an earlier daemon had chosen, as the adopted interface shows them."""
+
+    mesh: str
+    routers: Mapping[IPv4Network, bytes]
+    """The WireGuard key of the peer that has each IPv4 prefix among its allowed IPs."""
 
 
 class AdvertisementsChanged(Struct, frozen=True):
@@ -95,6 +109,34 @@ class NetworksLost(Struct, frozen=True):
     """Networks that this node should advertise, but to which its host has no route. IPv4 is IPv4-mapped."""
 
     networks: frozenset[IPv6Network]
+
+
+class ServiceCheck(Struct, frozen=True):
+    """The health check of a service address: a TCP connection to `port` at `target`, this node's mesh address."""
+
+    address: IPv4Address
+    """The service address."""
+    target: IPv4Address
+    port: int
+    path: str = ""
+    """The path for an HTTP GET. If it is empty, the check only connects."""
+    host: str = ""
+    """The `Host` header of that request."""
+
+
+class ServiceChecksWanted(Struct, frozen=True):
+    """The health checks of the service addresses that this node provides in a mesh."""
+
+    mesh: str
+    checks: tuple[ServiceCheck, ...]
+
+
+class ServicesChecked(Struct, frozen=True):
+    """The verdicts of the `ServiceChecksWanted`. A check is missing until it has passed once or failed twice."""
+
+    mesh: str
+    faults: Mapping[ServiceCheck, str]
+    """Why each check fails; empty if it passes. Other members show this text."""
 
 
 class LansChecked(Struct, frozen=True):
