@@ -15,6 +15,7 @@ or two, and with members of older versions each plan has to look at all of them.
 from __future__ import annotations
 
 from collections.abc import Iterable
+from ipaddress import IPv4Network
 from math import inf
 
 from smeg import messages as m
@@ -27,7 +28,8 @@ from smeg.interface.interface import RETRY_AFTER, Interface
 from smeg.interface.interface_planner import InterfacePlanner
 from smeg.interface.link_changes import LinkChanges
 from smeg.interface.monitor import TunnelMonitor
-from smeg.model.tunnels.interface import has_session
+from smeg.model.addressing.ipv4 import unmapped
+from smeg.model.tunnels.interface import InterfaceState, has_session
 from smeg.schedule import Schedule
 
 CHECK_INTERVAL = 30.0
@@ -51,13 +53,18 @@ class _PlanWaits:
         """Whether the interface has the tunnels of the previous daemon, and the members are not known yet."""
         self._keep_adopted_until = -inf
         self._awaited_messages: set[type[Message]] = {m.RoutesChanged, m.DevicesServed}
+        self._has_reported_routers = False
+        self._routes_know_routers = False
 
-    def note_opened(self, *, is_adopting: bool) -> None:
+    def note_opened(self, *, is_adopting: bool, reports_routers: bool) -> None:
         self._is_adopting = is_adopting
+        self._has_reported_routers = reports_routers
         self.retry_at = self._keep_adopted_until = -inf
 
     def note_message(self, message: Message) -> None:
         self._awaited_messages.discard(type(message))
+        if isinstance(message, m.RoutesChanged):
+            self._routes_know_routers = message.has_inherited_routers
         if isinstance(message, URGENT):
             self.paused_until = -inf
 
@@ -70,7 +77,9 @@ class _PlanWaits:
         return m.RoutesChanged not in self._awaited_messages
 
     def due_at(self) -> float:
-        keep_until = self._keep_adopted_until if self._awaited_messages else -inf
+        # Routes that were chosen before `RoutersInherited` arrived may lead to another router, which ends connections.
+        has_early_routes = self._has_reported_routers and not self._routes_know_routers
+        keep_until = self._keep_adopted_until if self._awaited_messages or has_early_routes else -inf
         return max(self.paused_until, self.retry_at, keep_until)
 
 
@@ -177,7 +186,9 @@ class InterfaceController:
             return [m.InterfaceFailed(self._mesh, error.problem)]
         self._failure = None
         self._check_at = now + CHECK_INTERVAL
-        self._waits.note_opened(is_adopting=bool(state.peers))
+        routers = _ipv4_routers(state)
+        for_routing = [m.RoutersInherited(self._mesh, routers)] if routers else []
+        self._waits.note_opened(is_adopting=bool(state.peers), reports_routers=bool(routers))
         if state.peers:  # The tunnels are up already, under the previous daemon's access rules.
             self._awaits_firewall = False
         self._planner.adopt(state, interface.read_stats() if state.peers else {})
@@ -195,7 +206,7 @@ class InterfaceController:
             program_version=interface.program_version(),
             awaits_firewall=self._awaits_firewall,
         )
-        return [*for_relay, ready, *self._planner.take_inherited_paths()]
+        return [*for_relay, *for_routing, ready, *self._planner.take_inherited_paths()]
 
     def poll_reopen_due(self, schedule: Schedule) -> bool:
         """Whether to call `open` again, because it has failed or another process has removed the interface."""
@@ -269,3 +280,13 @@ class InterfaceController:
         view = self._planner.view
         self._endpoint_problems = self._planner.endpoints.check_published(view)
         return self._forwarding.report(view) if view.members else []
+
+
+def _ipv4_routers(state: InterfaceState) -> dict[IPv4Network, bytes]:
+    """The WireGuard key of the peer that gets the packets to each IPv4 prefix."""
+    routers = {}
+    for key, peer in state.peers.items():
+        for network in map(unmapped, peer.allowed_ips):
+            if isinstance(network, IPv4Network):
+                routers[network] = key
+    return routers

@@ -87,6 +87,8 @@ class RoutingTable(Scheduled):
                 became_unusable = self._meshes[mesh].unusable.set_tunnels(message)
                 if became_unusable:
                     self._mesh_to_update(mesh).received.set_pruned(self._meshes[mesh].unusable.keys, now)
+            case m.RoutersInherited():
+                self._mesh_to_update(message.mesh).inherit_routers(message)
             case m.OwnCertificates():
                 self._mesh_to_update(message.mesh).own_certificates = message.certificates
                 for routed in self._meshes.values():

@@ -94,6 +94,8 @@ class MeshIpv4:
         self._address_inputs: tuple[IPv4Network, Mapping[NodeKey, int]] = self._network, {}
         """The network and the host numbers from which `_addresses` was computed."""
         self._subnet_routers: Mapping[IPv4Network, NodeKey] = {}
+        self._inherited_routers: Mapping[IPv4Network, bytes] = {}
+        """The WireGuard keys of the previous daemon's routers, until the next `update`."""
         self.impaired: Mapping[NodeKey, Container[IPv6Network]] = {}
         """The IPv4-mapped subnets that each member offers only as a last resort."""
         self._down_since: dict[NodeKey, float] = {}
@@ -107,6 +109,10 @@ class MeshIpv4:
 
     def set_policy(self, policy: MeshPolicy) -> None:
         self.imports, self.configured.address = policy.imports, policy.ipv4_address
+
+    def inherit_routers(self, routers: Mapping[IPv4Network, bytes]) -> None:
+        """Prefer the routers with these WireGuard keys. Connections are NATed there, and would end at another one."""
+        self._inherited_routers = routers
 
     def set_down(self, down: Collection[NodeKey], now: float) -> None:
         self._down_since = {node: self._down_since.get(node, now) for node in down}
@@ -159,11 +165,19 @@ class MeshIpv4:
             self._own,
             by_node,
             is_reachable=lambda node: node not in pruned,
-            before=self._subnet_routers,
+            before={**self._subnet_routers, **self._take_inherited_routers(facts)},
             stopped=stopped,
             impaired=self.impaired,
         )
         self._subnet_routers = {network: node for network, node in found.items() if self._accepts(network)}
+
+    def _take_inherited_routers(self, facts: MeshFacts) -> dict[IPv4Network, NodeKey]:
+        routers = {}
+        for network, wireguard in self._inherited_routers.items():
+            if member := facts.members.with_wireguard(wireguard):
+                routers[network] = member.key
+        self._inherited_routers = {}
+        return routers
 
     def _accepts(self, network: IPv4Network) -> bool:
         """Whether to route a network. Ranges bypass the import filter, as they cannot shadow the host's networks. A
