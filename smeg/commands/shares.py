@@ -3,11 +3,11 @@
 A "site" names the location of a subnet. Subnet routers with the same subnet and site fail over to each other.
 """
 
-from typing import Annotated, NotRequired, TypedDict
+from typing import Annotated, Literal, NotRequired, TypedDict
 
 from smeg.commands.declaration import Command
 from smeg.commands.exits import ADVERTISE_TIMEOUT_SECONDS, Advertiser
-from smeg.commands.values import Changed, Constraints, InMesh, MeshName
+from smeg.commands.values import Changed, Constraints, InMesh, MeshName, NodeName
 
 NetworkText = Annotated[str, Constraints("subnet", example="192.168.1.0/24")]
 
@@ -35,6 +35,26 @@ class WithheldShare(Advertiser):  # A subnet that is configured, but not adverti
     """The reason that the member gives for not sharing the network at the moment."""
 
 
+class ProviderRow(NodeName):
+    state: Literal["healthy", "failing", "offline", "pending", "removed"]
+    """`healthy` offers the address, `failing` has withdrawn it, `pending` has reported neither, and `removed` is no
+    member any more."""
+    reason: str
+    """Why the provider does not serve. Empty if it is healthy."""
+    used: bool
+    """Whether this node's connections go to this provider."""
+
+
+class ServiceAddressRow(TypedDict):  # One address that several members serve: `name add --served-by`.
+    name: str
+    mesh: str
+    address: str
+    ports: list[str]
+    check: str
+    """The path of the HTTP health check. Empty if there is none."""
+    providers: list[ProviderRow]
+
+
 class MeshOfShare(MeshName):  # A mesh, with this node's permissions in it.
     prefix: str
     """The IPv6 network of the mesh."""
@@ -57,6 +77,8 @@ class ShareList(TypedDict):
     withheld: list[WithheldShare]
     """Networks that members are set to share, but cannot now."""
     meshes: list[MeshOfShare]
+    service_addresses: list[ServiceAddressRow]
+    """The services with failover. Their addresses are not among `shares` and `withheld`."""
 
 
 SHARES = Command(

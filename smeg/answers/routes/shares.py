@@ -41,7 +41,7 @@ def share_list(
                 continue
             network = str(ipv4.unmapped(route.prefix))
             withheld.append({"network": network, **view.advertiser(route.node, own), "reason": route.reason})
-    return {"shares": rows, "withheld": withheld, "meshes": meshes}
+    return {"shares": rows, "withheld": withheld, "meshes": meshes, "service_addresses": []}
 
 
 def _mesh_row(view: MeshView, own: NodeKey, policy: RoutePolicy, wanted: list[Network]) -> MeshOfShare:
