@@ -53,18 +53,13 @@ class _PlanWaits:
         """Whether the interface has the tunnels of the previous daemon, and the members are not known yet."""
         self._keep_adopted_until = -inf
         self._awaited_messages: set[type[Message]] = {m.RoutesChanged, m.DevicesServed}
-        self._has_reported_routers = False
-        self._routes_know_routers = False
 
-    def note_opened(self, *, is_adopting: bool, reports_routers: bool) -> None:
+    def note_opened(self, *, is_adopting: bool) -> None:
         self._is_adopting = is_adopting
-        self._has_reported_routers = reports_routers
         self.retry_at = self._keep_adopted_until = -inf
 
     def note_message(self, message: Message) -> None:
         self._awaited_messages.discard(type(message))
-        if isinstance(message, m.RoutesChanged):
-            self._routes_know_routers = message.has_inherited_routers
         if isinstance(message, URGENT):
             self.paused_until = -inf
 
@@ -77,9 +72,7 @@ class _PlanWaits:
         return m.RoutesChanged not in self._awaited_messages
 
     def due_at(self) -> float:
-        # Routes that were chosen before `RoutersInherited` arrived may lead to another router, which ends connections.
-        has_early_routes = self._has_reported_routers and not self._routes_know_routers
-        keep_until = self._keep_adopted_until if self._awaited_messages or has_early_routes else -inf
+        keep_until = self._keep_adopted_until if self._awaited_messages else -inf
         return max(self.paused_until, self.retry_at, keep_until)
 
 
@@ -186,9 +179,7 @@ class InterfaceController:
             return [m.InterfaceFailed(self._mesh, error.problem)]
         self._failure = None
         self._check_at = now + CHECK_INTERVAL
-        routers = _ipv4_routers(state)
-        for_routing = [m.RoutersInherited(self._mesh, routers)] if routers else []
-        self._waits.note_opened(is_adopting=bool(state.peers), reports_routers=bool(routers))
+        self._waits.note_opened(is_adopting=bool(state.peers))
         if state.peers:  # The tunnels are up already, under the previous daemon's access rules.
             self._awaits_firewall = False
         self._planner.adopt(state, interface.read_stats() if state.peers else {})
@@ -206,6 +197,9 @@ class InterfaceController:
             program_version=interface.program_version(),
             awaits_firewall=self._awaits_firewall,
         )
+        routers = _ipv4_routers(state)
+        # The mesh starts at `InterfaceReady`, so the routing table knows these before it chooses the first routes.
+        for_routing = [m.RoutersInherited(self._mesh, routers)] if routers else []
         return [*for_relay, *for_routing, ready, *self._planner.take_inherited_paths()]
 
     def poll_reopen_due(self, schedule: Schedule) -> bool:

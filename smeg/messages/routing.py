@@ -50,8 +50,6 @@ class RoutesChanged(Struct, frozen=True):
     service_addresses: tuple[ServiceAddress, ...] = ()
     """The service addresses that the host is to translate to `address`: those that this node provides, while their
     checks pass. They are in neither `shares` nor `ipv4`. Each is offered once `AdvertisementsChecked` lists it."""
-    has_inherited_routers: bool = False
-    """Whether `RoutersInherited` was known when these routes were chosen."""
 
     def all_ipv4(self) -> list[Route]:
         """The routes to IPv4 networks, and those to the addresses of members."""

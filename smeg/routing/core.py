@@ -88,7 +88,7 @@ class RoutingTable(Scheduled):
                 if became_unusable:
                     self._mesh_to_update(mesh).received.set_pruned(self._meshes[mesh].unusable.keys, now)
             case m.RoutersInherited():
-                self._mesh_to_update(message.mesh).inherit_routers(message)
+                self._mesh_to_update(message.mesh).ipv4.inherit_routers(message.routers)
             case m.OwnCertificates():
                 self._mesh_to_update(message.mesh).own_certificates = message.certificates
                 for routed in self._meshes.values():

@@ -99,7 +99,6 @@ class RoutedMesh:
         self._legacy = LegacyDestinations()
         """The IPv4 networks at members of release 1.2, towards which the packets of devices are masqueraded."""
         self.ipv4 = MeshIpv4(mesh, own)
-        self._has_inherited_routers = False
         self._routes: Routes = {}
         self._own_table_routes: Routes = {}
         self._must_send_routes = True
@@ -222,11 +221,6 @@ class RoutedMesh:
             routes = tuple(route for _, route in next_hops if route.via != self._own)
             self._must_send_routes |= _set_routes(self._own_table_routes, prefix, routes)
 
-    def inherit_routers(self, message: m.RoutersInherited) -> None:
-        self.ipv4.inherit_routers(message.routers)
-        self._has_inherited_routers = True
-        self._must_send_routes = True  # The interface waits for routes that take them into account.
-
     def inherit_marks(self, own: Mapping[str, Annex], now: float) -> None:
         """Keep the last resorts from before the restart. Otherwise members would return to a router without a LAN."""
         if withheld_offers.LABEL in own:
@@ -346,7 +340,6 @@ class RoutedMesh:
             blocked=self._blocked,
             site_routers=self._site_routers,
             inherited_marks=self._inherited_marks,
-            has_inherited_routers=self._has_inherited_routers,
         )
 
 

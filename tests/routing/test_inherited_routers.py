@@ -59,8 +59,8 @@ def fail_to_open_once(host):
     host._open_backend = open_or_fail
 
 
-@pytest.mark.parametrize("routes_come_first", [False, True])
-def test_a_restarted_daemon_never_leaves_its_router(routes_come_first):
+@pytest.mark.parametrize("interface_opens_late", [False, True])
+def test_a_restarted_daemon_never_leaves_its_router(interface_opens_late):
     office, seen = Office(), []
     apply = office.interface.apply
 
@@ -70,7 +70,7 @@ def test_a_restarted_daemon_never_leaves_its_router(routes_come_first):
 
     office.interface.apply = apply_and_look
     office.user.kill_daemon()
-    if routes_come_first:
+    if interface_opens_late:
         fail_to_open_once(office.user)
     office.user.begin_on_old_interfaces()
     office.stage.run(RETRY_AFTER + 15.0)
