@@ -19,7 +19,7 @@ from tests.local.worlds import refusal
 
 ABOUT_THE_HOST = {
     *("reload", "rename", "exit", "share", "unshare", "ipv4", "accept-domain", "decline-domain"),
-    *("backup", "backup-written", "root-exported", "new-mesh", "accept-loss"),
+    *("backup", "backup-written", "root-exported", "new-mesh", "accept-loss", "notify-add", "notify-off"),
 }
 """The commands that change no document of an existing mesh. Their actor reads and changes in a single step."""
 WITH_A_PEER = {"ask-peer", "publish-code"}
