@@ -13,6 +13,7 @@ from smeg.model.host_setup.host_plan import Address, HostFacts, HostLink, HostSe
 from smeg.model.host_setup.kernel_routing import Network
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.shares import Share, range_of
+from smeg.model.settings.service_addresses import ServiceAddress
 
 _NOT_INTERNET = ("10.0.0.0/8", "100.64.0.0/10", "127.0.0.0/8", "169.254.0.0/16", "172.16.0.0/12", "192.168.0.0/16",
                  "224.0.0.0/4", "255.255.255.255", "::1", "fc00::/7", "fe80::/10", "ff00::/8")  # fmt: skip
@@ -135,6 +136,12 @@ class Layout(Struct, frozen=True, dict=True):
                 if address in share.network:
                     yield mesh, mapped[int(address) - int(share.network.network_address)]
 
+    def service_addresses(self) -> Iterator[tuple[ServiceAddress, IPv4Address]]:
+        """Each service address that this host serves, with the host's own address in that mesh."""
+        for mesh in self.meshes:
+            if mesh.address is not None:
+                yield from ((service, mesh.address.ip) for service in mesh.service_addresses)
+
     # The meshes, their devices, and the subnets that other members share.
 
     @cached_property
@@ -148,6 +155,7 @@ class Layout(Struct, frozen=True, dict=True):
         for other in (each for each in self.meshes if each is not mesh):
             if other.address is not None:
                 yield other.address.ip
+                yield from (service.address for service in other.service_addresses)
             if not (mesh.is_bridged and other.is_bridged):
                 yield from (each for each in self.facts.mesh_addresses if each in other.overlay)
 

@@ -216,5 +216,6 @@ def _with_routes(mesh: MeshOnHost, routing: m.RoutesChanged) -> MeshOnHost:
         has_dns_fallback=fallback_dns in subnets,
         bridged=tuple(sorted(bridged)),
         local_subnets=routing.shares,
+        service_addresses=routing.service_addresses,
         forbidden=tuple(map(ipv4.unmapped, sorted(routing.forbidden))),  # What it may not advertise in this mesh.
     )

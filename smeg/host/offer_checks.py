@@ -24,6 +24,8 @@ class SetupProblems(NamedTuple):
     ipv4: Problem | None
     ipv6: Problem | None
     dns: Problem | None
+    address: Problem | None = None
+    """Why the host lacks its IPv4 address in the mesh."""
 
 
 def check_offers(layout: Layout, mesh: MeshOnHost, problems: SetupProblems) -> OfferResults:
@@ -43,6 +45,8 @@ def _results(layout: Layout, mesh: MeshOnHost, problems: SetupProblems) -> Itera
     for share in layout.settings.shared.ipv4:
         if problems.ipv4 is not None or share.network in published:
             yield mapped(share.network), problems.ipv4  # Offers name IPv4 subnets as IPv4-mapped prefixes.
+    for service in mesh.service_addresses:  # It leads to this host itself, so it needs no forwarding.
+        yield mapped(service.network), problems.nat or problems.address
     if layout.is_exit:
         # IPv6 is optional. A host with a kill switch has a default route for it, through the exit node that it uses.
         has_ipv6 = layout.has_kill_switch or any(6 in link.default_routes for link in layout.facts.links)

@@ -113,7 +113,8 @@ class Outcome(Struct, frozen=True, dict=True):
         if error and needs_guard:
             message = f"hosts on the LAN can reach services on this host's mesh addresses: {error}"
             yield kinds.MESH_ADDRESSES_EXPOSED.problem(message, nft_remedy(error))
-        if error and (layout.is_exit or layout.own_subnets or layout.device_networks):
+        is_provider = any(layout.service_addresses())
+        if error and (layout.is_exit or layout.own_subnets or layout.device_networks or is_provider):
             yield _nat_problem(error)
         if error := self.applied.owned_table_error:
             message = f"after a reload of the firewall, smegmesh's tables are missing for a moment: {error}"
@@ -162,9 +163,10 @@ class Outcome(Struct, frozen=True, dict=True):
 
     def _setup_problems(self, mesh: MeshOnHost) -> SetupProblems:
         nat = _nat_problem(self.applied.table_error) if self.applied.table_error else None
-        ipv4 = nat or self.plan.clashes.get(mesh.interface) or self._forwarding_problem(mesh, 4)
+        clash = self.plan.clashes.get(mesh.interface)
+        ipv4 = nat or clash or self._forwarding_problem(mesh, 4)
         dns = None if mesh.answers_dns else self.dns_problem
-        return SetupProblems(nat=nat, ipv4=ipv4, ipv6=self._forwarding_problem(mesh, 6), dns=dns)
+        return SetupProblems(nat=nat, ipv4=ipv4, ipv6=self._forwarding_problem(mesh, 6), dns=dns, address=clash)
 
     def _forwarding_problem(self, mesh: MeshOnHost, family: int) -> Problem | None:
         """Why forwarding fails. A firewall that smegmesh does not manage is ignored, as its rules may be misread."""

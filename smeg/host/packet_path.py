@@ -4,7 +4,7 @@
 |---|---|---|
 | 1. guard | `_guard_addresses`: outsiders do not reach the mesh addresses. | |
 | 2. remember | `_remember_requests`: replies will leave by the request's interface. | |
-| 3. translate | 1:1 NAT from *mapped subnets* to shared ones; `_redirect_*` for DNS | the same, after step 4 |
+| 3. translate | 1:1 NAT of *mapped subnets* and service addresses; `_redirect_*` for DNS | the same, after step 4 |
 | 4. mark | `_mark_arriving` | `_mark_own` |
 | 5. route | `routing_rules.py` | the same, before step 4, and again for a new mark |
 | 6. filter | `_filter_for_exit`, `_filter`, `_count_traffic`; access rules (`rules_filter.py`) | the same |
@@ -42,7 +42,7 @@ from smeg.host.devices import masquerade_devices, may_use_other_mesh_exit, skip_
 from smeg.host.forwarding import ForwardingPlan
 from smeg.host.layout import Layout
 from smeg.host.loops import loop_chains
-from smeg.host.mapped_subnets import mapped_subnet_chains
+from smeg.host.mapped_subnets import mapped_subnet_chains, service_address_chains
 from smeg.host.nft_text import FAMILIES, MESHES, MIDSTREAM, NO_HOOK, REPLY, REQUEST, Chains, DualStackTable, only_ipv
 from smeg.model.host_setup.firewall_openings import CONTAINER_DNS, DNS_LISTENER_PORT
 from smeg.model.host_setup.host_plan import MeshOnHost
@@ -89,9 +89,9 @@ def packet_path(layout: Layout) -> str:
     }
     table = DualStackTable(layout.networks(), interfaces)
     steps = (
-        _guard_addresses, _remember_requests, mapped_subnet_chains, _redirect_queries, _redirect_to_exit_dns,
-        _redirect_containers, _mark_arriving, _mark_own, _filter_for_exit, _filter, _translate_sources, _kill_switch,
-        loop_chains, _count_traffic,
+        _guard_addresses, _remember_requests, mapped_subnet_chains, service_address_chains, _redirect_queries,
+        _redirect_to_exit_dns, _redirect_containers, _mark_arriving, _mark_own, _filter_for_exit, _filter,
+        _translate_sources, _kill_switch, loop_chains, _count_traffic,
     )  # fmt: skip
     for name, hook, rules in (chain for step in steps for chain in step(layout)):
         assert name.startswith("exit_") == (name in EXIT_CHAINS), f"EXIT_CHAINS is wrong about {name}"

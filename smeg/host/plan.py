@@ -62,7 +62,8 @@ def plan_host(
     layout = Layout(settings, tuple(usable), facts, has_kill_switch)
     forwarding = ForwardingPlan(layout, is_filtered)
     # An owned table (nftables `flags owner`) survives a reload of the host's firewall.
-    needs_owned_copy = has_kill_switch or has_rules or layout.is_exit or bool(layout.own_subnets or layout.exit_devices)
+    is_router = layout.is_exit or bool(layout.own_subnets or layout.exit_devices)
+    needs_owned_copy = has_kill_switch or has_rules or is_router or any(layout.service_addresses())
     serves_container_dns = settings.answers_containers
     needs_table = has_kill_switch or serves_container_dns or bool(usable or facts.mesh_addresses)
     return layout, HostPlan(

@@ -155,7 +155,9 @@ def _input_rules(
     from_outside = f'iifname != {MESHES} iifname != "lo" {REQUEST}'
     for family, addresses in _sets([network for target in targets if target.is_self for network in target.networks]):
         if sources := dict(_sets(subnets)).get(family):  # From a shared subnet to this host's mesh address.
-            yield f"{family} daddr {addresses} {family} saddr {sources} {from_outside} goto {own_chain}"
+            from_subnet = f"{family} daddr {addresses} {family} saddr {sources} {from_outside}"
+            yield f"{from_subnet} ct status dnat jump {TARGETS_CHAIN}"  # A service address has rules of its own.
+            yield f"{from_subnet} goto {own_chain}"
 
 
 def _forward_rules(

@@ -197,6 +197,10 @@ def _networks(facts: MeshFacts, advertisers: Annexes) -> Iterable[Entity]:
             mapped_prefix = facts.ranges.get(share)
             networks: tuple[Network, ...] = (share.network, mapped_prefix) if mapped_prefix else (share.network,)
             routers.setdefault((share.site, networks), set()).add(node)
+    # The rules of a service address hold whether or not a provider offers it now.
+    for service in facts.settings.service_addresses.values():
+        providers = (key for key in service.providers if key in facts.members)
+        routers.setdefault((service.name, (service.network, service.network)), set()).update(providers)
     for node, annexes in advertisers.items():
         for network in originated_networks(node, annexes):
             routers.setdefault(("", (network,)), set()).add(node)
@@ -204,7 +208,8 @@ def _networks(facts: MeshFacts, advertisers: Annexes) -> Iterable[Entity]:
         name = str(networks[0])
         entity = Entity(Kind.NETWORK, id=name, name=name, networks=networks, via=frozenset(nodes), site=site)
         if isinstance(prefix := networks[0], IPv4Network):
-            entity = replace(entity, both_ways=(site, prefix) in both_ways, is_shadowed=first_site[prefix] != site)
+            is_shadowed = first_site.get(prefix, site) != site
+            entity = replace(entity, both_ways=(site, prefix) in both_ways, is_shadowed=is_shadowed)
         yield entity
 
 

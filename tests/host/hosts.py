@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from ipaddress import IPv4Interface, IPv4Network, IPv6Network, ip_address, ip_interface
+from ipaddress import IPv4Address, IPv4Interface, IPv4Network, IPv6Network, ip_address, ip_interface
 from random import Random
 
 from smeg.host.forwarding import forwarding_sysctl
@@ -16,6 +16,7 @@ from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.local_shares import LocalShares
 from smeg.model.routes.route_policy import RoutePolicy
 from smeg.model.routes.shares import Share
+from smeg.model.settings.service_addresses import PortRange, ServiceAddress
 from smeg.replacing import replace
 from tests.helpers.variations import long_cases
 
@@ -27,6 +28,7 @@ UPLINK = HostLink("wan", (ip_interface("203.0.113.2/24"), ip_interface("2001:db8
 INSIDE = HostLink("lan", (ip_interface("192.168.1.1/24"), ip_interface("2001:db8:1::1/64")))
 CONTAINERS = HostLink("docker0", (ip_interface("172.17.0.1/16"),), is_for_containers=True)
 DEVICE = (IPv6Network("fd0a::d/128"), IPv4Network("10.7.192.9/32"))
+WIKI = ServiceAddress("wiki", IPv4Address("10.7.191.9"), (), (PortRange("tcp", 80, 80), PortRange("udp", 53, 55)))
 INTERFACES = ("all", "default", "wan", "lan", "docker0", HOME.interface, WORK.interface)
 SEED_RANGES = [range(50), *long_cases(range(50, 150))]
 """The seeds of the random hosts."""

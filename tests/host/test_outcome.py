@@ -14,7 +14,7 @@ from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.local_shares import LocalShares
 from smeg.model.routes.shares import Share
 from smeg.replacing import replace
-from tests.host.hosts import ADVERTISED, HOME, INSIDE, LAN, LAN_6, SEED_RANGES, UPLINK, Case, random_case
+from tests.host.hosts import ADVERTISED, HOME, INSIDE, LAN, LAN_6, SEED_RANGES, UPLINK, WIKI, Case, random_case
 from tests.host.outcomes import NO_NFT, judged, outcome
 
 OFFERING = Case(ExitOverride(offer=True), LocalShares((Share(LAN, "oslo"),), {LAN_6: True}))
@@ -41,6 +41,16 @@ def test_an_exit_without_an_ipv6_uplink_works_without_ipv6_forwarding() -> None:
 
 def test_an_advertised_network_needs_more_forwarding_than_the_default_allows() -> None:
     assert judged(outcome(Case(advertised=frozenset({ADVERTISED})))) == (set(), {ADVERTISED}, {"no-forwarding"})
+
+
+def test_a_service_address_needs_nftables_and_the_mesh_address_but_no_forwarding() -> None:
+    provider = Case(meshes=(replace(HOME, service_addresses=(WIKI,)),))
+    wiki = {mapped(WIKI.network)}
+    assert provider.plan().sysctls == {}
+    assert judged(outcome(provider)) == (wiki, set(), set())
+    assert judged(outcome(provider, table_error=NO_NFT)) == (set(), wiki, {"exit-untranslated", "mesh-addresses-open"})
+    clashing = provider.with_facts(ipv4_routes=(IPv4Network("10.7.3.0/24"),))
+    assert judged(outcome(clashing)) == (set(), wiki, {"ipv4-clash"})
 
 
 def test_a_clash_withdraws_what_needs_ipv4() -> None:

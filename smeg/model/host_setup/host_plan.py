@@ -16,6 +16,7 @@ from smeg.model.routes.exit_choice import ExitOverride
 from smeg.model.routes.local_shares import LocalShares
 from smeg.model.routes.route_policy import RoutePolicy
 from smeg.model.routes.shares import Share
+from smeg.model.settings.service_addresses import ServiceAddress
 
 Sysctls = Mapping[str, str]
 """Values by path below /proc/sys/net."""
@@ -77,6 +78,8 @@ class MeshOnHost(Struct, frozen=True):
     """The IPv4 destinations whose path MTU is below the MTU of the interface."""
     relays_to_proxies: bool = False
     """Whether this host relays a busy session to a member that it reaches over TCP."""
+    service_addresses: tuple[ServiceAddress, ...] = ()
+    """The service addresses that this host serves now, at its `address`."""
 
 
 class HostLink(Struct, frozen=True):
