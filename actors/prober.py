@@ -1,12 +1,12 @@
 """Runs the health checks of what this node advertises. The routing table withdraws the advertisements that fail.
 
 The uplink is checked by TCP connections to the targets of `exitProbe`, and an advertised network by looking for a route
-to it. `smeg.routing.probing` debounces the results.
+to it. `smeg.routing.probing` debounces the results. `ServiceMonitor` runs the checks of service addresses.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from ipaddress import IPv6Network
 
 from actors.runtimes.address import ActorKind
@@ -16,14 +16,14 @@ from smeg import messages as m
 from smeg.config.values import HostPort
 from smeg.core import Message
 from smeg.edges.netlink.host_routes import read_route_coverage
+from smeg.edges.underlay.service_probe import ServiceProbe
 from smeg.edges.underlay.tcp_probe import TcpProbe
 from smeg.errors import Problem
-from smeg.routing.probing import PROBE_INTERVAL, TIMEOUT, HealthCheck, OfferedNetworks
+from smeg.routing.probing import POLL_EVERY, PROBE_INTERVAL, TIMEOUT, HealthCheck, OfferedNetworks
 from smeg.routing.problems import NO_TARGET_ANSWERS, networks_lost
+from smeg.routing.service_monitor import ServiceMonitor
 from smeg.schedule import Schedule
 
-POLL_EVERY = 0.1
-"""Seconds between two polls of a running probe."""
 PAUSE_FACTOR = 50.0
 """The pause between two dumps of the host's routes, as a multiple of a dump's duration. A router may have a million."""
 
@@ -42,8 +42,11 @@ class ProberActor(Actor):
         self._network_health = OfferedNetworks(self._networks)
         self._check_at = 0.0 if self._networks else None
         self._last_dump_seconds = 0.0
+        self._services = ServiceMonitor(ServiceProbe)
+        self._logged_faults: dict[str, Mapping[m.ServiceCheck, str]] = {}
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:
+        self._services.handle(message, now)
         return []
 
     def problems(self) -> Iterator[Problem]:
@@ -53,6 +56,7 @@ class ProberActor(Actor):
             yield networks_lost(lost)
 
     def close(self) -> None:
+        self._services.close()
         if self._probe is not None:
             self._probe.close()
 
@@ -67,7 +71,21 @@ class ProberActor(Actor):
             self._probe = TcpProbe.start(self._targets)
             self._probe_at = now + PROBE_INTERVAL
             self._timeout_at = now + TIMEOUT
+        for report in self._services.act(schedule):
+            self._log_changes(report)
+            out.append(report)
         return out
+
+    def _log_changes(self, report: m.ServicesChecked) -> None:
+        before = self._logged_faults.get(report.mesh, {})
+        self._logged_faults[report.mesh] = report.faults
+        for check, fault in report.faults.items():
+            if fault == before.get(check):
+                continue
+            if fault:
+                self.runtime.log("warning", "this node does not serve a service", service=check.host, reason=fault)
+            else:
+                self.runtime.log("info", "a service passes its check", service=check.host)
 
     def _check_routes(self, now: float) -> list[Message]:
         before = self._network_health.lost

@@ -28,7 +28,7 @@ from actors.node.configured_join import ConfiguredJoin
 from actors.node.damaged_files import NODE_KEYS_REGAINED, DamagedFiles
 from actors.node.device_support import DeviceSupport
 from actors.node.duplicate_identity import DuplicateIdentityHandler
-from actors.node.environment import ActorEnvironment, ResolvedFallbackActor
+from actors.node.environment import ActorEnvironment, ActorOnDemand, ResolvedFallbackActor
 from actors.node.exit_expiry import end_exit_pause, expire_exit_off
 from actors.node.exit_overrides import exit_off_notes
 from actors.node.factory import ActorFactory
@@ -84,6 +84,8 @@ class Node(Actor):
         """Detects another daemon with this node's keys. None until the Store has read the keys."""
         self._avoids_resolved: bool | None = None
         """Whether names go into /etc/hosts instead of systemd-resolved. None until the DNS actor has decided."""
+        self._meshes_with_checks: set[str] = set()
+        """The meshes in which this node provides a service address that has a health check."""
         self._has_control_socket = False
         self._has_started_meshes = False
         self._deferred: list[m.Request] = []
@@ -162,6 +164,7 @@ class Node(Actor):
             case m.MeshStopped(mesh, problem):
                 self._configured_join.on_mesh_ended(mesh, problem)
                 self._meshes.end_membership(mesh, problem, now)
+                self._meshes_with_checks.discard(mesh)
             case m.MeshForgotten(mesh, keys_folder):
                 return self._mesh_deleted(mesh, keys_folder)
             case _ if self._shutdown is None:
@@ -178,6 +181,10 @@ class Node(Actor):
                 self._readiness.note(message)
             case m.ResolvedAvoided(is_avoided):
                 self._avoids_resolved = is_avoided
+            case m.ServiceChecksWanted(mesh, checks) if checks:
+                self._meshes_with_checks.add(mesh)
+            case m.ServiceChecksWanted(mesh):
+                self._meshes_with_checks.discard(mesh)
             case m.GossipReady():
                 self._factory.gossip = message
                 return self._own_record_updates()
@@ -251,6 +258,8 @@ class Node(Actor):
         if kind is ActorKind.NOTIFY:
             return AlertSupport(self._factory, self._supervisor).is_needed
         actor = self._factory.environment.optional[kind]
+        if kind is ActorKind.PROBER and isinstance(actor, ActorOnDemand):
+            return actor.is_in_use or bool(self._meshes_with_checks)
         if not isinstance(actor, ResolvedFallbackActor):
             return True
         return actor.has_leftovers if self._avoids_resolved is None else self._avoids_resolved

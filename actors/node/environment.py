@@ -52,10 +52,10 @@ class ResolvedFallbackActor(OptionalActor, frozen=True, kw_only=True):
 
 
 class ActorOnDemand(OptionalActor, frozen=True, kw_only=True):
-    """An optional actor that a command starts. `make` raises `LocalError` if its code cannot be loaded."""
+    """An optional actor that a command or a mesh starts. `make` raises `LocalError` if its code cannot be loaded."""
 
     is_in_use: bool
-    """Whether it runs without such a command, because the configuration or an earlier command asks for it."""
+    """Whether it runs without that demand, because the configuration or an earlier command asks for it."""
 
 
 def new_document_store(mesh: str) -> DocumentStore:

@@ -40,13 +40,13 @@ def optional_actors(config: Config, runtime: Runtime) -> dict[ActorKind, Optiona
 
 
 def _enabled_actors(config: Config, runtime: Runtime) -> dict[ActorKind, OptionalActor]:
-    actors = {}
+    actors: dict[ActorKind, OptionalActor] = {}
     # The subnets that this node routes: its IPv6 prefixes (`behind`), and its shared subnets as IPv4-mapped prefixes.
     networks = config.routes.behind | {mapped(share.network) for share in config.shared_in_force.ipv4}
-    if config.exit_probe or networks:
-        # Without an interface, no packets come for these networks, so they need no probes.
-        probed = (config.exit_probe, networks if config.has_interfaces else frozenset())
-        actors[ActorKind.PROBER] = OptionalActor(lambda _: ProberActor(runtime, *probed), depends_on=probed)
+    # Without an interface, no packets come for these networks, so they need no probes.
+    probed = (config.exit_probe, networks if config.has_interfaces else frozenset())
+    is_in_use = bool(config.exit_probe or networks)
+    actors[ActorKind.PROBER] = ActorOnDemand(lambda _: ProberActor(runtime, *probed), probed, is_in_use=is_in_use)
     if config.port_mapping:
         from actors.port_mapping import PortMappingActor
 

@@ -152,6 +152,7 @@ class Config(FileConfig):
             or_direct=exit_settings.or_direct,  # Turns the kill switch off.
             local_names=exit_settings.local_names,  # Queries to the LAN's DNS server bypass the exit node.
             awaits_host=self.has_interfaces,  # Advertise only once the host is set up to forward.
+            dns_zone=self.dns_zone,
         )
 
 

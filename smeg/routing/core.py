@@ -73,6 +73,7 @@ class RoutingTable(Scheduled):
         self._changed_meshes: set[str] = set()
         self._early_reports: dict[str, m.AdvertisementsChecked] = {}
         """The Host actor's checks of offers in meshes that are not known yet. Inputs may arrive in any order."""
+        self._service_verdicts: dict[str, Mapping[m.ServiceCheck, str]] = {}
         self._mesh_prefixes: frozenset[IPv6Network] = frozenset()
         self._expiry_at: float | None = None
         self._bridged_by_others: frozenset[tuple[str, str]] = frozenset()
@@ -102,6 +103,7 @@ class RoutingTable(Scheduled):
                 self._set_policies()
             case m.MeshStopped():
                 self._meshes.pop(message.mesh, None)
+                self._service_verdicts.pop(message.mesh, None)
                 self.path_vector.leave(message.mesh)
                 for routed in self._meshes.values():
                     routed.withdraw_routes_through(message.mesh)
@@ -117,6 +119,9 @@ class RoutingTable(Scheduled):
                 self._health.lost = message.networks
                 self._changed_meshes |= self._meshes.keys()
                 self._update_originated()
+            case m.ServicesChecked(mesh):
+                self._service_verdicts[mesh] = message.faults
+                self._changed_meshes.add(mesh)
             case m.AdvertisementsChecked(mesh) if mesh in self._meshes:
                 self._meshes[mesh].offers.set_report(message)
             case m.AdvertisementsChecked(mesh):
@@ -142,6 +147,7 @@ class RoutingTable(Scheduled):
         out: list[Message] = [routed.take_routes_message(schedule.now) for routed in routes_due]
         for routed in meshes:
             out += self._send_advertisements(routed, schedule)
+            out += routed.take_checks_message()
         return out
 
     def _set_documents(self, routed: RoutedMesh, message: m.FactsChanged, now: float) -> None:
@@ -151,6 +157,7 @@ class RoutingTable(Scheduled):
             routed.has_restored_distances = True
             own_annexes = routed.facts.annexes.get(self._own, {})
             routed.offers.inherit(own_annexes)
+            routed.services.inherit(routed.facts)
             routed.inherit_marks(own_annexes, now)
             self._restore_distances(own_annexes, now)
 
@@ -238,6 +245,8 @@ class RoutingTable(Scheduled):
         routed.update_device_routes()
         routed.update_impaired_routers()
         subnets = routable_shares(self._policy.shares, self._health.lost)
+        routed.services.verdicts = self._service_verdicts.get(mesh, {})
+        routed.services.domain = f"{routed.name}.{self._policy.dns_zone}"
         routed.update_ipv4(subnets, self._policy.ipv4, self._wall(), now)
         policy = routed.received.resolve_exit(routed.policy)
         routed.received.find_loops(policy, self._policy.is_chained_exit)
@@ -320,7 +329,7 @@ class RoutingTable(Scheduled):
             foreign_proofs=hop_proofs(self._own, routed.id, advertisements.values(), self._meshes),
             number=routed.ipv4.number,
             shares=routed.ipv4.offered,
-            ipv4_for_all=self._policy.ipv4_for_all or withholds_subnet,
+            ipv4_for_all=self._policy.ipv4_for_all or withholds_subnet or routed.services.is_provider,
             chain=routed.chain,
             withheld=routed.withheld,
             held_for=routed.ipv4.seniority,  # The ages of its contested IPv4 addresses, which decide conflicts.

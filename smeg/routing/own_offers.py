@@ -12,7 +12,7 @@ if a later report omits it: a withdrawal would reset its users' connections.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from ipaddress import IPv6Network
 
 from smeg import messages as m
@@ -74,9 +74,12 @@ class OwnOffers:
         self._report = report
         self._ready_offers = (self._ready_offers | report.checked) - report.failed
 
-    def update(self, policy: RoutePolicy, health: UplinkHealth, exit_failure: str) -> frozenset[IPv6Network]:
-        """Update `withheld`, and return the offers that enter or leave it. `exit_failure` is a reason, or empty."""
-        wanted = policy.offers
+    def update(
+        self, policy: RoutePolicy, health: UplinkHealth, exit_failure: str, services: Iterable[IPv6Network] = ()
+    ) -> frozenset[IPv6Network]:
+        """Update `withheld`, and return the offers that enter or leave it. `exit_failure` is a reason, or empty.
+        `services` are the healthy service addresses, which this node offers only in this mesh."""
+        wanted = policy.offers.union(services)
         exit_failures = {DEFAULT_ROUTE: exit_failure} if exit_failure else {}
         # Quoted, because other hosts display the reason, where "this host" would seem to mean them.
         host_failures = dict.fromkeys(self._report.failed, f'it reports "{self._report.reason}"')

@@ -12,6 +12,8 @@ from ipaddress import IPv6Network
 PROBE_INTERVAL = 2.0
 TIMEOUT = 1.5
 """The timeout of a probe. All times are in seconds."""
+POLL_EVERY = 0.1
+"""The time between two polls of a running probe."""
 FAILURE_THRESHOLD = 2
 """The number of consecutive failures after which a network counts as down."""
 RECOVERED_AFTER = 10.0

@@ -34,6 +34,7 @@ from smeg.routing.legacy_destinations import LegacyDestinations
 from smeg.routing.mesh_ipv4 import MeshIpv4
 from smeg.routing.own_offers import OwnOffers, UplinkHealth
 from smeg.routing.path_vector import PathVector
+from smeg.routing.provided_services import ProvidedServices
 from smeg.routing.received_advertisements import ReceivedAdvertisements
 from smeg.routing.unusable_next_hops import UnusableNextHops
 from smeg.schedule import Schedule
@@ -80,6 +81,8 @@ class RoutedMesh:
         self.must_publish = True
         """Whether to publish although no advertisement has changed: at first, or for new certificates or IPv4."""
         self.offers = OwnOffers(mesh)
+        self.services = ProvidedServices(own)
+        self._sent_checks: tuple[m.ServiceCheck, ...] = ()
         self.withheld: Withheld = {}
         """The reason for each allowed offer that has failed, or that is *impaired*: an exit node that works in part."""
         self.lans = m.LansChecked(addresses={}, impaired={})
@@ -171,13 +174,32 @@ class RoutedMesh:
     def update_ipv4(self, wanted: Collection[Share], needed: bool, wall: int, now: float) -> None:
         """Update the IPv4 addresses and the `wanted` shared subnets. `needed`: this node must have an IPv4 address."""
         wanted = [share for share in wanted if self.policy.exports.permits(share.network)]
+        self._update_services(shared_subnets=len(wanted))
+        wanted = [*wanted, *self.services.shares]
+        needed = needed or self.services.is_provider
         self.ipv4.set_policy(self.policy)
         own_changed, routes_changed = self.ipv4.update(self.facts, self.received.pruned, wanted, needed, wall, now)
+        self.services.own_address = self.ipv4.address.ip if self.ipv4.address else None
         if self._device_ipv4:
             subnet_routes = self.ipv4.routes(exits=())
             routes_changed |= self._legacy.update(self.facts.members, self.ipv4.addresses(), subnet_routes)
         self.must_publish |= own_changed
         self._must_send_routes |= own_changed or routes_changed
+
+    def _update_services(self, shared_subnets: int) -> None:
+        was_provider = self.services.is_provider
+        healthy_before = self.services.healthy
+        self.services.update(self.facts, self.policy.exports, shared_subnets)
+        self.must_publish |= self.services.is_provider != was_provider
+        self._must_send_routes |= self.services.healthy != healthy_before
+
+    def take_checks_message(self) -> list[m.ServiceChecksWanted]:
+        """The health checks of this node's service addresses, if they have changed. Marks them as sent."""
+        checks = self.services.checks if self.is_member else ()
+        if checks == self._sent_checks:
+            return []
+        self._sent_checks = checks
+        return [m.ServiceChecksWanted(self.id, checks)]
 
     def used_exits(self) -> set[NodeKey]:
         """The exit nodes that get any part of this node's traffic."""
@@ -237,7 +259,7 @@ class RoutedMesh:
         self, policy: RoutePolicy, health: UplinkHealth, exit_failure: str, chain: ExitChain
     ) -> frozenset[IPv6Network]:
         """Decide which offers to withhold. Returns the originated IPv6 prefixes (`policy.behind`) to advertise anew."""
-        changed = self.offers.update(policy, health, exit_failure)
+        changed = self.offers.update(policy, health, exit_failure, self.services.offers)
         forbidden = frozenset(each for each in policy.offers if not self.may_offer(each))
         self._must_send_routes |= forbidden != self._forbidden_offers
         self._forbidden_offers = forbidden
@@ -246,6 +268,7 @@ class RoutedMesh:
         impaired_exit = {DEFAULT_ROUTE: impaired.pop(DEFAULT_ROUTE)} if DEFAULT_ROUTE in impaired else {}
         reasons = {**impaired_exit, **self.offers.failures}
         self.withheld = {prefix: why for prefix, why in reasons.items() if self.may_offer(prefix)}
+        self.withheld = {**self.withheld, **self.services.failures}
         advertised = policy.offers - forbidden - self.offers.withheld
         self.lans = m.LansChecked(
             addresses={prefix: address for prefix, address in health.lans.addresses.items() if prefix in advertised},
@@ -331,7 +354,8 @@ class RoutedMesh:
             own_routes=_flatten(own_only),
             ipv4=ipv4,
             address=self.ipv4.address,
-            shares=self.ipv4.shares,
+            shares=self.services.without_services(self.ipv4.shares),
+            service_addresses=self.services.among(self.ipv4.shares),
             beyond=self.ipv4.remote_subnets(),  # The subnets behind other members.
             forbidden=self._forbidden_offers,
             ipv4_addresses=self.ipv4.addresses(),

@@ -104,6 +104,8 @@ class RoutePolicy:
     """Whether queries to the local network's DNS server bypass the exit."""
     awaits_host: bool = False
     """Whether a new offer is advertised only after `AdvertisementsChecked` has said that the host is set up for it."""
+    dns_zone: str = "smeg"
+    """The health check of a service address sends the service's name in this zone."""
 
     def of(self, mesh: str, name: str) -> MeshPolicy:
         return entry_for_mesh(self.meshes, mesh, name) or self.general

@@ -1,0 +1,115 @@
+"""Decides which service addresses this node serves in one mesh, and why it does not serve the others.
+
+The mesh's setting names the providers, so nothing of this is in the node's configuration. A service whose health check
+passes is shared like a subnet of one address. While a check has no verdict, the service stays as it was: a new one
+waits, and one that was offered before a restart or with other ports stands.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from ipaddress import IPv4Address, IPv6Network
+
+from smeg import messages as m
+from smeg.documents.keys import NodeKey
+from smeg.model.addressing.ipv4 import mapped
+from smeg.model.membership.published_ports import published_ports
+from smeg.model.mesh_facts import MeshFacts
+from smeg.model.routes.route_policy import PrefixFilter
+from smeg.model.routes.shares import MAX_SHARES, Share
+from smeg.model.settings.service_addresses import ServiceAddress
+
+IN_USERSPACE = "it uses userspace networking"
+NOT_EXPORTED = "its exportRoutes forbids the address"
+NO_ROOM = f"it can have only {MAX_SHARES} shared subnets and services"
+
+
+class ProvidedServices:
+    def __init__(self, own: NodeKey) -> None:
+        self._own = own
+        self.is_provider = False
+        self._eligible: list[ServiceAddress] = []
+        """The services that this node would serve if their checks passed."""
+        self.healthy: tuple[ServiceAddress, ...] = ()
+        self.failures: Mapping[IPv6Network, str] = {}
+        """Why this node does not serve an address, by its IPv4-mapped prefix."""
+        self.verdicts: Mapping[m.ServiceCheck, str] = {}
+        """The Prober's latest report."""
+        self.own_address: IPv4Address | None = None
+        self.domain = ""
+        """The DNS domain of the mesh."""
+
+    @property
+    def shares(self) -> list[Share]:
+        return [_share(service) for service in self.healthy]
+
+    @property
+    def offers(self) -> frozenset[IPv6Network]:
+        return frozenset(mapped(service.network) for service in self.healthy)
+
+    @property
+    def checks(self) -> tuple[m.ServiceCheck, ...]:
+        return tuple(filter(None, map(self._check, self._eligible)))
+
+    def among(self, shares: Collection[Share]) -> tuple[ServiceAddress, ...]:
+        """The healthy services that are in `shares`. The others lack a grant, or have lost their address."""
+        return tuple(service for service in self.healthy if _share(service) in shares)
+
+    def without_services(self, shares: Collection[Share]) -> tuple[Share, ...]:
+        locations = {share.location for share in self.shares}
+        return tuple(share for share in shares if share.location not in locations)
+
+    def inherit(self, facts: MeshFacts) -> None:
+        """Adopt the offers that this node published before its restart."""
+        published = {share.location for share in facts.shares.get(self._own, ())}
+        self.healthy = tuple(service for service in self._named(facts) if _share(service).location in published)
+
+    def update(self, facts: MeshFacts, exports: PrefixFilter, shared_subnets: int) -> None:
+        named = self._named(facts)
+        self.is_provider = bool(named)
+        standing = {service.address for service in self.healthy}
+        failures = {}
+        self._eligible = []
+        # A new service must not take the room of one that is in use.
+        for service in sorted(named, key=lambda service: service.address not in standing):
+            if published_ports(facts.annexes, self._own) is not None:
+                failures[mapped(service.network)] = IN_USERSPACE
+            elif not exports.permits(service.network):
+                failures[mapped(service.network)] = NOT_EXPORTED
+            elif shared_subnets + len(self._eligible) >= MAX_SHARES:
+                # Other members reject a longer list as a whole.
+                failures[mapped(service.network)] = NO_ROOM
+            else:
+                self._eligible.append(service)
+        self._eligible.sort(key=lambda service: service.name)
+
+        healthy = []
+        for service in self._eligible:
+            fault = self._verdict(service)
+            if fault:
+                failures[mapped(service.network)] = fault
+            elif fault is not None or service.address in standing:
+                healthy.append(service)
+        self.healthy = tuple(healthy)
+        self.failures = failures
+
+    def _named(self, facts: MeshFacts) -> list[ServiceAddress]:
+        return [service for service in facts.settings.service_addresses.values() if self._own in service.providers]
+
+    def _verdict(self, service: ServiceAddress) -> str | None:
+        """Why the check fails. Empty if it passes or the service has none, and None if that is not known yet."""
+        if service.check_port is None:
+            return ""
+        check = self._check(service)
+        return None if check is None else self.verdicts.get(check)
+
+    def _check(self, service: ServiceAddress) -> m.ServiceCheck | None:
+        if service.check_port is None or self.own_address is None:
+            return None
+        host = f"{service.name}.{self.domain}"
+        return m.ServiceCheck(service.address, self.own_address, service.check_port, service.check_path, host)
+
+
+def _share(service: ServiceAddress) -> Share:
+    """The address is its own mapped subnet, so it never moves and no import filter applies to it."""
+    return Share(service.network, site=service.name, range=service.network)
