@@ -27,6 +27,7 @@ from smeg.answers.routes.duplicate_subnets import duplicate_subnet_notes
 from smeg.answers.routes.exits import exit_status, forbidden_exit_problem
 from smeg.answers.routes.forecast import forecast_routes
 from smeg.answers.routes.route_reports import RouteReports
+from smeg.answers.routes.service_addresses import service_notes, service_reports
 from smeg.answers.routes.withheld_offers import with_withheld_reasons, withheld_notes
 from smeg.answers.shared.lookup import Lookup, find_memberships, find_mesh
 from smeg.answers.shared.mesh_view import MeshView
@@ -259,6 +260,7 @@ class StatusCache:
             "exit": exit_status(self.meshes.values(), self.node, self.policy),
             "offers": own_advertisements(self.meshes.values(), self.node, self.policy),
             "blocked_subnets": [net for each in problems if isinstance(each, BlockedSubnets) for net in each.subnets],
+            "service_addresses": [report.status_row() for report in service_reports(views, self.node)],
         }
         if (server := self._dns.server) is not None:
             served, zones = list(server.endpoints), list(server.zones)
@@ -298,6 +300,7 @@ class StatusCache:
                 found += map(view.with_admin_hint, offline)
         found += general_notes(views, self.node, self._keys_without_backup, self.policy)
         found += withheld_notes(views, self.node, self.policy)  # Routes that are configured, but not advertised.
+        found += service_notes(views, self.node)
         # Without a clash, a mesh that lacks its IPv4 routes is about to get them.
         with_ipv4 = self._with_ipv4 if any(each.code == IPV4_CLASH.code for each in reported) else None
         found += duplicate_subnet_notes(self.meshes.values(), self.node, self.policy, with_ipv4)

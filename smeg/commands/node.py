@@ -4,7 +4,7 @@ from typing import Annotated, NotRequired, TypedDict
 
 from smeg.commands.declaration import Command, Http
 from smeg.commands.meshes import MeshRow
-from smeg.commands.values import Changed, Constraints, InAnyMesh, NoArguments, ProblemRow
+from smeg.commands.values import Changed, Constraints, InAnyMesh, NoArguments, NodeName, ProblemRow
 
 
 class ActorRow(TypedDict):
@@ -68,6 +68,13 @@ class UserspaceRow(TypedDict):
     forwards: list[str]
 
 
+class ServiceInUse(TypedDict):  # A service address, from `name add --served-by`.
+    name: str
+    mesh: str
+    provider: NodeName | None
+    """The provider to which this node's connections go. Null if there is none."""
+
+
 class Status(TypedDict):
     version: str
     node: str
@@ -88,6 +95,8 @@ class Status(TypedDict):
     offers: list[OwnOffer]
     blocked_subnets: list[str]  # Shared container subnets for which Docker's firewall drops the members' packets.
     """The subnets that the problem `containers-blocked` is about."""
+    service_addresses: list[ServiceInUse]
+    """The services with failover. `shares` has all their providers."""
     names: NotRequired[DnsStatus]
     uplink: NotRequired[Uplink]
     """Whether the targets of `exitProbe` answer."""

@@ -154,6 +154,21 @@ ADVERTISEMENT_WITHHELD = ProblemKind(
     "run `smeg-cli status` on {name}; the offer resumes once that is fixed",
     own="the offer resumes once that is fixed",
 )
+NO_PROVIDER = ProblemKind(
+    "no-provider",
+    Severity.NOTE,
+    "A service from `name add --served-by` has no healthy provider, as far as this node can see.",
+    "one healthy provider is enough; `smeg-cli manual services` says what the check needs",
+)
+PROVIDER_UNAVAILABLE = ProblemKind(
+    "provider-unavailable",
+    Severity.NOTE,
+    "A provider of a service does not serve it, but another one does.",
+    "unless {name} is a standby, check the program there; it serves again after 10 s of passed checks",
+    offline="it serves again when it is back and its check passes",
+    pending="if this lasts, run `smeg-cli status` on {name}; a provider needs 1.9.0",
+    removed="an admin can list the providers anew, with `smeg-cli name add --replace`",
+)
 CONTAINERS_BLOCKED = ProblemKind(
     "containers-blocked",
     Severity.PROBLEM,

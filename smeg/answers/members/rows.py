@@ -94,7 +94,7 @@ def own_advertisements(views: Collection[MeshView], own: NodeKey, policy: RouteP
     ipv4_subnets, ipv6_prefixes = [share.network for share in policy.shares], policy.behind
     if not ipv4_subnets and not ipv6_prefixes:
         return []
-    published = [_advertisement_fields(view, own, view.facts.shares.get(own, ())) for view in views]
+    published = [_advertisement_fields(view, own, view.subnets_of(own)) for view in views]
     active = {network for each in published for network in each["shares"]}
     active |= {str(DEFAULT_ROUTE) for each in published if each["exit"]}
     networks = [*sorted(map(str, ipv4_subnets)), *map(str, sorted(ipv6_prefixes))]
@@ -146,7 +146,7 @@ def member_rows(
             "rights": grant_as_json(certified.grant),
             **_traffic_fields(view.peer_stats.get(certified.wireguard)),
             **paths.fields(key),
-            **_advertisement_fields(view, key, facts.shares.get(key, ())),
+            **_advertisement_fields(view, key, view.subnets_of(key)),
             "tags": tags,
             **_owner_field(tags),
             **_other_addresses(view, member, facts.shown_ipv4(key), wall),

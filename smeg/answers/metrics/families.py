@@ -4,8 +4,9 @@ A new metric needs one entry in `METRICS`; `python -m tests.generated_pages` the
 use `MeshCounters.messages` (every message that the Control actor receives) or `MeshCounters.events` (every event of
 `smeg-cli watch`). A change between snapshots needs its own counter, like `route_changes`.
 
-Labels have low cardinality, such as a mesh, a role or a reason. They are never a member or an address. Counters
-are initialised to 0, because `rate()` would miss the first increment of a series that appears later.
+Labels have low cardinality, such as a mesh, a role or a reason. They are never an address, and a member only if an
+admin has named it as a provider. Counters are initialised to 0, because `rate()` would miss the first increment of a
+series that appears later.
 
 A refresh, or epoch, is a liveness round that the leader starts. A quarantined node has joined with an overused token.
 """
@@ -22,6 +23,7 @@ from smeg import messages as m
 from smeg.answers.events.journal import Event
 from smeg.answers.metrics.exposition import Family, Histogram, Samples, format_family
 from smeg.answers.paths.path_reports import MemberPaths
+from smeg.answers.routes.service_addresses import service_reports
 from smeg.answers.shared.mesh_view import MeshView
 from smeg.commands.node import Status
 from smeg.core import Message
@@ -153,6 +155,22 @@ def _access_ends(view: MeshView, node: NodeKey) -> Samples:
     return {holder: end for holder, end in ends.items() if end is not None}
 
 
+def _healthy_providers(view: MeshView, node: NodeKey) -> Samples:
+    return {report.service.name: len(report.healthy) for report in service_reports([view], node)}
+
+
+def _provider_states(view: MeshView, node: NodeKey) -> Samples:
+    """Counts, because two providers may have the same name."""
+    found: dict[str, dict[str, Counter[str]]] = {}
+    for report in service_reports([view], node):
+        by_name = found[report.service.name] = defaultdict(Counter)
+        for provider in report.providers:
+            if provider.node in report.service.providers:
+                state = "in-use" if provider.node == report.used else provider.state
+                by_name[view.display_name(provider.node)][state] += 1
+    return found
+
+
 def _by_channel(scrape: Scrape, unit: str) -> Samples:
     """`unit` is `messages` or `bytes`."""
     return {direction: _gossip_counters(scrape, f"{unit}-{direction}:", _CHANNELS) for direction in ("in", "out")}
@@ -272,6 +290,12 @@ METRICS: Mapping[Family, Callable[[Scrape], Samples]] = {
         lambda scrape: scrape.by_mesh(lambda view: len({route.prefix for route in view.chosen_routes})),
     Family("smegmesh_route_changes_total", "counter", "How often the routes in use have changed.", labels=_MESH):
         lambda scrape: scrape.counted_by_mesh(lambda counters: counters.route_changes),
+    Family("smegmesh_service_healthy_providers", "gauge", "Healthy providers of a service from `name add --served-by`.",
+           labels=("mesh", "service")):
+        lambda scrape: scrape.by_mesh(lambda view: _healthy_providers(view, scrape.node)),
+    Family("smegmesh_service_provider_state", "gauge", "1 for the state of a provider: in-use (by this node), healthy, "
+           "failing, offline, pending, removed.", labels=("mesh", "service", "provider", "state")):
+        lambda scrape: scrape.by_mesh(lambda view: _provider_states(view, scrape.node)),
     Family("smegmesh_uplink_reached", "gauge", "1 while a target of exitProbe answers, else 0."):
         lambda scrape: scrape.status.get("uplink", {}).get("reached"),
     Family("smegmesh_dns_queries_total", "counter", "DNS queries received."):

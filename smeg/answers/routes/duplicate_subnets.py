@@ -40,8 +40,8 @@ def duplicate_subnet_notes(
 
 def _routers(view: MeshView) -> _Routers:
     found: dict[Network, set[NodeKey]] = {}
-    for node, shares in view.facts.shares.items():
-        for share in shares:
+    for node in view.facts.shares:
+        for share in view.subnets_of(node):
             found.setdefault(share.network, set()).add(node)
     for node in sorted(authors(view.facts.annexes, is_for_routes)):
         for subnet in ipv6_shares(view, node) if node in view.table else ():

@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 from ipaddress import IPv6Network
 
+from smeg.answers.routes.service_addresses import service_reports
 from smeg.answers.routes.withheld_offers import last_resort_reasons, withheld_routes
 from smeg.answers.shared.mesh_view import MeshView
 from smeg.commands.shares import MeshOfShare, ShareList, ShareRow, WithheldShare
@@ -41,7 +42,8 @@ def share_list(
                 continue
             network = str(ipv4.unmapped(route.prefix))
             withheld.append({"network": network, **view.advertiser(route.node, own), "reason": route.reason})
-    return {"shares": rows, "withheld": withheld, "meshes": meshes, "service_addresses": []}
+    services = [report.row() for report in service_reports(views, own)]
+    return {"shares": rows, "withheld": withheld, "meshes": meshes, "service_addresses": services}
 
 
 def _mesh_row(view: MeshView, own: NodeKey, policy: RoutePolicy, wanted: list[Network]) -> MeshOfShare:
@@ -82,7 +84,7 @@ def _rows(view: MeshView, own: NodeKey, policy: RoutePolicy) -> Iterator[ShareRo
         }
 
     for key in sorted(facts.annexes.keys() & view.table.keys()):
-        yield from (row(key, share.network, share.both_ways, share) for share in facts.shares.get(key, ()))
+        yield from (row(key, share.network, share.both_ways, share) for share in view.subnets_of(key))
         yield from (row(key, prefix, key == own and prefix in policy.both_ways) for prefix in ipv6_shares(view, key))
 
 

@@ -46,7 +46,8 @@ def withheld_routes(view: MeshView) -> list[WithheldRoute]:
             found.append(WithheldRoute(node, prefix, reason, is_last_resort=is_advertised_exit))
     for node, routes in impaired_subnets(view.table, view.facts.annexes).items():
         found += [WithheldRoute(node, prefix, reason, is_last_resort=True) for prefix, reason in routes.items()]
-    return [each for each in found if each.node not in view.pruned]
+    services = view.service_networks  # `service_addresses.py` reports these.
+    return [each for each in found if each.node not in view.pruned and unmapped(each.prefix) not in services]
 
 
 def withheld_notes(views: Collection[MeshView], own: NodeKey, policy: RoutePolicy) -> list[Problem]:

@@ -95,6 +95,9 @@ class Lookup(Struct, frozen=True):
             if target not in view.table:
                 raise LocalError("unknown-node", f"{name} points to a node that is no longer a member", hint)
             return target
+        # A service keeps its address while nobody offers it.
+        if match.record.key in view.facts.settings.service_addresses:
+            return target.address
         own_shares = view.facts.shares.get(view.own, ()) if view.own is not None else ()
         is_shared_here = any(each.site == target.site and target.address in each.network for each in own_shares)
         address = target.address if is_shared_here else view.facts.sites.address_of(target)

@@ -6,6 +6,7 @@ A new message needs a case in `MeshView.update`, and the Control actor as a rece
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping
+from ipaddress import IPv4Network
 
 from msgspec import Struct, field
 
@@ -26,6 +27,7 @@ from smeg.membership.former_members import FormerMembers
 from smeg.membership.inventory import Inventory
 from smeg.model.membership.members import Members
 from smeg.model.mesh_facts import MeshFacts
+from smeg.model.routes.shares import Share
 from smeg.model.settings.rules_value import summary
 from smeg.model.tunnels.interface import InterfaceState, PeerStats, Quality
 from smeg.model.tunnels.path_state import PathState
@@ -212,6 +214,15 @@ class MeshView(Struct):
     def facts(self) -> MeshFacts:
         """The mesh state that follows from the signed documents: settings, devices and shared subnets."""
         return self.snapshot.facts if self.snapshot is not None else MeshFacts.without_documents(self.id)
+
+    @property
+    def service_networks(self) -> frozenset[IPv4Network]:
+        """The service addresses, each as the /32 that its providers advertise."""
+        return frozenset(service.network for service in self.facts.settings.service_addresses.values())
+
+    def subnets_of(self, key: NodeKey) -> list[Share]:
+        """The IPv4 subnets that a member shares as a subnet router, without the service addresses that it offers."""
+        return [share for share in self.facts.shares.get(key, ()) if share.network not in self.service_networks]
 
     def refreshed_names(self) -> MeshNames:
         self.name_index.set_members(self.table)

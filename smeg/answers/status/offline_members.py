@@ -114,11 +114,12 @@ def _provided_functions(view: MeshView, member: Member) -> Iterator[str]:
     subnets = originated_networks(member.key, annexes)
     if DEFAULT_ROUTE in prefixes:
         yield "an exit node"
-    if subnets or member.key in view.facts.shares:
+    if subnets or view.subnets_of(member.key):
         yield "shared subnets"
     if prefixes - {DEFAULT_ROUTE, *subnets}:
         yield "routes to other meshes"
     if published_devices(annexes):
         yield "devices"
-    if member.record.profile.services:
+    is_provider = any(member.key in each.providers for each in view.facts.settings.service_addresses.values())
+    if member.record.profile.services or is_provider:
         yield "services"

@@ -6,8 +6,9 @@ from ipaddress import IPv4Address, IPv6Address
 
 from smeg.answers.paths.path_reports import pruned_reason
 from smeg.answers.routes.route_reports import RouteReports
+from smeg.answers.routes.service_addresses import ServiceReport
 from smeg.answers.routes.withheld_offers import why_withheld
-from smeg.answers.shared.wording import MAX_NAMED
+from smeg.answers.shared.wording import MAX_NAMED, first_few
 from smeg.answers.why.subnet_routers import SubnetRouter, subnet_routers_for
 from smeg.host.layout import NOT_INTERNET
 from smeg.model.host_setup.kernel_routing import Address
@@ -39,6 +40,16 @@ def why_unrouted(routes: RouteReports, to: Address) -> str:
         longest = max(containing, key=lambda prefix: prefix.prefixlen)
         return f"{longest} is advertised, but there is no usable route to it now"
     return f"no member of this node's meshes advertises a prefix that contains {to}"
+
+
+def why_unserved(routes: RouteReports, report: ServiceReport) -> str:
+    """Why this node uses no provider of a service."""
+    if not report.healthy:
+        return f"{report.title} has no healthy provider"
+    offer = f"{report.title} is offered by {first_few(map(report.name_of, report.healthy))}"
+    if not routes.forecast.policy.of(report.view.id, report.view.name).imports.permits(report.service.network):
+        return f"{offer}, but importRoutes of this node declines it"
+    return f"{offer}, but there is no usable route to it now"
 
 
 def _why_unused(routes: RouteReports, router: SubnetRouter, to: Address) -> str:

@@ -73,7 +73,8 @@ def _subnet_routers(view: MeshView, family: int) -> Iterator[SubnetRouter]:
         nodes = sorted(view.facts.annexes.keys() & view.table.keys())
         yield from (SubnetRouter(view, node, network) for node in nodes for network in ipv6_shares(view, node))
         return
-    for node, shares in view.facts.shares.items():  # The IPv4 subnets. `ranges` has the mapped subnet of each.
+    for node in view.facts.shares:  # The IPv4 subnets. `ranges` has the mapped subnet of each.
+        shares = view.subnets_of(node)
         yield from (SubnetRouter(view, node, each.network, each.site, view.facts.ranges.get(each)) for each in shares)
 
 

@@ -22,10 +22,11 @@ from smeg.answers.paths.path_reports import (
 )
 from smeg.answers.routes.exits import forbidden_exit_problem
 from smeg.answers.routes.route_reports import RouteReports
+from smeg.answers.routes.service_addresses import ServiceReport, service_at
 from smeg.answers.routes.withheld_offers import MAX_NOTES
 from smeg.answers.shared.lookup import find_host
 from smeg.answers.shared.mesh_view import MeshView
-from smeg.answers.why.no_route import is_on_internet, why_unrouted
+from smeg.answers.why.no_route import is_on_internet, why_unrouted, why_unserved
 from smeg.answers.why.subnet_routers import last_resort_notes, mapped_subnet_notes, subnet_routers_for
 from smeg.commands.routes import Step, Trace
 from smeg.documents.addresses import host_prefix, overlay_prefix
@@ -63,6 +64,8 @@ class Tracer:
         if to.is_multicast or to == _BROADCAST:
             problem = "a mesh carries neither multicast nor broadcast, so mDNS and other LAN discovery do not cross it"
             return {**_empty_trace(str(to)), "reached": False, "problem": problem}
+        if report := service_at(self._views.values(), self._own, to):
+            return self._with_notes(self._trace_service(report), to)
         if isinstance(to, IPv4Address):
             return self._with_notes(self._with_nat_notes(self._trace_ipv4(to), to), to)
         trace = self._with_notes(self._trace_ipv6(to), to)
@@ -152,6 +155,24 @@ class Tracer:
             name = view.display_name(via)
             found["steps"].append(_step(_OUTSIDE_MESH, name, str(to), f"{name} {role}"))
         return found if network.prefixlen else self._unless_denied(found, view)
+
+    def _trace_service(self, report: ServiceReport) -> Trace:
+        """The steps to the provider in use, and a note on each other provider."""
+        service = report.service
+        used = report.used
+        trace = _empty_trace(str(service.address), report.title)
+        trace["notes"] = [
+            f"{report.name_of(node)} is healthy, too" for node in report.healthy if used not in (None, node)
+        ]
+        trace["notes"] += map(report.describe_unavailable, report.unavailable)
+        if used is None:
+            return {**trace, "reached": False, "problem": why_unserved(self._routes, report)}
+        to_provider = self._trace_ipv6(report.view.table[used].address)
+        if not to_provider["reached"]:
+            return {**trace, "reached": False, "problem": to_provider["problem"]}
+        at = "here" if used == self._own else report.view.display_name(used)
+        rule = f"{report.name_of(used)} serves {service.name} at {', '.join(service.port_texts)}"
+        return {**trace, "steps": [*to_provider["steps"], _step(_OUTSIDE_MESH, at, str(service.address), rule)]}
 
     def _with_nat_notes(self, trace: Trace, to: IPv4Address) -> Trace:
         """Subnets that overlap are reached through mapped subnets (1:1 NAT). Add the address that `to` has in each."""

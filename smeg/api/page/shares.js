@@ -17,16 +17,51 @@ const COLUMNS = Object.entries({
   state: "Status",
 });
 
+const ABOUT_SERVICES = "Several members serve one name and address. Add one with `smeg-cli name add --served-by`.";
+
+const SERVICE_COLUMNS = Object.entries({
+  name: "Service",
+  address: "Address",
+  ports: "Ports",
+  provider: "Provider",
+  mesh: "Mesh",
+  state: "Status",
+});
+
 export function shareCards(context) {
   const list = liveList((answer) => shareList(context, answer));
+  const services = liveList(serviceList);
   const sharing = shareForm(context);
   return {
-    parts: [card("Subnet routers", hint(ABOUT), list.element), card("Share a subnet", sharing.element)],
+    parts: [
+      card("Subnet routers", hint(ABOUT), list.element),
+      card("Share a subnet", sharing.element),
+      card("Services with failover", hint(ABOUT_SERVICES), services.element),
+    ],
     async refresh() {
       sharing.refresh();
-      list.show(await context.client.get("/shares"));
+      const answer = await context.client.get("/shares");
+      list.show(answer);
+      services.show(answer);
     },
   };
+}
+
+function serviceList({ service_addresses: services = [] }) {
+  if (!services.length) return [empty("No services yet.")];
+  const rows = services.flatMap((service) =>
+    service.providers.map(({ name, state, reason, used }) => ({
+      ...service,
+      provider: name,
+      state: used ? "in use" : state,
+      reason,
+    })),
+  );
+  const failures = rows.filter((row) => row.reason);
+  return [
+    table(rows, SERVICE_COLUMNS),
+    ...failures.map((row) => h("p", {}, `${row.provider} does not serve ${row.name}: ${row.reason}`)),
+  ];
 }
 
 function shareList({ client, changed }, { shares, withheld = [] }) {

@@ -117,6 +117,10 @@ def _mesh_fields(result: Status, is_terminal: bool) -> Iterator[tuple[str, str]]
         network = cell_text(advertised, "network")
         label, text = ("offers", "an exit node") if network == _DEFAULT_ROUTE else ("shares", network)
         yield label, text if advertised.get("active") else f"{text} (not available to the members now)"
+    for service in result.get("service_addresses", []):
+        provider = service["provider"]
+        state = f"served by {cell_text(provider, 'name')}" if provider else "no provider in use"
+        yield "service", f"{cell_text(service, 'name')} in {cell_text(service, 'mesh')}: {state}"
 
 
 def _online_text(mesh: MeshRow) -> str:

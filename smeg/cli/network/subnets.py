@@ -17,7 +17,7 @@ from smeg.cli.output import Cell, show_rows
 from smeg.cli.parameters import name
 from smeg.cli.program import UNHEALTHY, report, report_with_hint, show_done, with_settings
 from smeg.cli.settings import CliSettings
-from smeg.commands.shares import SHARES, UNSHARE, ShareList, ShareRow
+from smeg.commands.shares import SHARES, UNSHARE, ServiceAddressRow, ShareList, ShareRow
 from smeg.errors import Problem
 from smeg.problems.routes import CONTAINERS_BLOCKED
 from smeg.steps.share_warnings import SITE_HAS_LOWER_PRIORITY
@@ -121,7 +121,7 @@ def unshare(settings: CliSettings, net: str) -> None:
 @click.command()
 @with_settings
 def shares(settings: CliSettings) -> None:
-    """List the subnets that members share."""
+    """List shared subnets, and who serves each service."""
     settings.show(settings.ask(SHARES({})), _show_shares)
 
 
@@ -130,6 +130,41 @@ def _state(row: ShareRow) -> str:
 
 
 def _show_shares(result: ShareList) -> None:
+    services = result.get("service_addresses", [])
+    has_subnets = bool(result.get("shares") or result.get("withheld"))
+    if has_subnets or not services:
+        _show_subnets(result)
+    if has_subnets and services:
+        click.echo()
+    if services:
+        _show_services(services)
+
+
+def _show_services(services: Sequence[ServiceAddressRow]) -> None:
+    rows = []
+    notes = []
+    for service in services:
+        for provider in service["providers"]:
+            state = "in use" if provider["used"] else provider["state"]
+            rows.append({**service, "provider": provider["name"], "state": state})
+            if provider["reason"]:
+                subject = f"{service['name']} in {service['mesh']}"
+                notes.append(f"{provider['name']} does not serve {subject}: {provider['reason']}")
+    columns = {
+        "SERVICE": "name",
+        "ADDRESS": "address",
+        "PORTS": "ports",
+        "CHECK": "check",
+        "PROVIDER": "provider",
+        "MESH": "mesh",
+        "STATE": "state",
+    }
+    show_rows(rows, columns, optional=("CHECK",))
+    for note in notes:
+        report("note", note)
+
+
+def _show_subnets(result: ShareList) -> None:
     columns: dict[str, Cell[ShareRow]] = {
         "NETWORK": "network",
         "ALSO AS": "range",

@@ -1,0 +1,115 @@
+"""Says who serves each service address (`name add --served-by`), and why its other providers do not.
+
+Routing treats such an address as a shared subnet. Users never see it as one, so the reports on subnets leave it out.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+
+from msgspec import Struct
+
+from smeg.answers.shared.mesh_view import MeshView
+from smeg.commands.node import ServiceInUse
+from smeg.commands.shares import ProviderRow, ServiceAddressRow
+from smeg.documents.keys import NodeKey
+from smeg.errors import Problem
+from smeg.model.addressing import ipv4
+from smeg.model.host_setup.kernel_routing import Address
+from smeg.model.routes.provider_states import ProviderState, provider_states
+from smeg.model.settings.service_addresses import ServiceAddress
+from smeg.problems.kind import DEFAULT_REMEDY
+from smeg.problems.routes import NO_PROVIDER, PROVIDER_UNAVAILABLE
+
+_MAX_NOTES = 8
+
+
+class ServiceReport(Struct, frozen=True):
+    view: MeshView
+    own: NodeKey
+    service: ServiceAddress
+    providers: list[ProviderState]
+
+    @property
+    def title(self) -> str:
+        return f"the service {self.service.name} in {self.view.name}"
+
+    @property
+    def healthy(self) -> list[NodeKey]:
+        return [each.node for each in self.providers if each.state == "healthy"]
+
+    @property
+    def unavailable(self) -> list[ProviderState]:
+        return [each for each in self.providers if each.state != "healthy"]
+
+    @property
+    def used(self) -> NodeKey | None:
+        """The provider to which this node's connections go. A healthy provider uses itself."""
+        if self.own in self.healthy:
+            return self.own
+        prefix = ipv4.mapped(self.service.network)
+        routes = self.view.routes.ipv4 if self.view.routes is not None else ()
+        return next((route.via for route in routes if route.prefix == prefix and route.via in self.healthy), None)
+
+    def name_of(self, node: NodeKey) -> str:
+        return "this node" if node == self.own else self.view.display_name(node)
+
+    def describe_unavailable(self, provider: ProviderState) -> str:
+        return f"{self.name_of(provider.node)} does not serve {self.service.name}: {provider.reason}"
+
+    def row(self) -> ServiceAddressRow:
+        used = self.used
+        providers: list[ProviderRow] = [
+            {
+                **self.view.node_reference(each.node),
+                "state": each.state,
+                "reason": each.reason,
+                "used": each.node == used,
+            }
+            for each in self.providers
+        ]
+        return {
+            "name": self.service.name,
+            "mesh": self.view.name,
+            "address": str(self.service.address),
+            "ports": self.service.port_texts,
+            "check": self.service.check_path,
+            "providers": providers,
+        }
+
+    def status_row(self) -> ServiceInUse:
+        used = self.used
+        provider = self.view.node_reference(used) if used is not None else None
+        return {"name": self.service.name, "mesh": self.view.name, "provider": provider}
+
+
+def service_reports(views: Iterable[MeshView], own: NodeKey) -> Iterator[ServiceReport]:
+    for view in views:
+        services = view.facts.settings.service_addresses
+        for name, providers in provider_states(view.facts, view.pruned).items():
+            yield ServiceReport(view, own, services[name], providers)
+
+
+def service_at(views: Iterable[MeshView], own: NodeKey, address: Address) -> ServiceReport | None:
+    return next((each for each in service_reports(views, own) if each.service.address == address), None)
+
+
+def service_notes(views: Iterable[MeshView], own: NodeKey) -> list[Problem]:
+    """These are no problems of this node, even if it is the provider: the check of a standby database has to fail."""
+    outages = []
+    degraded = []
+    for report in service_reports(views, own):
+        if not report.healthy:
+            reasons = "; ".join(f"{report.name_of(each.node)}: {each.reason}" for each in report.unavailable)
+            outages.append(NO_PROVIDER.problem(f"{report.title} has no healthy provider ({reasons})"))
+            continue
+        for provider in report.unavailable:
+            degraded.append(_unavailable_note(report, provider))
+    return [*outages, *degraded][:_MAX_NOTES]
+
+
+def _unavailable_note(report: ServiceReport, provider: ProviderState) -> Problem:
+    message = f"{report.name_of(provider.node)} does not serve {report.service.name} in {report.view.name}"
+    name = report.view.display_name(provider.node)
+    remedy = DEFAULT_REMEDY if provider.state == "failing" else provider.state
+    return PROVIDER_UNAVAILABLE.problem(f"{message}: {provider.reason}", remedy, name=name)

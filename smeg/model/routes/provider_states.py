@@ -1,0 +1,59 @@
+"""Derives the state of each provider of a service address, from what it has published and from the failure detector.
+
+`shares`, `why`, `status`, the metrics and the alerts all use this, so that they agree.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Container
+from typing import Literal
+
+from msgspec import Struct
+
+from smeg.documents.keys import NodeKey
+from smeg.model.addressing import ipv4
+from smeg.model.mesh_facts import MeshFacts
+from smeg.model.routes.withheld_offers import withheld_offers
+from smeg.model.settings.service_addresses import ServiceAddress
+
+State = Literal["healthy", "failing", "offline", "pending", "removed"]
+
+
+class ProviderState(Struct, frozen=True):
+    node: NodeKey
+    state: State
+    reason: str = ""
+    """Why it does not serve, as a clause in which "it" is the provider."""
+
+
+def provider_states(facts: MeshFacts, failed: Container[NodeKey]) -> dict[str, list[ProviderState]]:
+    """The providers of each service, by its name. Those that the admin has named come first, in that order."""
+    services = facts.settings.service_addresses
+    if not services:
+        return {}
+    withheld = withheld_offers(facts.members, facts.annexes)
+
+    def state_of(node: NodeKey, service: ServiceAddress, is_offering: bool) -> ProviderState:
+        # What a failed member has published is stale.
+        if node in failed:
+            return ProviderState(node, "offline", "it is offline")
+        if node not in facts.members:
+            return ProviderState(node, "removed", "it is no longer a member")
+        if is_offering:
+            return ProviderState(node, "healthy")
+        if reason := withheld.get(node, {}).get(ipv4.mapped(service.network)):
+            return ProviderState(node, "failing", reason)
+        return ProviderState(node, "pending", "it has neither offered the address nor reported a failure")
+
+    states = {}
+    for name, service in services.items():
+        offering = _offering(facts, service)
+        # Any member with a permission for the address can offer it, and then gets connections.
+        nodes = dict.fromkeys((*service.providers, *offering))
+        states[name] = [state_of(node, service, node in offering) for node in nodes]
+    return states
+
+
+def _offering(facts: MeshFacts, service: ServiceAddress) -> list[NodeKey]:
+    location = service.name, service.network
+    return [node for node, shares in facts.shares.items() if any(share.location == location for share in shares)]
