@@ -7,4 +7,6 @@ When a machine loses power:
    start the member's timer, so this node's own outage raises no alarm.
 3. At the timer's end, `sender.py` has the actor post the alert, and retries until the webhook accepts it.
 4. The actor saves the member as reported, so that a restart does not repeat the alert.
+
+A service address without a healthy provider takes the same way.
 """

@@ -1,15 +1,14 @@
-"""Times the outages and recoveries of the watched members, and says which ones are due to be reported.
+"""Times the outages and recoveries of the watched members and services, and says which ones are due to be reported.
 
 It keeps no queue of events. What is due follows from the present state and from what was reported, so a retry sends
-what is true then. Times are monotonic seconds.
+what is true then. A service counts as `pruned` while it has no provider. Times are monotonic seconds.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 
-from smeg.documents.keys import NodeKey
-from smeg.model.alerts.alert import State
+from smeg.model.alerts.alert import State, Subject
 from smeg.schedule import Schedule
 
 RECOVERY_SECONDS = 30.0
@@ -22,20 +21,20 @@ GATHER_SECONDS = 5.0
 
 
 class Outages:
-    def __init__(self, reported: Iterable[NodeKey]) -> None:
+    def __init__(self, reported: Iterable[Subject]) -> None:
         self.reported = frozenset(reported)
         self._unconfirmed = self.reported
         """The members that were reported before this start, and have not been pruned since."""
-        self._watched: frozenset[NodeKey] = frozenset()
-        self._pruned: frozenset[NodeKey] = frozenset()
-        self._alive: frozenset[NodeKey] = frozenset()
-        self._offline_at: dict[NodeKey, float] = {}
+        self._watched: frozenset[Subject] = frozenset()
+        self._pruned: frozenset[Subject] = frozenset()
+        self._alive: frozenset[Subject] = frozenset()
+        self._offline_at: dict[Subject, float] = {}
         """When to report each pruned member whose timer runs."""
-        self._back_at: dict[NodeKey, float] = {}
+        self._back_at: dict[Subject, float] = {}
         """When to report the recovery of each reported member that is alive."""
 
     @property
-    def untimed(self) -> frozenset[NodeKey]:
+    def untimed(self) -> frozenset[Subject]:
         """The unreported outages whose timers wait until the webhook is reached."""
         return self._pruned.difference(self.reported, self._offline_at)
 
@@ -44,7 +43,7 @@ class Outages:
         return bool(self._back_at or self._pruned - self.reported)
 
     def observe(
-        self, watched: frozenset[NodeKey], pruned: frozenset[NodeKey], alive: frozenset[NodeKey], now: float
+        self, watched: frozenset[Subject], pruned: frozenset[Subject], alive: frozenset[Subject], now: float
     ) -> None:
         """A member may be neither `pruned` nor `alive`, such as while its daemon restarts."""
         self._watched = watched
@@ -53,7 +52,7 @@ class Outages:
         self._unconfirmed -= pruned
         self._update_timers(now)
 
-    def start_timers(self, members: frozenset[NodeKey], end: float) -> None:
+    def start_timers(self, members: frozenset[Subject], end: float) -> None:
         self._offline_at |= dict.fromkeys(members & self.untimed, end)
 
     def cancel_timers(self) -> None:
@@ -66,7 +65,7 @@ class Outages:
         self._back_at.clear()
         self._update_timers(now)
 
-    def due(self, schedule: Schedule) -> dict[NodeKey, State]:
+    def due(self, schedule: Schedule) -> dict[Subject, State]:
         """The changes for one message. Empty if it is too early."""
         times = self._offline_at | self._back_at
         if not times:
@@ -78,7 +77,7 @@ class Outages:
         members = (key for key, time in times.items() if time <= schedule.now)
         return {key: "online" if key in self.reported else "offline" for key in members}
 
-    def delivered(self, changes: Mapping[NodeKey, State], now: float) -> None:
+    def delivered(self, changes: Mapping[Subject, State], now: float) -> None:
         offline = {key for key, state in changes.items() if state == "offline"}
         self.reported = self.reported.difference(changes) | offline
         self._unconfirmed = self._unconfirmed.difference(changes)
@@ -92,5 +91,5 @@ class Outages:
         recovering = self.reported & self._alive
         self._back_at = {key: self._back_at.get(key, now + self._recovery_seconds(key)) for key in recovering}
 
-    def _recovery_seconds(self, key: NodeKey) -> float:
+    def _recovery_seconds(self, key: Subject) -> float:
         return UNCONFIRMED_SECONDS if key in self._unconfirmed else RECOVERY_SECONDS

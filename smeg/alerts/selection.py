@@ -1,4 +1,4 @@
-"""Selects the members that a sender watches.
+"""Selects the members and services that a sender watches.
 
 A name is bound to a key once. So a member stays watched after a rename, and cannot hide by taking an ignored name.
 """
@@ -69,6 +69,14 @@ class Selection:
         else:
             wanted = {key for key, member in self._members.table.items() if not member.is_temporary}
         return frozenset(wanted - self._matching(subscription.ignore, bindings) - {self._own})
+
+    def watched_services(self, subscription: Subscription, bindings: Mapping[str, NodeKey]) -> frozenset[str]:
+        """All of them, or with `--watch` those that a watched member provides."""
+        services = self._settings.service_addresses
+        if not subscription.watch:
+            return frozenset(services)
+        members = self.watched(subscription, bindings)
+        return frozenset(name for name, service in services.items() if not members.isdisjoint(service.providers))
 
     def unmatched(self, subscription: Subscription, bindings: Mapping[str, NodeKey]) -> list[str]:
         """The selectors to watch that match no member."""

@@ -11,14 +11,15 @@ from smeg import messages as m
 from smeg.alerts.outages import Outages
 from smeg.alerts.selection import Selection
 from smeg.backoff import Backoff
-from smeg.commands.alerts import WatchedMember, WebhookRow
+from smeg.commands.alerts import WatchedMember, WatchedService, WebhookRow
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
-from smeg.model.alerts.alert import Alert, Change, State
+from smeg.model.alerts.alert import Alert, Change, State, Subject
 from smeg.model.alerts.subscription import SavedAlerts, Subscription
 from smeg.model.alerts.webhook import Attempt
 from smeg.model.membership.members import Members
+from smeg.model.routes.provider_states import provider_states
 from smeg.problems.daemon import NOTIFY_FAILED, NOTIFY_UNMATCHED
 from smeg.replacing import replace
 from smeg.schedule import Schedule
@@ -53,6 +54,11 @@ class MeshState(Struct, frozen=True):
         """A metered client leaves pruning to its peers, so without any it has only its own timeouts."""
         return self.liveness.pruned | self.liveness.timed_out_peers if self.is_isolated else self.liveness.pruned
 
+    def served(self, absent: frozenset[NodeKey]) -> frozenset[str]:
+        """The services that have a healthy provider besides the `absent` members."""
+        states = provider_states(self.facts.facts, absent)
+        return frozenset(name for name in states if any(each.state == "healthy" for each in states[name]))
+
     @property
     def selection(self) -> Selection:
         return Selection(self.members, self.facts.facts.settings, self.own)
@@ -63,7 +69,7 @@ class Job(Struct, frozen=True, eq=False):
 
     subscription: Subscription
     alert: Alert | None = None
-    changes: Mapping[NodeKey, State] = {}
+    changes: Mapping[Subject, State] = {}
 
 
 class Sender:
@@ -72,12 +78,13 @@ class Sender:
         self._added = saved.added
         self._bindings = saved.bindings
         self._url_hash = sha256(subscription.url.secret.encode()).hexdigest()
-        self._outages = Outages(saved.reported if saved.reported_to == self._url_hash else ())
+        reported: list[Subject] = [*saved.reported, *saved.reported_services]
+        self._outages = Outages(reported if saved.reported_to == self._url_hash else ())
         self._backoff = Backoff(None, FIRST_RETRY_SECONDS, LONGEST_RETRY_SECONDS, 2 * LONGEST_RETRY_SECONDS)
         self._retry_at = now
         self._job: Job | None = None
-        self._probed: frozenset[NodeKey] = frozenset()
-        """The members whose timers start if the running job connects."""
+        self._probed: frozenset[Subject] = frozenset()
+        """The subjects whose timers start if the running job connects."""
         self._failure: Attempt | None = None
         self._mesh = mesh
         self._select()
@@ -89,16 +96,16 @@ class Sender:
 
     @property
     def saved(self) -> SavedAlerts:
-        return SavedAlerts(self._added, self._bindings, self._outages.reported, self._url_hash)
+        members = frozenset(each for each in self._outages.reported if not isinstance(each, str))
+        return SavedAlerts(self._added, self._bindings, members, self._url_hash, self._reported_services)
 
     def observe(self, mesh: MeshState, now: float) -> None:
         has_new_facts = mesh.facts is not self._mesh.facts
         self._mesh = mesh
         if has_new_facts:
             self._select()
-        # A client that reaches no peer never prunes other clients.
-        alive = frozenset() if mesh.is_isolated else self._watched - mesh.liveness.offline
-        self._outages.observe(self._watched, mesh.failed, alive, now)
+        watched = frozenset[Subject]().union(self._watched, self._services, self._services_in_change())
+        self._outages.observe(watched, self._failed(), self._alive(), now)
 
     def restart_timers(self, now: float) -> None:
         """After a gap in this node's knowledge, such as a suspension."""
@@ -106,8 +113,8 @@ class Sender:
         self._outages.restart(now)
 
     def test_job(self) -> Job:
-        """The test message names the members that are offline already."""
-        changes: dict[NodeKey, State] = dict.fromkeys(self._watched & self._mesh.failed, "offline")
+        """The test message names the members and services that are offline already."""
+        changes: dict[Subject, State] = dict.fromkeys(self._failed(), "offline")
         return Job(self.subscription, replace(self._alert(changes), is_test=True), changes)
 
     def next_job(self, schedule: Schedule) -> Job | None:
@@ -157,6 +164,11 @@ class Sender:
     def row(self) -> WebhookRow:
         mesh, subscription = self._mesh, self.subscription
         watched = map(self._watched_member, self._watched)
+        failed = self._failed()
+        services = [
+            WatchedService(name=name, offline=name in failed, reported=name in self._outages.reported)
+            for name in sorted(self._services)
+        ]
         return WebhookRow(
             mesh={"name": mesh.name, "id": mesh.facts.mesh},
             sender={"node": node_id(mesh.own), "name": self._name_of(mesh.own)},
@@ -166,6 +178,7 @@ class Sender:
             watch=list(subscription.watch),
             ignore=list(subscription.ignore),
             watched=sorted(watched, key=lambda each: (each["name"], each["node"])),
+            services=services,
             configured=self.is_configured,
             error=self._failure.error if self._failure is not None else "",
         )
@@ -174,18 +187,48 @@ class Sender:
     def _is_unreachable(self) -> bool:
         return self._failure is not None and not self._failure.status
 
+    @property
+    def _reported_services(self) -> frozenset[str]:
+        return frozenset(each for each in self._outages.reported if isinstance(each, str))
+
+    def _failed(self) -> frozenset[Subject]:
+        mesh = self._mesh
+        return (self._watched & mesh.failed) | (self._services - mesh.served(absent=mesh.failed))
+
+    def _alive(self) -> frozenset[Subject]:
+        mesh = self._mesh
+        if mesh.is_isolated:
+            # A client that reaches no peer never prunes other clients, so it can vouch only for itself.
+            return self._services & mesh.served(absent=frozenset(mesh.members) - {mesh.own})
+        offline = mesh.liveness.offline
+        return (self._watched - offline) | (self._services & mesh.served(absent=offline))
+
+    def _services_in_change(self) -> set[str]:
+        """`name add --replace` signs a record and an entry, which may arrive apart. Between them the service does not
+        exist, but its recovery is still owed."""
+        settings = self._mesh.facts.facts.settings
+        missing = self._reported_services - settings.service_addresses.keys()
+        return {name for name in missing if name in settings.dns_records.by_key}
+
     def _select(self) -> None:
         selection = self._mesh.selection
         if self.is_configured:
             self._bindings = selection.bind_missing(self.subscription, self._bindings)
         self._watched = selection.watched(self.subscription, self._bindings)
+        self._services = selection.watched_services(self.subscription, self._bindings)
         self._unmatched = selection.unmatched(self.subscription, self._bindings)
 
-    def _alert(self, states: Mapping[NodeKey, State]) -> Alert:
-        changes = [Change(self._name_of(key), node_id(key), state) for key, state in states.items()]
-        # Outages come first, because a long message is cut.
-        changes.sort(key=lambda change: (change.state != "offline", change.name, change.id))
+    def _alert(self, states: Mapping[Subject, State]) -> Alert:
+        changes = [self._change(subject, state) for subject, state in states.items()]
+        # Outages come first, and among them services, because a long message is cut.
+        changes.sort(key=lambda change: (change.state != "offline", change.kind != "service", change.name, change.id))
         return Alert(self._mesh.name, self._name_of(self._mesh.own), tuple(changes))
+
+    def _change(self, subject: Subject, state: State) -> Change:
+        if isinstance(subject, str):
+            service = self._mesh.facts.facts.settings.service_addresses[subject]
+            return Change(subject, str(service.address), state, "service")
+        return Change(self._name_of(subject), node_id(subject), state)
 
     def _watched_member(self, key: NodeKey) -> WatchedMember:
         is_offline = key in self._mesh.failed

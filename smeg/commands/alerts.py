@@ -26,6 +26,14 @@ class WatchedMember(NodeName):
     """Whether the webhook was told that the member is offline, and not yet that it is back."""
 
 
+class WatchedService(TypedDict):  # A service address, from `name add --served-by`.
+    name: str
+    offline: bool
+    """Whether this node sees no healthy provider now."""
+    reported: bool
+    """Whether the webhook was told that, and not yet that the service is back."""
+
+
 class WebhookRow(TypedDict):
     mesh: MeshName
     sender: NodeName
@@ -41,6 +49,8 @@ class WebhookRow(TypedDict):
     """The names and tags not to watch."""
     watched: list[WatchedMember]
     """The members that are watched now, sorted by name."""
+    services: list[WatchedService]
+    """The services that are watched now, sorted by name."""
     configured: bool
     """Whether the webhook comes from the configuration key `notify`, and not from a command."""
     error: str

@@ -22,13 +22,15 @@ export function alertState(world, mesh, webhooks) {
     const command = `sudo smeg-cli notify add ${readable(mesh.name)} URL`;
     return [hint(`${world.ownName} sends no alerts. To hear when a machine goes offline, run \`${command}\` there.`)];
   }
-  const [{ host, format, after, watched, error, configured }] = webhooks;
+  const [{ host, format, after, watched, services = [], error, configured }] = webhooks;
+  const subjects = [...watched, ...services];
   const facts = {
     Webhook: `${host} (${format})`,
     After: `${delay(after)} offline`,
     Watched: names(watched) || "nobody",
-    "Reported offline": names(watched.filter((one) => one.reported)),
-    "Not reported yet": names(watched.filter((one) => one.offline && !one.reported)),
+    Services: names(services),
+    "Reported offline": names(subjects.filter((one) => one.reported)),
+    "Not reported yet": names(subjects.filter((one) => one.offline && !one.reported)),
     "Last error": error,
   };
   const known = Object.entries(facts).filter(([, value]) => value);

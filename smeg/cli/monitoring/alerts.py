@@ -25,6 +25,7 @@ from smeg.commands.alerts import (
     AddWebhookRequest,
     BodyFormat,
     WatchedMember,
+    WatchedService,
     WebhookList,
     WebhookRow,
 )
@@ -59,6 +60,7 @@ def notify() -> None:
     """Get an alert when a machine goes offline, and when it is back.
 
     This machine posts the alerts to a webhook, such as one of ntfy or Slack. So use a machine that is always on.
+    It also reports a service from `name add --served-by` that has no healthy provider.
     """
 
 
@@ -154,7 +156,7 @@ def _show_webhooks(result: WebhookList) -> None:
 
 
 def _show_webhook(webhook: WebhookRow) -> None:
-    watched = webhook["watched"]
+    watched: list[WatchedMember | WatchedService] = [*webhook["watched"], *webhook["services"]]
     origin = ", from the configuration" if webhook["configured"] else ""
     fields = {
         "mesh": webhook["mesh"]["name"],
@@ -162,7 +164,8 @@ def _show_webhook(webhook: WebhookRow) -> None:
         "after": f"{duration_text(webhook['after'])} offline",
         "only": ", ".join(webhook["watch"]),
         "ignored": ", ".join(webhook["ignore"]),
-        "watched": _names(watched) or "nobody",
+        "watched": _names(webhook["watched"]) or "nobody",
+        "services": _names(webhook["services"]),
         "reported offline": _names(each for each in watched if each["reported"]),
         "not reported yet": _names(each for each in watched if each["offline"] and not each["reported"]),
         "last error": webhook["error"],
@@ -170,7 +173,7 @@ def _show_webhook(webhook: WebhookRow) -> None:
     show_fields((label, value) for label, value in fields.items() if value)
 
 
-def _names(members: Iterable[WatchedMember]) -> str:
+def _names(members: Iterable[WatchedMember | WatchedService]) -> str:
     names = [member["name"] for member in members]
     shown = ", ".join(names[:_MAX_NAMED])
     omitted = len(names) - _MAX_NAMED

@@ -1,4 +1,4 @@
-"""Reads and writes a mesh's `notify.json`: the webhook from `notify add`, and the members that were reported.
+"""Reads and writes a mesh's `notify.json`: the webhook from `notify add`, and what was reported to it.
 
 The file is in the mesh's folder, so it ends with the membership. No error quotes it, because the URL is a password.
 """
@@ -35,6 +35,7 @@ class _Contents(Struct):
     bindings: dict[str, NodeKey]
     reported: list[NodeKey]
     reported_to: str
+    reported_services: list[str] = []
 
 
 class AlertsFiles:
@@ -58,7 +59,8 @@ def _encode(saved: SavedAlerts) -> bytes:
     webhook = None
     if (added := saved.added) is not None:
         webhook = _Webhook(added.url.secret, added.format, added.watch, added.ignore, added.after)
-    contents = _Contents(webhook, dict(saved.bindings), sorted(saved.reported), saved.reported_to)
+    services = sorted(saved.reported_services)
+    contents = _Contents(webhook, dict(saved.bindings), sorted(saved.reported), saved.reported_to, services)
     return msgspec.json.encode(contents) + b"\n"
 
 
@@ -68,7 +70,8 @@ def _parse(data: bytes) -> SavedAlerts:
     except (msgspec.DecodeError, RecursionError):
         raise ValueError("it does not have the settings of `notify`") from None
     added = _subscription(contents.webhook) if contents.webhook is not None else None
-    return SavedAlerts(added, contents.bindings, frozenset(contents.reported), contents.reported_to)
+    services = frozenset(contents.reported_services)
+    return SavedAlerts(added, contents.bindings, frozenset(contents.reported), contents.reported_to, services)
 
 
 def _subscription(webhook: _Webhook) -> Subscription:

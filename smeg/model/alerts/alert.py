@@ -12,6 +12,7 @@ from typing import Literal
 from msgspec import Struct, json
 
 from smeg.dns_labels import label, readable
+from smeg.documents.keys import NodeKey
 from smeg.model.alerts.webhook import BodyFormat
 
 MAX_TEXT_BYTES = 1900
@@ -19,15 +20,24 @@ MAX_TEXT_BYTES = 1900
 CONTENT_TYPES: dict[BodyFormat, str] = {"text": "text/plain; charset=utf-8", "json": "application/json"}
 
 State = Literal["offline", "online"]
-_WORDS: dict[State, str] = {"offline": "is offline", "online": "is back online"}
+Kind = Literal["member", "service"]
+Subject = NodeKey | str
+"""A member, or the name of a service address."""
+_SENTENCES: dict[tuple[Kind, State], str] = {
+    ("member", "offline"): "{name} in {mesh} is offline",
+    ("member", "online"): "{name} in {mesh} is back online",
+    ("service", "offline"): "the service {name} in {mesh} has no healthy provider",
+    ("service", "online"): "the service {name} in {mesh} has a healthy provider again",
+}
 
 
 class Change(Struct, frozen=True):
-    """A subject, such as a member, has a new state."""
+    """A member or a service has a new state. The `id` of a service is its address."""
 
     name: str
     id: str
     state: State
+    kind: Kind = "member"
 
 
 class Alert(Struct, frozen=True):
@@ -46,7 +56,8 @@ def alert_text(alert: Alert) -> str:
     lines = [f"Test: {sender} will report here when a member of {mesh} goes offline."] if alert.is_test else []
     for change in alert.changes:
         name = readable(_as_label(change.name))
-        lines.append(f"{name} in {mesh} {_WORDS[change.state]} (seen from {sender})")
+        sentence = _SENTENCES[change.kind, change.state].format(name=name, mesh=mesh)
+        lines.append(f"{sentence} (seen from {sender})")
     return "\n".join(_shortened(lines))
 
 
@@ -54,7 +65,7 @@ def alert_body(alert: Alert, body_format: BodyFormat) -> bytes:
     text = alert_text(alert)
     if body_format == "text":
         return text.encode()
-    events = [Change(_as_label(change.name), change.id, change.state) for change in alert.changes]
+    events = [Change(_as_label(change.name), change.id, change.state, change.kind) for change in alert.changes]
     # Slack, Mattermost and Telegram read `text`, Discord reads `content`, and Gotify reads `message`.
     for_people = {"text": text, "content": text, "message": text}
     for_programs = {"mesh": _as_label(alert.mesh), "sender": _as_label(alert.sender), "events": events}

@@ -41,7 +41,9 @@ class SavedAlerts(Struct, frozen=True):
     reported: frozenset[NodeKey] = frozenset()
     """The members that were reported as offline, and not yet as back."""
     reported_to: str = ""
-    """A hash of the URL that knows of `reported`."""
+    """A hash of the URL that knows of `reported` and `reported_services`."""
+    reported_services: frozenset[str] = frozenset()
+    """The names of the services that were reported to have no provider, and not yet as back."""
 
 
 def selector(text: str) -> str:
