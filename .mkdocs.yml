@@ -26,6 +26,7 @@ nav:
       - Networking:
           - guides/nat-traversal.md
           - guides/subnet-routers.md
+          - guides/services.md
           - guides/exit-nodes.md
           - guides/bridges.md
           - guides/dns.md
