@@ -66,6 +66,8 @@ class Entity(Struct, frozen=True):
     """The inactive one of a device's two peers. It installs the device's rules before a failover."""
     mesh_networks: tuple[Network, ...] = ()
     """The networks of the mesh that contain a member's addresses."""
+    is_service: bool = False
+    """Whether this subnet is a service address. Its `via` are the providers."""
 
     def is_protected_by(self, node: NodeKey) -> bool:
         """Whether `node` enforces the rules for packets to this entity."""
@@ -198,7 +200,8 @@ def _networks(facts: MeshFacts, advertisers: Annexes) -> Iterable[Entity]:
             networks: tuple[Network, ...] = (share.network, mapped_prefix) if mapped_prefix else (share.network,)
             routers.setdefault((share.site, networks), set()).add(node)
     # The rules of a service address hold whether or not a provider offers it now.
-    for service in facts.settings.service_addresses.values():
+    services = {(each.name, each.network): each for each in facts.settings.service_addresses.values()}
+    for service in services.values():
         providers = (key for key in service.providers if key in facts.members)
         routers.setdefault((service.name, (service.network, service.network)), set()).update(providers)
     for node, annexes in advertisers.items():
@@ -210,6 +213,7 @@ def _networks(facts: MeshFacts, advertisers: Annexes) -> Iterable[Entity]:
         if isinstance(prefix := networks[0], IPv4Network):
             is_shadowed = first_site.get(prefix, site) != site
             entity = replace(entity, both_ways=(site, prefix) in both_ways, is_shadowed=is_shadowed)
+            entity = replace(entity, is_service=(site, prefix) in services)
         yield entity
 
 

@@ -91,6 +91,9 @@ class _TargetBuilder:
         if is_self:
             for service in DNS:
                 by_service[service] |= self._own_devices
+        if entity.is_service:
+            # A healthy provider uses itself without a rule, and must not lose the service when its check fails.
+            unrestricted |= self._access.where(lambda each: each.kind is Kind.MEMBER and each.via <= entity.via)
         # The WireGuard configuration of a masqueraded device has no default route.
         masqueraded = 0 if entity.kind is Kind.INTERNET else self._masqueraded_by_others
         services = {

@@ -252,6 +252,8 @@ def _exemption(source: Entity, destination: Entity) -> str:
     if source.kind is Kind.MEMBER and source.via & destination.via:
         if destination.kind is Kind.DEVICE:
             return "a host always reaches its own phones"
+        if destination.is_service:
+            return "a provider always reaches its own service"
         if destination.kind is Kind.NETWORK:
             return "a host always reaches the subnets that it shares"
     return ""

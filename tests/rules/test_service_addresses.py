@@ -1,0 +1,44 @@
+"""The ACL tells a service address from its providers, even while none of them offers it."""
+
+from ipaddress import IPv4Address
+
+import pytest
+
+from smeg.documents.addresses import overlay_prefix
+from smeg.model.settings.service_addresses import PortRange, ServiceAddress
+from smeg.rules.entities import known_entities, member_entity
+from smeg.rules.services import Service
+from smeg.rules.signed_rules import check
+from smeg.rules.targets import targets
+from tests.helpers.builders import MadeMesh, NodeStore
+from tests.helpers.mesh_facts import facts_of
+
+MESH = MadeMesh("services")
+NODES = {name: MESH.founder(name) for name in ("web1", "web2", "laptop")}
+HTTP = Service("tcp", 80, 80)
+
+
+def allowed_at_web1(rule):
+    """The members that reach the service, and those that reach web1 itself."""
+    store = NodeStore(MESH.id)
+    store.take(document for node in NODES.values() for document in node.documents())
+    facts = facts_of(MESH.id, store.members)
+    address = IPv4Address(facts.network[191 * 256 + 9])
+    wiki = ServiceAddress("wiki", address, (NODES["web1"].key, NODES["web2"].key), (PortRange("tcp", 80, 80),))
+    vars(facts.settings)["service_addresses"] = {"wiki": wiki}
+    entities = known_entities(facts)
+    checked = check(f"allow: [{rule}]", entities, {})
+    assert (checked.mistakes, checked.warnings) == ([], [])
+    found = targets(checked.signed.access(entities), NODES["web1"].key, [overlay_prefix(MESH.id), facts.network])
+    (service,) = (target for target in found if wiki.network in target.networks)
+    (own,) = (target for target in found if target.is_self)
+    sources = {name: member_entity(facts, node.key).real_prefix for name, node in NODES.items()}
+    return [{name for name, source in sources.items() if target.allows(source, HTTP)} for target in (service, own)]
+
+
+@pytest.mark.parametrize(
+    ("destination", "at_service", "at_web1"),
+    [("'site:wiki'", {"web1", "web2", "laptop"}, set()), ("web1", {"web1", "web2"}, {"laptop"})],
+)
+def test_a_rule_opens_either_the_service_or_its_provider_and_providers_need_none(destination, at_service, at_web1):
+    assert allowed_at_web1(f"{{from: laptop, to: {destination}}}") == [at_service, at_web1]
