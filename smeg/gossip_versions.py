@@ -24,7 +24,7 @@ from __future__ import annotations
 
 from typing import Final
 
-VERSION = 11
+VERSION = 12
 """The version that this release speaks. It is raised for every new payload kind on which others may rely.
 
 Nodes drop unknown kinds, so a sender must not depend on a kind that the receiver's version lacks.
@@ -152,3 +152,8 @@ class Since:
     `smeg/model/membership/rings.py`."""
     PUBLIC_DNS: Final = 11
     """An older spare that is no exit node resolves only mesh names for remote devices: `smeg/steps/devices.py`."""
+
+    # Release 1.9 speaks version 12.
+
+    SERVICE_ADDRESSES: Final = 12
+    """Older members use service addresses, but cannot be their providers: `smeg/local/admin/service_definitions.py`."""

@@ -151,6 +151,7 @@ def _add_device(context: CommandContext, arguments: AddDeviceRequest) -> list[Me
 
 
 @handles(names.ADD_NAME)
+@handles(names.ADD_SERVICE_ADDRESS)
 @handles(names.FORWARD_DOMAIN)
 @handles(names.REMOVE_NAME)
 def _change_dns_records(context: CommandContext, arguments: InMesh) -> list[Message]:

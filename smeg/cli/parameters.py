@@ -165,6 +165,23 @@ class FileOrText(click.types.StringParamType):
         return FILE.shell_complete(ctx, param, incomplete)
 
 
+class ReplaceableArgument(click.Argument):
+    """A last argument that is required, unless the option with the parameter name `replaced_by` is given."""
+
+    def __init__(self, param_decls: Sequence[str], replaced_by: str, **attrs: Any) -> None:
+        super().__init__(param_decls, **attrs)
+        self.replaced_by = replaced_by
+
+    def handle_parse_result(
+        self, ctx: click.Context, opts: Mapping[str, Any], args: list[str]
+    ) -> tuple[Any, list[str]]:
+        name = str(self.name)
+        if self.replaced_by in opts and not isinstance(opts.get(name), str):
+            ctx.params[name] = None
+            return None, args
+        return super().handle_parse_result(ctx, opts, args)
+
+
 class MeshArgument(click.Argument):
     """An optional first argument, usually MESH, that precedes required arguments.
 
@@ -174,7 +191,7 @@ class MeshArgument(click.Argument):
     def handle_parse_result(
         self, ctx: click.Context, opts: Mapping[str, Any], args: list[str]
     ) -> tuple[Any, list[str]]:
-        names = [str(each.name) for each in _arguments(ctx)]
+        names = [str(each.name) for each in _arguments(ctx) if not _is_replaced(each, opts)]
         *earlier, last = (opts.get(name) for name in names)
         last_is_unset = not isinstance(last, str)  # It is then click's marker for "no value".
         if last_is_unset and self._is_omitted(ctx, earlier):
@@ -207,6 +224,10 @@ class MeshArgument(click.Argument):
 
 def _arguments(context: click.Context) -> list[click.Argument]:
     return [each for each in context.command.params if isinstance(each, click.Argument)]
+
+
+def _is_replaced(argument: click.Argument, opts: Mapping[str, Any]) -> bool:
+    return isinstance(argument, ReplaceableArgument) and argument.replaced_by in opts
 
 
 def mesh_argument(command: _F) -> _F:

@@ -31,6 +31,8 @@ class NameRow(TypedDict):
     site: str | None
     servers: list[str]
     """For a forwarded domain: its one or two servers, each with its port unless that is 53."""
+    served_by: NotRequired[list[str]]
+    """Only for a service address: the names of its providers, healthy or not."""
     state: NameState
     """Whether the name works on this host. With `not-accepted`, the host has not accepted the domain. With `needs-dns`,
     the name needs DNS, but the host has only a hosts file. With `not-served`, the host has neither. With `no-target`,
@@ -103,6 +105,33 @@ class ChangedName(Changed):
     """Reasons why the name may not work as intended. The members in `refused` are among these reasons."""
 
 
+class AddServiceAddressRequest(InMesh):
+    name: Annotated[str, Constraints(low=1, high=256, example="shop")]
+    """A label in the mesh's zone. Access rules name the service as `site:NAME`."""
+    providers: list[Annotated[str, Constraints("name or id", example="web")]]
+    """The members that serve the address, each while its health check passes."""
+    ports: list[Annotated[str, Constraints(low=1, high=40, example="8080")]]
+    """As in access rules: `53` is TCP and UDP, and `7000/udp` only UDP. The check connects to the first TCP port."""
+    check: NotRequired[Annotated[str, Constraints(low=1, high=256, example="/healthz")] | None]
+    """A path for which the check sends an HTTP GET, and wants the status 2xx or 3xx."""
+    replace: NotRequired[bool]
+    """Change an existing record. A service keeps its address."""
+
+
+class ChangedServiceAddress(Changed):
+    name: str
+    """The full name."""
+    address: str
+    ports: list[str]
+    warnings: list[str]
+    """Reasons why the service may not fail over as intended."""
+
+
+ADD_SERVICE_ADDRESS = Command(
+    "add-service-address", AddServiceAddressRequest, ChangedServiceAddress,
+    "Give several members one name and one address, with failover. Needs the mesh's admin key on this node.",
+    actor="mesh", effect="update", requires=("documents",), http=Http("PUT /meshes/{mesh}/service-addresses/{name}"),
+)  # fmt: skip
 ADD_NAME = Command(
     "add-name", AddRecordRequest, ChangedName,
     "Add a DNS record for a member, or an address in a shared subnet. Needs the mesh's admin key on this node.",
@@ -115,7 +144,7 @@ FORWARD_DOMAIN = Command(
 )  # fmt: skip
 REMOVE_NAME = Command(
     "remove-name", RecordArguments, ChangedName,
-    "Remove a DNS record or a split DNS domain. Needs the mesh's admin key on this node.",
+    "Remove a DNS record, a service address or a split DNS domain. Needs the mesh's admin key on this node.",
     actor="mesh", effect="update", requires=("documents",), http=Http("DELETE /meshes/{mesh}/names/{name}"),
 )  # fmt: skip
 

@@ -65,7 +65,9 @@ class MeshFacts(Struct, frozen=True, eq=False, dict=True):
     @cached_property
     def has_ipv4_for_all(self) -> bool:
         """Whether all members have an IPv4 address. Otherwise only exit nodes and their users do."""
-        return self.settings.ipv4.for_all or is_ipv4_wanted(self.members, self.annexes)
+        if self.settings.ipv4.for_all or self.settings.service_addresses:
+            return True
+        return is_ipv4_wanted(self.members, self.annexes)
 
     @cached_property
     def numbers(self) -> HostNumbers:
@@ -101,7 +103,13 @@ class MeshFacts(Struct, frozen=True, eq=False, dict=True):
     def sites(self) -> Sites:
         with_range = (share for of_member in self.shares.values() for share in of_member if share in self.ranges)
         permanent_last = sorted(with_range, key=lambda share: -share.tenure)  # The last range of a location wins.
-        return Sites({share.location: self.ranges[share] for share in permanent_last}, first_sites(self.shares))
+        ranges = {share.location: self.ranges[share] for share in permanent_last}
+        # A service keeps its address without a healthy provider, because nginx does not start if a name is unknown.
+        held = set(ranges.values())
+        for service in self.settings.service_addresses.values():
+            if service.network not in held:
+                ranges[service.name, service.network] = service.network
+        return Sites(ranges, first_sites(self.shares))
 
     @cached_property
     def listings_with_evicted(self) -> Mapping[bytes, list[Listing]]:

@@ -224,7 +224,9 @@ class MeshIpv4:
         kept, holders = self._defend_ranges(facts, now)
         if self.initial_sync.is_awaited:
             allowed = [share for share in allowed if share.location in kept.values()]
-        chosen = subnets.allocate_ranges(allowed, holders, self._lost_ranges)
+        services = facts.settings.service_addresses.values()
+        reserved = {each.address.packed[2] for each in services if each.address in self._network}
+        chosen = subnets.allocate_ranges(allowed, holders, self._lost_ranges, reserved)
         self.shares = tuple(self._drop_taken_range(share, holders) for share in chosen)
 
     def _defend_ranges(self, facts: MeshFacts, now: float) -> tuple[dict[Range, Location], dict[Range, Location]]:

@@ -109,6 +109,8 @@ def set_service(
 
     Other members find the service in DNS as _NAME._tcp.ALIAS.MESH.smeg. Announcing it again replaces it. A node can
     announce 16 services with 16 attributes each, and 1536 bytes in all.
+
+    For one address that fails over between several members, use `smeg-cli name add --served-by`.
     """
     service: OwnService = {"name": name.lower(), "port": port, "protocol": protocol, "text": list(texts)}
     message = f"announced {name.lower()} on {protocol} port {port} to {mesh}"

@@ -13,11 +13,21 @@ import click
 
 from smeg.answers.shared.wording import first_few
 from smeg.cli.network.dns_wait import await_record, await_record_checks
+from smeg.cli.network.service_addresses import add_service_address
 from smeg.cli.output import show_rows
-from smeg.cli.parameters import NODE, config_option, mesh_argument
+from smeg.cli.parameters import NODE, ReplaceableArgument, config_option, mesh_argument
 from smeg.cli.program import UNHEALTHY, report, report_with_hint, shared_options, show_done, with_settings
 from smeg.cli.settings import CliSettings
-from smeg.commands.names import ADD_NAME, FORWARD_DOMAIN, LIST_NAMES, REMOVE_NAME, ChangedName, NameList, NameRow
+from smeg.commands.names import (
+    ADD_NAME,
+    FORWARD_DOMAIN,
+    LIST_NAMES,
+    REMOVE_NAME,
+    AddServiceAddressRequest,
+    ChangedName,
+    NameList,
+    NameRow,
+)
 from smeg.domains import is_within
 from smeg.steps.accepted_domains import accept_domain, decline_domain
 from smeg.steps.polling import poll_for
@@ -25,7 +35,7 @@ from smeg.steps.polling import poll_for
 _APPLY_SECONDS = 15.0
 _PRIVATE_TOP_LEVEL = ("corp", "example", "home", "internal", "intranet", "lan", "localdomain", "private", "test")
 """Top-level domains that private networks use, and that the internet does not have."""
-_replace_option = click.option("--replace", is_flag=True, help="Change the target of an existing record.")
+_replace_option = click.option("--replace", is_flag=True, help="Change an existing record.")
 
 
 @click.group("name")
@@ -40,20 +50,51 @@ def names() -> None:
 @names.command()
 @mesh_argument
 @click.argument("name")
-@click.argument("target", type=NODE)
+@click.argument("target", type=NODE, cls=ReplaceableArgument, replaced_by="providers")
 @click.option("--site", help="The site of the address, if several sites have that address.")
+@click.option("--served-by", "providers", type=NODE, multiple=True, metavar="MEMBER",
+              help="Instead of TARGET: a member that serves NAME, with failover; can be repeated.")  # fmt: skip
+@click.option("--port", "ports", multiple=True, metavar="PORT",
+              help="With --served-by: a port, such as 8080 or 7000/udp; can be repeated.")  # fmt: skip
+@click.option("--check", metavar="PATH", help="With --served-by: check with an HTTP GET, such as /healthz.")
 @_replace_option
 @with_settings
-def add(settings: CliSettings, mesh: str, name: str, target: str, site: str | None, replace: bool) -> None:
-    """Add a DNS record for a member, or an address in a shared subnet.
+def add(
+    settings: CliSettings,
+    mesh: str,
+    name: str,
+    target: str | None,
+    site: str | None,
+    replace: bool,
+    providers: tuple[str, ...] = (),
+    ports: tuple[str, ...] = (),
+    check: str | None = None,
+) -> int:
+    """Add a DNS record for a member, an address in a shared subnet, or a service with failover.
 
     A NAME such as wiki means wiki.MESH.smeg. A NAME with a dot is a full name, and may be a wildcard, such as
     '*.lab.example.org'. Only an admin can add records. The command waits up to five seconds until the name resolves on
     this host.
+
+    With --served-by, NAME gets a fixed IPv4 address of its own. Each of these members serves it while its first TCP
+    port accepts connections. The command waits for the first checks, and the exit status is 3 if none passes.
     """
+    if providers:
+        if target is not None or site is not None:
+            raise click.UsageError("--served-by replaces TARGET and --site")
+        if not ports:
+            raise click.UsageError("--served-by needs --port")
+        request = AddServiceAddressRequest(
+            mesh=mesh, name=name, providers=list(providers), ports=list(ports), check=check, replace=replace
+        )
+        return add_service_address(settings, request)
+    if ports or check is not None:
+        raise click.UsageError("--port and --check need --served-by")
+    assert target is not None, "click requires it without --served-by"
     result = settings.ask(ADD_NAME({"mesh": mesh, "name": name, "target": target, "site": site, "replace": replace}))
     warnings = await_record(settings, mesh, result["name"])
     settings.show(result, lambda _: _show_added(result, mesh, f"{result['name']} is a name of {target}", warnings))
+    return 0
 
 
 @names.command()
@@ -96,7 +137,10 @@ def _show_added(result: ChangedName, mesh: str, outcome: str, warnings: list[str
 @click.argument("name")
 @with_settings
 def remove(settings: CliSettings, mesh: str, name: str) -> None:
-    """Remove a DNS record or a split DNS domain, on all members."""
+    """Remove a DNS record or a split DNS domain, on all members.
+
+    The providers of a service lose the permission that `name add --served-by` gave them.
+    """
     result = settings.ask(REMOVE_NAME({"mesh": mesh, "name": name}))
     show_done(settings, result, f"{mesh} no longer has the name {result['name']}")
 
@@ -121,6 +165,8 @@ def _show_names(result: NameList) -> None:
 
 
 def _target_text(row: NameRow) -> str:
+    if providers := row.get("served_by"):
+        return f"{row['target']}, served by {', '.join(providers)}"
     return f"DNS server {', '.join(row.get('servers', [row['target']]))}" if row["forwarded"] else row["target"]
 
 

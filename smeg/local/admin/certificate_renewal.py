@@ -201,6 +201,18 @@ class CertificateRenewer(Behaviour):
             hint = "try again when the nodes that you changed earlier are online"
             raise LocalError("busy", "too many nodes have not received their new certificates yet", hint)
 
+    def try_offer_all(self, grants: Iterable[tuple[Member, Grant]]) -> bool:
+        """Offer each member a certificate with other permissions, or none of them if the annex is too full."""
+        certificates = {member.key: self._sign(member, grant) for member, grant in grants}
+        if not certificates:
+            return True
+        pending = self._pending | certificates
+        if sum(len(each.document.raw) for each in pending.values()) > ANNEX_BYTES:
+            return False
+        self._pending = pending
+        self._check_at = _AT_ONCE
+        return True
+
     def _fits(self, certificate: NodeCertificate) -> bool:
         others = (each for node, each in self._pending.items() if node != certificate.key)
         return sum(len(each.document.raw) for each in (certificate, *others)) <= ANNEX_BYTES

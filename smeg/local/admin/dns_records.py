@@ -1,4 +1,4 @@
-"""Handles the commands by which an admin adds and removes DNS records and split DNS domains.
+"""Handles the commands by which an admin adds and removes DNS records, split DNS domains and service addresses.
 
 All records are one mesh-wide setting: a last-writer-wins map from a record's key to a `RecordWrite`, which has the
 record or a tombstone. A key is relative to the mesh's zone, or ends in a dot if the name is outside that zone. Without
@@ -17,12 +17,15 @@ from smeg.documents.signed_settings import MAX_VALUE_BYTES
 from smeg.documents.version_vectors import ChangeId
 from smeg.domains import DEFAULT_ZONE, MAX_DOMAINS, closest
 from smeg.errors import LocalError
+from smeg.local.admin.certificate_renewal import CertificateRenewer
 from smeg.local.admin.name_targets import TargetFinder
+from smeg.local.admin.service_definitions import define_service, service_warnings
+from smeg.local.admin.service_signing import ServiceSigner
 from smeg.local.changes import Change
 from smeg.local.command_handlers import method_handles
 from smeg.local.context import MeshContext
 from smeg.model.membership.name_resolution import names_of
-from smeg.model.settings import dns_records, split_dns_options
+from smeg.model.settings import dns_records, service_addresses, split_dns_options
 from smeg.model.settings.dns_records import MAX_NAMES, WILDCARD, DnsRecord, DnsRecords, SplitDnsOptions, SubnetHost
 from smeg.model.settings.name_merging import SETTING, RecordWrite, pack
 from smeg.names.external_domains import endpoint_names
@@ -34,9 +37,13 @@ from smeg.rules.verdicts import Evaluator
 
 
 class DnsRecordCommands:
-    """Handles one request. `zone` is this host's `dnsZone`, and `mesh_zones` are the zones of all its meshes."""
+    """Handles one request. `zone` is this host's `dnsZone`, and `mesh_zones` are the zones of all its meshes.
+    Only the node's running `renewer` can give the providers of a service their certificates."""
 
-    def __init__(self, context: MeshContext, zone: str, mesh_zones: Sequence[str]) -> None:
+    def __init__(
+        self, context: MeshContext, zone: str, mesh_zones: Sequence[str], renewer: CertificateRenewer | None = None
+    ) -> None:
+        self._renewer = renewer or CertificateRenewer(context)
         self._context = context
         self._directory = context.directory
         self._zone = zone
@@ -51,11 +58,45 @@ class DnsRecordCommands:
         if record.is_external and record.is_exact and record.base in endpoint_names([self._directory.members]):
             message = f"{record.base} is the endpoint of a member, which must resolve without the mesh"
             raise LocalError("name-taken", message, "choose another name")
-        self._check_can_add(record, arguments)
+        self._check_can_add(record, arguments.get("replace", False))
         warnings = incomplete_name_warnings(self._context.facts, record, self._directory.mesh_name, self._zone)
         documents, response = self._write(record.key, record)
         response["warnings"] += warnings
-        return Change(documents=documents, response=response)
+        return self._with_ended_services(record.key, documents, response)
+
+    @method_handles(commands.ADD_SERVICE_ADDRESS)
+    def add_service(self, arguments: commands.AddServiceAddressRequest) -> Change[commands.ChangedServiceAddress]:
+        """Repeating the command also grants again what a provider has lost, and resolves a conflict."""
+        self._context.authority.require_admin()
+        settings, signer = self._context.facts.settings, ServiceSigner(self._context, self._renewer)
+        service = define_service(self._context, self._parse_key(arguments["name"]), arguments)
+        current = settings.service_addresses.get(service.name)
+        is_redefined = not service.is_defined_like(current)
+        if current is None:
+            self._check_is_unused(service.record)
+        elif is_redefined and not arguments.get("replace"):
+            message = f"{self._full_name(service.name)} is already a service, and this would change it"
+            raise LocalError("name-taken", message, "to change it, add --replace")
+        self._check_can_add(service.record, arguments.get("replace", False))
+        lost_services = service_addresses.lost_changes(
+            settings.merged_names, settings.merged_state(service_addresses.SETTING).concurrent
+        )
+        has_conflict = service.name in settings.merged_names.lost | lost_services
+        response = commands.ChangedServiceAddress(
+            name=self._full_name(service.name),
+            address=str(service.address),
+            ports=service.port_texts,
+            warnings=list(service_warnings(self._context, service)),
+            changed=is_redefined or has_conflict or not signer.is_granted(service),
+        )
+        if not response["changed"]:
+            self._context.committer.raise_if_write_failed()  # An earlier command may have failed to save the grants.
+            return Change(response=response)
+        write, documents = self._sign_write(service.name, service.record)
+        entry = signer.sign_service(service, write)
+        # Publish the entry first. Otherwise a provider would briefly see the record without it, and stop serving.
+        documents = tuple(dict.fromkeys((*entry.documents, *documents)))
+        return Change(documents=documents, response=response, waits_for_annexes=entry.waits_for_annexes)
 
     @method_handles(commands.FORWARD_DOMAIN)
     def forward(self, arguments: commands.ForwardDomainRequest) -> Change[commands.ChangedName]:
@@ -65,7 +106,7 @@ class DnsRecordCommands:
             message = "only a domain outside the zone of the mesh can be forwarded, and it needs no wildcard"
             raise LocalError("bad-argument", message, "give a domain such as office.lan")
         record = self._finder(arguments).split_dns_record(key, arguments["target"], arguments.get("second"))
-        self._check_can_add(record, arguments)
+        self._check_can_add(record, arguments.get("replace", False))
         members = self._directory.all_members()
         documents, response = self._write(record.key, record)
         for server in record.servers:
@@ -75,7 +116,7 @@ class DnsRecordCommands:
                 response["refused"] = list(dict.fromkeys([*response["refused"], *refused]))
                 response["warnings"].append(access_denied_warning(refused, text, server.port))
         response["warnings"] += old_version_warnings(self._context.facts, [record])
-        return Change(documents=documents, response=response)
+        return self._with_ended_services(record.key, documents, response)
 
     @method_handles(commands.REMOVE_NAME)
     def remove(self, arguments: commands.RecordArguments) -> Change[commands.ChangedName]:
@@ -88,8 +129,17 @@ class DnsRecordCommands:
             message = f"there is no DNS record {self._full_name(key)}"
             raise LocalError("unknown-name", message, "`smeg-cli name list` shows the names")
         live = [each for each in known if each.record is not None]
-        documents, response = self._write((live or known)[0].key, None)
-        return Change(documents=documents, response=response)
+        key = (live or known)[0].key
+        return self._with_ended_services(key, *self._write(key, None))
+
+    def _with_ended_services(
+        self, key: str, documents: tuple[bytes, ...], response: commands.ChangedName
+    ) -> Change[commands.ChangedName]:
+        """Complete a write of `key`: drop the entries of the services that have ended, and revoke their grants."""
+        ended = ServiceSigner(self._context, self._renewer).drop_ended(key if response["changed"] else None)
+        documents = tuple(dict.fromkeys((*documents, *ended.documents)))
+        response["changed"] = bool(documents)
+        return Change(documents=documents, response=response, waits_for_annexes=ended.waits_for_annexes)
 
     def _finder(self, arguments: commands.TargetArguments) -> TargetFinder:
         labels, apexes = (self._directory.mesh_name, self._context.mesh), (self._zone, DEFAULT_ZONE)
@@ -106,7 +156,7 @@ class DnsRecordCommands:
     def _full_name(self, key: str) -> str:
         return dns_records.full_name(key, f"{self._directory.mesh_name}.{self._zone}")
 
-    def _check_can_add(self, record: DnsRecord, arguments: commands.TargetArguments) -> None:
+    def _check_can_add(self, record: DnsRecord, may_replace: bool) -> None:
         current = self._directory.facts.settings.dns_records.by_key
         if record.is_external and (record.base == self._zone or closest(record.base, self._mesh_zones)):
             raise LocalError("bad-argument", f"{record.base} is reserved for the zones of meshes", "use another domain")
@@ -117,7 +167,7 @@ class DnsRecordCommands:
                 raise _too_many(f"a mesh can have at most {MAX_NAMES} DNS records")
             if len(with_new.external_domains()) > MAX_DOMAINS:
                 raise _too_many(f"a mesh can use at most {MAX_DOMAINS} custom domains")
-        elif current[record.key] != record and not arguments.get("replace"):
+        elif current[record.key] != record and not may_replace:
             message = f"{self._full_name(record.key)} already has another target"
             raise LocalError("name-taken", message, "to change its target, add --replace")
 
@@ -161,6 +211,13 @@ class DnsRecordCommands:
         return (self._sign(key, record) if is_changed else ()), response
 
     def _sign(self, key: str, record: DnsRecord | None) -> tuple[bytes, ...]:
+        write, documents = self._sign_write(key, record)
+        if record is None or record.forwarding == SplitDnsOptions():
+            return documents
+        # Publish the port, site and second server first, so that members rarely have the domain without them.
+        return tuple(dict.fromkeys((*self._sign_dns_options(record, write), *documents)))
+
+    def _sign_write(self, key: str, record: DnsRecord | None) -> tuple[ChangeId, tuple[bytes, ...]]:
         signer, writes = self._context.setting_signer, self._directory.facts.settings.merged_names.writes
         certificate, _ = self._context.authority.admin()
         admin = certificate.document.hash
@@ -170,10 +227,7 @@ class DnsRecordCommands:
             self._directory.setting(SETTING),
             value=lambda number: _pack_within_limit({**writes, key: RecordWrite(key, record, (admin, number), at)}),
         )
-        if record is None or record.forwarding == SplitDnsOptions():
-            return signed.documents
-        # Publish the port, site and second server first, so that members rarely have the domain without them.
-        return tuple(dict.fromkeys((*self._sign_dns_options(record, (admin, signed.number)), *signed.documents)))
+        return (admin, signed.number), signed.documents
 
     def _sign_dns_options(self, record: DnsRecord, change: ChangeId) -> tuple[bytes, ...]:
         directory, state = self._directory, self._directory.setting(split_dns_options.SETTING)

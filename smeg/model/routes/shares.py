@@ -182,15 +182,18 @@ def range_holders(shared: Mapping[NodeKey, Collection[Share]]) -> dict[Range, Lo
 
 
 def allocate_ranges(
-    wanted: Iterable[Share], holders: Mapping[Range, Location], lost: Collection[Range] = ()
+    wanted: Iterable[Share],
+    holders: Mapping[Range, Location],
+    lost: Collection[Range] = (),
+    reserved: Iterable[int] = (),
 ) -> tuple[Share, ...]:
     """Allocate ranges for this node's subnets. A subnet keeps its current range. The ranges `lost` in conflicts are the
-    last choice, because a competitor that has also yielded may return to them."""
+    last choice, because a competitor that has also yielded may return to them. No subnet moves to a `reserved` one."""
     ranges: dict[Location, int] = {}
     for number, location in holders.items():
         if isinstance(number, int):
             ranges.setdefault(location, number)
-    taken = set(holders)
+    taken = {*holders, *reserved}
     found = []
     for share in sorted(wanted, key=lambda share: share.location):
         if isinstance(share.range, IPv4Network):

@@ -53,6 +53,8 @@ class MergedNames(Struct, frozen=True):
     """The keys for which a different concurrent write has lost."""
     is_complete: bool
     """False if a version could not be read."""
+    losing_writes: tuple[RecordWrite, ...] = ()
+    """The concurrent writes that have lost, even to an equal record."""
 
 
 class PackedTarget(Struct, frozen=True, omit_defaults=True):
@@ -90,7 +92,9 @@ def merge(concurrent: Sequence[ChangeVersion], options: OptionsByWrite) -> Merge
                 surviving[key].append(_with_options(write, options))
     winners = {key: max(writes, key=_rank) for key, writes in surviving.items()}
     lost = (key for key, writes in surviving.items() if any(each.record != winners[key].record for each in writes))
-    return MergedNames(winners, frozenset(lost), is_complete=len(versions) == len(concurrent))
+    losing_writes = tuple(each for key, writes in surviving.items() for each in writes if each != winners[key])
+    is_complete = len(versions) == len(concurrent)
+    return MergedNames(winners, frozenset(lost), is_complete, losing_writes)
 
 
 def _with_options(write: RecordWrite, all_options: OptionsByWrite) -> RecordWrite:

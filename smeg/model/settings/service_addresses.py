@@ -32,9 +32,8 @@ MAX_PORT_RANGES: Final = 32
 CHECK_PATH = re.compile(r"/[!-~]{0,255}")
 """Printable ASCII without spaces, so that the path cannot break the line of an HTTP request."""
 _Port = Annotated[int, Meta(ge=1, le=MAX_PORT)]
-_Keys = Annotated[
-    list[Annotated[bytes, Meta(min_length=KEY_BYTES, max_length=KEY_BYTES)]], Meta(max_length=MAX_PROVIDERS)
-]
+_Key = Annotated[bytes, Meta(min_length=KEY_BYTES, max_length=KEY_BYTES)]
+_Keys = Annotated[list[_Key], Meta(max_length=MAX_PROVIDERS)]
 
 
 class PortRange(Struct, frozen=True, array_like=True):
@@ -72,6 +71,11 @@ class ServiceAddress(Struct, frozen=True):
         return IPv4Network(self.address)
 
     @property
+    def subnet(self) -> IPv4Network:
+        """The /24 that the services of a mesh share, and that subnet routers skip."""
+        return self.network.supernet(new_prefix=24)
+
+    @property
     def record(self) -> DnsRecord:
         return DnsRecord(self.name, SubnetHost(self.name, self.address))
 
@@ -88,6 +92,12 @@ class ServiceAddress(Struct, frozen=True):
             protocols = {other.protocol for other in self.ports if other.ports == each.ports}
             texts.append(each.ports if len(protocols) > 1 else str(each))
         return list(dict.fromkeys(texts))
+
+    def is_defined_like(self, other: ServiceAddress | None) -> bool:
+        """Whether both have the same effect. The order of the providers has none."""
+        if other is None or set(self.providers) != set(other.providers):
+            return False
+        return (self.record, self.ports, self.check_path) == (other.record, other.ports, other.check_path)
 
 
 Entries = Mapping[tuple[str, ChangeId], ServiceAddress]
@@ -106,13 +116,20 @@ class _Entry(Struct, omit_defaults=True):
 
 
 def in_force(names: MergedNames, concurrent: Sequence[ChangeVersion]) -> Mapping[str, ServiceAddress]:
-    """The service addresses whose records are in force, by name and sorted. `concurrent` are this setting's versions."""
+    """The service addresses whose records are in force, by name. `concurrent` are this setting's versions."""
     found = {}
     for (key, change), service in union(concurrent).items():
         write = names.writes.get(key)
         if write is not None and write.change == change and write.record == service.record:
             found[key] = service
     return dict(sorted(found.items()))
+
+
+def lost_changes(names: MergedNames, concurrent: Sequence[ChangeVersion]) -> set[str]:
+    """The names for which another definition of the service has lost. Both records may be equal."""
+    entries, services = union(concurrent), in_force(names, concurrent)
+    losers = (entries.get((write.key, write.change)) for write in names.losing_writes)
+    return {each.name for each in losers if each is not None and not each.is_defined_like(services.get(each.name))}
 
 
 def union(concurrent: Sequence[ChangeVersion]) -> Entries:

@@ -134,9 +134,11 @@ def _names_conflict(merged_states: MergedStates, mesh: MeshAndSigners) -> Proble
     merged = split_dns_options.merge_with_names(
         records.concurrent if records else (), options.concurrent if options else ()
     )
-    if not merged.lost:
+    services = merged_states.get(service_addresses.SETTING)
+    lost = merged.lost | service_addresses.lost_changes(merged, services.concurrent if services else ())
+    if not lost:
         return None
-    names = abridged_list([key.removesuffix(".") for key in merged.lost])
+    names = abridged_list([key.removesuffix(".") for key in lost])
     message = f"in {mesh.name}, admins changed {names} concurrently, so one change is not in force"
     return DNS_RECORDS_CONFLICT.problem(message)
 

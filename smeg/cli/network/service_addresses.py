@@ -1,0 +1,65 @@
+"""Implements `smeg-cli name add --served-by`, which waits for the providers' first health checks and prints them."""
+
+from __future__ import annotations
+
+import time
+
+from smeg.cli.network.dns_wait import await_record
+from smeg.cli.program import UNHEALTHY, report
+from smeg.cli.settings import CliSettings
+from smeg.commands.names import ADD_SERVICE_ADDRESS, AddServiceAddressRequest, ChangedServiceAddress
+from smeg.commands.shares import SHARES, ProviderRow
+from smeg.errors import SmegError
+from smeg.steps.polling import poll_for
+
+_CHECK_TIMEOUT = 15.0
+_SETTLING_SECONDS = 4.0
+"""Until a provider has the change and has run two checks, its result may be that of the previous ports or path."""
+
+
+def add_service_address(settings: CliSettings, request: AddServiceAddressRequest) -> int:
+    """Returns the exit status."""
+    result = settings.ask(ADD_SERVICE_ADDRESS(request))
+    warnings = list(result["warnings"])
+    try:
+        providers = _await_checks(settings, result)
+    except SmegError as error:
+        providers = []
+        warnings.append(f"cannot read the results of the health checks: {error.problem.message}")
+    warnings += await_record(settings, request["mesh"], result["name"])
+    shown = {**result, "providers": providers, "warnings": warnings}
+    settings.show(shown, lambda _: _show_service(result, request["mesh"], providers, warnings))
+    return 0 if _is_served(providers) else UNHEALTHY
+
+
+def _await_checks(settings: CliSettings, result: ChangedServiceAddress) -> list[ProviderRow]:
+    label = result["name"].partition(".")[0]
+    settled_at = time.monotonic() + (_SETTLING_SECONDS if result["changed"] else 0.0)
+    providers: list[ProviderRow] = []
+    for _ in poll_for(settings.timeout_or(_CHECK_TIMEOUT), interval=0.25):
+        for row in settings.ask(SHARES({}))["service_addresses"]:
+            if row["name"] == label and row["address"] == result["address"]:
+                providers = row["providers"]
+        have_all_reported = bool(providers) and all(each["state"] != "pending" for each in providers)
+        if have_all_reported and time.monotonic() >= settled_at:
+            break
+    return providers
+
+
+def _is_served(providers: list[ProviderRow]) -> bool:
+    return any(each["state"] == "healthy" for each in providers)
+
+
+def _show_service(result: ChangedServiceAddress, mesh: str, providers: list[ProviderRow], warnings: list[str]) -> None:
+    ports = f"{'port' if len(result['ports']) == 1 else 'ports'} {', '.join(result['ports'])}"
+    report("done", f"in {mesh}, {result['name']} has the address {result['address']}, with the {ports}")
+    for each in providers:
+        if each["state"] == "healthy":
+            report("done", f"{each['name']} serves it")
+        else:
+            report("warning", f"{each['name']} does not serve it: {each['reason']}")
+    for warning in warnings:
+        report("warning", warning)
+    if providers and not _is_served(providers):
+        report("problem", f"no provider serves {result['name']} yet")
+        report("hint", "a provider starts by itself once its check passes; `smeg-cli shares` shows the checks")

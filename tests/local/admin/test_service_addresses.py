@@ -1,0 +1,190 @@
+"""An admin defines service addresses: their addresses, the providers' permissions, and what is refused."""
+
+from __future__ import annotations
+
+from base64 import b64encode
+from ipaddress import IPv4Address
+
+import pytest
+
+from smeg.gossip_versions import Since
+from smeg.local.admin.service_signing import ServiceSigner
+from smeg.local.changes import Change
+from smeg.model.addressing.ipv4 import unmapped
+from smeg.model.mesh_facts import MeshFacts
+from smeg.model.settings.dns_records import SubnetHost
+from smeg.replacing import replace
+from tests.local.admins_world import MESH, AdminsWorld, Member
+from tests.local.worlds import refusal
+
+
+def facts(host: Member) -> MeshFacts:
+    return host.dashboard.find(MESH).facts
+
+
+def serve(admin: Member, name: str, *providers: str, **more):
+    result = admin.do("add-service-address", name=name, providers=list(providers), **{"ports": ["8080"], **more})
+    admin.world.run(3.0)
+    return result
+
+
+def remove(admin: Member, name: str):
+    result = admin.do("remove-name", name=name)
+    admin.world.run(3.0)
+    return result
+
+
+def permitted(viewer: Member, host: Member) -> set[str]:
+    prefixes = facts(viewer).members[host.key].certified.grant.prefixes
+    return {str(unmapped(prefix)).removesuffix("/32") for prefix in prefixes}
+
+
+@pytest.fixture(scope="module")
+def world() -> AdminsWorld:
+    made = AdminsWorld(1, hosts=3, admins=1)
+    admin = made.hosts[0]
+    admin.do("add-static", name="phone", wireguard=b64encode(b"p" * 32).decode())
+    admin.do("add-name", name="git", target="host2")
+    serve(admin, "wiki", "host2")
+    return made
+
+
+@pytest.mark.parametrize(
+    ("arguments", "reason"),
+    [
+        ({"name": "host3"}, "resolves to the member"), ({"name": "phone"}, "resolves to a device"),
+        ({"name": "git"}, "another target"), ({"name": "wiki"}, "already a service"),
+        ({"name": "shop.example.org"}, "single label"), ({"name": "*.shop"}, "single label"),
+        ({"providers": []}, "1 to 16 providers"), ({"providers": ["phone"]}, "is a device"),
+        ({"providers": ["nobody"]}, "nobody"), ({"ports": []}, "1 to 32 ports"), ({"ports": ["tcp"]}, "a protocol"),
+        ({"ports": ["icmp"]}, "a protocol"), ({"ports": ["70000"]}, "ports are 1 to"),
+        ({"check": "healthz"}, "not the path"), ({"check": "/a b"}, "not the path"),
+        ({"ports": ["53/udp"], "check": "/"}, "needs a TCP port"),
+    ],
+)  # fmt: skip
+def test_services_that_are_refused(world: AdminsWorld, arguments: dict, reason: str) -> None:
+    request = {"name": "shop", "providers": ["host3"], "ports": ["80"], **arguments}
+    assert reason in refusal(world.hosts[0], "add-service-address", **request).message
+
+
+def test_only_an_admin_adds_a_service(world: AdminsWorld) -> None:
+    problem = refusal(world.hosts[1], "add-service-address", name="shop", providers=["host2"], ports=["80"])
+    assert problem.code == "not-an-admin"
+
+
+def test_an_older_provider_is_refused(world: AdminsWorld, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(Since, "SERVICE_ADDRESSES", Since.SERVICE_ADDRESSES + 100)
+    problem = refusal(world.hosts[0], "add-service-address", name="shop", providers=["host2"], ports=["80"])
+    assert problem.code == "old-version"
+
+
+def test_a_repeated_command_changes_nothing(world: AdminsWorld) -> None:
+    assert not serve(world.hosts[0], "wiki", "host2")["changed"]
+
+
+def test_a_service_without_a_healthy_provider_has_its_address_in_a_mesh_that_had_no_ipv4(world: AdminsWorld) -> None:
+    known = facts(world.hosts[2])
+    address = known.settings.service_addresses["wiki"].address
+    assert address.packed[:3] == known.network[191 * 256].packed[:3]
+    assert replace(known, annexes=MeshFacts.without_documents(known.mesh).annexes).has_ipv4_for_all
+    assert not known.shares
+    assert known.sites.address_of(SubnetHost("wiki", address)) == address
+    assert world.hosts[0].do("add-name", name="wiki.example.org", target=str(address))["changed"]
+
+
+def test_name_list_and_the_history_name_the_providers(world: AdminsWorld) -> None:
+    user = world.hosts[2]
+    rows = user.dashboard.names(user.dashboard.find(MESH)).listed()["names"]
+    assert {row["name"]: row["served_by"] for row in rows if "served_by" in row} == {"wiki.demo.smeg": ["host2"]}
+    assert "wiki is served by host2 at 8080" in str(user.do("history"))
+
+
+def test_the_network_cannot_change_under_a_service(world: AdminsWorld) -> None:
+    admin = world.hosts[0]
+    assert refusal(admin, "set-ipv4", range="172.20.0.0/16").message.endswith(": wiki")
+    assert admin.do("set-ipv4", range=str(facts(admin).network))["changed"]
+
+
+def test_a_grant_ends_with_the_service_unless_the_member_had_it_for_another_reason() -> None:
+    world = AdminsWorld(2, hosts=4, admins=1)
+    admin, first, second, third = world.hosts
+    admin.do("grant", node=first.name, prefixes=["192.168.1.0/24"])
+    address = serve(admin, "wiki", first.name)["address"]
+    assert permitted(third, first) == {"192.168.1.0/24", address}
+
+    admin.do("grant", node=second.name, prefixes=[f"{address}/32"])
+    assert serve(admin, "wiki", second.name, third.name, replace=True)["address"] == address
+    assert [permitted(admin, each) for each in (first, second, third)] == [{"192.168.1.0/24"}, {address}, {address}]
+
+    serve(admin, "wiki", first.name, second.name, third.name, ports=["53/udp"], replace=True)
+    assert permitted(admin, first) == {"192.168.1.0/24", address}
+    admin.do("grant", node=first.name, prefixes=["10.0.0.0/8"])
+    remove(admin, "wiki")
+    assert "10.0.0.0/8" in permitted(admin, first)
+    assert [permitted(first, each) for each in (second, third)] == [{address}, set()]
+
+
+def test_an_ordinary_record_replaces_a_service_and_its_grants() -> None:
+    world = AdminsWorld(3, hosts=2, admins=1)
+    admin, provider = world.hosts
+    serve(admin, "wiki", provider.name)
+    admin.do("add-name", name="wiki", target=provider.name, replace=True)
+    world.run(3.0)
+    assert (facts(provider).settings.service_addresses, permitted(admin, provider)) == ({}, set())
+
+
+def test_a_service_lapses_with_its_record_and_the_next_change_revokes_its_grants(monkeypatch) -> None:
+    world = AdminsWorld(4, hosts=2, admins=1)
+    admin, provider = world.hosts
+    address = serve(admin, "wiki", provider.name)["address"]
+    with monkeypatch.context() as older_admin:
+        older_admin.setattr(ServiceSigner, "drop_ended", lambda *_: Change())
+        remove(admin, "wiki")
+    assert (facts(provider).settings.service_addresses, permitted(admin, provider)) == ({}, {address})
+    assert remove(admin, "wiki")["changed"]
+    assert permitted(admin, provider) == set()
+    assert not remove(admin, "wiki")["changed"]
+
+
+def test_an_offline_provider_gets_its_grant_from_a_restarted_admin_and_an_evicted_one_blocks_nothing() -> None:
+    world = AdminsWorld(5, hosts=3, admins=1)
+    admin, late, evicted = world.hosts
+    late.kill()
+    address = serve(admin, "wiki", late.name, evicted.name)["address"]
+    admin.restart()
+    late.start()
+    admin.do("evict", node=evicted.name)
+    world.run(15.0)
+    assert permitted(admin, late) == {address}
+    request = {"name": "wiki", "providers": [evicted.name], "ports": ["80"], "replace": True}
+    assert "evicted" in refusal(admin, "add-service-address", **request).message
+    remove(admin, "wiki")
+    assert permitted(admin, late) == set()
+
+
+def test_services_whose_names_have_the_same_hash_get_different_addresses() -> None:
+    world = AdminsWorld(6, hosts=1, admins=1)
+    (admin,) = world.hosts
+    names = [f"service{number}" for number in range(32)]
+    addresses = [IPv4Address(serve(admin, name, admin.name)["address"]) for name in names]
+    assert len(set(addresses)) == len(names)
+    assert len({each.packed[:3] for each in addresses}) == 1
+    assert "limit" in refusal(admin, "add-service-address", name="more", providers=["host1"], ports=["80"]).message
+
+
+@pytest.mark.slow
+def test_of_two_concurrent_definitions_one_wins_and_repeating_it_settles_the_grants() -> None:
+    world = AdminsWorld(7, hosts=4)
+    away, home, first, second = world.hosts
+    world.cut_off(away, first)
+    serve(away, "wiki", first.name)
+    address = serve(home, "wiki", second.name)["address"]
+    world.heal()
+    assert {facts(each).settings.service_addresses["wiki"].providers for each in world.hosts} == {(second.key,)}
+    assert "changed wiki concurrently" in away.told("notes")["names-conflict"]
+
+    assert serve(away, "wiki", second.name)["changed"]
+    assert [permitted(home, each) for each in (first, second)] == [set(), {address}]
+    assert "names-conflict" not in away.told("notes")
+    remove(home, "wiki")
+    assert permitted(away, second) == set()
