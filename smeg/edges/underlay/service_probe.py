@@ -96,7 +96,9 @@ class ServiceProbe:
             if status := _final_status(self._response):
                 self.fault = "" if 200 <= status < 400 else self._describe(f"got the HTTP status {status}")
         if _final_status(self._response) is None:
-            seen = "an answer without an HTTP status" if self._response else "a connection that closed unanswered"
+            seen = (
+                "an answer without an HTTP status" if self._response else "no answer before the connection was closed"
+            )
             self.fault = self._describe(f"got {seen}")
         self.close()
 

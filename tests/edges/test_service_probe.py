@@ -1,0 +1,110 @@
+"""The probe of a service address says what it has seen on a real socket, and never waits."""
+
+import socket
+import struct
+from ipaddress import IPv4Address
+
+import pytest
+
+from smeg import messages as m
+from smeg.edges.underlay.service_probe import MAX_RESPONSE_BYTES, ServiceProbe
+from smeg.routing.service_monitor import NO_ADDRESS
+from tests.helpers.nodes import wait_for
+
+LOOPBACK = IPv4Address("127.0.0.1")
+
+
+@pytest.fixture
+def server():
+    with socket.socket() as sock:
+        sock.bind((str(LOOPBACK), 0))
+        sock.settimeout(10)
+        yield sock
+
+
+def start(server, path=""):
+    return ServiceProbe(
+        m.ServiceCheck(IPv4Address("10.9.191.7"), LOOPBACK, server.getsockname()[1], path, "wiki.a.smeg")
+    )
+
+
+def seen(probe, server):
+    return probe.fault.removeprefix(f"its check of port {server.getsockname()[1]} ")
+
+
+@pytest.fixture
+def asked(server):
+    """A probe that has sent its request, and the server's end of its connection."""
+    server.listen()
+    probe = start(server, "/healthz?deep=1")
+    connection, _ = server.accept()
+    with connection:
+        connection.settimeout(10)
+        assert not probe.poll()
+        yield probe, connection, connection.recv(4096)
+    probe.close()
+
+
+def test_a_closed_port_fails_and_a_listening_one_passes(server):
+    probe = start(server)
+    wait_for("the probe ends", probe.poll, 1)
+    assert seen(probe, server) == "failed: Connection refused"
+    server.listen()
+    probe = start(server)
+    wait_for("the probe ends", probe.poll, 1)
+    assert probe.fault == ""
+
+
+def test_an_address_that_the_host_lacks_gets_no_packet(monkeypatch):
+    monkeypatch.setattr(socket.socket, "connect_ex", lambda *_: pytest.fail("it connects"))
+    probe = ServiceProbe(m.ServiceCheck(IPv4Address("192.0.2.7"), IPv4Address("192.0.2.1"), 80))
+    assert probe.poll()
+    assert probe.fault == NO_ADDRESS
+
+
+def test_the_request_names_the_service_and_a_silent_server_does_not_block(server, asked):
+    probe, _, request = asked
+    assert request.startswith(b"GET /healthz?deep=1 HTTP/1.1\r\nHost: wiki.a.smeg:%d\r\n" % server.getsockname()[1])
+    assert request.endswith(b"\r\n\r\n")
+    assert not probe.poll()
+    assert seen(probe, server) == "got no HTTP status within 1 s"
+
+
+@pytest.mark.parametrize(
+    ("pieces", "fault"),
+    [
+        ([b"HTTP/1.1 200 OK\r\n\r\nfine"], ""),
+        ([b"HTTP/1.0 302 Found\r\nLocation: /login\r\n\r\n"], ""),
+        ([b"HT", b"TP/1.1 20", b"4\r\n\r\n"], ""),
+        ([b"HTTP/1.1 400 Bad Request\r\n\r\n"], "got the HTTP status 400"),
+        ([b"HTTP/1.1 103 Early Hints\r\n\r\n", b"HTTP/1.1 503 Busy\r\n\r\n"], "got the HTTP status 503"),
+        ([b"HTTP/1.1 500 Oops\r\n\r\nHTTP/1.1 200 OK\r\n"], "got the HTTP status 500"),
+        ([b"SSH-2.0-OpenSSH\r\n"], "got an answer without an HTTP status"),
+        ([], "got no answer before the connection was closed"),
+    ],
+)
+def test_only_a_status_of_2xx_or_3xx_passes(server, asked, pieces, fault):
+    probe, connection, _ = asked
+    for piece in pieces:
+        connection.sendall(piece)
+        probe.poll()
+    connection.close()
+    wait_for("the probe ends", probe.poll, 1)
+    assert seen(probe, server) == fault
+
+
+def test_a_status_counts_although_the_body_hangs_or_is_reset(asked):
+    probe, connection, _ = asked
+    connection.sendall(b"HTTP/1.1 200 OK\r\n\r\n")
+    wait_for("the status counts", lambda: not probe.poll() and probe.fault == "", 1)
+    connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+    connection.close()
+    wait_for("the probe ends", probe.poll, 1)
+    assert probe.fault == ""
+
+
+def test_an_endless_body_is_not_read_to_its_end(asked):
+    probe, connection, _ = asked
+    connection.sendall(b"HTTP/1.1 200 OK\r\n\r\n" + bytes(MAX_RESPONSE_BYTES))
+    wait_for("the probe ends", probe.poll, 1)
+    assert probe.fault == ""
