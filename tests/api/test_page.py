@@ -242,6 +242,22 @@ def test_a_marked_router_is_a_last_resort_in_its_row(browser: Browser, daemon: C
 
 
 @pytest.mark.long
+def test_a_service_shows_its_providers_and_why_one_fails(browser: Browser, daemon: CannedDaemon, api: Service) -> None:
+    alone().serve(daemon)
+    providers = [
+        {"name": "web1", "state": "failing", "reason": "its check of port 80 failed", "used": False},
+        {"name": "web2", "state": "healthy", "reason": "", "used": True},
+    ]
+    wiki = {"name": "wiki", "mesh": "paris", "address": "10.7.191.4", "ports": ["80/tcp"], "providers": providers}
+    daemon.answers["shares"] = {"shares": [], "meshes": [], "service_addresses": [wiki]}
+    daemon.answers["exits"] = {"exits": [], "meshes": []}
+    with opened(browser, api) as page:
+        open_tab(page, "Routes")
+        page.get_by_role("row").filter(has_text="web2").get_by_text("in use").wait_for()
+        page.get_by_text("web1 does not serve wiki: its check of port 80 failed").wait_for()
+
+
+@pytest.mark.long
 def test_a_button_in_a_table_shows_why_its_request_failed(browser: Browser, daemon: CannedDaemon, api: Service) -> None:
     alone().serve(daemon)
     daemon.answers["admin-list"] = {"admins": [], "root": False}

@@ -44,14 +44,16 @@ def test_an_invalid_url_is_refused_and_not_quoted(text):
 
 def test_each_change_is_one_line_that_names_the_sender():
     changes = (Change("nas", "id1", "offline"), Change("xn--zrich-kva", "id2", "online"))
-    alert = Alert("home", "vps", changes)
+    alert = Alert("home", "vps", (*changes, Change("wiki", "10.7.191.4", "offline", "service")))
     assert alert_text(alert).splitlines() == [
         "nas in home is offline (seen from vps)",
         "zürich in home is back online (seen from vps)",
+        "the service wiki in home has no healthy provider (seen from vps)",
     ]
     assert json.loads(alert_body(alert, "json"))["events"] == [
-        {"name": "nas", "id": "id1", "state": "offline"},
-        {"name": "xn--zrich-kva", "id": "id2", "state": "online"},
+        {"name": "nas", "id": "id1", "state": "offline", "kind": "member"},
+        {"name": "xn--zrich-kva", "id": "id2", "state": "online", "kind": "member"},
+        {"name": "wiki", "id": "10.7.191.4", "state": "offline", "kind": "service"},
     ]
 
 

@@ -55,7 +55,8 @@ class ServiceReport(Struct, frozen=True):
         return "this node" if node == self.own else self.view.display_name(node)
 
     def describe_unavailable(self, provider: ProviderState) -> str:
-        return f"{self.name_of(provider.node)} does not serve {self.service.name}: {provider.reason}"
+        service = f"{self.service.name} in {self.view.name}"
+        return f"{self.name_of(provider.node)} does not serve {service}: {provider.reason}"
 
     def row(self) -> ServiceAddressRow:
         used = self.used
@@ -109,7 +110,6 @@ def service_notes(views: Iterable[MeshView], own: NodeKey) -> list[Problem]:
 
 
 def _unavailable_note(report: ServiceReport, provider: ProviderState) -> Problem:
-    message = f"{report.name_of(provider.node)} does not serve {report.service.name} in {report.view.name}"
     name = report.view.display_name(provider.node)
     remedy = DEFAULT_REMEDY if provider.state == "failing" else provider.state
-    return PROVIDER_UNAVAILABLE.problem(f"{message}: {provider.reason}", remedy, name=name)
+    return PROVIDER_UNAVAILABLE.problem(report.describe_unavailable(provider), remedy, name=name)

@@ -42,14 +42,12 @@ def why_unrouted(routes: RouteReports, to: Address) -> str:
     return f"no member of this node's meshes advertises a prefix that contains {to}"
 
 
-def why_unserved(routes: RouteReports, report: ServiceReport) -> str:
+def why_unserved(report: ServiceReport) -> str:
     """Why this node uses no provider of a service."""
     if not report.healthy:
         return f"{report.title} has no healthy provider"
-    offer = f"{report.title} is offered by {first_few(map(report.name_of, report.healthy))}"
-    if not routes.forecast.policy.of(report.view.id, report.view.name).imports.permits(report.service.network):
-        return f"{offer}, but importRoutes of this node declines it"
-    return f"{offer}, but there is no usable route to it now"
+    providers = first_few(map(report.name_of, report.healthy))
+    return f"{report.title} is offered by {providers}, but there is no usable route to it now"
 
 
 def _why_unused(routes: RouteReports, router: SubnetRouter, to: Address) -> str:

@@ -161,12 +161,10 @@ class Tracer:
         service = report.service
         used = report.used
         trace = _empty_trace(str(service.address), report.title)
-        trace["notes"] = [
-            f"{report.name_of(node)} is healthy, too" for node in report.healthy if used not in (None, node)
-        ]
         trace["notes"] += map(report.describe_unavailable, report.unavailable)
         if used is None:
-            return {**trace, "reached": False, "problem": why_unserved(self._routes, report)}
+            return {**trace, "reached": False, "problem": why_unserved(report)}
+        trace["notes"] += (f"{report.name_of(node)} is healthy, too" for node in report.healthy if node != used)
         to_provider = self._trace_ipv6(report.view.table[used].address)
         if not to_provider["reached"]:
             return {**trace, "reached": False, "problem": to_provider["problem"]}
