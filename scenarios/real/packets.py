@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
+from ipaddress import IPv4Address
 
 from scenarios.real.ping_client import DEFAULT_HOP_LIMIT, OnOutcome, Outcome
 from scenarios.real.reactor import Reactor
@@ -105,6 +106,16 @@ class RealPackets:
         if outcome.kind == "failed":
             return PacketPath((sender,), False, outcome.reporter)
         return PacketPath((sender, *self._host_names([outcome.reporter])), False, OUTCOME_TEXTS[outcome.kind])
+
+    def connect(self, senders: Sequence[str], address: IPv4Address) -> list[PacketPath]:
+        """Connect from all these hosts to a service address concurrently, and wait for the outcomes."""
+        paths: dict[str, PacketPath] = {}
+        for sender in senders:
+            program = self._hosts[sender].service_program
+            assert program is not None, "every host of a script with `serve` has one"
+            program.connect(address, partial(paths.__setitem__, sender))
+        self._reactor.run(self.timeout, lambda: len(paths) == len(senders))
+        return [paths.get(sender, PacketPath((sender,), False, "timed out")) for sender in senders]
 
     def trace(self, targets: Sequence[tuple[str, str]]) -> list[PacketPath]:
         """Run a traceroute for each pair of host and address, concurrently."""

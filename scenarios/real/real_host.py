@@ -17,6 +17,7 @@ from scenarios.real.nat import FIREWALL, Nat
 from scenarios.real.ping_client import Pinger
 from scenarios.real.processes import read_proc
 from scenarios.real.reactor import Reactor
+from scenarios.real.service_client import ServiceProgram
 from scenarios.script.model import Group
 from smeg.errors import LocalError
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE
@@ -59,6 +60,8 @@ class RealHost:
         self.poll_client = ControlClient(reactor, socket, 5.0 * patience)
         self.commands = ControlClient(reactor, socket, 60.0 * patience)
         self.pinger: Pinger | None = None
+        self.service_program: ServiceProgram | None = None
+        """None unless the script has a service address."""
 
     def prepare(self, settings: Mapping[str, object], *, fake_clock: bool, may_fill: bool, roams: bool = False) -> None:
         """Configure the host for the script's faults. With `roams`, the daemon has to discover its own addresses."""
@@ -217,9 +220,11 @@ class RealHost:
         return next((int(count) for name, count in lines if name == "Ip6InHdrErrors"), 0)
 
     def set_probe_target(self, exists: bool) -> None:
-        """Make the exit probe of this host succeed or fail."""
+        """Make the exit probe of this host, and the health check of its service address, succeed or fail."""
         verb = "replace" if exists else "del"
         self.host.run(["ip", "-6", "address", verb, f"{self._probe_address()}/128", "dev", "lo"], check=False)
+        if self.service_program is not None:
+            self.service_program.set_listening(exists)
 
     def fill_disk(self) -> None:
         script = f"dd if=/dev/zero of={STATE}/filler bs=64k; dd if=/dev/zero bs=512 >>{STATE}/filler; true"

@@ -22,9 +22,10 @@ from scenarios.real.nat import Nat
 from scenarios.real.packets import RealPackets
 from scenarios.real.reactor import Reactor
 from scenarios.real.real_host import RealHost
+from scenarios.real.service_client import ServiceProgram
 from scenarios.real.underlay import Underlay
 from scenarios.real.views import ViewPoller
-from scenarios.runner.mesh_commands import MeshCommands, OnResult
+from scenarios.runner.mesh_commands import NO_SERVICE, MeshCommands, OnResult
 from scenarios.runner.testbed import DaemonView, Observer, PacketPath, ResolvedAction
 from scenarios.runner.traffic import Traffic
 from scenarios.script import actions as a
@@ -121,6 +122,8 @@ class RealTestbed:
             bridge = {"advertiseRoutes": True} if group.name in self._script.bridges else {}
             moves = roams and group.role == "peer"
             host.prepare({**settings, **bridge}, fake_clock=uses(a.Clock), may_fill=uses(a.DiskFull), roams=moves)
+            if uses(a.Serve):
+                host.service_program = ServiceProgram(self._reactor, host.host)
             self.views[name] = ViewPoller(self._reactor, host, observer, self._patience, queues=uses(e.Bounded))
 
     def _wait_until_idle(self) -> None:
@@ -259,6 +262,12 @@ class RealTestbed:
         target = str(INTERNET_ADDRESS if INTERNET_ADDRESS in prefix else next(iter(prefix.hosts())))
         # Packets leave the mesh at the last host that answers, even if there is nothing behind it.
         return [replace(path, arrived=True) for path in self.packets.trace([(sender, target) for sender in senders])]
+
+    def connect_to_service(self, senders: Sequence[str]) -> list[PacketPath]:
+        address = self._commands.service_address
+        if address is None:
+            return [PacketPath((sender,), False, NO_SERVICE) for sender in senders]
+        return self.packets.connect(senders, address)
 
     def interfaces(self, host: str) -> int:
         return len(self.hosts[host].interfaces())

@@ -97,6 +97,8 @@ class Checks:
                 return self._load_is_balanced(check)
             case e.LeadsThrough():
                 return self._leads_through(check)
+            case e.ServedBy():
+                return self._served_by(check)
             case e.SameAddress():
                 return self._same_address(check)
             case e.NoInterfaceLeft(hosts):
@@ -386,6 +388,17 @@ class Checks:
         for sender, path in zip(senders, self.testbed.trace_to_prefix(senders, check.prefix), strict=True):
             if not path.arrived or path.hosts[-1] not in over:
                 failures.append(f"packets from {sender} end at {path.hosts[-1]}: {path.end}")
+        return _summary(failures)
+
+    def _served_by(self, check: e.ServedBy) -> str:
+        providers = self.chooser.stable_hosts(check.providers)
+        senders = [host for host in self.chooser.stable_hosts(check.hosts) if self.truth.running(host)]
+        failures = [] if senders else ["none of the senders is up"]
+        for sender, path in zip(senders, self.testbed.connect_to_service(senders), strict=True):
+            if not path.arrived:
+                failures.append(f"{sender} gets no answer: {path.end}")
+            elif path.hosts[-1] not in providers:
+                failures.append(f"{sender} is served by {path.hosts[-1]}")
         return _summary(failures)
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Mapping
 from functools import partial
+from ipaddress import IPv4Address
 from typing import Any, Protocol
 
 from scenarios.runner.testbed import Observer
@@ -16,6 +17,9 @@ from smeg.errors import LocalError
 
 RULES = {True: "allow: [{from: all}]", False: "allow: []"}
 """The access rules (ACL) that the action `rules` applies, by whether they allow everything."""
+SERVICE_NAME = "service"
+SERVICE_PORT = "8080"
+NO_SERVICE = "the service has no address yet"
 OnResult = Callable[[Mapping[str, Any] | None], None]
 """Receives the result of a command, or None if the daemon refused it."""
 
@@ -61,6 +65,8 @@ class MeshCommands:
         self._request = request
         self._observer = observer
         self._invitations = Invitations()
+        self.service_address: IPv4Address | None = None
+        """None until a `serve` has succeeded."""
 
     def do(self, command: Command, hosts: tuple[str, ...]) -> None:
         """Raises `LocalError` if the command is refused at once."""
@@ -86,6 +92,13 @@ class MeshCommands:
             case a.Rules(allow):
                 admin = hosts[0] if hosts else founder
                 self._request(admin, "rules-apply", mesh=mesh, text=RULES[allow], replace=True)
+            case a.Serve():
+                service = {"name": SERVICE_NAME, "providers": list(hosts), "ports": [SERVICE_PORT], "replace": True}
+                self._request(founder, "add-service-address", self._service_added, mesh=mesh, **service)
+
+    def _service_added(self, result: Mapping[str, Any] | None) -> None:
+        if result is not None:
+            self.service_address = IPv4Address(result["address"])
 
     def _invite(
         self, mesh: str, uses: int, expires: float, on_token: Callable[[str | None], None], ephemeral: bool = False

@@ -134,6 +134,9 @@ class Testbed(Protocol):
     def trace_to_prefix(self, senders: Sequence[str], prefix: IPv6Network) -> list[PacketPath]:
         """Trace packets to an advertised prefix. They have arrived if the last host forwards them out of the mesh."""
 
+    def connect_to_service(self, senders: Sequence[str]) -> list[PacketPath]:
+        """Connect to the service address of `serve`. A path has arrived if a program on its last host answers."""
+
     def interfaces(self, host: str) -> int:
         """The number of WireGuard interfaces on a host."""
 

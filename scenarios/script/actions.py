@@ -33,7 +33,7 @@ from scenarios.script.host_actions import (
     Throttle,
     Withdraw,
 )
-from scenarios.script.mesh_actions import Evict, Invite, Join, Leave, MakeAdmin, Rules
+from scenarios.script.mesh_actions import Evict, Invite, Join, Leave, MakeAdmin, Rules, Serve
 from scenarios.script.network_actions import (
     Block,
     Delay,
@@ -51,14 +51,14 @@ from scenarios.script.values import classes_by_keyword
 __all__ = [
     "Action", "Advertise", "Block", "Clock", "CopyState", "CorruptState", "Delay", "DiskFull", "DropOffloaded",
     "Duplicate", "Evict", "Flap", "Heal", "Invite", "Isolate", "Join", "Kill", "Leave", "Loss", "MakeAdmin",
-    "NatRebind", "Partition", "Pause", "PowerOff", "Reorder", "Restart", "Resume", "Roam", "Rules", "Start", "Stop",
-    "Throttle", "Traffic", "Withdraw",
+    "NatRebind", "Partition", "Pause", "PowerOff", "Reorder", "Restart", "Resume", "Roam", "Rules", "Serve", "Start",
+    "Stop", "Throttle", "Traffic", "Withdraw",
 ]  # fmt: skip
 
 Action = (
     Start | Stop | Kill | PowerOff | Pause | Resume | Restart | Partition | Heal | Isolate | Block | Loss | Delay
     | Duplicate | Reorder | Flap | Roam | NatRebind | Clock | DiskFull | CorruptState | CopyState | Join | Leave
-    | Invite | Evict | MakeAdmin | Rules | Advertise | Withdraw | Traffic | Throttle | DropOffloaded
+    | Invite | Evict | MakeAdmin | Rules | Advertise | Withdraw | Traffic | Throttle | DropOffloaded | Serve
 )  # fmt: skip
 VERBS: dict[str, type[Action]] = classes_by_keyword(Action)
 WORDS = {kind: word for word, kind in VERBS.items()}

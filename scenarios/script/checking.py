@@ -96,7 +96,8 @@ class ScriptChecker:
         groups = self.script.possible_groups(EVERYONE if action.selection is None else action.selection)
         match action:
             case a.Advertise() | a.Withdraw() if not any(group.advertises for group in groups):
-                report("needs hosts that advertise something", "hosts of a group with `advertises`")
+                if not self.script.uses(a.Serve):
+                    report("needs hosts that advertise something", "hosts of a group with `advertises`, or `serve`")
             case a.NatRebind() if not any(group.nat for group in groups):
                 report("needs hosts behind a NAT", "hosts of a group with `nat: yes`")
             case a.Join() if not any(group.begins is Begins.OUTSIDE for group in groups):
@@ -135,6 +136,8 @@ class ScriptChecker:
             case e.RelayedBy(hosts) | e.NotRelayedBy(hosts) | e.RelayChanges(_, hosts):
                 if not any(group.role == "client" for group in script.possible_groups(hosts)):
                     report("needs clients", "hosts of a group with `role: client`")
+            case e.ServedBy() if not script.uses(a.Serve):
+                report("has no service to connect to", "`serve` in the timeline")
             case e.Bounded(rate=rate) if rate and lasts < e.RATE_WINDOW:
                 mistake = f"counts messages over {e.RATE_WINDOW:g} s, but the run may last only {lasts:g} s"
                 report(mistake, "a longer `lasts`")

@@ -121,6 +121,14 @@ class LeadsThrough:
 
 
 @dataclass(frozen=True, slots=True)
+class ServedBy:
+    """Connections to the service address (`serve`) are answered, and only by these providers."""
+
+    providers: Annotated[Selection, "who may answer"]
+    hosts: Annotated[Selection, "who connects, of the running ones"] = EVERYONE
+
+
+@dataclass(frozen=True, slots=True)
 class SameAddress:
     """These hosts still have the mesh addresses that they had at the start, in all meshes that they have not left."""
 
@@ -237,7 +245,7 @@ class RelayChanges:
 Check = (
     Converged | KnownByAll | Reachable | Unreachable | ByPath | OneLeader | NoLiveNodePruned | NoLoop | SharesWithin
     | LeadsThrough | SameAddress | NoInterfaceLeft | Bounded | Told | Hidden | Dropped | Kept | Outage | PacketLoss
-    | Latency | RelayedBy | NotRelayedBy | RelayChanges | ShownPathWorks
+    | Latency | RelayedBy | NotRelayedBy | RelayChanges | ShownPathWorks | ServedBy
 )  # fmt: skip
 CHECKS: dict[str, type[Check]] = classes_by_keyword(Check)
 CUMULATIVE_CHECKS = (NoLiveNodePruned, NoLoop, Bounded, Outage, RelayChanges, ShownPathWorks)

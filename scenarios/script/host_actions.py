@@ -161,7 +161,8 @@ class CopyState(Verb):
 
 @dataclass(frozen=True, slots=True)
 class Advertise(Verb):
-    """The probe of these hosts succeeds again, so they advertise what is behind them (`advertises` of their group)."""
+    """The probe of these hosts succeeds again, so they advertise what is behind them (`advertises` of their group).
+    The program behind the service address (`serve`) runs again."""
 
     hosts: Hosts
 
@@ -170,7 +171,8 @@ class Advertise(Verb):
 
 @dataclass(frozen=True, slots=True)
 class Withdraw(Verb):
-    """The probe of these hosts fails, so they withdraw what is behind them."""
+    """The probe of these hosts fails, so they withdraw what is behind them. The program behind the service address
+    (`serve`) dies."""
 
     hosts: Hosts
 

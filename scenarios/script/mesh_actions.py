@@ -73,3 +73,11 @@ class Rules(Command):
     allow: Annotated[bool, "whether they allow everything"]
     mesh: Mesh = FIRST_MESH
     hosts: Annotated[Selection, "the admin; by default the founder"] = FOUNDER
+
+
+@dataclass(frozen=True, slots=True)
+class Serve(Command):
+    """The founder makes these hosts the providers of the script's one service address, in place of earlier ones."""
+
+    hosts: Hosts
+    mesh: Mesh = FIRST_MESH

@@ -28,6 +28,8 @@ from smeg.relaying.port import OffloadResult, Outgoing, WireGuardPort
 from smeg.relaying.table import Flow
 from smeg.replacing import replace
 from smeg.routing.problems import NO_TARGET_ANSWERS
+from smeg.routing.service_monitor import ServiceMonitor
+from smeg.schedule import Schedule
 
 
 class Listener(Protocol):
@@ -167,26 +169,48 @@ class ProbeResult:
     reached: bool
 
 
+@dataclass(slots=True)
+class _InstantProbe:
+    """A `smeg.routing.service_monitor.Probe` that is over at once."""
+
+    fault: str
+
+    def poll(self) -> bool:
+        return True
+
+    def close(self) -> None:
+        pass
+
+
 class Prober(Actor):
-    """A fake uplink prober, whose result is set by `ProbeResult` messages."""
+    """A prober whose results are set by `ProbeResult` messages. Service addresses have the daemon's own hysteresis."""
 
     kind = ActorKind.PROBER
 
-    def __init__(self, runtime: Runtime, reached: bool) -> None:
+    def __init__(self, runtime: Runtime, reached: bool, checks_uplink: bool = True) -> None:
         super().__init__(runtime)
         self._reached = reached
+        self._checks_uplink = checks_uplink
+        self._services = ServiceMonitor(self._probe_service)
 
     def begin(self, now: float) -> Iterable[Message]:
         return self.handle(ProbeResult(self._reached), now)
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:
+        self._services.handle(message, now)
         if not isinstance(message, ProbeResult):
             return []
         self._reached = message.reached
-        return [m.UplinkChanged(message.reached)]
+        return [m.UplinkChanged(message.reached)] if self._checks_uplink else []
+
+    def act(self, schedule: Schedule) -> list[Message]:
+        return [*self._services.act(schedule)]
+
+    def _probe_service(self, check: m.ServiceCheck) -> _InstantProbe:
+        return _InstantProbe("" if self._reached else f"its check of port {check.port} failed: Connection refused")
 
     def problems(self) -> Iterable[Problem]:
-        return () if self._reached else (NO_TARGET_ANSWERS,)
+        return (NO_TARGET_ANSWERS,) if self._checks_uplink and not self._reached else ()
 
 
 class NullPort:

@@ -188,6 +188,13 @@ class Packets:
             return None
         return mesh, found[1]
 
+    def ipv4_router(self, host: str, mesh: str, to: IPv6Address) -> str | None:
+        """The host whose peer has an IPv4-mapped address among its allowed IPs. IPv4 has no routes in a plan."""
+        if mesh not in self.states.get(host, {}):
+            return None
+        found = self._interface(host, mesh).allowed.find(int(to))
+        return self.owners.get((mesh, found[1])) if found is not None else None
+
     def accepts(self, host: str, mesh: str, key: bytes, source: IPv6Address) -> bool:
         """Whether the source is in the allowed IPs of the peer with this key."""
         if mesh not in self.states.get(host, {}):

@@ -6,10 +6,10 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from functools import partial
-from ipaddress import IPv6Address, IPv6Network
+from ipaddress import IPv4Address, IPv6Address, IPv6Network
 from typing import Any
 
-from actors.node.environment import ActorEnvironment, OptionalActor
+from actors.node.environment import ActorEnvironment, ActorOnDemand, OptionalActor
 from actors.rules import RulesActor
 from actors.runtimes.address import ActorKind, Addressable
 from actors.runtimes.base import Actor
@@ -46,6 +46,11 @@ class MeshReports:
     silent: frozenset[NodeKey] = frozenset()
     pruned: frozenset[NodeKey] = frozenset()
     leader: NodeKey | None = None
+    routes: m.RoutesChanged | None = None
+
+    def translates(self, address: IPv4Address) -> bool:
+        """Whether the Host actor, which is not simulated, would DNAT this service address to the host itself."""
+        return self.routes is not None and any(each.address == address for each in self.routes.service_addresses)
 
     def address(self, key: NodeKey) -> IPv6Address | None:
         member = self.members.get(key)
@@ -103,9 +108,9 @@ class SimulatedHost(Host):
             self._device = NullDevice
 
     def _environment(self, settings: Mapping[str, Any]) -> ActorEnvironment:
-        optional = {}
-        if settings["routes"].probed:
-            optional[ActorKind.PROBER] = OptionalActor(self._prober)
+        checks_uplink = settings["routes"].probed
+        prober = ActorOnDemand(partial(self._prober, checks_uplink), is_in_use=checks_uplink)
+        optional: dict[ActorKind, OptionalActor] = {ActorKind.PROBER: prober}
         if self.has_rules:
             optional[ActorKind.RULES] = OptionalActor(self._rules)
         environment = replace(super()._environment(settings), document_store=self._document_store, optional=optional)
@@ -143,8 +148,8 @@ class SimulatedHost(Host):
         transport = FutureVersionTransport if self.is_later_version else SimulatedTransport
         return SimulatedGossip(self._runtime, keys, machine, transport)
 
-    def _prober(self, keys: Keys) -> Actor:
-        return Prober(self._runtime, self._probe_succeeds)
+    def _prober(self, checks_uplink: bool, keys: Keys) -> Actor:
+        return Prober(self._runtime, self._probe_succeeds, checks_uplink)
 
     def _rules(self, keys: Keys) -> Actor:
         return RulesActor(self._runtime, self.key, lambda name: self._tables.setdefault(name, DryRunRulesTable(name)))
@@ -262,6 +267,10 @@ class SimulatedHost(Host):
         self._pending[self._last_request_id] = on_reply
         self.console.tell(m.Request(self._last_request_id, command, arguments))
 
+    @property
+    def runs_service_program(self) -> bool:
+        return self._probe_succeeds
+
     def set_probe_target(self, exists: bool) -> None:
         self._probe_succeeds = exists
         for actor in self.actors(ActorKind.PROBER):
@@ -287,6 +296,8 @@ class SimulatedHost(Host):
             case m.LivenessChanged(mesh):
                 view = self.mesh_views.setdefault(mesh, MeshReports())
                 view.silent, view.pruned, view.leader = message.offline, message.pruned, message.leader
+            case m.RoutesChanged(mesh) if mesh in self.mesh_views:
+                self.mesh_views[mesh].routes = message
             case m.InterfaceReady(mesh, interface):
                 self._interface_names[mesh] = interface
             case m.MeshStopped(mesh):

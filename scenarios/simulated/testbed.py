@@ -10,7 +10,7 @@ from math import ceil, inf
 from typing import Any
 
 from actors.runtimes.address import ActorKind
-from scenarios.runner.mesh_commands import MeshCommands, OnResult
+from scenarios.runner.mesh_commands import NO_SERVICE, MeshCommands, OnResult
 from scenarios.runner.testbed import DaemonView, Limitation, Observer, PacketPath, ResolvedAction
 from scenarios.runner.traffic import Traffic
 from scenarios.script import actions as a
@@ -45,7 +45,16 @@ HANDSHAKE_INTERVAL = 5.0
 """In seconds, as in the daemon."""
 RELEASE_3 = {"protocol": Since.EPHEMERAL - 1, "hide_after": 1e9}
 """Settings with which a daemon handles ephemeral members like release 3, and announces that release's protocol."""
-NEEDS_INTERFACES = (e.Reachable, e.Unreachable, e.NoLoop, e.SharesWithin, e.LeadsThrough, e.NoInterfaceLeft, a.Traffic)
+NEEDS_INTERFACES = (
+    e.Reachable,
+    e.Unreachable,
+    e.NoLoop,
+    e.SharesWithin,
+    e.LeadsThrough,
+    e.ServedBy,
+    e.NoInterfaceLeft,
+    a.Traffic,
+)
 _NEEDS_HANDSHAKES = (
     a.Block,
     a.DropOffloaded,
@@ -330,6 +339,12 @@ class SimulatedTestbed:
 
     def trace_to_prefix(self, senders: Sequence[str], prefix: IPv6Network) -> list[PacketPath]:
         return [self._tracer.ping_prefix(sender, prefix) for sender in senders]
+
+    def connect_to_service(self, senders: Sequence[str]) -> list[PacketPath]:
+        address = self._commands.service_address
+        if address is None:
+            return [PacketPath((sender,), False, NO_SERVICE) for sender in senders]
+        return [self._tracer.connect(sender, address) for sender in senders]
 
     def interfaces(self, host: str) -> int:
         return sum(interface.up for interface in self.hosts[host].interfaces)

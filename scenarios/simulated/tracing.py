@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from contextlib import nullcontext
-from ipaddress import IPv6Address, IPv6Network
+from ipaddress import IPv4Address, IPv6Address, IPv6Network
 from itertools import pairwise
 
 from scenarios.runner.testbed import PacketPath
@@ -14,6 +14,7 @@ from scenarios.simulated.packets import End, Packets
 from scenarios.simulated.simulated_host import SimulatedHost
 from scenarios.simulated.tunnels import Tunnels
 from scenarios.simulated.wireguard import WireGuard
+from smeg.model.addressing.ipv4 import mapped_host
 from smeg.model.tunnels.interface import WgPeer
 from smeg.replacing import replace
 
@@ -68,6 +69,35 @@ class Tracer:
         # The last host has accepted the packet and has no mesh route for it, so it leaves the simulation there.
         return replace(path, arrived=path.end == End.NO_ROUTE.value)
 
+    def connect(self, sender: str, service: IPv4Address) -> PacketPath:
+        """Connect to a service address. IPv4 takes the tunnel of a ping, if the allowed IPs of both ends agree."""
+        for mesh, view in self._hosts[sender].mesh_views.items():
+            if view.translates(service):
+                return self._answer_of_program(PacketPath((sender,), True, End.ARRIVED.value))
+            if view.routes is None or view.routes.address is None:
+                continue
+            if provider := self.packets.ipv4_router(sender, mesh, _mapped(service)):
+                return self._connect_through(provider, mesh, sender, view.routes.address.ip, service)
+        return PacketPath((sender,), False, End.NO_TUNNEL.value)
+
+    def _connect_through(
+        self, provider: str, mesh: str, sender: str, source: IPv4Address, service: IPv4Address
+    ) -> PacketPath:
+        if self.packets.ipv4_router(provider, mesh, _mapped(source)) != sender:
+            return PacketPath((sender,), False, f"{End.NOT_ACCEPTED.value} at {provider}")
+        path = self.ping(sender, provider)
+        if not path.arrived:
+            return path
+        if not self._hosts[provider].mesh_views[mesh].translates(service):
+            return replace(path, arrived=False, end=f"{provider} does not translate the address")
+        return self._answer_of_program(path)
+
+    def _answer_of_program(self, path: PacketPath) -> PacketPath:
+        provider = path.hosts[-1]
+        if self._hosts[provider].runs_service_program:
+            return path
+        return replace(path, arrived=False, end=f"refused by {provider}")
+
     def shared_meshes(self, sender: str, to: str) -> list[str]:
         return [mesh for mesh in self._hosts[to].mesh_views if mesh in self._hosts[sender].mesh_views]
 
@@ -119,3 +149,7 @@ class Tracer:
         if found is not None and isinstance(self.tunnels, WireGuard):
             self._relays[host, found] = self.tunnels.relays
         return found
+
+
+def _mapped(address: IPv4Address) -> IPv6Address:
+    return mapped_host(int(address)).network_address

@@ -25,6 +25,7 @@ from smeg.model.routes.advertised_routes import MAX_HOPS
 from smeg.paths.agreements.detours import Detours
 from smeg.paths.view import View
 from smeg.routing.path_vector import CandidateRoute, PathVector
+from smeg.routing.probing import HealthCheck
 
 NAMES = [path.stem for path in library()]
 SMALL = 14
@@ -68,6 +69,15 @@ def test_a_scenario_fails_without_the_daemons_own_code(monkeypatch, broken, resu
     assert not attempt(Run(script, nodes, 1, "simulated")).failures
     monkeypatch.setattr(broken, lambda *arguments: result)
     assert attempt(Run(script, nodes, 1, "simulated")).failures.keys() & {"by-path", "known-by-all", "converged"}
+
+
+@pytest.mark.slow
+def test_a_provider_that_keeps_offering_a_dead_program_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
+    """With this bug, a check that has passed once never fails."""
+    script, _ = read(next(path for path in library() if path.stem == "service-fails-over"))
+    record = HealthCheck.record
+    monkeypatch.setattr(HealthCheck, "record", lambda self, reached, now: record(self, True, now))
+    assert "served-by" in attempt(Run(script, 6, 1, "simulated")).failures
 
 
 @pytest.mark.slow

@@ -83,6 +83,7 @@ def test_all_mistakes_are_reported_at_once() -> None:
         ("settings: {suspectAfter: 0}", "settings.suspectAfter: is 0 s; expected 0.1 s to 1 h"),
         ("timeline: [{join: a}]", "join: needs hosts outside the mesh"),
         ("timeline: [{heal: peers-1}]", "heal: always heals all hosts; expected `heal:` without hosts"),
+        ("expect: {at-end: [{served-by: peers}]}", "served-by: has no service to connect to"),
         ("timeline: [{withdraw: peers}]", "withdraw: needs hosts that advertise something"),
         ("timeline: [{kill: peer of peers-1}]", "kill: there is no client peers-1; did you mean clients-1?"),
         (

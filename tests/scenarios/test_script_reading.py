@@ -191,6 +191,7 @@ def test_the_page_has_every_verb_and_every_check_with_examples_that_are_right() 
     named = documented_examples()
     assert named.keys() >= VERBS.keys() | CHECKS.keys()
     crash = "timeline:\n  - {kill: peers-1, as: crash}\n  - traffic: {hosts: peers, to: clients}\n"
+    crash += "  - serve: peers\n"
     for word in VERBS:
         parse(f"{ALL_KINDS_OF_HOSTS}timeline:\n  - {named[word]}\n", word)
     for word in CHECKS:

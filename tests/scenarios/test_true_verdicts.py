@@ -284,6 +284,13 @@ lasts: 1 s
 # Messages, and the ways that packets take.
 
 
+def test_served_by_fails_if_another_provider_answers() -> None:
+    script = "timeline: [{serve: peers-2}]\nexpect: {at-end: [{served-by: peers-2}, {served-by: peers-3}]}\n"
+    (failure,) = failed(run_script(script))
+    assert "served-by peers-3" in failure
+    assert "is served by peers-2" in failure
+
+
 def test_leads_through_fails_if_packets_do_not_arrive() -> None:
     hosts = 'hosts: {peers: {count: 3}, exits: {count: 2, advertises: "2001:db8::/32"}}\n'
     done = run_script("""
