@@ -322,6 +322,7 @@ class RoutingTable(Scheduled):
             return []
         advertisements = routed.publish(ready)
         # `ipv4_for_all` asks every member to have an IPv4 address. They keep theirs while a shared subnet is withheld.
+        # A provider asks too, because members with release 1.8 do not know the setting of service addresses.
         withholds_subnet = routed.ipv4.shares != routed.ipv4.offered
         message = m.AdvertisementsChanged(
             mesh=routed.id,

@@ -176,7 +176,6 @@ class RoutedMesh:
         wanted = [share for share in wanted if self.policy.exports.permits(share.network)]
         self._update_services(shared_subnets=len(wanted))
         wanted = [*wanted, *self.services.shares]
-        needed = needed or self.services.is_provider
         self.ipv4.set_policy(self.policy)
         own_changed, routes_changed = self.ipv4.update(self.facts, self.received.pruned, wanted, needed, wall, now)
         self.services.own_address = self.ipv4.address.ip if self.ipv4.address else None

@@ -6,7 +6,7 @@ A check passes from its first success on. `FAILURE_THRESHOLD` failures in a row 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection
 from typing import Protocol
 
 from smeg import messages as m
@@ -126,8 +126,8 @@ class ServiceMonitor:
             for running in checks.values():
                 running.close()
 
-    def _set_checks(self, mesh: str, checks: Iterable[m.ServiceCheck], now: float) -> None:
+    def _set_checks(self, mesh: str, checks: Collection[m.ServiceCheck], now: float) -> None:
         before = self._meshes.get(mesh, {})
-        self._meshes[mesh] = {check: before.pop(check, None) or _RunningCheck(check, now) for check in checks}
-        for ended in before.values():
-            ended.close()
+        self._meshes[mesh] = {check: before.get(check) or _RunningCheck(check, now) for check in checks}
+        for ended in before.keys() - checks:
+            before[ended].close()
