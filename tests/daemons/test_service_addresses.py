@@ -1,0 +1,439 @@
+"""Two providers serve the address `wiki` with nginx, dnsmasq and a plain UDP server.
+
+The long tests share one mesh with an ACL. Its providers are clients behind NAT, and web2's nginx is in a container
+whose port is published as Docker does it. They print how long each failover took (`pytest -s`), and assert no speed.
+"""
+
+import os
+import signal
+import sys
+import time
+
+import pytest
+
+from smeg.routing.mesh_ipv4 import TAKEOVER_DELAY
+from tests.daemons.fresh import fresh
+from tests.daemons.host_resolvers import DNSMASQ, sh
+from tests.daemons.lans import plug
+from tests.daemons.natted import Nat
+from tests.daemons.phones import Phone
+from tests.daemons.unprivileged import Unprivileged
+from tests.helpers.left_out import need
+from tests.helpers.nodes import (
+    GENEROUS,
+    Node,
+    all_at_once,
+    form_mesh,
+    make_world,
+    need_rewriting,
+    start_mesh,
+    wait_for,
+    wait_for_value,
+)
+from tests.measuring.release import launcher
+from tests.released import programs
+
+PYTHON = [sys.executable, "-IS", "-c"]
+HTTP, OTHER_HTTP, DNS, UDP_ECHO, TCP_ECHO = 8080, 8081, 5353, 7000, 7001
+"""`OTHER_HTTP` is not a port of the service."""
+NGINX = """
+daemon off; master_process off; user root; pid nginx.pid;
+events {}
+http {
+  access_log off;
+  client_body_temp_path .; proxy_temp_path .; fastcgi_temp_path .; uwsgi_temp_path .; scgi_temp_path .;
+  server {
+    listen 8080; listen 8081;
+    location / { return 200 NAME; }
+    location /caller { return 200 $remote_addr; }
+  }
+}
+"""
+WEB_SERVER = """
+import http.server, socketserver, sys
+socketserver.ThreadingTCPServer(("", int(sys.argv[1])), http.server.SimpleHTTPRequestHandler).serve_forever()
+"""
+"""The short test does without nginx. `make` does not install that, because its package would open port 80."""
+DOCKER = """
+ip link add docker0 up type bridge; ip link set lan master docker0
+ip address flush dev lan; ip address add 172.17.0.1/16 dev docker0
+sysctl -qw net.ipv4.ip_forward=1; iptables -P FORWARD DROP; iptables -A FORWARD -i docker0 -j ACCEPT
+iptables -t nat -N DOCKER
+iptables -t nat -A PREROUTING -m addrtype --dst-type LOCAL -j DOCKER
+iptables -t nat -A OUTPUT ! -d 127.0.0.0/8 -m addrtype --dst-type LOCAL -j DOCKER
+for port in 8080 8081; do
+  iptables -t nat -A DOCKER ! -i docker0 -p tcp --dport $port -j DNAT --to-destination 172.17.0.2:$port
+  iptables -A FORWARD -d 172.17.0.2 -o docker0 -p tcp --dport $port -j ACCEPT
+done
+"""
+DOCKER_PROXY = """
+import socket
+server = socket.create_server(("", 8080))
+while True:
+    server.accept()[0].close()
+"""
+"""It accepts connections even while the container is dead."""
+ECHO_SERVERS = """
+import socket, socketserver, threading
+
+class Datagram(socketserver.DatagramRequestHandler):
+    def handle(self):
+        self.wfile.write(socket.gethostname().encode())
+
+class Stream(socketserver.BaseRequestHandler):
+    def handle(self):
+        while data := self.request.recv(99):
+            self.request.sendall(data)
+
+threading.Thread(target=socketserver.UDPServer(("", 7000), Datagram).serve_forever).start()
+socketserver.ThreadingTCPServer(("", 7001), Stream).serve_forever()
+"""
+ASK = """
+import socket, sys
+kind = socket.SOCK_DGRAM if sys.argv[1] == "udp" else socket.SOCK_STREAM
+with socket.socket(type=kind) as client:
+    client.settimeout(3)
+    try:
+        client.connect((sys.argv[2], int(sys.argv[3])))
+        client.send(b"GET " + sys.argv[4].encode() + b" HTTP/1.0\\r\\n\\r\\n")
+        answer = client.recv(99) if sys.argv[1] == "udp" else client.makefile("rb").read()
+        print(answer.decode().split("\\r\\n\\r\\n")[-1])
+    except OSError as error:
+        print(type(error).__name__)
+"""
+REFUSED = "ConnectionRefusedError"
+CALLER = """
+import http.client, sys, time
+for _ in range(20_000):
+    connection = http.client.HTTPConnection(sys.argv[1], timeout=0.5)
+    try:
+        connection.request("GET", sys.argv[2])
+        response = connection.getresponse()
+        if response.status == 200:
+            print(time.time(), response.read().decode(), flush=True)
+    except (OSError, http.client.HTTPException):
+        pass
+    connection.close()
+    time.sleep(0.2)
+"""
+"""Prints the time and the provider of each answer."""
+TALKER = """
+import socket, sys, time
+connection = socket.create_connection((sys.argv[1], 7001), 60)
+for _ in range(3000):
+    connection.send(b"x")
+    assert connection.recv(1)
+    print(time.time(), "echo", flush=True)
+    time.sleep(0.1)
+"""
+RULES = """
+allow:
+  - {from: [laptop, old, user, phone], to: 'site:wiki'}
+  - {from: hub, to: [web1, web2]}
+"""
+
+
+def ask(host, address, port=HTTP, protocol="tcp", path="/"):
+    """The name of the provider that answers, or that of the error."""
+    return host.run([*PYTHON, ASK, protocol, address, str(port), path], timeout=GENEROUS).stdout.strip()
+
+
+def ruleset(node):
+    return node.host.run(["nft", "list", "ruleset"]).stdout
+
+
+def answers_since(process, since):
+    """The time and the text of each complete line that a `CALLER` or a `TALKER` has printed since then."""
+    rows = (line.split() for line in process.log.read_text().split("\n")[:-1])
+    return [(float(at), text) for at, text in rows if float(at) > since]
+
+
+class Provider(Node):
+    def __init__(self, host, backend, **keys):
+        super().__init__(host, backend, **keys)
+        self.nginx_host = host
+        host.start([*PYTHON, ECHO_SERVERS])
+
+    def start_dnsmasq(self):
+        options = f"--port={DNS}", "--interface=smeg-home", f"--txt-record=who,{self.name}"
+        self.host.start([*DNSMASQ.split(), *options])
+
+    def start_nginx(self):
+        (self.nginx_host.folder / "nginx.conf").write_text(NGINX.replace("NAME", self.name))
+        self.nginx = self.nginx_host.start(["nginx", "-p", "/run/home", "-c", "nginx.conf", "-e", "stderr"])
+        wait_for_value("nginx", lambda: ask(self.nginx_host, "127.0.0.1"), self.name, 10)
+
+
+def add_service(admin, mesh, *providers):
+    """Returns the service address."""
+    served_by = (f"--served-by={each.name}" for each in providers)
+    ports = (f"--port={each}" for each in (f"{HTTP}/tcp", DNS, f"{UDP_ECHO}/udp", f"{TCP_ECHO}/tcp"))
+    wait_for("all have joined", lambda: {each.name for each in providers} <= admin.members(mesh).keys(), 20)
+    admin.ask("name", "add", mesh, "wiki", *served_by, *ports, "--check=/")
+    wait_for_offers(admin, mesh, *providers)
+    (address,) = addresses(admin, mesh)
+    return address
+
+
+def addresses(node, mesh):
+    return [service["address"] for service in node.call("shares", mesh=mesh)["service_addresses"]]
+
+
+def healthy_providers(node, mesh):
+    services = node.call("shares", mesh=mesh)["service_addresses"]
+    return {row["name"] for service in services for row in service["providers"] if row["state"] == "healthy"}
+
+
+def wait_for_offers(node, mesh, *providers):
+    wait_for_value("the offers", lambda: healthy_providers(node, mesh), {each.name for each in providers}, 40)
+
+
+@pytest.mark.slow
+def test_only_the_ports_of_a_service_are_open_and_they_fail_over(world):
+    web1, web2 = (Provider(world.host(name), world.wireguard()) for name in ("web1", "web2"))
+    user = Node(world.host("user"), world.wireguard())
+    web_servers = {}
+    for each in (web1, web2):
+        (each.host.folder / "index.html").write_text(each.name)
+        web_servers[each] = each.host.start([*PYTHON, WEB_SERVER, str(HTTP)])
+        each.host.start([*PYTHON, WEB_SERVER, str(OTHER_HTTP)])
+    start_mesh([user, web1, web2], "home")
+    address = add_service(user, "home", web1, web2)
+
+    wait_for("the user is served", lambda: ask(user.host, address) in ("web1", "web2"), 20)
+    first, second = (web1, web2) if ask(user.host, address) == "web1" else (web2, web1)
+    for host in (user.host, first.host):
+        assert ask(host, address) == ask(host, address, UDP_ECHO, "udp") == first.name
+        assert ask(host, address, OTHER_HTTP) == REFUSED
+    assert ask(user.host, address, UDP_ECHO + 1, "udp") == REFUSED
+    assert user.pings(address)
+
+    web_servers[first].kill9()
+    for host in (user.host, first.host):
+        wait_for_value(f"{host.name} is served again", lambda host=host: ask(host, address), second.name, 10)
+
+
+class Town:
+    def __init__(self, world, folder):
+        need("nginx", "dnsmasq", "dig", "iptables")
+        self.world = world
+        backend = world.wireguard()
+        client = {"role": "client", "publicEndpoint": None, "heartBeatInterval": None}
+        self.hub = Node(world.host("hub"), backend, heartBeatInterval=None)
+        need_rewriting(self.hub.host)
+        self.providers = [Provider(world.host(name), backend, **client) for name in ("web1", "web2")]
+        self.web1, self.web2 = self.providers
+        self.laptop = Node(fresh(world, "laptop"), backend, hostsFile="/etc/hosts", **client)
+        self.old = Node(fresh(world, "old"), backend, hostsFile="/etc/hosts", **client)
+        self.user = Unprivileged(world, "user")
+        self.phone = Phone(world)
+        behind_nat = (*self.providers, self.laptop, self.old, self.user)
+        self.nats = {each.name: Nat(world, number, each.host) for number, each in enumerate(behind_nat, 1)}
+        self._put_nginx_in_container(self.web2)
+        self.nodes = [self.hub, *self.providers, self.laptop, self.old]
+        self._release_9 = launcher(programs.install(9, folder))
+        self.start_daemons()
+        form_mesh(self.nodes, "home")
+        self.user.run("smeg-cli up --userspace -", input=self.hub.call("invite", mesh="home")["token"])
+        self.phone.scan(self.hub, "home")
+        for each in self.providers:
+            each.start_nginx()
+            each.start_dnsmasq()
+        self.address = add_service(self.hub, "home", *self.providers)
+        self.hub.cli_in_process("rules", "apply", "-", "--yes", input=RULES)
+        for each in self.providers:
+            wait_for("the ACL is in force", lambda each=each: "chain towards" in ruleset(each), 30)
+        self.callers = self._start_callers()
+
+    def _put_nginx_in_container(self, provider):
+        provider.nginx_host = container = self.world.host("container")
+        plug(self.world, container, "172.17.0.2/16", "docker")
+        plug(self.world, provider.host, "172.17.0.1/16", "docker")
+        sh(container, "ip link set eth0 down; ip route add default via 172.17.0.1")
+        sh(provider.host, DOCKER)
+        provider.host.start([*PYTHON, DOCKER_PROXY])
+
+    def start_daemons(self):
+        all_at_once(lambda node=node: node.start(*self._release_9 if node is self.old else ()) for node in self.nodes)
+
+    def _start_callers(self):
+        callers = {}
+        for host in (self.laptop.host, self.old.host, self.phone.host):
+            argv = [*PYTHON, CALLER, f"{self.address}:{HTTP}", "/"]
+            callers[host.name] = host.start(argv, log=host.folder / "calls")
+        by_proxy = [*PYTHON, CALLER, "127.0.0.1:1080", f"http://wiki.home.smeg:{HTTP}/"]
+        argv = [*self.user.argv('exec "$@"'), "sh", *by_proxy]
+        callers["user"] = self.user.host.start(argv, log=self.user.host.folder / "calls")
+        return callers
+
+    def other(self, provider):
+        return self.web2 if provider is self.web1 else self.web1
+
+    def wait_until_served_by(self, provider, since):
+        """Returns the seconds after `since` at which each user got its first answer from this provider."""
+
+        def delays():
+            found = {}
+            for name, caller in self.callers.items():
+                if times := [at for at, who in answers_since(caller, since) if who == provider.name]:
+                    found[name] = round(times[0] - since, 1)
+            return found
+
+        wait_for_value(f"the users of {provider.name}", lambda: set(delays()), set(self.callers), 30)
+        return delays()
+
+    def kill_nginx(self, provider):
+        """Returns the delays of the failover, once the provider has recovered."""
+        since = time.time()
+        provider.nginx.kill9()
+        try:
+            wait_for_offers(self.hub, "home", self.other(provider))
+            delays = self.wait_until_served_by(self.other(provider), since)
+            wait_for_value("its own programs", lambda: ask(provider.host, self.address), self.other(provider).name, 10)
+            return delays
+        finally:
+            provider.start_nginx()
+            self.wait_until_healthy()
+
+    def move_users_to(self, provider):
+        """Users keep their provider until it fails."""
+        self.wait_until_healthy()
+        if any(self._provider_of(caller) != provider.name for caller in self.callers.values()):
+            self.kill_nginx(self.other(provider))
+
+    def _provider_of(self, caller):
+        since = time.time()
+        wait_for(f"an answer in {caller.log}", lambda: bool(answers_since(caller, since)), 30)
+        return answers_since(caller, since)[-1][1]
+
+    def wait_until_healthy(self):
+        for node in self.nodes:
+            if node is not self.old:  # Its answer has no services.
+                wait_for_offers(node, "home", *self.providers)
+            wait_for_value("the states", lambda node=node: set(node.states("home").values()), {"alive"}, 40)
+
+
+@pytest.fixture(scope="module")
+def town(tmp_path_factory):
+    with make_world() as world:
+        yield Town(world, tmp_path_factory.mktemp("release"))
+
+
+def report(event, delays):
+    print(f"\n{event}: served again after {delays} s, at a load of {os.getloadavg()[0]:.1f}")
+
+
+each_provider = pytest.mark.parametrize("name", ["web1", "web2"])
+
+
+@pytest.mark.long
+def test_users_find_the_service_by_name_and_providers_stay_plain_clients(town):
+    for host in (town.laptop.host, town.old.host, town.phone.host):
+        wait_for(f"{host.name} is served", lambda host=host: ask(host, "wiki.home.smeg") in ("web1", "web2"), 30)
+    for each in town.providers:
+        assert ask(each.host, town.address) == each.name
+        assert town.hub.members("home")[each.name]["role"] == "client"
+        assert each.problems() == []
+    assert "1" not in town.web1.host.run(["sh", "-c", "cat /proc/sys/net/ipv4/conf/*/forwarding"]).stdout
+
+
+@pytest.mark.long
+@each_provider
+def test_all_users_are_served_again_after_the_program_is_killed(town, name):
+    provider = getattr(town, name)
+    town.move_users_to(provider)
+    report(f"nginx of {name} killed", town.kill_nginx(provider))
+
+
+@pytest.mark.long
+@each_provider
+def test_every_port_of_the_service_answers_and_the_acl_tells_it_from_its_provider(town, name):
+    town.move_users_to(getattr(town, name))
+    for host in (town.laptop.host, town.old.host, town.phone.host):
+        assert ask(host, town.address, UDP_ECHO, "udp") == name
+        for transport in ("+notcp", "+tcp"):
+            dig = ["dig", "+short", transport, f"@{town.address}", f"-p{DNS}", "who", "TXT"]
+            assert host.run(dig).stdout.strip() == f'"{name}"'
+        assert ask(host, town.address, OTHER_HTTP) == REFUSED
+    assert ask(town.laptop.host, town.address, path="/caller") == town.hub.ipv4_of("home", "laptop")
+    own_address = town.hub.ipv4_of("home", name)
+    assert ask(town.laptop.host, own_address) == REFUSED
+    assert ask(town.hub.host, own_address) == name
+    assert ask(town.hub.host, town.address) == REFUSED
+
+
+@pytest.mark.long
+@each_provider
+def test_all_users_are_served_again_after_the_host_is_cut_off(town, name):
+    provider = getattr(town, name)
+    town.move_users_to(provider)
+    uplink = town.nats[name].router.link
+    since = time.time()
+    town.world.run(["ip", "link", "set", uplink, "nomaster"]).check_returncode()
+    try:
+        report(f"{name} cut off", town.wait_until_served_by(town.other(provider), since))
+    finally:
+        town.world.run(["ip", "link", "set", uplink, "master", "underlay"]).check_returncode()
+
+
+@pytest.mark.long
+@each_provider
+def test_a_quick_restart_of_a_provider_ends_no_connection(town, name):
+    provider = getattr(town, name)
+    town.move_users_to(provider)
+    hosts = (town.laptop.host, town.old.host, town.phone.host)
+    talkers = [host.start([*PYTHON, TALKER, town.address], log=host.folder / f"talk-{name}") for host in hosts]
+
+    def have_talked_after(moment):
+        assert all(each.running for each in talkers), [each.log.read_text()[-300:] for each in talkers]
+        return all(answers_since(each, moment) for each in talkers)
+
+    try:
+        wait_for("the connections are open", lambda: have_talked_after(0), 20)
+        began = time.time()
+        provider.stop(signal.SIGUSR1)
+        provider.start()
+        seconds = time.time() - began
+        print(f"\nthe restart of {name} took {seconds:.1f} s")
+        if seconds >= TAKEOVER_DELAY:
+            pytest.skip("this machine is too busy for a quick restart")
+        wait_for("the connections outlast a takeover", lambda: have_talked_after(began + 3 * TAKEOVER_DELAY), 20)
+    finally:
+        for each in talkers:
+            each.kill9()
+
+
+@pytest.mark.long
+def test_a_provider_in_two_meshes_serves_each_only_its_own_service(town):
+    colleague = Node(town.world.host("colleague"), town.world.wireguard())
+    colleague.start()
+    form_mesh([colleague, town.web1], "work")
+    colleague.cli_in_process("ipv4", "on")
+    colleague.ipv4_of("work", "web1")
+    assert addresses(colleague, "work") == []
+
+    at_work = add_service(colleague, "work", town.web1)
+    assert at_work != town.address
+    wait_for_value("the colleague", lambda: ask(colleague.host, at_work), "web1", 20)
+    town.move_users_to(town.web1)
+    assert addresses(town.hub, "home") == [town.address]
+    assert ask(town.web1.host, at_work) == ask(town.web1.host, town.address) == "web1"
+
+    colleague.cli_in_process("name", "remove", "work", "wiki")
+    wait_for_offers(colleague, "work")
+    wait_for("the translation ends", lambda: at_work not in ruleset(town.web1), 20)
+    assert ask(town.laptop.host, town.address) == "web1"
+
+
+@pytest.mark.long
+def test_the_address_is_the_same_after_all_daemons_were_down(town):
+    for node in town.nodes:
+        node.stop()
+    town.user.run("smeg-cli down")
+    town.start_daemons()
+    town.user.run("smeg-cli up --userspace")
+    since = time.time()
+    town.wait_until_healthy()
+    assert addresses(town.hub, "home") == [town.address]
+    for name, caller in town.callers.items():
+        wait_for(f"{name} is served", lambda caller=caller: bool(answers_since(caller, since)), 60)
