@@ -1,6 +1,6 @@
 """Two providers serve the address `wiki` with nginx, dnsmasq and a plain UDP server.
 
-The long tests share one mesh with an ACL. Its providers are clients behind NAT, and web2's nginx is in a container
+Most long tests share one mesh with an ACL. Its providers are clients behind NAT, and web2's nginx is in a container
 whose port is published as Docker does it. They print how long each failover took (`pytest -s`), and assert no speed.
 """
 
@@ -154,6 +154,10 @@ class Provider(Node):
         self.nginx_host = host
         host.start([*PYTHON, ECHO_SERVERS])
 
+    def start_web_server(self, port):
+        (self.host.folder / "index.html").write_text(self.name)
+        return self.host.start([*PYTHON, WEB_SERVER, str(port)])
+
     def start_dnsmasq(self):
         options = f"--port={DNS}", "--interface=smeg-home", f"--txt-record=who,{self.name}"
         self.host.start([*DNSMASQ.split(), *options])
@@ -192,11 +196,9 @@ def wait_for_offers(node, mesh, *providers):
 def test_only_the_ports_of_a_service_are_open_and_they_fail_over(world):
     web1, web2 = (Provider(world.host(name), world.wireguard()) for name in ("web1", "web2"))
     user = Node(world.host("user"), world.wireguard())
-    web_servers = {}
+    web_servers = {each: each.start_web_server(HTTP) for each in (web1, web2)}
     for each in (web1, web2):
-        (each.host.folder / "index.html").write_text(each.name)
-        web_servers[each] = each.host.start([*PYTHON, WEB_SERVER, str(HTTP)])
-        each.host.start([*PYTHON, WEB_SERVER, str(OTHER_HTTP)])
+        each.start_web_server(OTHER_HTTP)
     start_mesh([user, web1, web2], "home")
     address = add_service(user, "home", web1, web2)
 
@@ -211,6 +213,35 @@ def test_only_the_ports_of_a_service_are_open_and_they_fail_over(world):
     web_servers[first].kill9()
     for host in (user.host, first.host):
         wait_for_value(f"{host.name} is served again", lambda host=host: ask(host, address), second.name, 10)
+
+
+@pytest.mark.long
+def test_a_provider_that_uses_an_exit_node_serves_its_phone_and_its_two_way_subnet_by_the_rules_of_the_service(world):
+    web1, web2 = (Provider(world.host(name), world.wireguard()) for name in ("web1", "web2"))
+    web_servers = {each: each.start_web_server(HTTP) for each in (web1, web2)}
+    desktop, phone = world.host("desktop"), Phone(world)
+    plug(world, web1.host, "192.168.1.1/24")
+    plug(world, desktop, "192.168.1.20/24")
+    sh(desktop, "ip route add default via 192.168.1.1")
+    sh(web2.host, f"ip route add default via {desktop.address(4)}")
+    start_mesh([web1, web2], "home")
+    web1.ask("share", "192.168.1.0/24", "--site=office", "--both-ways", "--yes")
+    web1.ask("grant", "web2", "--exit")
+    wait_for("web2 may be an exit node", lambda: web2.cli("exit", "offer", check=False).returncode == 0, 20)
+    wait_for("web1 uses it", lambda: web1.cli("exit", "use", "web2", check=False).returncode == 0, 20)
+    phone.scan(web1, "home")
+    address = add_service(web1, "home", web1, web2)
+    own_address = web1.ipv4_of("home", "web1")
+
+    for allowed, opened, closed in (("web1", own_address, address), ("'site:wiki'", address, own_address)):
+        web1.cli("rules", "apply", "-", "--yes", input=f"allow: [{{from: [phone, 'site:office'], to: {allowed}}}]")
+        for host in (desktop, phone.host):
+            wait_for_value(host.name, lambda host=host, closed=closed: ask(host, closed), REFUSED, 20)
+            wait_for_value(host.name, lambda host=host, opened=opened: ask(host, opened), "web1", 20)
+
+    web_servers[web1].kill9()
+    for host in (desktop, phone.host, web1.host):
+        wait_for_value(f"{host.name} is served again", lambda host=host: ask(host, address), "web2", 10)
 
 
 class Town:
@@ -404,7 +435,7 @@ def test_a_quick_restart_of_a_provider_ends_no_connection(town, name):
 
 
 @pytest.mark.long
-def test_a_provider_in_two_meshes_serves_each_only_its_own_service(town):
+def test_a_provider_in_two_meshes_has_a_separate_service_in_each(town):
     colleague = Node(town.world.host("colleague"), town.world.wireguard())
     colleague.start()
     form_mesh([colleague, town.web1], "work")

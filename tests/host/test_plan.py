@@ -30,6 +30,7 @@ from tests.host.hosts import (
     LAN_6,
     SEED_RANGES,
     UPLINK,
+    WIKI,
     WORK,
     Case,
     random_case,
@@ -91,6 +92,12 @@ def test_only_an_address_or_a_narrow_route_inside_the_mesh_is_a_clash(address: s
 def test_of_two_meshes_with_one_network_the_one_with_an_exit_has_ipv4() -> None:
     work = replace(WORK, address=IPv4Interface("10.7.0.2/16"), has_ipv4_exit=True)
     assert set(Case(meshes=(HOME, work)).plan().addresses) == {"smeg-work"}
+
+
+def test_a_service_address_is_closed_to_the_other_meshes_of_its_provider() -> None:
+    chains = Case(meshes=(replace(HOME, service_addresses=(WIKI,)), WORK)).plan().packet_path.chains
+    assert f'ip daddr {WIKI.address} iifname "smeg-work" drop' in chains
+    assert f'ip daddr {WIKI.address} iifname "smeg-home" drop' not in chains
 
 
 def test_a_share_does_not_capture_the_gateway_or_the_dns_server() -> None:
