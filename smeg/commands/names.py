@@ -31,8 +31,8 @@ class NameRow(TypedDict):
     site: str | None
     servers: list[str]
     """For a forwarded domain: its one or two servers, each with its port unless that is 53."""
-    served_by: NotRequired[list[str]]
-    """Only for a service address: the names of its providers, healthy or not."""
+    served_by: list[str]
+    """For a service address: the names of its providers, healthy or not."""
     state: NameState
     """Whether the name works on this host. With `not-accepted`, the host has not accepted the domain. With `needs-dns`,
     the name needs DNS, but the host has only a hosts file. With `not-served`, the host has neither. With `no-target`,

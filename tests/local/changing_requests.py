@@ -63,6 +63,7 @@ REQUESTS = {
     "set-ipv4": Request("set-ipv4", {"range": "172.20.0.0/16"}),
     "keep-ipv4": Request("set-ipv4"),
     "add-name": Request("add-name", {"name": "wiki", "target": "host2"}),
+    "add-service": Request("add-service-address", {"name": "wiki", "providers": ["host2"], "ports": ["80"]}),
     "name-phone": Request("add-name", {"name": "phone", "target": "host1"}),
     "forward-domain": Request("forward-domain", {"domain": "office.lan", "target": "host2"}),
     "remove-name": Request("remove-name", {"name": "wiki"}, ("add-name",)),

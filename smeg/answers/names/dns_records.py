@@ -128,18 +128,17 @@ class NamesReport:
             target, node, site = str(record.target.address), None, record.target.site
         else:
             target, node, site = self._view.display_name(record.target), node_id(record.target), record.forwarding.site
-        row: NameRow = {
+        service = self._view.facts.settings.service_addresses.get(record.key)
+        return {
             "name": full_name(record.key, self._zone),
             "forwarded": record.is_forwarded,
             "target": target,
             "node": node,
             "site": site or None,
             "servers": [each.text(self._view.display_name) for each in record.servers] if record.is_forwarded else [],
+            "served_by": list(map(self._view.display_name, service.providers)) if service is not None else [],
             "state": self._state(record),
         }
-        if (service := self._view.facts.settings.service_addresses.get(record.key)) is not None:
-            row["served_by"] = [self._view.display_name(key) for key in service.providers]
-        return row
 
     def _exists(self, target: NodeKey | SubnetHost) -> bool:
         if isinstance(target, SubnetHost):

@@ -95,7 +95,7 @@ def test_a_service_without_a_healthy_provider_has_its_address_in_a_mesh_that_had
 def test_name_list_and_the_history_name_the_providers(world: AdminsWorld) -> None:
     user = world.hosts[2]
     rows = user.dashboard.names(user.dashboard.find(MESH)).listed()["names"]
-    assert {row["name"]: row["served_by"] for row in rows if "served_by" in row} == {"wiki.demo.smeg": ["host2"]}
+    assert {row["name"]: row["served_by"] for row in rows if row["served_by"]} == {"wiki.demo.smeg": ["host2"]}
     assert "wiki is served by host2 at 8080" in str(user.do("history"))
 
 
