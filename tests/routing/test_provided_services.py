@@ -44,7 +44,7 @@ class Recording:
 
 
 class World(Meshes):
-    """`web` is in the meshes a and b. It and `spare` provide `wiki` in a. Like release 1.8, `user` ignores that setting."""
+    """`web` and `spare` provide `wiki` in mesh a, and `web` is also in b. Like release 1.8, `user` has no setting."""
 
     def __init__(self, policy=POLICY, given=MAY, **service):
         super().__init__("a", "b")
