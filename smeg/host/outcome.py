@@ -113,8 +113,8 @@ class Outcome(Struct, frozen=True, dict=True):
         if error and needs_guard:
             message = f"hosts on the LAN can reach services on this host's mesh addresses: {error}"
             yield kinds.MESH_ADDRESSES_EXPOSED.problem(message, nft_remedy(error))
-        is_provider = any(layout.service_addresses())
-        if error and (layout.is_exit or layout.own_subnets or layout.device_networks or is_provider):
+        needs_nat = layout.is_exit or layout.own_subnets or layout.device_networks or any(layout.service_addresses())
+        if error and needs_nat:
             yield _nat_problem(error)
         if error := self.applied.owned_table_error:
             message = f"after a reload of the firewall, smegmesh's tables are missing for a moment: {error}"
