@@ -19,7 +19,7 @@ from smeg.model.alerts.alert import Alert, Change, State, Subject
 from smeg.model.alerts.subscription import SavedAlerts, Subscription
 from smeg.model.alerts.webhook import Attempt
 from smeg.model.membership.members import Members
-from smeg.model.routes.provider_states import provider_states
+from smeg.model.provider_states import provider_states
 from smeg.problems.daemon import NOTIFY_FAILED, NOTIFY_UNMATCHED
 from smeg.replacing import replace
 from smeg.schedule import Schedule
@@ -104,7 +104,7 @@ class Sender:
         self._mesh = mesh
         if has_new_facts:
             self._select()
-        watched = frozenset[Subject]().union(self._watched, self._services, self._services_in_change())
+        watched = self._watched | self._services | self._services_in_change()
         self._outages.observe(watched, self._failed(), self._alive(), now)
 
     def restart_timers(self, now: float) -> None:

@@ -167,7 +167,15 @@ PROVIDER_UNAVAILABLE = ProblemKind(
     "unless {name} is a standby, check the program there; it serves again after 10 s of passed checks",
     offline="it serves again when it is back and its check passes",
     pending="if this lasts, run `smeg-cli status` on {name}; a provider needs 1.9.0",
+    no_grant="if this lasts, an admin can grant it by repeating the `smeg-cli name add --served-by`",
     removed="an admin can list the providers anew, with `smeg-cli name add --replace`",
+)
+SERVICE_ADDRESS_CONFLICT = ProblemKind(
+    "service-address-conflict",
+    Severity.NOTE,
+    "The address of a service is also that of another, lies in a mapped subnet, or has left the mesh's network.",
+    "to give {name} a new address, repeat its `smeg-cli name add --served-by` with --replace",
+    mapped="upgrade {node}, then run `smeg-cli unshare {subnet}` there and share it again",
 )
 CONTAINERS_BLOCKED = ProblemKind(
     "containers-blocked",

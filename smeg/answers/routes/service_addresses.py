@@ -16,10 +16,10 @@ from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
 from smeg.model.addressing import ipv4
 from smeg.model.host_setup.kernel_routing import Address
-from smeg.model.routes.provider_states import ProviderState, provider_states
+from smeg.model.provider_states import NO_GRANT, ProviderState, provider_states
 from smeg.model.settings.service_addresses import ServiceAddress
 from smeg.problems.kind import DEFAULT_REMEDY
-from smeg.problems.routes import NO_PROVIDER, PROVIDER_UNAVAILABLE
+from smeg.problems.routes import NO_PROVIDER, PROVIDER_UNAVAILABLE, SERVICE_ADDRESS_CONFLICT
 
 _MAX_NOTES = 8
 
@@ -97,19 +97,46 @@ def service_at(views: Iterable[MeshView], own: NodeKey, address: Address) -> Ser
 
 def service_notes(views: Iterable[MeshView], own: NodeKey) -> list[Problem]:
     """These are no problems of this node, even if it is the provider: the check of a standby database has to fail."""
+    conflicts = []
     outages = []
     degraded = []
     for report in service_reports(views, own):
+        if own in report.view.admin_nodes:
+            conflicts += _address_conflicts(report)
         if not report.healthy:
             reasons = "; ".join(f"{report.name_of(each.node)}: {each.reason}" for each in report.unavailable)
             outages.append(NO_PROVIDER.problem(f"{report.title} has no healthy provider ({reasons})"))
             continue
         for provider in report.unavailable:
             degraded.append(_unavailable_note(report, provider))
-    return [*outages, *degraded][:_MAX_NOTES]
+    return [*outages, *conflicts, *degraded][:_MAX_NOTES]
+
+
+def _address_conflicts(report: ServiceReport) -> list[Problem]:
+    """These come from concurrent admins, and from admins and subnet routers that do not know of services."""
+    service, facts = report.service, report.view.facts
+    subject = f"the address {service.address} of {report.title}"
+    causes = []
+    if service.address not in facts.network:
+        causes.append(f"is outside the mesh's network {facts.network}")
+    for other in facts.settings.service_addresses.values():
+        if other.address == service.address and other.name < service.name:
+            causes.append(f"is also that of {other.name}")
+    found = [SERVICE_ADDRESS_CONFLICT.problem(f"{subject} {cause}", name=service.name) for cause in causes]
+    for node, shares in facts.shares.items():
+        for share in shares:
+            # A provider's offer has a chosen range. Only automatic ones can lie in the services' /24.
+            mapped = facts.ranges.get(share) if isinstance(share.range, int) else None
+            if mapped is not None and service.address in mapped:
+                router = report.view.display_name(node)
+                message = f"{subject} hides one host of {mapped}, to which {router} maps {share.network}"
+                found.append(SERVICE_ADDRESS_CONFLICT.problem(message, "mapped", node=router, subnet=share.network))
+    return found
 
 
 def _unavailable_note(report: ServiceReport, provider: ProviderState) -> Problem:
     name = report.view.display_name(provider.node)
     remedy = DEFAULT_REMEDY if provider.state == "failing" else provider.state
+    if provider.reason == NO_GRANT:
+        remedy = "no_grant"
     return PROVIDER_UNAVAILABLE.problem(report.describe_unavailable(provider), remedy, name=name)

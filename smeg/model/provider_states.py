@@ -13,10 +13,12 @@ from msgspec import Struct
 from smeg.documents.keys import NodeKey
 from smeg.model.addressing import ipv4
 from smeg.model.mesh_facts import MeshFacts
+from smeg.model.routes.advertised_routes import may_advertise
 from smeg.model.routes.withheld_offers import withheld_offers
 from smeg.model.settings.service_addresses import ServiceAddress
 
 State = Literal["healthy", "failing", "offline", "pending", "removed"]
+NO_GRANT = "its certificate does not allow the address"
 
 
 class ProviderState(Struct, frozen=True):
@@ -43,6 +45,8 @@ def provider_states(facts: MeshFacts, failed: Container[NodeKey]) -> dict[str, l
             return ProviderState(node, "healthy")
         if reason := withheld.get(node, {}).get(ipv4.mapped(service.network)):
             return ProviderState(node, "failing", reason)
+        if not may_advertise(facts.members[node].certified.grant, ipv4.mapped(service.network)):
+            return ProviderState(node, "pending", NO_GRANT)
         return ProviderState(node, "pending", "it has neither offered the address nor reported a failure")
 
     states = {}
