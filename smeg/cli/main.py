@@ -43,7 +43,7 @@ COMMANDS = {
     "Networks": (
         CommandEntry("share", "network.subnets", "Be a subnet router for NETWORK, such as 192.168.1.0/24."),
         CommandEntry("unshare", "network.subnets", "Stop sharing NETWORK."),
-        CommandEntry("shares", "network.subnets", "List the subnets that members share."),
+        CommandEntry("shares", "network.subnets", "List shared subnets, and who serves each service."),
         CommandEntry("name", "network.dns_records", "Manage DNS records and split DNS."),
         CommandEntry("ipv4", "network.ipv4", "Turn IPv4 addresses on or off for all members."),
         CommandEntry("exit", "network.exits", "Use another member as an exit node, or be one for others."),

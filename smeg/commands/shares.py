@@ -82,7 +82,7 @@ class ShareList(TypedDict):
 
 
 SHARES = Command(
-    "shares", SharesRequest, ShareList, "The subnets that members share.",
+    "shares", SharesRequest, ShareList, "The subnets that members share, and the providers of each service.",
     actor="control", access="viewers", requires=("members",),
 )  # fmt: skip
 

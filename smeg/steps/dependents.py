@@ -1,11 +1,12 @@
-"""Lists what the other members lose if this node goes away: a relay, devices, shared subnets or an exit node."""
+"""Lists what the other members lose if this node goes away: a relay, devices, subnets, services or an exit node."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
 from smeg.answers.shared.wording import first_few
 from smeg.commands.members import MemberList
+from smeg.commands.shares import ServiceAddressRow
 
 
 def dependency_warnings(member_list: MemberList) -> Iterator[str]:
@@ -32,3 +33,11 @@ def dependency_warnings(member_list: MemberList) -> Iterator[str]:
         users = "members that have chosen it" if any(row["exit"] for row in others) else "its users"
         consequence = f"{users} lose internet access unless they have set --or-direct"
         yield f"this machine is an exit node of {mesh}, and {consequence}"
+
+
+def last_provider_warnings(services: Iterable[ServiceAddressRow], own: str) -> Iterator[str]:
+    """A sentence for each service whose only healthy provider is the node with the id `own`."""
+    for service in services:
+        healthy = [each["node"] for each in service["providers"] if each["state"] == "healthy"]
+        if healthy == [own]:
+            yield f"this machine is the only healthy provider of the service {service['name']} in {service['mesh']}"

@@ -8,6 +8,7 @@ import pytest
 
 from smeg.answers.metrics.families import ProcessUsage
 from smeg.answers.routes.shares import share_list
+from smeg.steps.dependents import last_provider_warnings
 from tests.alerts.simulated_senders import MESH
 from tests.helpers.simulated_service import Wiki
 
@@ -86,6 +87,19 @@ def test_every_view_names_the_provider_in_use_and_the_failed_check(home):
         'smegmesh_service_provider_state{service="wiki",provider="web2",state="in-use"} 1',
     ]
     assert_no_subnet_is_shown(home)
+
+
+def test_down_warns_only_on_the_last_healthy_provider(home):
+    _, web1, web2 = home.hosts
+
+    def warnings(host):
+        return list(last_provider_warnings(shares_of(host)["service_addresses"], status(host)["node"]))
+
+    assert warnings(web2) == []
+    web1.stop_program()
+    home.run(5)
+    assert warnings(web1) == []
+    assert warnings(web2) == ["this machine is the only healthy provider of the service wiki in home"]
 
 
 def test_without_a_healthy_provider_each_one_is_explained(home):

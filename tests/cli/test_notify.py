@@ -73,6 +73,13 @@ def test_an_error_does_not_repeat_a_misplaced_url(daemon, line):
     assert "s3cret" not in done.output
 
 
+def test_list_names_the_watched_services(daemon):
+    services = [{"name": "wiki", "offline": True, "reported": True}]
+    daemon.answers["notify-list"] = {"webhooks": [{**WEBHOOK, "services": services}]}
+    lines = [" ".join(line.split()) for line in run(daemon, "notify", "list").stdout.splitlines()]
+    assert {"services: wiki", "reported offline: nas, wiki"} <= set(lines)
+
+
 def test_list_tells_reported_outages_from_the_others(daemon):
     daemon.answers["notify-list"] = {"webhooks": [{**WEBHOOK, "error": "HTTP status 503"}]}
     lines = [" ".join(line.split()) for line in run(daemon, "notify", "list").stdout.splitlines()]

@@ -37,12 +37,11 @@ export function showNames(context) {
 
 function nameList(context, { names, accepted, notes, warnings = [], older_members: older }) {
   const own = context.world.ownName;
-  const rows = names.map(({ name, target, node, forwarded, servers = [target], site, state }) => ({
-    key: name,
-    name: readable(name),
-    type: forwarded ? "Split DNS" : node ? "Machine" : "Subnet host",
-    target: readable((forwarded ? servers.join(", ") : target) + (site ? ` at ${site}` : "")),
-    state: STATES[state] ?? state,
+  const rows = names.map((record) => ({
+    key: record.name,
+    name: readable(record.name),
+    ...typeAndTarget(record),
+    state: STATES[record.state] ?? record.state,
   }));
   const columns = ["name", "type", "target", ["state", `On ${own}`]];
   return [
@@ -54,6 +53,13 @@ function nameList(context, { names, accepted, notes, warnings = [], older_member
     warnings.map(hint),
     notes.map((note) => hint(`${note.message}: ${note.hint}`)),
   ];
+}
+
+function typeAndTarget({ target, node, forwarded, servers = [target], site, served_by: providers = [] }) {
+  const at = site ? ` at ${site}` : "";
+  if (forwarded) return { type: "Split DNS", target: readable(servers.join(", ") + at) };
+  if (providers.length) return { type: "Service", target: `${target} on ${providers.map(readable).join(", ")}` };
+  return { type: node ? "Machine" : "Subnet host", target: readable(target + at) };
 }
 
 function remove({ client, mesh, changed }, { key, name, target }) {

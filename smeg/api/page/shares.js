@@ -17,7 +17,8 @@ const COLUMNS = Object.entries({
   state: "Status",
 });
 
-const ABOUT_SERVICES = "Several members serve one name and address. Add one with `smeg-cli name add --served-by`.";
+const ABOUT_SERVICES = "Several members serve one name and address, each while its health check passes.";
+const ADD_SERVICE = "On an admin, run `sudo smeg-cli name add wiki --served-by web1 --served-by web2 --port 8080`.";
 
 const SERVICE_COLUMNS = Object.entries({
   name: "Service",
@@ -37,6 +38,7 @@ export function shareCards(context) {
       card("Subnet routers", hint(ABOUT), list.element),
       card("Share a subnet", sharing.element),
       card("Services with failover", hint(ABOUT_SERVICES), services.element),
+      card("Add a service", hint(ADD_SERVICE)),
     ],
     async refresh() {
       sharing.refresh();

@@ -91,10 +91,12 @@ def show_details(details: Details) -> None:
 
 
 def _record_fields(row: NameRow) -> Fields:
-    site = f" at {row['site']}" if row["site"] else ""  # A site names the location of a shared subnet.
+    has_site = row["site"] and not row.get("served_by")  # A site names the location of a shared subnet.
+    site = f" at {row['site']}" if has_site else ""
     return {
         "dns record": row["name"],
         "points to": None if row["forwarded"] else row["target"] + site,
+        "served by": ", ".join(row.get("served_by", [])),
         "forwarded to": " and ".join(row["servers"]) + site if row["forwarded"] else None,
         "on this host": _RECORD_STATES.get(row["state"], row["state"]),
     }

@@ -23,7 +23,7 @@ from smeg.cli.parameters import MESH
 from smeg.cli.program import UNHEALTHY, with_settings
 from smeg.cli.settings import DAEMON_ABSENT, CliSettings
 from smeg.commands.meshes import MeshRow
-from smeg.commands.node import METRICS, STATUS, DnsStatus, ExitStatus, GossipStatus, Status
+from smeg.commands.node import METRICS, STATUS, DnsStatus, ExitStatus, GossipStatus, ServiceInUse, Status
 from smeg.commands.values import ProblemRow
 from smeg.errors import LocalError
 
@@ -118,9 +118,13 @@ def _mesh_fields(result: Status, is_terminal: bool) -> Iterator[tuple[str, str]]
         label, text = ("offers", "an exit node") if network == _DEFAULT_ROUTE else ("shares", network)
         yield label, text if advertised.get("active") else f"{text} (not available to the members now)"
     for service in result.get("service_addresses", []):
-        provider = service["provider"]
-        state = f"served by {cell_text(provider, 'name')}" if provider else "no provider in use"
-        yield "service", f"{cell_text(service, 'name')} in {cell_text(service, 'mesh')}: {state}"
+        yield "service", _service_text(service)
+
+
+def _service_text(service: ServiceInUse) -> str:
+    provider = service["provider"]
+    state = f"served by {cell_text(provider, 'name')}" if provider else "no provider in use"
+    return f"{cell_text(service, 'name')} in {cell_text(service, 'mesh')}: {state}"
 
 
 def _online_text(mesh: MeshRow) -> str:

@@ -20,6 +20,7 @@ from smeg.cli.program import report, show_done, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.commands.members import MEMBERS, MemberList
 from smeg.commands.meshes import LIST_MESHES, MeshRow
+from smeg.commands.shares import SHARES
 from smeg.config.configuration import Config
 from smeg.edges.disk.files import ensure_private_folder, store_errors, sync_folder, write_file
 from smeg.edges.disk.lock import LOCK_FILE, is_locked
@@ -38,7 +39,7 @@ from smeg.edges.system.writable import can_write
 from smeg.edges.underlay.http_proxy import proxy_variables
 from smeg.errors import LocalError, suppress_codes
 from smeg.steps.configuring import config_or_defaults, load_config
-from smeg.steps.dependents import dependency_warnings
+from smeg.steps.dependents import dependency_warnings, last_provider_warnings
 
 _CLEAN_UP_SECONDS = 60.0
 _MARKER_TEXT = b"`smeg-cli down` has written this file. smeg-node does not run until `smeg-cli up` removes it.\n"
@@ -74,7 +75,7 @@ def down(settings: CliSettings, direct: bool, keep_block: bool, yes: bool) -> No
         _check_restartable()
     member_lists = [settings.ask(MEMBERS({"mesh": mesh["id"]})) for mesh in meshes]
     _check_not_ephemeral(member_lists)
-    warnings = [sentence for member_list in member_lists for sentence in dependency_warnings(member_list)]
+    warnings = _dependency_warnings(settings, member_lists)
     for warning in warnings:
         report("warning", warning)
     if not yes and _is_login_through_mesh(member_lists):
@@ -149,6 +150,14 @@ def _check_restartable() -> None:
     if not is_daemon_of_machine(path_option(arguments, "--config"), path_option(arguments, "--state-dir")):
         message = "smeg-node was started with its own --config or --state-dir, so `up` could not start it again"
         raise LocalError("not-the-service", message, "stop it the same way you started it")
+
+
+def _dependency_warnings(settings: CliSettings, member_lists: list[MemberList]) -> list[str]:
+    warnings = [sentence for member_list in member_lists for sentence in dependency_warnings(member_list)]
+    own = next((row["node"] for listed in member_lists for row in listed["members"] if row["self"]), None)
+    if own is not None:
+        warnings += last_provider_warnings(settings.ask(SHARES({})).get("service_addresses", []), own)
+    return warnings
 
 
 def _check_not_ephemeral(member_lists: list[MemberList]) -> None:
