@@ -69,6 +69,7 @@ ELSEWHERE = {
     "routes --offered": "the answer has both",
     "rules show --lost": "the answer has both",
     "export --static": "an operation of its own",
+    **dict.fromkeys(("name add --served-by", "name add --port", "name add --check"), "an operation of its own"),
     "invite --code": "an operation of its own",
 }
 """Options that no operation has, and why."""

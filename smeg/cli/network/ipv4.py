@@ -20,7 +20,7 @@ from smeg.steps.ipv4 import disable_ipv4, enable_ipv4
 def ipv4(settings: CliSettings, mesh: str, switch: str, net: str | None) -> None:
     """Turn IPv4 addresses on or off for all members.
 
-    After `off`, members have IPv4 addresses only while a shared subnet, an exit node or a device needs them.
+    After `off`, members have IPv4 addresses only while a shared subnet, service, exit node or device needs them.
     """
     if net and switch == "off":
         raise click.UsageError("--range can only be used with `on`")

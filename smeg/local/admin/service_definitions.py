@@ -5,7 +5,7 @@ All services of a mesh share one /24 of the mapped subnets in its IPv4 network, 
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Container, Iterable, Iterator
 from hashlib import blake2b
 from ipaddress import IPv4Address, IPv4Network
 
@@ -134,6 +134,10 @@ def _choose_address(facts: MeshFacts, name: str) -> IPv4Address:
     subnet = max((each.subnet for each in services.values()), default=None) or _highest_free_subnet(facts)
     # The providers of a service that was just removed may still offer its address.
     taken |= {mapped[0] for share, mapped in facts.ranges.items() if _is_service(facts, share) and share.site != name}
+    return _hashed_free_address(name, subnet, taken)
+
+
+def _hashed_free_address(name: str, subnet: IPv4Network, taken: Container[IPv4Address]) -> IPv4Address:
     hosts = list(subnet.hosts())
     start = int.from_bytes(blake2b(name.encode(), digest_size=4, person=b"smeg-service").digest()) % len(hosts)
     for address in hosts[start:] + hosts[:start]:

@@ -92,7 +92,6 @@ class ServiceSigner:
 
     def _change_permissions(self, to_grant: set[_Permission], to_revoke: set[_Permission]) -> _Signed:
         """As with `grant` and `revoke`, a grant needs a new certificate, and a revocation takes effect by a limit."""
-        admin, _ = self._context.authority.admin()
         members = self._directory.all_members()
         documents: list[bytes] = []
         required: list[tuple[Member, Grant]] = []
@@ -108,23 +107,31 @@ class ServiceSigner:
             if not added and not revoked:
                 continue
             grant = self._changed_grant(member, added, revoked)
-            request = _request([*added, *revoked], revoke=bool(revoked))
-            limit = limiting.with_requested_permissions(member.limit, grant, request)
-            setting = limits.Holder.of(member.certified).setting
-            documents += limiting.sign_limit(self._context, setting, member.limit, limit)
-            if key in members:
-                offers = required if added else optional
-                offers.append((member, replace(grant, expires=min(grant.expires, admin.grant.expires))))
+            documents += self._sign_limit(member, grant, _request([*added, *revoked], revoke=bool(revoked)))
+            if added:
+                required.append((member, grant))
+            elif key in members:
+                optional.append((member, grant))
         # An offered certificate cannot be rolled back, so this comes after everything that may refuse the command.
+        self._offer(required, optional)
+        return Change(documents=tuple(documents), waits_for_annexes=bool(required or optional))
+
+    def _sign_limit(self, member: Member, grant: Grant, request: GrantRequest) -> tuple[bytes, ...]:
+        limit = limiting.with_requested_permissions(member.limit, grant, request)
+        return limiting.sign_limit(self._context, limits.Holder.of(member.certified).setting, member.limit, limit)
+
+    def _offer(self, required: list[tuple[Member, Grant]], optional: list[tuple[Member, Grant]]) -> None:
         if not self._renewer.try_offer_all(required):
             hint = "name fewer new providers, and add the others with --replace when these are online"
             raise LocalError("busy", "too many nodes would be waiting for their new certificates", hint)
         for member, grant in optional:
             self._renewer.offer(member, grant, is_required=False)
-        return Change(documents=tuple(documents), waits_for_annexes=bool(required or optional))
 
     def _changed_grant(self, member: Member, added: list[IPv4Network], revoked: list[IPv4Network]) -> Grant:
+        """It keeps the certificate's expiry, which may be meant to end the membership."""
+        admin, _ = self._context.authority.admin()
         remaining = changed_grant(self._grant_of(member), _request(revoked, revoke=True))
+        remaining = replace(remaining, expires=min(remaining.expires, admin.grant.expires))
         try:
             return changed_grant(remaining, _request(added, revoke=False))
         except LocalError as error:

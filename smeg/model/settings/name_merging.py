@@ -91,10 +91,10 @@ def merge(concurrent: Sequence[ChangeVersion], options: OptionsByWrite) -> Merge
             if not any(has_seen(change.seen, write.change) and other.get(key) != write for change, other in versions):
                 surviving[key].append(_with_options(write, options))
     winners = {key: max(writes, key=_rank) for key, writes in surviving.items()}
-    lost = (key for key, writes in surviving.items() if any(each.record != winners[key].record for each in writes))
     losing_writes = tuple(each for key, writes in surviving.items() for each in writes if each != winners[key])
+    lost = frozenset(each.key for each in losing_writes if each.record != winners[each.key].record)
     is_complete = len(versions) == len(concurrent)
-    return MergedNames(winners, frozenset(lost), is_complete, losing_writes)
+    return MergedNames(winners, lost, is_complete, losing_writes)
 
 
 def _with_options(write: RecordWrite, all_options: OptionsByWrite) -> RecordWrite:
