@@ -3,19 +3,29 @@
 from __future__ import annotations
 
 from base64 import b64encode
-from ipaddress import IPv4Address
+from hashlib import blake2b
+from ipaddress import IPv4Address, IPv4Network
 
 import pytest
 
 from smeg.gossip_versions import Since
+from smeg.local.admin import ipv4_setting, service_definitions
 from smeg.local.admin.service_signing import ServiceSigner
 from smeg.local.changes import Change
 from smeg.model.addressing.ipv4 import unmapped
 from smeg.model.mesh_facts import MeshFacts
+from smeg.model.routes.route_policy import RoutePolicy
+from smeg.model.routes.shares import LAST_RANGE, Share, allocate_ranges
 from smeg.model.settings.dns_records import SubnetHost
 from smeg.replacing import replace
 from tests.local.admins_world import MESH, AdminsWorld, Member
 from tests.local.worlds import refusal
+
+LAN = IPv4Network("192.168.1.0/24")
+SITE_AT_191 = next(
+    site for site in map("site{}".format, range(1000)) if allocate_ranges([Share(LAN, site)], {})[0].range == LAST_RANGE
+)
+"""A site whose first choice of a mapped subnet is that of the services."""
 
 
 def facts(host: Member) -> MeshFacts:
@@ -37,6 +47,20 @@ def remove(admin: Member, name: str):
 def permitted(viewer: Member, host: Member) -> set[str]:
     prefixes = facts(viewer).members[host.key].certified.grant.prefixes
     return {str(unmapped(prefix)).removesuffix("/32") for prefix in prefixes}
+
+
+def notes(host: Member, code: str) -> list[str]:
+    return [
+        each["message"] for each in host.dashboard.status(None, host.runtime.now())["notes"] if each["code"] == code
+    ]
+
+
+def route_subnet(router: Member, site: str) -> None:
+    router.world.hosts[0].do("grant", node=router.name, prefixes=[str(LAN)])
+    router.world.run(3.0)
+    router.kill()
+    router.start(routes=RoutePolicy(shares=(Share(LAN, site),)))
+    router.world.run(10.0)
 
 
 @pytest.fixture(scope="module")
@@ -188,3 +212,118 @@ def test_of_two_concurrent_definitions_one_wins_and_repeating_it_settles_the_gra
     assert "names-conflict" not in away.told("notes")
     remove(home, "wiki")
     assert permitted(away, second) == set()
+
+
+def test_services_avoid_the_sites_and_the_mapped_subnets_in_use() -> None:
+    world = AdminsWorld(8, hosts=2, admins=1)
+    admin, router = world.hosts
+    route_subnet(router, SITE_AT_191)
+    request = {"name": SITE_AT_191, "providers": [router.name], "ports": ["80"]}
+    assert "is the site of a shared subnet" in refusal(admin, "add-service-address", **request).message
+    assert IPv4Address(serve(admin, "wiki", router.name)["address"]).packed[2] == LAST_RANGE - 1
+
+
+@pytest.mark.parametrize("is_older", [False, True])
+def test_a_subnet_router_skips_the_services_subnet_or_the_admin_is_told(is_older: bool, monkeypatch) -> None:
+    world = AdminsWorld(9, hosts=2, admins=1)
+    admin, router = world.hosts
+    serve(admin, "wiki", admin.name)
+    if is_older:
+        monkeypatch.setattr("smeg.model.routes.shares.allocate_ranges", lambda *given: allocate_ranges(*given[:3]))
+    route_subnet(router, SITE_AT_191)
+    (share,) = facts(admin).shares[router.key]
+    assert (share.range == LAST_RANGE) is is_older
+    assert [len(notes(each, "service-address-conflict")) for each in (admin, router)] == [int(is_older), 0]
+
+
+def test_a_service_is_moved_into_the_network_that_an_older_admin_has_chosen(monkeypatch) -> None:
+    world = AdminsWorld(10, hosts=2, admins=1)
+    admin, provider = world.hosts
+    serve(admin, "wiki", provider.name)
+    monkeypatch.setattr(ipv4_setting, "_check_services_stay", lambda *_: None)
+    admin.do("set-ipv4", range="172.20.0.0/16")
+    world.run(3.0)
+    assert "outside the mesh's network" in notes(admin, "service-address-conflict")[0]
+    address = serve(admin, "wiki", provider.name, replace=True)["address"]
+    assert address.startswith("172.20.191.")
+    assert (permitted(admin, provider), notes(admin, "service-address-conflict")) == ({address}, [])
+
+
+def test_a_provider_keeps_its_grant_with_a_new_key_and_its_expiry_with_the_grant() -> None:
+    world = AdminsWorld(11, hosts=2, admins=1)
+    admin, provider = world.hosts
+    admin.do("grant", node=provider.name, lasts=60)
+    world.run(1.0)
+    before = facts(admin).members[provider.key].certified
+    result = serve(admin, "wiki", provider.name, ports=["7000/udp"])
+    assert ["no health check" in result["warnings"][0], "access ends" in result["warnings"][1]] == [True, True]
+    provider.do("rotate-key")
+    world.run(10.0)
+    after = facts(admin).members[provider.key].certified
+    assert (after.wireguard != before.wireguard, after.expires) == (True, before.expires)
+    assert list(facts(admin).shares) == [provider.key]
+
+    world.run(60.0)
+    assert not facts(admin).shares
+    request = {"name": "shop", "providers": [provider.name], "ports": ["80"]}
+    assert "has ended" in refusal(admin, "add-service-address", **request).message
+
+
+def test_an_admin_restored_from_an_older_backup_revokes_the_grants_that_it_made_since() -> None:
+    world = AdminsWorld(12, hosts=3, admins=1)
+    admin, first, second = world.hosts
+    address = serve(admin, "wiki", first.name)["address"]
+    backup = admin.disk.copy()
+    serve(admin, "wiki", first.name, second.name, replace=True)
+    admin.kill()
+    admin.disk = backup
+    for stored in backup.load().meshes:
+        backup.save_mesh(replace(stored, restored=admin.runtime.wall(), stale=True))
+    admin.start()
+    world.run(30.0)
+    assert serve(admin, "wiki", first.name, replace=True)["address"] == address
+    assert [permitted(admin, each) for each in (first, second)] == [{address}, set()]
+
+
+@pytest.mark.slow
+def test_a_grant_that_a_concurrent_certificate_has_displaced_is_reported_and_granted_again() -> None:
+    world = AdminsWorld(13, hosts=3)
+    away, home, provider = world.hosts
+    world.cut_off(away)
+    lost = serve(away, "wiki", provider.name, ports=["53/udp"])["address"]
+    kept = serve(home, "shop", provider.name, ports=["53/udp"])["address"]
+    world.heal()
+    assert "its certificate does not allow the address" in notes(home, "no-provider")[0]
+    assert serve(home, "wiki", provider.name, ports=["53/udp"])["changed"]
+    assert (permitted(away, provider), notes(home, "no-provider")) == ({lost, kept}, [])
+
+
+@pytest.mark.slow
+def test_of_two_services_that_admins_have_given_one_address_one_can_be_moved(monkeypatch) -> None:
+    monkeypatch.setattr(service_definitions, "blake2b", lambda *_, **__: blake2b(digest_size=4))
+    world = AdminsWorld(14, hosts=2)
+    away, home = world.hosts
+    world.cut_off(away)
+    address = serve(away, "wiki", away.name)["address"]
+    assert serve(home, "shop", home.name)["address"] == address
+    world.heal()
+    (note,) = notes(home, "service-address-conflict")
+    assert note.endswith("of the service wiki in demo is also that of shop")
+    assert serve(home, "wiki", away.name, replace=True)["address"] != address
+    assert notes(home, "service-address-conflict") == []
+
+
+def test_a_metered_provider_gets_a_warning() -> None:
+    world = AdminsWorld(15, hosts=2, admins=1)
+    admin, provider = world.hosts
+    provider.kill()
+    provider.start(role="metered")
+    world.run(10.0)
+    (warning,) = serve(admin, "wiki", provider.name)["warnings"]
+    assert "host2 has a metered link" in warning
+
+
+def test_a_userspace_member_is_refused(world: AdminsWorld, monkeypatch) -> None:
+    monkeypatch.setattr(service_definitions, "published_ports", lambda *_: [80])
+    problem = refusal(world.hosts[0], "add-service-address", name="shop", providers=["host2"], ports=["80"])
+    assert "userspace networking" in problem.message
