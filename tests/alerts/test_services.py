@@ -6,6 +6,11 @@ import json
 
 import pytest
 
+from smeg.alerts.sender import MeshState, Sender
+from smeg.edges.disk.alerts_file import AlertsFiles
+from smeg.model.settings import service_addresses
+from smeg.model.settings.settings_in_force import SettingsInForce
+from smeg.replacing import replace
 from tests.alerts.simulated_senders import MESH
 from tests.alerts.test_alerts import plug_in, restart, unplug
 from tests.helpers.simulated_service import Wiki
@@ -85,6 +90,23 @@ def test_another_provider_ends_the_outage_also_for_a_sender_that_is_no_admin(hom
     home.serve("vps")
     home.run(60)
     assert home.webhook.changes("web1") == [DOWN, BACK]
+
+
+def test_a_recovery_stays_owed_while_only_the_record_of_a_change_has_arrived(home):
+    fail_and_report(home)
+    vps = home.hosts[0]
+    view = vps.dashboard.find(MESH)
+    documents = {
+        key: document
+        for key, document in view.facts.settings.documents.items()
+        if getattr(document, "setting", "") != service_addresses.SETTING
+    }
+    settings = SettingsInForce(home.mesh, documents, view.facts.settings.clock)
+    assert not settings.service_addresses
+    facts = replace(view.snapshot, facts=replace(view.facts, settings=settings))
+    saved, _ = AlertsFiles(vps.state_dir).load(home.mesh)
+    sender = Sender(saved.added, saved, MeshState(MESH, vps.key, facts, view.liveness, is_isolated=False), now=0)
+    assert sender.saved.reported_services == {"wiki"}
 
 
 def test_with_watch_only_the_services_of_watched_members_count(home):
