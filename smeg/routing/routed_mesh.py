@@ -175,7 +175,9 @@ class RoutedMesh:
         """Update the IPv4 addresses and the `wanted` shared subnets. `needed`: this node must have an IPv4 address."""
         wanted = [share for share in wanted if self.policy.exports.permits(share.network)]
         self._update_services(shared_subnets=len(wanted))
-        wanted = [*wanted, *self.services.shares]
+        # A new provider's certificate comes a moment after the setting, which must not count as a refused subnet.
+        granted = [share for share in self.services.shares if self.may_offer(mapped(share.network))]
+        wanted = [*wanted, *granted]
         self.ipv4.set_policy(self.policy)
         own_changed, routes_changed = self.ipv4.update(self.facts, self.received.pruned, wanted, needed, wall, now)
         self.services.own_address = self.ipv4.address.ip if self.ipv4.address else None

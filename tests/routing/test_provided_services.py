@@ -217,11 +217,11 @@ def test_a_service_with_only_udp_ports_has_no_check():
     assert world.provider_for(world.user) == "web"
 
 
-def test_a_provider_without_the_grant_translates_nothing():
+def test_a_provider_whose_grant_has_not_arrived_translates_nothing_and_has_no_problem():
     world = World(given=grant())
     world.serve(world.web)
     assert world.translated(world.web) == ()
-    assert world.web.problems[world.mesh] == ["advertise-refused"]
+    assert world.web.problems[world.mesh] == []
 
 
 def test_the_export_filter_withholds_a_service():
