@@ -192,6 +192,12 @@ def wait_for_offers(node, mesh, *providers):
     wait_for_value("the offers", lambda: healthy_providers(node, mesh), {each.name for each in providers}, 40)
 
 
+@pytest.fixture
+def world():
+    with make_world() as world:
+        yield world
+
+
 @pytest.mark.slow
 def test_only_the_ports_of_a_service_are_open_and_they_fail_over(world):
     web1, web2 = (Provider(world.host(name), world.wireguard()) for name in ("web1", "web2"))
