@@ -118,3 +118,20 @@ class Home(World):
         host = Machine(self, number, name)
         host.settings = {"role": role or "peer"}
         return host
+
+
+def restart(host):
+    host.crash()
+    host.world.run(5)
+    host.boot()
+    host.world.run(5)
+
+
+def unplug(host):
+    host.world.network.partition([host.station.curve])
+    host.has_internet = False
+
+
+def plug_in(host):
+    host.world.network.heal()
+    host.has_internet = True

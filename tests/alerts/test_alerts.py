@@ -9,7 +9,7 @@ import pytest
 from smeg.config.command_keys import webhook_with_options
 from smeg.errors import LocalError
 from smeg.model.alerts.webhook import Attempt
-from tests.alerts.simulated_senders import MESH, UNREACHABLE, URL, Home, Machine
+from tests.alerts.simulated_senders import MESH, UNREACHABLE, URL, Home, Machine, plug_in, restart, unplug
 
 OFFLINE = ("nas", "offline")
 ONLINE = ("nas", "online")
@@ -18,23 +18,6 @@ ONLINE = ("nas", "online")
 @pytest.fixture
 def home(tmp_path):
     return Home(tmp_path, "vps", "nas", "laptop:client")
-
-
-def restart(host):
-    host.crash()
-    host.world.run(5)
-    host.boot()
-    host.world.run(5)
-
-
-def unplug(host):
-    host.world.network.partition([host.station.curve])
-    host.has_internet = False
-
-
-def plug_in(host):
-    host.world.network.heal()
-    host.has_internet = True
 
 
 def join(home, name, **invitation):

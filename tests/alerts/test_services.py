@@ -11,8 +11,7 @@ from smeg.edges.disk.alerts_file import AlertsFiles
 from smeg.model.settings import service_addresses
 from smeg.model.settings.settings_in_force import SettingsInForce
 from smeg.replacing import replace
-from tests.alerts.simulated_senders import MESH
-from tests.alerts.test_alerts import plug_in, restart, unplug
+from tests.alerts.simulated_senders import MESH, plug_in, restart, unplug
 from tests.helpers.simulated_service import Wiki
 
 DOWN = ("wiki", "offline")
