@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from ipaddress import IPv6Address, IPv6Network
+from ipaddress import IPv4Address, IPv6Address, IPv6Network
 
 import dns.flags
 import dns.message
@@ -13,6 +13,7 @@ import pytest
 from smeg import messages as m
 from smeg.documents.records import Route
 from smeg.model.settings.dns_records import DnsRecord, DnsServer, SplitDnsOptions
+from smeg.model.settings.service_addresses import PortRange, ServiceAddress
 from smeg.names.forwarding import ToUpstream
 from smeg.names.named_mesh import NamedMesh
 from smeg.names.query_routing import ThisHost, route_query
@@ -80,3 +81,15 @@ def test_a_shard_of_the_default_route_does_not_count_as_a_route_of_the_mesh(pref
     mesh = NamedMesh(MadeMesh("home").id)
     mesh.routing = m.RoutesChanged(mesh.id, (Route(IPv6Network(prefix), GATE.key),))
     assert mesh.has_route_to(IPv6Address("2001:db8::1")) == counts
+
+
+def test_a_provider_asks_its_own_dns_service_without_a_route() -> None:
+    service = ServiceAddress("dns", IPv4Address("10.24.191.152"), (GATE.key,), (PortRange("udp", 53, 53),))
+    server = service.record.target
+    mesh = NamedMesh(MadeMesh("home").id)
+    assert not mesh.is_local(server)
+
+    mesh.routing = m.RoutesChanged(mesh.id, (), service_addresses=(service,))
+    assert mesh.server_addresses(server) == (service.address,)
+    assert mesh.is_local(server)
+    assert not mesh.is_local(NAS)
