@@ -2,7 +2,7 @@
 
 A target is a member, given by name, FQDN, id or address, or a `SubnetHost`: a host in a subnet that a member shares. A
 *site* tells overlapping shared subnets apart. A record's `key` is its name: relative to the mesh's zone (`wiki`), or
-with a final dot if it is outside that zone (`office.lan.`).
+with a final dot if it is outside that zone (`office.lan.`). The name of a service stands for its address.
 """
 
 from __future__ import annotations
@@ -64,6 +64,8 @@ class TargetFinder:
         text = without_zone(text.strip().removeprefix("[").removesuffix("]"), self._zones)
         if (member := member_at(self._context, text)) is not None:
             return member.key
+        if (service := self._context.facts.settings.service_addresses.get(label_or_text(text))) is not None:
+            return self._subnet_host(service.address, self._site)
         with suppress(ValueError):
             return self._subnet_host(ip_address(text), self._site)
         label, _, site = text.partition(".")  # A host at a site has a name such as 192-168-1-20.SITE.

@@ -116,6 +116,13 @@ def test_a_service_without_a_healthy_provider_has_its_address_in_a_mesh_that_had
     assert world.hosts[0].do("add-name", name="wiki.example.org", target=str(address))["changed"]
 
 
+@pytest.mark.parametrize("server", ["wiki:8080", "Wiki.demo.smeg:8080"])
+def test_the_name_of_a_service_stands_for_its_address_as_a_dns_server(world: AdminsWorld, server: str) -> None:
+    admin = world.hosts[0]
+    address = facts(admin).settings.service_addresses["wiki"].address
+    assert admin.do("forward-domain", domain="office.lan", target=server)["servers"] == [f"{address}:8080"]
+
+
 def test_name_list_and_the_history_name_the_providers(world: AdminsWorld) -> None:
     user = world.hosts[2]
     rows = user.dashboard.names(user.dashboard.find(MESH)).listed()["names"]
