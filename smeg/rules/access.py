@@ -155,10 +155,13 @@ class Access:
     @cached_property
     def _by_label(self) -> Mapping[str, Bitmap]:
         result: defaultdict[str, Bitmap] = defaultdict(int)
+        service_names = {entity.site for entity in self.entities if entity.is_service}
         for i, entity in enumerate(self.entities):
             for tag in entity.tags:
                 result[f"tag:{tag}"] |= 1 << i
-            if entity.site:
+            # A subnet router chooses its own site, so it could otherwise take over the rules for a service.
+            borrows_service_name = entity.site in service_names and not entity.is_service
+            if entity.site and not borrows_service_name:
                 result[f"site:{entity.site}"] |= 1 << i
         return result
 

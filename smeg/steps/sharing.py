@@ -10,7 +10,7 @@ from typing import NotRequired, TypedDict
 
 from smeg.commands.declaration import Ask
 from smeg.commands.node import STATUS
-from smeg.commands.shares import SHARE, SHARES, MeshOfShare, ShareRequest, ShareRow, WithheldShare
+from smeg.commands.shares import SHARE, SHARES, MeshOfShare, ServiceAddressRow, ShareRequest, ShareRow, WithheldShare
 from smeg.commands.values import Changed, ProblemRow, problem_row
 from smeg.dns_labels import label_or_text
 from smeg.documents.endpoints import Endpoint
@@ -76,6 +76,8 @@ def share_network(
     meshes = _exporting_meshes(existing["meshes"], net, both_ways=both_ways)
     site_label = label_or_text(site or str(status["name"]))
     _check_no_conflict(existing["shares"], own_id, net, mapped_subnet, site_label, is_site_explicit=site is not None)
+    if ip_network(net).version == 4:  # IPv6 subnets have no site.
+        _check_is_no_service(existing.get("service_addresses", ()), meshes, site_label)
     in_meshes = [row for row in existing["shares"] if any(row["mesh"] == mesh["name"] for mesh in meshes)]
     routes = routes_to([ip_network(net)]) if shares_namespace_with_daemon(status.get("meshes", ())) else []
     warnings = share_warnings(networks, site_label, [row for row in in_meshes if row["node"] != own_id], routes)
@@ -116,6 +118,14 @@ def _check_no_conflict(
         if not is_same_network and mapped_subnet and mapped_subnet in (row["network"], row["range"]):
             message = f"{mapped_subnet} already leads to {row['network']} at {row['site'] or row['name']}"
             raise LocalError("range-taken", message, "choose other addresses with --as")
+
+
+def _check_is_no_service(services: Sequence[ServiceAddressRow], meshes: Sequence[MeshOfShare], site: str) -> None:
+    mesh_names = {mesh["name"] for mesh in meshes}
+    for service in services:
+        if service["name"] == site and service["mesh"] in mesh_names:
+            message = f"{site} is a service in {service['mesh']}, so it cannot also be the site of a subnet"
+            raise LocalError("name-taken", message, "choose another site with --site")
 
 
 def _exporting_meshes(meshes: list[MeshOfShare], net: str, *, both_ways: bool) -> list[MeshOfShare]:

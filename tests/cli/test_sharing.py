@@ -277,3 +277,13 @@ def test_members_are_not_said_to_reach_blocked_containers(daemon: CannedDaemon, 
         is_warned,
         not is_warned,
     )
+
+
+def test_the_name_of_a_service_is_refused_as_a_site(daemon: CannedDaemon) -> None:
+    answer(daemon, True, row("a", "paris"))
+    wiki = {"name": "wiki", "mesh": "home", "address": "10.9.191.9", "ports": ["80"], "check": "", "providers": []}
+    daemon.answers["shares"] = {**daemon.answers["shares"], "service_addresses": [wiki]}
+    result = run(daemon, "share", OFFICE, "--site", "wiki")
+    assert result.exit_code == 1
+    assert "wiki is a service in home" in result.stderr
+    assert asked(daemon, "share") == []

@@ -1,12 +1,12 @@
 """The ACL tells a service address from its providers, even while none of them offers it."""
 
-from ipaddress import IPv4Address
+from ipaddress import IPv4Address, IPv4Network
 
 import pytest
 
 from smeg.documents.addresses import overlay_prefix
 from smeg.model.settings.service_addresses import PortRange, ServiceAddress
-from smeg.rules.entities import known_entities, member_entity
+from smeg.rules.entities import Entity, Kind, known_entities, member_entity
 from smeg.rules.services import Service
 from smeg.rules.signed_rules import check
 from smeg.rules.targets import targets
@@ -42,3 +42,12 @@ def allowed_at_web1(rule):
 )
 def test_a_rule_opens_either_the_service_or_its_provider_and_providers_need_none(destination, at_service, at_web1):
     assert allowed_at_web1(f"{{from: laptop, to: {destination}}}") == [at_service, at_web1]
+
+
+@pytest.mark.parametrize("has_service", [True, False])
+def test_a_subnet_whose_site_has_the_name_of_a_service_gets_none_of_its_rules(has_service):
+    lan = Entity(Kind.NETWORK, "192.168.7.0/24", "lan", (IPv4Network("192.168.7.0/24"),), site="wiki")
+    wiki = Entity(Kind.NETWORK, "10.9.191.9/32", "wiki", (IPv4Network("10.9.191.9/32"),), site="wiki", is_service=True)
+    entities = (lan, wiki) if has_service else (lan,)
+    access = check("allow: [{from: all, to: 'site:wiki'}]", entities, {}).signed.access(entities)
+    assert access.bitmap("site:wiki") == 1 << access.entities.index(wiki if has_service else lan)
