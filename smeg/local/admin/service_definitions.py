@@ -58,6 +58,9 @@ def service_warnings(context: MeshContext, service: ServiceAddress) -> Iterator[
 def _read_ports(texts: Iterable[str]) -> tuple[PortRange, ...]:
     ports: list[PortRange] = []
     for text in texts:
+        if "," in text:
+            hint = "repeat the option, as in --port 80 --port 443"
+            raise LocalError("bad-argument", f"{text[:60]!r} is a list, but --port takes one port or range", hint)
         try:
             ranges = read_service(text)
         except ValueError as error:

@@ -83,7 +83,7 @@ def world() -> AdminsWorld:
         ({"providers": ["nobody"]}, "nobody"), ({"ports": []}, "1 to 32 ports"), ({"ports": ["tcp"]}, "a protocol"),
         ({"ports": ["icmp"]}, "a protocol"), ({"ports": ["70000"]}, "ports are 1 to"),
         ({"check": "healthz"}, "not the path"), ({"check": "/a b"}, "not the path"),
-        ({"ports": ["53/udp"], "check": "/"}, "needs a TCP port"),
+        ({"ports": ["53/udp"], "check": "/"}, "needs a TCP port"), ({"ports": ["80,443"]}, "is a list"),
     ],
 )  # fmt: skip
 def test_services_that_are_refused(world: AdminsWorld, arguments: dict, reason: str) -> None:
