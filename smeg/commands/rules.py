@@ -194,6 +194,8 @@ class AccessVerdict(_Ends):
     """Further remarks, for example that another mesh decides differently."""
     unpublished: NotRequired[bool]
     """Only if the destination uses userspace networking: whether it does not publish the port."""
+    unserved: NotRequired[bool]
+    """True if the destination is a service from `name add --served-by`, and the port is not one of its ports."""
 
 
 class Allowed(AccessVerdict):

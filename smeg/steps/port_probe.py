@@ -43,6 +43,8 @@ class PortProbeResult(Allowed):
 def probe_port(ask: Ask, connection: Connection, verdict: Allowed) -> PortProbeResult:
     """Add the result of a real connection to the verdict of the access rules (ACL), if the source is this machine."""
     result: PortProbeResult = {**verdict, "tried": [], "problem": "", "hint": ""}
+    if verdict.get("unserved"):
+        return {**result, "hint": "an admin can change the service's ports with `smeg-cli name add --replace`"}
     source, port = connection.get("source"), connection.get("port")
     if not port or (source and not _is_this_node(_trace(ask, source))):
         return result

@@ -17,6 +17,7 @@ from smeg.errors import LocalError
 from smeg.model.membership.annex_table import Annexes
 from smeg.model.membership.name_resolution import ambiguous_name_error, suggestion
 from smeg.model.membership.published_ports import published_ports
+from smeg.model.settings.service_addresses import ServiceAddress
 from smeg.rules.entities import Entity, Kind, as_network, host_name_resolver
 from smeg.rules.parser import ALL, INTERNET, PREFIXES, canonical_name
 from smeg.rules.rebinding import command_to_rebind
@@ -38,7 +39,9 @@ class ConnectionCheck:
         offline: frozenset[NodeKey] = frozenset(),
         expired: frozenset[str] = frozenset(),
         annexes: Annexes | None = None,
+        service_addresses: Iterable[ServiceAddress] = (),
     ) -> None:
+        self._service_addresses = {each.name: each for each in service_addresses}
         self._annexes = annexes or {}
         self._expired = expired  # Ids of entities.
         self._signed = signed
@@ -61,12 +64,24 @@ class ConnectionCheck:
         if expired := next((each.entity for each in (sender, receiver) if each.entity.id in self._expired), None):
             reason = f"the access of {expired.name} has expired"
             return {**response, "allowed": False, "line": None, "rule": "", "services": "nothing", "reason": reason}
+        if reason := self._why_unserved(receiver.entity, services, port):
+            return {**response, "allowed": False, "line": None, "rule": "", "reason": reason, "unserved": True}
         if (served := self._published_services(receiver.entity)) is not None:
             response["unpublished"] = not intersection(served, services)
         if response.get("unpublished"):
             note = f"{receiver.entity.name} uses userspace networking, and {port} is not among its published TCP ports"
             response["notes"].append(note)
         return response
+
+    def _why_unserved(self, destination: Entity, asked: Services, port: str) -> str:
+        """Empty unless the destination is a service address, which has none of these TCP or UDP ports."""
+        service = self._service_addresses.get(destination.site) if destination.is_service else None
+        if service is None or all(each.protocol == "icmp" for each in asked):
+            return ""
+        served = union(Service(each.protocol, each.first, each.last) for each in service.ports)
+        if intersection(served, asked):
+            return ""
+        return f"{port} is not one of the ports of the service {service.name} ({', '.join(service.port_texts)})"
 
     def _published_services(self, host: Entity) -> Services | None:
         """None unless the host uses userspace networking."""

@@ -200,6 +200,7 @@ class RulesReport:
             self._view.pruned,
             expired,
             self._view.facts.annexes,
+            self._view.facts.settings.service_addresses.values(),
         )
         version = self._current.version if self._current is not None and signed.text is not None else 0
         verdicts = [check.answer(one, other, port, resolve) for one in sources for other in destinations]

@@ -107,7 +107,7 @@ def show_allowed(result: Allowed) -> None:
     print_labelled(label, f"{pair}, {reason}", colour)
     for note in result.get("notes", ()):
         print_labelled("note", note, "cyan")
-    if has_rules:
+    if has_rules and not result.get("unserved"):
         print_labelled("note", f"{result['from']} reaches {result['services']} there", "cyan")
 
 
