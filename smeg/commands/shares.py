@@ -36,9 +36,9 @@ class WithheldShare(Advertiser):  # A subnet that is configured, but not adverti
 
 
 class ProviderRow(NodeName):
-    state: Literal["healthy", "failing", "offline", "pending", "removed"]
+    state: Literal["healthy", "daemon-down", "failing", "offline", "pending", "removed"]
     """`healthy` offers the address, `failing` has withdrawn it, `pending` has reported neither, and `removed` is no
-    member any more."""
+    member any more. The offer of `daemon-down` stands, but its check does not run."""
     reason: str
     """Why the provider does not serve. Empty if it is healthy."""
     used: bool

@@ -11,14 +11,17 @@ from typing import Literal
 from msgspec import Struct
 
 from smeg.documents.keys import NodeKey
+from smeg.gossip_versions import Since
 from smeg.model.addressing import ipv4
 from smeg.model.mesh_facts import MeshFacts
 from smeg.model.routes.advertised_routes import may_advertise
 from smeg.model.routes.withheld_offers import withheld_offers
 from smeg.model.settings.service_addresses import ServiceAddress
 
-State = Literal["healthy", "failing", "offline", "pending", "removed"]
+State = Literal["healthy", "daemon-down", "failing", "offline", "pending", "removed"]
 NO_GRANT = "its certificate does not allow the address"
+OLD_VERSION = "it runs an older version of smegmesh, which cannot serve an address"
+NO_REPORT = "it has neither offered the address nor reported a failure"
 
 
 class ProviderState(Struct, frozen=True):
@@ -28,8 +31,13 @@ class ProviderState(Struct, frozen=True):
     """Why it does not serve, as a clause in which "it" is the provider."""
 
 
-def provider_states(facts: MeshFacts, failed: Container[NodeKey]) -> dict[str, list[ProviderState]]:
-    """The providers of each service, by its name. Those that the admin has named come first, in that order."""
+def provider_states(
+    facts: MeshFacts, failed: Container[NodeKey], daemon_down: Container[NodeKey] = ()
+) -> dict[str, list[ProviderState]]:
+    """The providers of each service, by its name. Those that the admin has named come first, in that order.
+
+    The offer of a provider in `daemon_down` stands, because its kernel keeps serving during a restart.
+    """
     services = facts.settings.service_addresses
     if not services:
         return {}
@@ -41,13 +49,19 @@ def provider_states(facts: MeshFacts, failed: Container[NodeKey]) -> dict[str, l
             return ProviderState(node, "offline", "it is offline")
         if node not in facts.members:
             return ProviderState(node, "removed", "it is no longer a member")
+        if is_offering and node in daemon_down:
+            return ProviderState(node, "daemon-down", "its daemon is down, so its check does not run")
+        if node in daemon_down:
+            return ProviderState(node, "offline", "its daemon is down")
         if is_offering:
             return ProviderState(node, "healthy")
+        if facts.members[node].record.protocol < Since.SERVICE_ADDRESSES:
+            return ProviderState(node, "pending", OLD_VERSION)
         if reason := withheld.get(node, {}).get(ipv4.mapped(service.network)):
             return ProviderState(node, "failing", reason)
         if not may_advertise(facts.members[node].certified.grant, ipv4.mapped(service.network)):
             return ProviderState(node, "pending", NO_GRANT)
-        return ProviderState(node, "pending", "it has neither offered the address nor reported a failure")
+        return ProviderState(node, "pending", NO_REPORT)
 
     states = {}
     for name, service in services.items():

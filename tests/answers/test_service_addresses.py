@@ -8,7 +8,9 @@ import pytest
 
 from smeg.answers.metrics.families import ProcessUsage
 from smeg.answers.routes.shares import share_list
+from smeg.gossip_versions import Since
 from smeg.steps.dependents import last_provider_warnings
+from smeg.steps.port_probe import probe_port
 from tests.alerts.simulated_senders import MESH
 from tests.helpers.simulated_service import Wiki
 
@@ -116,3 +118,51 @@ def test_without_a_healthy_provider_each_one_is_explained(home):
     assert list(providers(vps).values()) == ["failing", "removed"]
     trace = why(vps, "wiki")
     assert (trace["destination"], trace["reached"], trace["problem"]) == (home.address, False, problem)
+
+
+def test_why_refuses_a_port_that_the_service_does_not_have(home):
+    vps = home.hosts[0]
+    rules = vps.dashboard.rules(vps.dashboard.find(MESH).id, int(vps.runtime.wall()))
+    assert all(rules.why("vps", home.address, port)["allowed"] for port in ("80", ""))
+    verdict = rules.why("vps", home.address, "9090")
+    assert not verdict["allowed"]
+    assert verdict["reason"] == "9090 is not one of the ports of the service wiki (80/tcp)"
+    result = probe_port(None, {"destination": home.address, "port": "9090"}, verdict)
+    assert result["tried"] == []
+    assert "name add --replace" in result["hint"]
+
+
+def test_a_provider_with_an_older_version_is_named_as_such(home, monkeypatch):
+    vps, web1, _ = home.hosts
+    web1.stop_program()
+    home.run(5)
+    monkeypatch.setattr(Since, "SERVICE_ADDRESSES", Since.SERVICE_ADDRESSES + 100)
+    assert "web1 does not serve wiki in home: it runs an older version" in notes(vps)["provider-unavailable"]
+
+
+def test_a_provider_whose_daemon_is_down_is_shown_so_but_stays_in_use(home):
+    vps, web1, _ = home.hosts
+    home.serve("web1")
+    web1.kill()
+    for _ in range(20):
+        if vps.members(MESH)["web1"] == "daemon-down":
+            break
+        home.run(1)
+    (provider,) = shares_of(vps)["service_addresses"][0]["providers"]
+    assert (provider["state"], provider["used"]) == ("daemon-down", True)
+    note = "web1 might not serve wiki in home: its daemon is down, so its check does not run"
+    assert notes(vps) == {"provider-unavailable": note}
+    assert note in why(vps, "wiki")["notes"]
+    assert 'smegmesh_service_healthy_providers{service="wiki"} 1' in samples(vps)
+
+
+def test_providers_that_have_not_reported_a_check_raise_no_alarm(home, monkeypatch):
+    vps, web1, web2 = home.hosts
+    web1.stop_program()
+    web2.stop_program()
+    home.run(5)
+    assert list(notes(vps)) == ["no-provider"]
+    # A simulated check takes no time, so hide the results to get the moment before the first one.
+    monkeypatch.setattr("smeg.model.provider_states.withheld_offers", lambda members, annexes: {})
+    assert providers(vps) == {"web1": "pending", "web2": "pending"}
+    assert notes(vps) == {}

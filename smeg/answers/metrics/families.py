@@ -156,7 +156,7 @@ def _access_ends(view: MeshView, node: NodeKey) -> Samples:
 
 
 def _healthy_providers(view: MeshView, node: NodeKey) -> Samples:
-    return {report.service.name: len(report.healthy) for report in service_reports([view], node)}
+    return {report.service.name: len(report.offering) for report in service_reports([view], node)}
 
 
 def _provider_states(view: MeshView, node: NodeKey) -> Samples:
@@ -294,7 +294,7 @@ METRICS: Mapping[Family, Callable[[Scrape], Samples]] = {
            labels=("mesh", "service")):
         lambda scrape: scrape.by_mesh(lambda view: _healthy_providers(view, scrape.node)),
     Family("smegmesh_service_provider_state", "gauge", "1 for the state of a provider: in-use (by this node), healthy, "
-           "failing, offline, pending, removed.", labels=("mesh", "service", "provider", "state")):
+           "daemon-down, failing, offline, pending, removed.", labels=("mesh", "service", "provider", "state")):
         lambda scrape: scrape.by_mesh(lambda view: _provider_states(view, scrape.node)),
     Family("smegmesh_uplink_reached", "gauge", "1 while a target of exitProbe answers, else 0."):
         lambda scrape: scrape.status.get("uplink", {}).get("reached"),

@@ -16,7 +16,7 @@ from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
 from smeg.model.addressing import ipv4
 from smeg.model.host_setup.kernel_routing import Address
-from smeg.model.provider_states import NO_GRANT, ProviderState, provider_states
+from smeg.model.provider_states import NO_GRANT, NO_REPORT, OLD_VERSION, ProviderState, provider_states
 from smeg.model.settings.service_addresses import ServiceAddress
 from smeg.problems.kind import DEFAULT_REMEDY
 from smeg.problems.routes import NO_PROVIDER, PROVIDER_UNAVAILABLE, SERVICE_ADDRESS_CONFLICT
@@ -39,6 +39,16 @@ class ServiceReport(Struct, frozen=True):
         return [each.node for each in self.providers if each.state == "healthy"]
 
     @property
+    def offering(self) -> list[NodeKey]:
+        """The providers that routing can choose. A daemon that is down may only be restarting."""
+        return [each.node for each in self.providers if each.state in ("healthy", "daemon-down")]
+
+    @property
+    def is_starting(self) -> bool:
+        """Whether nothing is known against any provider, and none has reported its first check."""
+        return all(each.reason == NO_REPORT for each in self.providers)
+
+    @property
     def unavailable(self) -> list[ProviderState]:
         return [each for each in self.providers if each.state != "healthy"]
 
@@ -49,14 +59,15 @@ class ServiceReport(Struct, frozen=True):
             return self.own
         prefix = ipv4.mapped(self.service.network)
         routes = self.view.routes.ipv4 if self.view.routes is not None else ()
-        return next((route.via for route in routes if route.prefix == prefix and route.via in self.healthy), None)
+        return next((route.via for route in routes if route.prefix == prefix and route.via in self.offering), None)
 
     def name_of(self, node: NodeKey) -> str:
         return "this node" if node == self.own else self.view.display_name(node)
 
     def describe_unavailable(self, provider: ProviderState) -> str:
         service = f"{self.service.name} in {self.view.name}"
-        return f"{self.name_of(provider.node)} does not serve {service}: {provider.reason}"
+        verb = "might not serve" if provider.state == "daemon-down" else "does not serve"
+        return f"{self.name_of(provider.node)} {verb} {service}: {provider.reason}"
 
     def row(self) -> ServiceAddressRow:
         used = self.used
@@ -87,7 +98,7 @@ class ServiceReport(Struct, frozen=True):
 def service_reports(views: Iterable[MeshView], own: NodeKey) -> Iterator[ServiceReport]:
     for view in views:
         services = view.facts.settings.service_addresses
-        for name, providers in provider_states(view.facts, view.pruned).items():
+        for name, providers in provider_states(view.facts, view.pruned, view.down).items():
             yield ServiceReport(view, own, services[name], providers)
 
 
@@ -103,7 +114,9 @@ def service_notes(views: Iterable[MeshView], own: NodeKey) -> list[Problem]:
     for report in service_reports(views, own):
         if own in report.view.admin_nodes:
             conflicts += _address_conflicts(report)
-        if not report.healthy:
+        if report.is_starting:
+            continue
+        if not report.offering:
             reasons = "; ".join(f"{report.name_of(each.node)}: {each.reason}" for each in report.unavailable)
             outages.append(NO_PROVIDER.problem(f"{report.title} has no healthy provider ({reasons})"))
             continue
@@ -136,7 +149,9 @@ def _address_conflicts(report: ServiceReport) -> list[Problem]:
 
 def _unavailable_note(report: ServiceReport, provider: ProviderState) -> Problem:
     name = report.view.display_name(provider.node)
-    remedy = DEFAULT_REMEDY if provider.state == "failing" else provider.state
+    remedy = DEFAULT_REMEDY if provider.state == "failing" else provider.state.replace("-", "_")
+    if provider.reason == OLD_VERSION:
+        remedy = "old_version"
     if provider.reason == NO_GRANT:
         remedy = "no_grant"
     return PROVIDER_UNAVAILABLE.problem(report.describe_unavailable(provider), remedy, name=name)

@@ -44,9 +44,9 @@ def why_unrouted(routes: RouteReports, to: Address) -> str:
 
 def why_unserved(report: ServiceReport) -> str:
     """Why this node uses no provider of a service."""
-    if not report.healthy:
+    if not report.offering:
         return f"{report.title} has no healthy provider"
-    providers = first_few(map(report.name_of, report.healthy))
+    providers = first_few(map(report.name_of, report.offering))
     return f"{report.title} is offered by {providers}, but there is no usable route to it now"
 
 

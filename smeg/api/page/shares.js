@@ -55,14 +55,15 @@ function serviceList({ service_addresses: services = [] }) {
     service.providers.map(({ name, state, reason, used }) => ({
       ...service,
       provider: name,
-      state: used ? "in use" : state,
+      state: used && state !== "daemon-down" ? "in use" : state,
       reason,
     })),
   );
   const failures = rows.filter((row) => row.reason);
+  const verb = (row) => (row.state === "daemon-down" ? "might not serve" : "does not serve");
   return [
     table(rows, SERVICE_COLUMNS),
-    ...failures.map((row) => h("p", {}, `${row.provider} does not serve ${row.name}: ${row.reason}`)),
+    ...failures.map((row) => h("p", {}, `${row.provider} ${verb(row)} ${row.name}: ${row.reason}`)),
   ];
 }
 

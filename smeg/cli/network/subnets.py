@@ -145,11 +145,13 @@ def _show_services(services: Sequence[ServiceAddressRow]) -> None:
     notes = []
     for service in services:
         for provider in service["providers"]:
-            state = "in use" if provider["used"] else provider["state"]
+            is_unchecked = provider["state"] == "daemon-down"
+            state = "in use" if provider["used"] and not is_unchecked else provider["state"]
             rows.append({**service, "provider": provider["name"], "state": state})
             if provider["reason"]:
                 subject = f"{service['name']} in {service['mesh']}"
-                notes.append(f"{provider['name']} does not serve {subject}: {provider['reason']}")
+                verb = "might not serve" if is_unchecked else "does not serve"
+                notes.append(f"{provider['name']} {verb} {subject}: {provider['reason']}")
     columns = {
         "SERVICE": "name",
         "ADDRESS": "address",
