@@ -57,7 +57,7 @@ def requests(admin: Daemon, two: Daemon) -> Iterator[tuple[str, dict[str, Any]]]
     yield "exit", {"offer": True}
     yield "exit", {"use": True, "node": "", "or_direct": True}
     yield "exit", {"use": False, "for": 60}
-    yield "add-service-address", {"name": "shop", "providers": ["two"], "ports": ["8080"], "check": "/healthz"}
+    yield "add-service-address", {"name": "store", "providers": ["two"], "ports": ["8080"], "check": "/healthz"}
     yield "add-name", {"name": "wiki", "target": "two"}
     yield "forward-domain", {"domain": "office.lan", "target": "two"}
     yield "accept-domain", {"domain": "office.lan"}
