@@ -80,6 +80,13 @@ def test_list_names_the_watched_services(daemon):
     assert {"services: wiki", "reported offline: nas, wiki"} <= set(lines)
 
 
+def test_an_error_does_not_repeat_a_misplaced_url_without_a_scheme(daemon):
+    daemon.answers["notify-add"] = lambda said: Problem("unknown-mesh", f"there is no mesh {said['mesh']!r}")
+    done = run(daemon, "notify", "add", "ntfy.example.org/s3cret", "home")
+    assert "ntfy.example.org/…" in done.stderr
+    assert "s3cret" not in done.output
+
+
 def test_list_tells_reported_outages_from_the_others(daemon):
     daemon.answers["notify-list"] = {"webhooks": [{**WEBHOOK, "error": "HTTP status 503"}]}
     lines = [" ".join(line.split()) for line in run(daemon, "notify", "list").stdout.splitlines()]

@@ -35,6 +35,7 @@ from smeg.steps.redaction import problem_fields
 _MAX_INPUT_BYTES = 64 * 1024
 _MAX_NAMED = 20
 _AFTER_SCHEME = re.compile(r"://[\w:\[][^\s']*")
+_QUOTED_HOST_AND_PATH = re.compile(r"('[\w-]+\.[\w.:-]+)/[^\s']*")
 
 
 class _UrlHidingGroup(click.Group):
@@ -51,7 +52,8 @@ class _UrlHidingGroup(click.Group):
 
 
 def _without_url(text: str) -> str:
-    return _AFTER_SCHEME.sub("://…", text)
+    without_full_urls = _AFTER_SCHEME.sub("://…", text)
+    return _QUOTED_HOST_AND_PATH.sub(r"\1/…", without_full_urls)
 
 
 @click.group(cls=_UrlHidingGroup)
