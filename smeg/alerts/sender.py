@@ -32,7 +32,7 @@ metered client needs a minute to return."""
 
 
 class MeshState(Struct, frozen=True):
-    """What this node knows of a mesh."""
+    """A mesh's members and their liveness, as this node sees them."""
 
     name: str
     own: NodeKey

@@ -44,7 +44,7 @@ def provider_states(
     withheld = withheld_offers(facts.members, facts.annexes)
 
     def state_of(node: NodeKey, service: ServiceAddress, is_offering: bool) -> ProviderState:
-        # What a failed member has published is stale.
+        # The offer of a failed member is stale.
         if node in failed:
             return ProviderState(node, "offline", "it is offline")
         if node not in facts.members:

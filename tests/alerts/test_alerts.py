@@ -1,4 +1,4 @@
-"""What a webhook hears from simulated senders."""
+"""Simulated senders report each outage and recovery of a member once."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What a webhook hears of a service address."""
+"""A sender reports when a service address loses its last provider, and when it has one again."""
 
 from __future__ import annotations
 

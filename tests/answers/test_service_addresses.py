@@ -1,4 +1,4 @@
-"""What `shares`, `why`, `status` and the metrics say of a service address in a simulated mesh."""
+"""`shares`, `why`, `status` and the metrics show the providers of a service address in a simulated mesh."""
 
 from __future__ import annotations
 

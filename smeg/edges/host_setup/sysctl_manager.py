@@ -215,7 +215,7 @@ def _parse(data: bytes) -> _State:
 
 
 def _consequence(name: str, failure: Problem) -> Problem:
-    """What to report if this sysctl cannot be set."""
+    """The problem to report if this sysctl cannot be set."""
     if name in LOOPBACK_SYSCTLS:
         return SLOW_RELAY.caused_by(failure, "this host relays to members over TCP in userspace, which is slower")
     return failure

@@ -71,7 +71,8 @@ def _superseded(listed: _Listed) -> set[IPv4Address | IPv6Address]:
 def _publishable(listed: _Listed, source: IPv4Address | IPv6Address | None) -> list[IPv4Address | IPv6Address]:
     """`local_addresses` for one family. `source` is the source address of packets to the internet."""
     superseded = _superseded(listed)
-    routable = [each for each in listed if each.is_routable and not each.in_mesh and each.address not in superseded]
+    current = (each for each in listed if each.address not in superseded)
+    routable = [each for each in current if each.is_routable and not each.in_mesh]
     external = [each for each in routable if not is_internal(each.interface)]
     preferred: list[IPv4Address | IPv6Address] = [each.address for each in external]
     if source is not None:

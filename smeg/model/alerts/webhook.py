@@ -86,7 +86,7 @@ class Attempt(Struct, frozen=True):
     """The result of connecting to a webhook, or of posting to it."""
 
     error: str = ""
-    """What was seen, for users; empty after a success. Of the URL, it names only the host."""
+    """The error message for users, which has only the URL's host. It is empty after a success."""
     status: int = 0
     """The HTTP status; 0 if there was no request or no answer."""
     retry_after: float = 0.0
