@@ -46,6 +46,9 @@ LONG_TIMEOUT = 12.0
 peer that has nothing to send answers with an empty packet only after 10 s (KEEPALIVE_TIMEOUT of WireGuard)."""
 LONG_TIMEOUT_FOR = 120.0
 """Seconds after a wrong suspicion for which `LONG_TIMEOUT` applies."""
+LONGEST_QUEUE_WAIT = 4.0
+"""Seconds by which a relay's suspicion is postponed at most, while it delivers the packets of other members. Then its
+pings may only be waiting behind this host's own upload, in a queue that delays them by seconds and drops many."""
 CONFIRM_TIMEOUT = 0.3
 """Seconds that a suspected tunnel has to complete a new handshake before it counts as silent."""
 CAUTIOUS_HANDSHAKES = 4
@@ -146,6 +149,8 @@ class EndpointSearches:
         self.pending: dict[bytes, Search] = {}
         self._last_stats: Mapping[bytes, PeerStats] = {}
         self._unanswered_since: dict[bytes, float] = {}
+        self._forwarded_at: dict[bytes, float] = {}
+        """When a poll last showed data that came through each relay."""
         self.force_ping: set[bytes] = set()
         """Peers that get pings after the next poll, whatever it shows, because other evidence puts them in doubt."""
         self._long_timeout_until: dict[bytes, float] = {}
@@ -159,7 +164,7 @@ class EndpointSearches:
     def set_peers(self, peers: Collection[bytes], relayed: Container[bytes]) -> None:
         """Forget all peers but these. `relayed`: those that are reached through relays."""
         self._relayed = relayed
-        for by_peer in (self.pending, self._unanswered_since, self._long_timeout_until):
+        for by_peer in (self.pending, self._unanswered_since, self._forwarded_at, self._long_timeout_until):
             for key in [key for key in by_peer if key not in peers]:
                 del by_peer[key]
         self._answers_pings = {key for key in self._answers_pings if key in peers}
@@ -255,6 +260,7 @@ class EndpointSearches:
                 self._unanswered_since.setdefault(key, now)
             if key in self._relayed:
                 self._track_relayed_handshake(key, tunnel, key in used, now)
+                self._note_forwarding(key, tunnel, now)
         self._unanswered_since = dict.fromkeys(sorted(self.force_ping & stats.keys()), now) | self._unanswered_since
         self._last_stats, self.force_ping = stats, set()
         self._ping_or_suspect_unanswered(now)
@@ -306,6 +312,20 @@ class EndpointSearches:
             retry_at = now + ATTEMPT_TIMEOUT - WAKE_DELAY + self._stagger(key)
             self._ensure_search(key, Search(since=now, next_attempt_at=retry_at, suspected_at=now))
 
+    def _note_forwarding(self, key: bytes, tunnel: PeerStats, now: float) -> None:
+        last = self._last_stats.get(key)
+        has_data = last is not None and tunnel.has_answered(last.received)
+        relays = self._margin.relays_to(key) if has_data else None
+        if relays is not None:
+            first_relay, _ = relays
+            self._forwarded_at[first_relay] = now
+
+    def _timeout_begins_at(self, key: bytes, unanswered_since: float) -> float:
+        forwarded_at = self._forwarded_at.get(key, -inf)
+        # Forwarding does not prove that the relay still has the session of its own tunnel, so the wait is limited.
+        postponed_until = min(forwarded_at, unanswered_since + LONGEST_QUEUE_WAIT)
+        return max(unanswered_since, postponed_until)
+
     def _ping_or_suspect_unanswered(self, now: float) -> None:
         self.to_ping = []
         for key, since in self._unanswered_since.items():
@@ -313,7 +333,8 @@ class EndpointSearches:
                 continue
             has_long_timeout = now < self._long_timeout_until.get(key, -inf)
             timeout = LONG_TIMEOUT if has_long_timeout else TUNNEL_SUSPECTED_AFTER
-            due = since + timeout + self._margin_of(key)
+            begins_at = self._timeout_begins_at(key, since)
+            due = begins_at + timeout + self._margin_of(key)
             can_ping = has_session(self._last_stats.get(key))
             if now >= due:
                 search = Search(since, next_attempt_at=now, suspected_at=now, unconfirmed=True)
@@ -322,7 +343,8 @@ class EndpointSearches:
                 continue
             self._busy_poll_at = min(self._busy_poll_at, due)
             is_first_ping = now == since
-            if can_ping and now < since + TUNNEL_SUSPECTED_AFTER and (is_first_ping or not self._relay_lag_of(key)):
+            is_time_to_ping = now < begins_at + TUNNEL_SUSPECTED_AFTER
+            if can_ping and is_time_to_ping and (is_first_ping or not self._relay_lag_of(key)):
                 self.to_ping += [key] * PINGS_PER_POLL
                 self._busy_poll_at = min(self._busy_poll_at, now + PING_INTERVAL)
 
