@@ -53,7 +53,7 @@ class DirectProber:
 
     def may_prove_direct_path(self, working: AbstractSet[NodeKey]) -> bool:
         """Whether the next poll may show a new direct path to work: by a probe if relayed, otherwise by a handshake."""
-        unproven = self._planner.wireguard_keys(self._planner.view.direct_candidates.keys() - working)
+        unproven = self._planner.wireguard_keys(self._planner.view.being_probed - working)
         return any(key not in self._planner.relayed or wg in self._probes.answered for key, wg in unproven.items())
 
     def use_answers(self) -> set[NodeKey]:

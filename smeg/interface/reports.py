@@ -58,9 +58,10 @@ class TunnelReports:
         for key in sorted(unproven_relayed):
             if not self._try_pin_tcp(view.members[key], stats):
                 silent[key] = last.silent.get(key) or m.Silence(since=now, tried=())
-        unrelayed = planner.wireguard_keys(view.direct_candidates.keys() - planner.relayed.keys())
+        # A path in use needs no proof. If it kept one, that could be taken for the proof of the next path.
+        unrelayed = planner.wireguard_keys(view.being_probed - planner.relayed.keys())
         with_handshake = {key for key, wg in unrelayed.items() if wg in stats and stats[wg].age is not None}
-        hole_punched = with_handshake | (proven & view.direct_candidates.keys())
+        hole_punched = with_handshake | (proven & view.being_probed)
         beside_detours = {key for key in view.agreed_hops.keys() - silent.keys() if self._was_tested_beside_detour(key)}
         return replace(
             last,

@@ -24,7 +24,7 @@ class TunnelsPolled(Struct, frozen=True):
     silent: Mapping[NodeKey, Silence]
     """Members whose direct (unrelayed) tunnel does not answer."""
     direct_works: frozenset[NodeKey] = frozenset()
-    """Members with a negotiated direct path or a detour, whose direct path has answered a handshake or a probe."""
+    """Members whose direct path is being probed or has a detour, and has answered a handshake or a probe."""
     own_endpoints: tuple[Endpoint, ...] = ()
     """The interface's candidate endpoints on this host's local networks. Only set if a tunnel is silent."""
     udp_restored: frozenset[NodeKey] = frozenset()

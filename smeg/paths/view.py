@@ -18,7 +18,7 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member, Route
 from smeg.model.devices.device_list import Device
 from smeg.model.membership.members import Members
-from smeg.model.tunnels.path_state import DEFAULT_STATE, PathState
+from smeg.model.tunnels.path_state import DEFAULT_STATE, AgreedPath, PathState
 from smeg.paths.derived_paths import DerivedPaths
 from smeg.paths.hops import Hops
 
@@ -87,6 +87,11 @@ class View(Struct, frozen=True, dict=True):
         """The candidate endpoints of each member with which a hole-punched path is being probed or used."""
         agreements = ((key, state.agreement) for key, state in self.states.items())
         return {key: each.endpoints for key, each in agreements if each.has_candidates}
+
+    @cached_property
+    def being_probed(self) -> frozenset[NodeKey]:
+        """The members with which a hole-punched path is being probed, and not used yet."""
+        return frozenset(key for key, state in self.states.items() if state.agreement.udp is AgreedPath.PROBING)
 
     @cached_property
     def by_tcp(self) -> Mapping[NodeKey, Endpoint]:

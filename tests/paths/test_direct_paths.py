@@ -133,7 +133,7 @@ def test_a_tunnel_that_falls_silent_is_left_by_both_ends_at_once() -> None:
 
 
 @pytest.mark.parametrize(("own", "other"), DIRECTIONS)
-def test_a_path_with_another_source_address_is_left_and_punched_again_without_a_pause(own, other) -> None:
+def test_a_path_with_another_source_address_is_left_and_punched_again_without_a_backoff(own, other) -> None:
     mesh = Mesh()
     mesh.talk(3.0)
     mesh.send(own, m.SourcesChanged(MESH.id, frozenset({PEERS[0].key})))
@@ -141,8 +141,25 @@ def test_a_path_with_another_source_address_is_left_and_punched_again_without_a_
     mesh.send(own, m.SourcesChanged(MESH.id, frozenset({other})))
     mesh.run(0.1)
     assert mesh.hops() == (None, None)
-    mesh.talk(1.0)
+    mesh.talk(3.0)
     assert mesh.hops() == (TWO, ONE)
+
+
+@pytest.mark.parametrize(("own", "other"), DIRECTIONS)
+def test_traffic_right_after_a_move_does_not_have_the_former_endpoint_probed(own, other) -> None:
+    mesh, moved_to = Mesh(), Endpoint("203.0.113.9", 51820)
+    mesh.talk(3.0)
+    mesh.passable = False
+    mesh.send(ONE, m.TunnelsPolled(MESH.id, {}))
+    mesh.send(own, m.SourcesChanged(MESH.id, frozenset({other})))
+    mesh.run(0.1)
+    mesh.send(ONE, m.TunnelsUsed(MESH.id, frozenset({TWO}), (INSIDE,)))
+    mesh.run(0.3)
+
+    # Only now do the relays see the new endpoint.
+    mesh.send_all(m.PeerStatsRead(MESH.id, {**POLL.stats, NODES[own].wireguard_key: PeerStats(moved_to, 1.0, 1, 1)}))
+    mesh.talk(3.0)
+    assert moved_to in mesh.reports[other].dialled[own]
 
 
 def test_a_relay_passes_on_the_endpoint_that_it_has_read_for_relaying_since_its_last_poll() -> None:

@@ -41,7 +41,7 @@ class Reports:
         self.silent_through_relay: frozenset[NodeKey] = frozenset()
         """Members behind relays with which several handshakes in a row have failed."""
         self.direct_works: frozenset[NodeKey] = frozenset()
-        """Members whose direct path has answered: a negotiated one, or the one beside a detour."""
+        """Members whose direct path has answered: one that is being probed, or the one beside a detour."""
         self.stats: Mapping[bytes, PeerStats] = {}
         """WireGuard's counters when they were last read, by public key."""
         self.own_endpoints: tuple[Endpoint, ...] = ()

@@ -106,7 +106,7 @@ class Paths(Scheduled):
                 waiting, self._awaiting_endpoint = self._awaiting_endpoint, []
                 return [out for path_message, payload in waiting for out in self._forward(path_message, payload, now)]
             case m.SourcesChanged():
-                return self._direct.leave(message.members)
+                return self._direct.leave(message.members, now)
             case m.PresharedApplied():
                 self._preshared.note_applied(message)
             case m.TunnelsUsed():
