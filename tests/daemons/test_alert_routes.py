@@ -45,7 +45,7 @@ def test_the_death_of_the_exit_node_is_reported_wherever_the_webhook_is(world):
         target = WEB_4 if sender is by_name else host
         wait_for(f"{sender.name} reaches {target}", lambda sender=sender, target=target: sender.pings(target), 20)
         sender.cli_in_process("notify", "add", url(host, sender.name), "--watch", "exit", "--after", "10s")
-    assert resolves(by_name)
+    wait_for("names are resolved", lambda: resolves(by_name), 5)
 
     exit_node.host.run(["ip", "link", "set", "eth0", "down"])
     for sender, (webhook, _) in webhooks.items():

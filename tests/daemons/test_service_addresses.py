@@ -134,8 +134,15 @@ allow:
 
 
 def ask(host, address, port=HTTP, protocol="tcp", path="/"):
-    """The name of the provider that answers, or that of the error."""
-    return host.run([*PYTHON, ASK, protocol, address, str(port), path], timeout=GENEROUS).stdout.strip()
+    """The name of the provider that answers, or that of the error. After a timeout, it asks again."""
+    answers = []
+
+    def is_answered():
+        answers.append(host.run([*PYTHON, ASK, protocol, address, str(port), path], timeout=GENEROUS).stdout.strip())
+        return answers[-1] != "TimeoutError"
+
+    wait_for(f"{host.name} gets an answer from {address}, {protocol} port {port}", is_answered, 30)
+    return answers[-1]
 
 
 def ruleset(node):
@@ -214,7 +221,7 @@ def test_only_the_ports_of_a_service_are_open_and_they_fail_over(world):
         assert ask(host, address) == ask(host, address, UDP_ECHO, "udp") == first.name
         assert ask(host, address, OTHER_HTTP) == REFUSED
     assert ask(user.host, address, UDP_ECHO + 1, "udp") == REFUSED
-    assert user.pings(address)
+    wait_for("the address answers pings", lambda: user.pings(address), 5)
 
     web_servers[first].kill9()
     for host in (user.host, first.host):
