@@ -159,6 +159,10 @@ class TunnelMonitor:
                 self._rtt_margin.set_rtts(message.tunnels, message.least)  # `least`: the RTT for all other tunnels.
             case m.PeerLagChanged():
                 self._rtt_margin.set_peer_lag(message.seconds)
+            case m.RestartTunnel() if self._searches.is_forwarding(message.wireguard, now):
+                # The relay may only miss replies that wait behind this host's upload. A handshake would wait there too.
+                self._searches.force_ping.add(message.wireguard)
+                self.poll_soon(now)
             case m.RestartTunnel() if self._interface.can_dial(message.wireguard):
                 view = self._planner.view
                 # If the member is behind NAT, only it can restart the tunnel.

@@ -320,6 +320,10 @@ class EndpointSearches:
             first_relay, _ = relays
             self._forwarded_at[first_relay] = now
 
+    def is_forwarding(self, key: bytes, now: float) -> bool:
+        """Whether this peer, as a relay, has just delivered the data of another member."""
+        return now < self._forwarded_at.get(key, -inf) + TUNNEL_SUSPECTED_AFTER
+
     def _timeout_begins_at(self, key: bytes, unanswered_since: float) -> float:
         forwarded_at = self._forwarded_at.get(key, -inf)
         # Forwarding does not prove that the relay still has the session of its own tunnel, so the wait is limited.
