@@ -38,6 +38,8 @@ _INVITATION_PREFIX = PREFIX + "invitation:"
 MAX_TAGS = 32
 """The limit for one member."""
 NONE: frozenset[str] = frozenset()
+GUEST = "guest"
+"""The tag of guests, which `non-guests` in the access rules leaves out."""
 
 
 def member_setting_name(node: NodeKey) -> str:
