@@ -157,3 +157,5 @@ class Since:
 
     SERVICE_ADDRESSES: Final = 12
     """Older members use service addresses, but cannot be their providers: `smeg/local/admin/service_definitions.py`."""
+    GUESTS: Final = 12
+    """On older members `non-guests` matches nobody, so admins refuse to sign it: `smeg/rules/guests.py`."""

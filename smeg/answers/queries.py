@@ -154,12 +154,26 @@ def _rules(query: Query, arguments: InMesh) -> rules.RulesInForce:
 
 @handles(rules.RULES_CHECK)
 def _check_rules(query: Query, arguments: rules.CheckRulesRequest) -> rules.CheckedRules:
+    connection = _open_connection(arguments)
+    report = query.cache.rules(arguments["mesh"], query.wall)
+    return report.check(arguments["text"], connection, arguments.get("keep_bindings", False))
+
+
+@handles(rules.RULES_PREVIEW)
+def _preview_rules(query: Query, arguments: rules.PreviewRulesRequest) -> rules.CheckedRules:
+    connection = _open_connection(arguments)
+    report = query.cache.rules(arguments["mesh"], query.wall)
+    if arguments["change"] == "remove":
+        return report.preview_removal(connection)
+    return report.preview_rollback(connection)
+
+
+def _open_connection(arguments: rules.OpenConnection) -> Incoming | None:
     client, server, port = arguments.get("client"), arguments.get("server"), arguments.get("port")
     try:
-        connection = Incoming.between(client, server, port) if client and server and port else None
+        return Incoming.between(client, server, port) if client and server and port else None
     except ValueError as error:
         raise LocalError("bad-argument", str(error), "give `client` and `server` as IP addresses") from None
-    return query.cache.rules(arguments["mesh"], query.wall).check(arguments["text"], connection)
 
 
 @handles(rules.ALLOWED)

@@ -5,7 +5,7 @@ overridden by another admin's concurrent change. A command that requires the `do
 is refused until that has been synced. `viewers` are users with read-only access.
 """
 
-from typing import Annotated, NotRequired, TypedDict
+from typing import Annotated, Literal, NotRequired, TypedDict
 
 from smeg.commands.declaration import Command, Http
 from smeg.commands.values import Changed, Constraints, InMesh, MeshName, NodeName, NodeRef
@@ -71,13 +71,18 @@ class RulesText(InMesh):
     """The rules in YAML."""
 
 
-class CheckRulesRequest(RulesText):
+class OpenConnection(TypedDict):
     client: NotRequired[Annotated[str, Constraints(high=64, example="10.77.0.1")] | None]
     """The source address of an open TCP connection to this node. See `ends_connection` in the answer."""
     server: NotRequired[Annotated[str, Constraints(high=64, example="10.77.0.2")] | None]
     """The destination address of that connection."""
     port: NotRequired[Annotated[int, Constraints(low=1, high=65535, example=22)] | None]
     """The destination port of that connection."""
+
+
+class CheckRulesRequest(RulesText, OpenConnection):
+    keep_bindings: NotRequired[bool]
+    """Let each name in the current rules keep its machine or person, even if that has left or another has the name."""
 
 
 class RulesMistake(TypedDict):
@@ -102,11 +107,27 @@ class CheckedRules(TypedDict):
     """Members that cannot enforce rules."""
     ends_connection: bool
     """Whether the rules would end the connection that `client`, `server` and `port` describe."""
+    guest_changes: list[RulesChange]
+    """The access that guests would gain by `all`, by an omitted `from`, or for lack of rules."""
+    older: list[NodeName]
+    """If the rules use `non-guests`: the members that are too old for it. `mistakes` then has a line about them."""
 
 
 RULES_CHECK = Command(
     "rules-check", CheckRulesRequest, CheckedRules,
     "Validate new rules, and preview the access that members would gain or lose by them. Nothing is changed.",
+    actor="control", access="viewers", requires=("members",),
+)  # fmt: skip
+
+
+class PreviewRulesRequest(InMesh, OpenConnection):
+    change: Literal["remove", "undo"]
+    """`remove` stands for `rules-remove`, and `undo` for `rules-undo`, which ends a trial."""
+
+
+RULES_PREVIEW = Command(
+    "rules-preview", PreviewRulesRequest, CheckedRules,
+    "Preview the access that members would gain or lose by removing the rules, or by rolling back their trial.",
     actor="control", access="viewers", requires=("members",),
 )  # fmt: skip
 
@@ -123,6 +144,8 @@ class ProposedRules(RulesText):
 class ApplyRulesRequest(ProposedRules):
     trial: NotRequired[Annotated[int, Constraints("duration", low=0, high=MAX_TRIAL_SECONDS)] | None]
     """Roll back after this time, unless an admin confirms the new rules."""
+    keep_bindings: NotRequired[bool]
+    """Let each name in the current rules keep its machine or person, even if that has left or another has the name."""
     meshes: NotRequired[dict[str, str]]
     """The names of this node's meshes by id, which rules may name. The Node actor adds them."""
 

@@ -26,7 +26,9 @@ def with_absent_hosts(present: Sequence[Entity], inventory: Inventory, text: str
     for rank in sorted({each.state.rank for each in absent}):
         hosts = [_entity(inventory, each) for each in absent if each.state.rank == rank]
         taken, resolver = host_name_resolver(found), host_name_resolver(hosts)
-        named = {host.id for name in names if not taken.meanings(name) for host in resolver.meanings(name) if host}
+        unknown = [name for name in names if not taken.meanings(name)]
+        named = {host.id for name in unknown for host in resolver.meanings(name) if host}
+        named.update(each for name in unknown for each in current.names.get(name, ()))  # It may have been renamed.
         owners = set(filter(None, (owner_of(each.tags) for each in found)))
         owner_names = {each.name for each in owners}
         for host in hosts:

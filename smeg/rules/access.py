@@ -15,6 +15,7 @@ from msgspec import Struct
 from smeg.documents.keys import NodeKey
 from smeg.model.settings import owners
 from smeg.rules.entities import Entity, Kind, Network, as_network
+from smeg.rules.guests import NON_GUESTS, guest_indexes
 from smeg.rules.network_index import NetworkIndex
 from smeg.rules.ownership import Ownership
 from smeg.rules.parser import ALL, INTERNET, Rule, Rules
@@ -80,6 +81,22 @@ class Access:
         return self.where(lambda entity: entity.can_initiate)
 
     @cached_property
+    def guests(self) -> Bitmap:
+        return sum(1 << i for i in guest_indexes(self.entities))
+
+    def means_non_guests(self, name: str) -> bool:
+        """Whether a name is `non-guests`, and neither a group nor a machine that these rules call so."""
+        return name == NON_GUESTS and name not in self.groups and name not in self._names
+
+    @cached_property
+    def uses_non_guests(self) -> bool:
+        """Whether the access of anybody depends on `non-guests`. A test or an unused group does not count."""
+        if self.rules is None or NON_GUESTS not in self.rules.lines:
+            return False
+        names = (name for rule in self.rules.allow for name in (*rule.sources, *rule.destinations))
+        return any(map(self.means_non_guests, self.leaves(names)))
+
+    @cached_property
     def member_indexes(self) -> Mapping[NodeKey, int]:
         """The index of each member's own entity, whose `via` has only that member's key."""
         return {key: i for i, entity in enumerate(self.entities) if entity.kind is Kind.MEMBER for key in entity.via}
@@ -92,6 +109,12 @@ class Access:
     def with_entities(self, entities: Iterable[Entity]) -> Access:
         """The same rules with additional entities. The existing ones keep their indexes."""
         return Access(self.rules, self._names, (*self.entities, *entities))
+
+    def with_resolved(self, resolved: Iterable[ResolvedRule]) -> Access:
+        """The same names and entities, but only these rules allow anything."""
+        result = self.with_entities(())
+        result.resolved = tuple(resolved)
+        return result
 
     def leaves(self, names: Iterable[str]) -> Iterator[str]:
         """These names, each once, with every group replaced by the names in it."""
@@ -134,6 +157,8 @@ class Access:
     def _matching(self, name: str) -> Bitmap:
         if name == ALL:
             return self.where(lambda entity: entity.kind in IN_MESH)
+        if self.means_non_guests(name):
+            return self._matching(ALL) & ~self.guests
         if name == INTERNET:
             return self.where(lambda entity: entity.kind is Kind.INTERNET)
         if name.startswith(("tag:", "site:")):

@@ -12,8 +12,10 @@ from operator import or_
 
 from msgspec import Struct
 
+from smeg.replacing import replace
 from smeg.rules.access import Access, Bitmap, ResolvedRule, indexes
 from smeg.rules.entities import Entity
+from smeg.rules.guests import NON_GUESTS
 from smeg.rules.ownership import with_named_networks
 from smeg.rules.parser import ALL
 from smeg.rules.services import EVERYTHING, Services, format_services, union, without
@@ -40,12 +42,30 @@ class Change(Struct, frozen=True):
 
 def differences(before: SignedRules | None, after: SignedRules | None, entities: Sequence[Entity]) -> list[Change]:
     """The access that entities gain or lose by new rules, the losses first. None stands for no rules."""
-    old, new = before or NO_RULES, after or NO_RULES
+    old, new = _comparable(before or NO_RULES, after or NO_RULES, entities)
+    return sorted(_changes(old, new), key=lambda change: (change.gains, str(change)))
+
+
+def guest_gains(before: SignedRules, after: SignedRules, entities: Sequence[Entity]) -> list[Change]:
+    """The access that guests gain without being named: by `all`, by an omitted `from`, or for lack of rules."""
+    old, new = _comparable(before, after, entities)
+    if not new.guests:
+        return []
+    kept = [replace(each, sources=each.sources & new.guests) for each in old.resolved]
+    granted = [replace(each, sources=each.sources & new.guests) for each in new.resolved]
+    by_name = [replace(each, sources=each.sources & _named_sources(new, each)) for each in granted]
+    return sorted(_changes(new.with_resolved(kept + by_name), new.with_resolved(kept + granted)), key=str)
+
+
+def _named_sources(access: Access, resolved: ResolvedRule) -> Bitmap:
+    return access.bitmap(*(name for name in access.leaves(resolved.rule.sources) if name != ALL))
+
+
+def _comparable(old: SignedRules, new: SignedRules, entities: Sequence[Entity]) -> Iterator[Access]:
     # The bitmaps can only be compared if both use the same list of entities. The name of a mapped (1:1 NAT) subnet also
     # has to cover its parts, the smaller networks in it that rules name.
     entities = with_named_networks(entities, old.networks() | new.networks())
-    accesses = (Access(each.rules, with_parts_of_mapped_subnets(each, entities).names, entities) for each in (old, new))
-    return sorted(_changes(*accesses), key=lambda change: (change.gains, str(change)))
+    return (Access(each.rules, with_parts_of_mapped_subnets(each, entities).names, entities) for each in (old, new))
 
 
 def _changes(before: Access, after: Access) -> Iterator[Change]:
@@ -140,7 +160,8 @@ def _describer(access: Access) -> Callable[[Bitmap, Bitmap], str]:
     """Returns a function that names one side of a change: as `all`, as a group, or by names. If the other side is a
     single entity, it is omitted from the names, because no rule applies between a machine and itself."""
     names: dict[Bitmap, str] = {}
-    for name in (ALL, *access.groups):
+    keywords = (ALL, NON_GUESTS) if access.uses_non_guests else (ALL,)
+    for name in (*keywords, *access.groups):
         names.setdefault(access.bitmap(name), name)
         names.setdefault(access.bitmap(name) & access.initiators, name)  # Those of them that can open connections.
 

@@ -1,7 +1,8 @@
 """Resolves the names in new access rules to the ids of members, devices and meshes.
 
 No member can invalidate a rules file by the names that it takes: a group takes precedence over a member of the same
-name, and a name that has become ambiguous stays with the node for which the current rules were signed.
+name, and a name that has become ambiguous stays with the node for which the current rules were signed. So does
+a name that nobody has any more, after that node was renamed.
 """
 
 from __future__ import annotations
@@ -12,6 +13,7 @@ from difflib import get_close_matches
 from smeg.documents.addresses import overlay_prefix
 from smeg.rules.access import Names
 from smeg.rules.entities import ID_LENGTH, Entity, Kind, as_network, host_name_resolver
+from smeg.rules.guests import NON_GUESTS
 from smeg.rules.parser import ALL, INTERNET, PREFIXES, Rules
 
 MAX_GUESSES = 20
@@ -22,10 +24,17 @@ Diagnostics = list[tuple[int, str]]
 
 class NameLookup:
     """The result of resolving the names in one file against the `entities`: a mesh's members, devices and subnets.
-    `meshes` maps mesh ids to names. `current` has the ids in the current rules, and `former` those of past members."""
+    `meshes` maps mesh ids to names. `current` has the ids in the current rules, and `former` those of past members.
+    With `keep_bindings`, each name in `current` keeps its ids, whoever has that name now."""
 
     def __init__(
-        self, rules: Rules, entities: Sequence[Entity], meshes: Mapping[str, str], current: Names, former: Iterable[str]
+        self,
+        rules: Rules,
+        entities: Sequence[Entity],
+        meshes: Mapping[str, str],
+        current: Names,
+        former: Iterable[str],
+        keep_bindings: bool = False,
     ) -> None:
         self.ids: dict[str, tuple[str, ...]] = {}
         self.mistakes: Diagnostics = []
@@ -44,10 +53,19 @@ class NameLookup:
         for name, line in rules.lines.items():
             if name in rules.groups or name in (ALL, INTERNET) or as_network(name) is not None:
                 continue
-            if name.startswith("mesh:"):
+            if name == NON_GUESTS and name not in current:
+                self._warn_of_namesake(line)
+            elif keep_bindings and current.get(name) and not name.startswith("user:"):
+                self.ids[name] = tuple(current[name])
+            elif name.startswith("mesh:"):
                 self._look_up_mesh(name, line, meshes, current.get(name, ()))
             elif not name.startswith(PREFIXES):
                 self._look_up_host(name, line, current.get(name, ()))
+
+    def _warn_of_namesake(self, line: int) -> None:
+        if NON_GUESTS in self._resolver.names():
+            message = f"{NON_GUESTS}: is also the name of a machine; in these rules it means everybody but the guests"
+            self.warnings.append((line, message))
 
     def _look_up_mesh(self, name: str, line: int, meshes: Mapping[str, str], current_ids: Sequence[str]) -> None:
         """Resolve `mesh:NAME`. A mesh that this node is not in keeps the prefix that another admin has signed."""
@@ -69,20 +87,25 @@ class NameLookup:
             else:
                 self.mistakes.append((line, f"{name}: could be {candidates}; expected one of these"))
         elif not found:
-            self.mistakes.append((line, self._unknown_name_error(name)))
+            found = [host for host in self._hosts if host.id in current_ids]
+            if found:
+                message = f"{name}: is now called {found[0].name}; these rules still mean that machine"
+                self.warnings.append((line, message))
+            else:
+                self.mistakes.append((line, self._unknown_name_error(name)))
         elif current_ids and found[0].id not in current_ids:
             self.rebound.append(name)
         self.ids[name] = tuple(entity.id for entity in found)
 
     def _unknown_name_error(self, name: str) -> str:
-        """The message. A typo never suggests `all`, and rarely `internet`, because these would allow much more."""
+        """The message. A typo never suggests `all`, and rarely `internet` or `non-guests`: these allow much more."""
         close: list[str] = []
         if len(self.mistakes) < MAX_GUESSES:
             close += [f"tag:{name}" for host in self._hosts if name in host.tags]
             close += [ALL] if name in ("any", "everyone", "everybody") else []
             close += get_close_matches(name, set(self._resolver.names()) - {name}, 1)
             close += [f"the group {each}" for each in get_close_matches(name, self._rules.groups, 1)]
-            close += get_close_matches(name, [INTERNET], 1, cutoff=0.9)
+            close += get_close_matches(name, [INTERNET, NON_GUESTS], 1, cutoff=0.9)
         hint = f"did you mean {close[0]}?" if close else "expected a member that has joined, or a tag for later ones"
         return f"{name}: is no member, phone or group; {hint}"
 

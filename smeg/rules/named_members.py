@@ -2,6 +2,7 @@
 
 Members that the rules name neither by id, tag nor address are equivalent: only `all` matches them, and it stands for
 the mesh's networks rather than single addresses. So one of them can represent the rest, and a new one changes nothing.
+That does not hold for rules with `non-guests`, whose filter lists every address.
 An entity is a member, a device or a network, and its `via` are the members that route to it.
 """
 
@@ -50,6 +51,8 @@ class NamedMembers:
         self._named.update(key for key in changed if key in members and self._is_named(members[key]))
 
     def _is_named(self, member: Entity) -> bool:
+        if self.signed.uses_non_guests:
+            return True
         if owners.SELF in self._tags and owners.owner_of(member.tags):
             return True
         return bool(member.id in self._ids or self._tags & member.tags or self._addresses.intersection(member.networks))

@@ -14,6 +14,7 @@ from msgspec import Struct
 
 from smeg.rules.access import Access
 from smeg.rules.entities import Kind
+from smeg.rules.guests import NON_GUESTS
 from smeg.rules.parser import ALL, PREFIXES, Rules, Test
 from smeg.rules.services import EVERYTHING, format_services
 from smeg.rules.verdicts import Evaluator, Side, is_same_location
@@ -45,7 +46,7 @@ def _findings(evaluator: Evaluator, rules: Rules, test: Test) -> Iterator[Findin
         yield Finding(test.line, f"tests: {expectation} {test.destination if sources else test.source} is nobody")
         return
     names = test.source, test.destination
-    names_a_set = any(name in (ALL, *rules.groups) or name.startswith(PREFIXES) for name in names)
+    names_a_set = any(name in (ALL, NON_GUESTS, *rules.groups) or name.startswith(PREFIXES) for name in names)
     # `via` has the members through which an entity is reached.
     is_about_one_host = len(sources) == 1 and all(each.entity.via & sources[0].entity.via for each in destinations)
     has_warned = False

@@ -58,6 +58,10 @@ class SignedRules(Struct, frozen=True, dict=True):
     def used_names(self) -> Iterable[str]:
         return self.rules.lines.keys() if self.rules is not None else ()
 
+    @cached_property
+    def uses_non_guests(self) -> bool:
+        return Access(self.rules, self.names, ()).uses_non_guests
+
     @property
     def as_written(self) -> str | None:
         """The text for users, with `user:NAME` instead of the tags of owners."""
@@ -143,11 +147,16 @@ class CheckedRules(Struct, frozen=True):
 
 
 def check_proposal(
-    text: str, entities: Sequence[Entity], meshes: Mapping[str, str], current: SignedRules, former: Iterable[str] = ()
+    text: str,
+    entities: Sequence[Entity],
+    meshes: Mapping[str, str],
+    current: SignedRules,
+    former: Iterable[str] = (),
+    keep_bindings: bool = False,
 ) -> CheckedRules:
     """Run `check` on a user's text, and enforce the size limits. Raises `LocalError`."""
     _check_length(text)
-    checked = check(text, entities, meshes, current, former)
+    checked = check(text, entities, meshes, current, former, keep_bindings)
     _check_length(checked.signed.text or "")  # The tags of owners are longer than their names.
     if not checked.mistakes:
         pack(checked.signed, longest=MAX_VALUE_BYTES - _HEADROOM)  # Raises if the value is too long.
@@ -165,19 +174,20 @@ def check(
     meshes: Mapping[str, str],
     current: SignedRules = NO_RULES,
     former: Iterable[str] = (),
+    keep_bindings: bool = False,
 ) -> CheckedRules:
     """Check the text of new rules. `meshes` maps the ids of this node's meshes to their names. `former` are ids of
-    nodes that may no longer be among the entities."""
+    nodes that may no longer be among the entities. With `keep_bindings`, no name in `current` gets other ids."""
     if misleading := list(misleading_characters(text)):
         return CheckedRules(SignedRules(text), misleading)
     parsed = read(text)
     if parsed.mistakes and detect_foreign_file(text):  # It is no rules file at all.
         return CheckedRules(SignedRules(text), parsed.mistakes)
-    users = UserLookup(parsed.rules, entities, current.names)
+    users = UserLookup(parsed.rules, entities, current.names, keep_bindings)
     if users.ids and not parsed.mistakes:
         text = with_owner_tags(text, users.ids)
         parsed = read(text)
-    lookup = NameLookup(parsed.rules, entities, meshes, current=current.names, former=former)
+    lookup = NameLookup(parsed.rules, entities, meshes, current.names, former, keep_bindings)
     signed = SignedRules(text, lookup.ids | users.ids)
     if mistakes := sorted({*parsed.mistakes, *parsed.signing_errors, *lookup.mistakes, *users.mistakes}):
         return CheckedRules(signed, mistakes)

@@ -112,7 +112,8 @@ class _TargetBuilder:
     def _compute_sources(self, bitmap: Bitmap, masqueraded: Bitmap) -> Sources:
         """The source addresses of some entities. Those that are in `masqueraded` also have that of their peer."""
         has_all_hosts = not self._hosts & ~bitmap
-        if has_all_hosts:
+        # With `non-guests`, the mesh's networks would let in the first guest until the next filter is loaded.
+        if has_all_hosts and not self._access.uses_non_guests:
             # The mesh's networks replace the addresses of the single members and devices.
             not_replaced = ~self._hosts | self._devices_outside
             return self._host_networks.union(*map(self._owned_addresses, indexes(bitmap & not_replaced)))

@@ -23,9 +23,10 @@ _WORD = re.compile(r"(?<![\w-])(user:|tag:)([\w-]+)", re.IGNORECASE)
 
 
 class UserLookup:
-    """The ids of the owners that new rules name. `current` has the bindings of the rules in force."""
+    """The ids of the owners that new rules name. `current` has the bindings of the rules in force, which all stay
+    with `keep_bindings`."""
 
-    def __init__(self, rules: Rules, entities: Sequence[Entity], current: Names) -> None:
+    def __init__(self, rules: Rules, entities: Sequence[Entity], current: Names, keep_bindings: bool = False) -> None:
         self.ids: dict[str, tuple[str, ...]] = {}
         self.mistakes: Diagnostics = []
         self.rebound: list[str] = []
@@ -35,7 +36,9 @@ class UserLookup:
             known[PREFIX + owner.name].add(owner.id)
         known[_SELF] = {owners.SELF}
         for name, line in rules.lines.items():
-            if name.startswith(PREFIX):
+            if name.startswith(PREFIX) and keep_bindings and current.get(name):
+                self.ids[name] = tuple(current[name])
+            elif name.startswith(PREFIX):
                 self._look_up(name, line, known[name], set(current.get(name, ())))
 
     def _look_up(self, name: str, line: int, known: set[str], current: set[str]) -> None:

@@ -24,6 +24,7 @@ from smeg.public_addresses import has_public
 from smeg.replacing import replace
 from smeg.rules.access import DNS, Access, Bitmap, indexes
 from smeg.rules.entities import Entity, Kind, Network, as_network, contains
+from smeg.rules.guests import NON_GUESTS
 from smeg.rules.network_index import NetworkIndex
 from smeg.rules.parser import ALL, Rule
 from smeg.rules.services import EVERYTHING, Services, intersection, union
@@ -83,7 +84,7 @@ class _SideResolver:
             if (network := as_network(leaf)) is not None:
                 found += self.sides_at(network, is_source)
             elif not leaf.startswith("mesh:"):
-                access = self._real_access if leaf == ALL else self._access
+                access = self._real_access if leaf in (ALL, NON_GUESTS) else self._access
                 found += map(self.side, indexes(access.bitmap(leaf)))
             elif is_source:
                 meshes = self._access.networks_of(leaf)

@@ -15,7 +15,15 @@ from smeg.answers.access.connection_check import ConnectionCheck, find_hosts
 from smeg.answers.shared.mesh_view import MeshView
 from smeg.answers.shared.versions import runs_version_before
 from smeg.answers.shared.wording import with_admin_names
-from smeg.commands.rules import Allowed, CheckedRules, EnforcingMember, LostRules, RulesInForce, RulesMistake
+from smeg.commands.rules import (
+    Allowed,
+    CheckedRules,
+    EnforcingMember,
+    LostRules,
+    RulesChange,
+    RulesInForce,
+    RulesMistake,
+)
 from smeg.dns_labels import label_or_text
 from smeg.documents.addresses import node_id
 from smeg.documents.certificates import AdminCertificate
@@ -29,14 +37,15 @@ from smeg.model.settings.merged_state import ChangeVersion
 from smeg.model.settings.owners import is_called, owner_of
 from smeg.rules.absent_hosts import expired_hosts, with_absent_hosts
 from smeg.rules.access import SAME_OWNER, Access, indexes
-from smeg.rules.differences import differences, format_names
+from smeg.rules.differences import Change, differences, format_names, guest_gains
 from smeg.rules.entities import Entity, Kind, known_entities
+from smeg.rules.guests import NON_GUESTS, UPGRADE_HINT, too_old, too_old_message
 from smeg.rules.lockout import Incoming, would_block
 from smeg.rules.name_lookup import Diagnostics
 from smeg.rules.older_members import FIXED_IN, wrongly_allowed
 from smeg.rules.parser import INTERNET, read
 from smeg.rules.rebinding import stale_names
-from smeg.rules.signed_rules import SignedRules, check_proposal, rules_of
+from smeg.rules.signed_rules import DENY_ALL, NO_RULES, SignedRules, check_proposal, rules_of
 from smeg.rules.version_check import base_version_conflict
 
 _MAX_PAIRS = 100
@@ -120,9 +129,14 @@ class RulesReport:
         over_allowed_by = wrongly_allowed(signed.access(self._entities), older) if is_affected else {}
         owned = (each for each in self._entities if owner_of(each.tags)) if SAME_OWNER in signed.used_names else ()
         with_owners = {key for entity in owned for key in entity.via}
-        return [self._enforcement_row(key, over_allowed_by.get(key, ()), key in with_owners) for key in table]
+        return [
+            self._enforcement_row(key, over_allowed_by.get(key, ()), key in with_owners, signed.uses_non_guests)
+            for key in table
+        ]
 
-    def _enforcement_row(self, key: NodeKey, over_allowed: Sequence[Entity], needs_owners: bool) -> EnforcingMember:
+    def _enforcement_row(
+        self, key: NodeKey, over_allowed: Sequence[Entity], needs_owners: bool, needs_guests: bool = False
+    ) -> EnforcingMember:
         """Whether a member enforces the newest rules. A bug in its version wrongly allows `over_allowed`."""
         member, current = self._view.table[key], self._current
         version, problem = read_report(self._view.facts.annexes.get(key, {}))
@@ -131,6 +145,8 @@ class RulesReport:
         elif over_allowed and not problem:
             names = format_names(over_allowed, "and")
             problem = f"takes {names} for part of a wide network; upgrade it to {FIXED_IN} or later"
+        elif needs_guests and member.record.protocol < Since.GUESTS and not problem:
+            problem = f"denies what only {NON_GUESTS} allows; upgrade it to 1.9.0 or later"
         elif needs_owners and member.record.protocol < Since.OWNERS and not problem:
             problem = "denies what only user:self allows; upgrade it to 1.7.0 or later"
         wanted_version = current.version if current is not None and current.value else 0  # 0 means no rules.
@@ -150,33 +166,61 @@ class RulesReport:
             "problem": problem,
         }
 
-    def check(self, text: str, connection: Incoming | None = None) -> CheckedRules:
+    def check(self, text: str, connection: Incoming | None = None, keep_bindings: bool = False) -> CheckedRules:
         """Validate proposed rules, and diff their effect. `connection` is the user's ssh session, to detect lockout."""
+        current = rules_of(self._current)
         former = map(node_id, self._view.former_members.nodes())
-        entities = with_absent_hosts(self._entities, self._view.inventory(self._wall), text, rules_of(self._current))
-        checked = check_proposal(text, entities, self._meshes, rules_of(self._current), former)
+        entities = with_absent_hosts(self._entities, self._view.inventory(self._wall), text, current)
+        checked = check_proposal(text, entities, self._meshes, current, former, keep_bindings)
         proposed = checked.signed
+        if checked.mistakes:
+            result = self._without_effect(proposed)
+        else:
+            result = self._effect(proposed, entities, connection)
+            result["outdated"] = base_version_conflict(self._merged_state, read(text).rules.version)
+        mistakes = list(checked.mistakes)
+        if proposed.uses_non_guests and (older := too_old(self._view.table.values())):
+            result["older"] = [self._view.node_reference(member.key) for member in older]
+            mistakes.append((read(text).rules.lines[NON_GUESTS], f"{too_old_message(older)}; {UPGRADE_HINT}"))
+        result["mistakes"] = _mistake_rows(sorted(mistakes))
+        result["warnings"] = _mistake_rows(sorted([*checked.warnings, *self._absence_warnings(proposed)]))
+        result["moved"] = list(checked.rebound)
+        return result
+
+    def preview_removal(self, connection: Incoming | None = None) -> CheckedRules:
+        return self._effect(NO_RULES, self._entities, connection)
+
+    def preview_rollback(self, connection: Incoming | None = None) -> CheckedRules:
+        """The effect of ending the trial of the rules. Raises `LocalError` if there is none."""
+        if not rules_of(self._current).until:
+            raise LocalError("no-trial", "the rules are not on trial", "see `smeg-cli rules status`")
+        return self._effect(rules_of(self._merged_state.without_trials().setting), self._entities, connection)
+
+    def _effect(self, proposed: SignedRules, entities: Sequence[Entity], connection: Incoming | None) -> CheckedRules:
         # A node whose database has lost the rules denies all connections.
-        enforced = SignedRules("") if self._view.facts.settings.are_rules_lost else rules_of(self._current)
-        allows_anything = proposed.rules is not None and bool(proposed.rules.allow)
-        changes, version_conflict, locks_out = [], None, False
-        if not checked.mistakes:
-            changes = differences(enforced, proposed, entities)
-            version_conflict = base_version_conflict(self._merged_state, read(text).rules.version)
-            if connection and self._view.own:
-                locks_out = would_block(connection, self._view.own, enforced, proposed, self._entities)
+        enforced = DENY_ALL if self._view.facts.settings.are_rules_lost else rules_of(self._current)
+        result = self._without_effect(proposed)
+        result["blocks_everything"] = proposed.rules is not None and not proposed.rules.allow
+        result["changes"] = _change_rows(differences(enforced, proposed, entities))
+        result["guest_changes"] = _change_rows(guest_gains(enforced, proposed, entities))
+        if connection and self._view.own:
+            result["ends_connection"] = would_block(connection, self._view.own, enforced, proposed, self._entities)
+        return result
+
+    def _without_effect(self, proposed: SignedRules) -> CheckedRules:
+        """The answer for rules that change nothing, and about whose text there is nothing to say."""
+        members = self._enforcement_rows(proposed) if proposed.text is not None else []
         return {
-            "outdated": version_conflict,  # Why the edited version conflicts with the current rules.
-            "mistakes": _mistake_rows(checked.mistakes),
-            "warnings": _mistake_rows(sorted([*checked.warnings, *self._absence_warnings(proposed)])),
-            "blocks_everything": not allows_anything and not checked.mistakes,
-            "moved": list(checked.rebound),  # Names that would be bound to another machine.
-            "changes": [
-                {"gained": each.gains, "from": each.sources, "to": each.destinations, "services": each.services}
-                for each in changes
-            ],
-            "unable": [row for row in self._enforcement_rows(proposed) if row["state"] == "cannot"],
-            "ends_connection": locks_out,
+            "outdated": None,
+            "mistakes": [],
+            "warnings": [],
+            "blocks_everything": False,
+            "moved": [],
+            "changes": [],
+            "unable": [row for row in members if row["state"] == "cannot"],
+            "ends_connection": False,
+            "guest_changes": [],
+            "older": [],
         }
 
     def _absence_warnings(self, proposed: SignedRules) -> Diagnostics:
@@ -280,6 +324,13 @@ def combine_verdicts(verdicts: Mapping[str, Allowed], views: Mapping[str, MeshVi
             result = "allowed" if other["allowed"] else "refused"
             first["notes"].append(f"this is about {first['mesh']}; at its address in {other['mesh']}, it is {result}")
     return first
+
+
+def _change_rows(changes: Sequence[Change]) -> list[RulesChange]:
+    return [
+        {"gained": each.gains, "from": each.sources, "to": each.destinations, "services": each.services}
+        for each in changes
+    ]
 
 
 def _mistake_rows(diagnostics: Diagnostics) -> list[RulesMistake]:

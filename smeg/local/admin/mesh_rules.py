@@ -7,8 +7,6 @@ gossips which version it enforces in an annex. `SignedRules.until` is the end of
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-
 from smeg import messages as m
 from smeg.commands.rules import RULES_APPLY, RULES_CONFIRM, RULES_REMOVE, RULES_UNDO, AppliedRules, ApplyRulesRequest
 from smeg.commands.values import InMesh
@@ -26,6 +24,7 @@ from smeg.model.settings.merged_state import ChangeVersion, MergedState
 from smeg.replacing import replace
 from smeg.rules.absent_hosts import with_absent_hosts
 from smeg.rules.entities import known_entities
+from smeg.rules.guests import UPGRADE_HINT, too_old, too_old_message
 from smeg.rules.parser import read
 from smeg.rules.signed_rules import NO_RULES, SignedRules, check_proposal, pack, rules_of
 from smeg.rules.version_check import HINT, check_base, later_version
@@ -68,7 +67,7 @@ class MeshRules(Behaviour):
     def apply(self, arguments: ApplyRulesRequest) -> Change[AppliedRules]:
         state = self._directory.setting(SETTING)
         self._check_no_trial(state)
-        rules = self._checked_rules(state, arguments["text"], arguments.get("meshes", {}))
+        rules = self._checked_rules(state, arguments)
         trial_begins = None
         if trial_seconds := arguments.get("trial"):
             if self._are_rules_missing():
@@ -97,15 +96,21 @@ class MeshRules(Behaviour):
     def _are_rules_missing(self) -> bool:
         return self._directory.facts.settings.are_rules_lost  # The mesh has rules, but this node has lost them.
 
-    def _checked_rules(self, state: MergedState, text: str, meshes: Mapping[str, str]) -> SignedRules:
-        """Raises `LocalError` if the rules have errors. `meshes` has the names of this node's meshes by id."""
+    def _checked_rules(self, state: MergedState, arguments: ApplyRulesRequest) -> SignedRules:
+        """Raises `LocalError` if the rules have errors, or if a member is too old for them."""
+        text = arguments["text"]
+        current = rules_of(state.setting)
         inventory = self._directory.inventory.at(self._wall())
-        entities = with_absent_hosts(known_entities(inventory.facts), inventory, text, rules_of(state.setting))
+        entities = with_absent_hosts(known_entities(inventory.facts), inventory, text, current)
         past_and_present_ids = map(node_id, self._directory.all_known_nodes())
-        checked = check_proposal(text, entities, meshes, rules_of(state.setting), past_and_present_ids)
+        keep_bindings = arguments.get("keep_bindings", False)
+        meshes = arguments.get("meshes", {})
+        checked = check_proposal(text, entities, meshes, current, past_and_present_ids, keep_bindings)
         if checked.mistakes:
             lines = [f"line {line}: {message}" for line, message in checked.mistakes[:MAX_ERRORS_SHOWN]]
             raise LocalError("bad-rules", "\n".join(lines), "fix this; until then the current rules stay in force")
+        if checked.signed.uses_non_guests and (older := too_old(self._directory.members.values())):
+            raise LocalError("old-version", too_old_message(older), UPGRADE_HINT)
         return checked.signed
 
     def _require_trial(self, state: MergedState) -> ChangeVersion:
