@@ -17,6 +17,7 @@ from smeg.api import (
     events,
     exits,
     graph,
+    guests,
     invitations,
     members,
     meshes,
@@ -37,7 +38,7 @@ from smeg.commands.values import ProblemRow
 WEB_UI_FOLDER = Path(__file__).parent / "page"
 _ROUTE_MODULES = (
     diagnostics, meshes, members, invitations, admins, profile, devices, graph, exits, shares, rules, events, web,
-    people,
+    people, guests,
 )  # fmt: skip
 _ERROR_STATUSES = {
     400: "An argument is invalid.",

@@ -11,6 +11,7 @@ from typing import Annotated, NotRequired, TypedDict
 from fastapi import APIRouter
 
 from smeg.api.daemon import Daemon
+from smeg.api.guests import reach_in_force, take_reach_options
 from smeg.api.operations import operation
 from smeg.api.qr import QrField, QrOption, qr_field, svg
 from smeg.argument_limits import ADMIN_CERTIFICATE_LIFETIME
@@ -32,6 +33,7 @@ from smeg.interface.wg_quick import wg_quick
 from smeg.steps.device_peers import choose_peer
 from smeg.steps.device_warnings import default_endpoint_warning
 from smeg.steps.devices import NewDeviceFields, NewFiles, locate_device, new_device
+from smeg.steps.guests import ReachOptions, with_guest_tag
 from smeg.steps.static_devices import new_static_device
 
 router = APIRouter()
@@ -77,10 +79,22 @@ class FilesWithQr(NewFiles, QrFields):
     """The configuration files of a device, optionally also as QR codes."""
 
 
+class AddFilesRequest(CreateFilesRequest, ReachOptions):
+    """The options of a new device."""
+
+
 @operation(router, Http("POST /meshes/{mesh}/device-files", name="device_add", status=201, query=("qr",)))
-def create_device_files(daemon: Daemon, arguments: CreateFilesRequest) -> FilesWithQr:
+def create_device_files(daemon: Daemon, arguments: AddFilesRequest) -> FilesWithQr:
     """Add a phone or a computer with the WireGuard app. The answer has the only copy of its private key."""
-    return _create_files(daemon, arguments, renew=False)
+    options = take_reach_options(arguments)
+    if "reach" in options:
+        arguments["tags"] = with_guest_tag(arguments.get("tags", ()))
+    with reach_in_force(daemon, arguments, options) as warnings:
+        files = _create_files(daemon, arguments, renew=False)
+    messages = [each["message"] for each in warnings]
+    files["remarks"] = [*messages, *files["remarks"]]
+    files["warnings"] = [*messages, *files["warnings"]]
+    return files
 
 
 class RenewFilesRequest(CreateFilesRequest):

@@ -7,18 +7,20 @@ from typing import NotRequired, TypedDict
 from fastapi import APIRouter
 
 from smeg.api.daemon import Daemon
+from smeg.api.guests import reach_in_force, take_reach_options
 from smeg.api.operations import operation
 from smeg.api.qr import QrField, QrOption, qr_field
 from smeg.commands.declaration import Http
 from smeg.commands.invitations import AdmissionArguments, InviteRequest, Tokens
 from smeg.commands.values import Changed, InMesh, ProblemRow
+from smeg.steps.guests import ReachOptions, as_guest
 from smeg.steps.inviting import CODE_SECONDS, create_token, fetch_tokens
 from smeg.steps.join_codes import new_join_code
 
 router = APIRouter()
 
 
-class InviteWithQrRequest(InviteRequest, QrOption):
+class InviteWithQrRequest(InviteRequest, QrOption, ReachOptions):
     """The options of a new token."""
 
 
@@ -35,9 +37,17 @@ class Invite(Changed, QrField, EndWarnings):
 @operation(router, Http("POST /meshes/{mesh}/invites", status=201, query=("qr",)))
 def invite(daemon: Daemon, arguments: InviteWithQrRequest) -> Invite:
     """Create a token with which others can join. Needs the mesh's admin key on this node."""
-    created = create_token(daemon.ask, arguments)
+    options = take_reach_options(arguments)
+    admission = as_guest(arguments) if "reach" in options else arguments
+    with reach_in_force(daemon, admission, options) as warnings:
+        created = create_token(daemon.ask, {**admission})
     token = created["token"]
-    return {"token": token, "warnings": created.get("warnings", []), "changed": True, **qr_field(arguments, token)}
+    warnings += created.get("warnings", [])
+    return {"token": token, "warnings": warnings, "changed": True, **qr_field(arguments, token)}
+
+
+class CodeRequest(AdmissionArguments, ReachOptions):
+    """The options of a new code."""
 
 
 class ShortCode(Changed, EndWarnings):
@@ -53,10 +63,14 @@ class ShortCode(Changed, EndWarnings):
 
 
 @operation(router, Http("POST /meshes/{mesh}/codes", status=201))
-def make_code(daemon: Daemon, arguments: AdmissionArguments) -> ShortCode:
+def make_code(daemon: Daemon, arguments: CodeRequest) -> ShortCode:
     """Create a short code with which one machine can join within ten minutes. Needs an admin key on this node."""
-    code, created, note = new_join_code(daemon.ask, arguments, daemon.socket)
-    command, warnings = f"sudo smeg-cli up {code}", created.get("warnings", [])
+    options = take_reach_options(arguments)
+    admission = as_guest(arguments) if "reach" in options else arguments
+    with reach_in_force(daemon, admission, options) as warnings:
+        code, created, note = new_join_code(daemon.ask, admission, daemon.socket)
+    command = f"sudo smeg-cli up {code}"
+    warnings += created.get("warnings", [])
     return ShortCode(code=str(code), seconds=CODE_SECONDS, command=command, note=note, warnings=warnings, changed=True)
 
 

@@ -2,20 +2,27 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
-from typing import NamedTuple
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import NamedTuple, TypedDict
 
 from smeg.commands.admins import ADMIN_LIST, ADMIN_REMOVE, AdminRow, RemovedAdmin
 from smeg.commands.declaration import Ask
 from smeg.commands.invitations import CANCEL_TOKEN
 from smeg.commands.members import EVICT, Evicted
 from smeg.commands.owners import OWNED_MACHINES, OwnedMachine, OwnedMachines, OwnedRole, OwnedToken
+from smeg.commands.rules import RULES
 from smeg.commands.values import Changed, ProblemRow, problem_row
 from smeg.dns_labels import label_or_text
 from smeg.errors import LocalError, Problem, absent_unknown_error, suppress_codes
 from smeg.model.settings.owners import SIGNED_IN, WHO_IS_WHO, Owner, is_called
 from smeg.replacing import replace
+from smeg.rules.guest_rule import Line, lines_naming
 from smeg.steps.inviting import fetch_tokens
+
+
+class RuleLine(TypedDict):
+    line: int
+    text: str
 
 
 class EvictedMachines(Changed):
@@ -29,6 +36,8 @@ class EvictedOwner(EvictedMachines):
     cancelled_tokens: list[str]
     removed_admins: list[RemovedAdmin]
     """The admin roles that no eviction has ended, such as that of a machine which has another owner now."""
+    rules: list[RuleLine]
+    """The access rules that name this person. They stay."""
 
 
 class OwnerAccess(NamedTuple):
@@ -71,6 +80,24 @@ def machines_of(ask: Ask, mesh: str, owner: str) -> list[OwnedMachine]:
     return access_of(ask, mesh, owner).machines
 
 
+def rule_lines(lines: Iterable[Line]) -> list[RuleLine]:
+    return [{"line": each.number, "text": each.text} for each in lines]
+
+
+def rules_naming(ask: Ask, mesh: str, access: OwnerAccess) -> list[RuleLine]:
+    """The access rules that name this person. Raises `LocalError`."""
+    held: list[OwnedMachine | OwnedToken | OwnedRole] = [*access.machines, *access.tokens, *access.admin_roles]
+    names = {f"tag:{access.id}", *(f"user:{each['owner']}" for each in held)}
+    text = ask(RULES({"mesh": mesh}))["text"]
+    return rule_lines(lines_naming(text, names)) if text else []
+
+
+def remaining_rules(lines: Iterable[RuleLine]) -> Iterator[Problem]:
+    for each in lines:
+        message = f"line {each['line']} of the rules stays, also for a later owner of that name: {each['text']}"
+        yield Problem("rule-remains", message, "remove it with `smeg-cli rules edit`")
+
+
 def end_access(ask: Ask, mesh: str, access: OwnerAccess, reason: str) -> EvictedOwner:
     """Cancel a person's tokens, and then evict her machines, also one that has joined meanwhile."""
     cancelled, failures = [], []
@@ -90,8 +117,14 @@ def end_access(ask: Ask, mesh: str, access: OwnerAccess, reason: str) -> Evicted
             failures.append(failure_row(f"the admin role of {name}", error))
     result["failures"] += failures
     result["warnings"] += map(problem_row, _remaining_tokens(ask, mesh))
+    rules = []
+    try:
+        rules = rules_naming(ask, mesh, access)
+    except LocalError as error:  # The evictions are done, and must be reported.
+        result["warnings"].append(problem_row(error.problem))
+    result["warnings"] += map(problem_row, remaining_rules(rules))
     changed = result["changed"] or bool(cancelled or removed)
-    return {**result, "cancelled_tokens": cancelled, "removed_admins": removed, "changed": changed}
+    return {**result, "cancelled_tokens": cancelled, "removed_admins": removed, "rules": rules, "changed": changed}
 
 
 def _remaining_roles(

@@ -1,4 +1,4 @@
-"""Waits until this host's firewall enforces the access rules (ACL) that a command has just signed."""
+"""Waits until this host, or every online member, enforces the access rules (ACL) that a command has just signed."""
 
 from __future__ import annotations
 
@@ -6,8 +6,8 @@ import time
 
 from smeg.commands.declaration import Ask
 from smeg.commands.node import STATUS
-from smeg.commands.rules import RULES
-from smeg.errors import Problem
+from smeg.commands.rules import RULES, EnforcingMember
+from smeg.errors import LocalError, Problem
 from smeg.problems.host import ACL_FAILED_CLOSED, ACL_FAILED_OPEN, ACL_OUTDATED
 from smeg.steps.polling import poll_for
 
@@ -34,3 +34,22 @@ def await_rules_loaded(ask: Ask, mesh: str, version: int) -> Problem | None:
             return problem
     message = f"this host has not loaded the rules after {LOAD_TIMEOUT_SECONDS:g} s"
     return Problem("rules-not-loaded", message, "see `smeg-cli rules status`")
+
+
+def await_rules_enforced(ask: Ask, mesh: str, version: int) -> list[EnforcingMember]:
+    """Wait until all online members enforce `version`. Returns the offline ones that do not. Raises `LocalError`."""
+    hint = "see `smeg-cli rules status`, and run this command again"
+    waiting: list[EnforcingMember] = []
+    for _ in poll_for(LOAD_TIMEOUT_SECONDS):
+        rules = ask(RULES({"mesh": mesh}))
+        if rules["highest"] < version:  # The answer is from before the signature.
+            continue
+        if rules["version"] != version or rules["lost"]:
+            raise LocalError("rules-changed", "the rules were changed again meanwhile", hint)
+        others = [row for row in rules["members"] if row["state"] != "enforced"]
+        waiting = [row for row in others if row["alive"] or row["state"] == "not yet"]
+        if not waiting:
+            return others
+    reasons = "".join(f"; {row['name']}: {row['problem'] or 'no confirmation'}" for row in waiting)
+    message = f"not all online members enforce the rules after {LOAD_TIMEOUT_SECONDS:g} s{reasons}"
+    raise LocalError("rules-not-enforced", message, hint)

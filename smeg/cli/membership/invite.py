@@ -9,6 +9,7 @@ from __future__ import annotations
 import shlex
 import sys
 from collections.abc import Mapping
+from contextlib import AbstractContextManager
 from pathlib import Path
 from typing import Any
 
@@ -22,6 +23,7 @@ from smeg.cli.output import Cell, local_time, show_rows
 from smeg.cli.parameters import TOKEN_ID, Duration, mesh_argument, one_of, output_option
 from smeg.cli.program import report, report_with_hint, show_done, with_settings
 from smeg.cli.qr import print_qr_code
+from smeg.cli.reach import accept_bridges_option, reach_in_force, reach_option
 from smeg.cli.settings import CliSettings
 from smeg.cli.sudo import with_sudo
 from smeg.commands.invitations import (
@@ -37,6 +39,7 @@ from smeg.edges.system.argument_types import BoundedInt
 from smeg.edges.system.user_files import PRIVATE, new_file
 from smeg.model.settings.owners import ordinary_tags
 from smeg.notation import duration_text
+from smeg.steps.guests import as_guest
 from smeg.steps.inviting import (
     CODE_SECONDS,
     create_token,
@@ -66,6 +69,8 @@ from smeg.steps.join_codes import new_join_code
               help="A DNS name or address to join through, whichever peer answers there; can be repeated.")  # fmt: skip
 @lasts_option
 @owner_option
+@reach_option
+@accept_bridges_option
 @output_option("Write the token to a new file that only you can read.")
 @with_settings
 def invite(
@@ -84,6 +89,8 @@ def invite(
     output: Path | None,
     lasts: int | None = None,
     owner: str | None = None,
+    reach: tuple[str, ...] = (),
+    yes: bool = False,
 ) -> None:
     """Create a token or short code for another machine to join.
 
@@ -109,13 +116,21 @@ def invite(
         expires = min(expires, lasts)
     if via:
         admission["via"] = list(via)
-    if as_code:
-        _print_code(settings, admission, qr)
-    elif output is None:
-        _print_token(settings, {**admission, "uses": uses, "expires": expires})
+    if reach:
+        if click.get_current_context().get_parameter_source("role") is ParameterSource.DEFAULT:
+            del admission["role"]
+        admission = as_guest(admission)
+    request: InviteRequest = {**admission, "uses": uses, "expires": expires}
+    limits = reach_in_force(settings, admission, reach, yes)
+    if output is not None:
+        _write_token(settings, request, output, limits)
+    elif as_code:
+        with limits:
+            _print_code(settings, admission, qr)
     else:
-        _write_token(settings, {**admission, "uses": uses, "expires": expires}, output)
-    if lasts:
+        with limits:
+            _print_token(settings, request)
+    if lasts and not reach:
         warn_of_default_role()
 
 
@@ -129,8 +144,11 @@ def _print_token(settings: CliSettings, request: InviteRequest) -> None:
         report("hint", "`smeg-cli invite --code` prints a short code that you can type instead")
 
 
-def _write_token(settings: CliSettings, request: InviteRequest, path: Path) -> None:
-    with new_file(path, PRIVATE) as write:
+def _write_token(
+    settings: CliSettings, request: InviteRequest, path: Path, limits: AbstractContextManager[None]
+) -> None:
+    # The file comes first, so that an unwritable path fails before the rules change.
+    with new_file(path, PRIVATE) as write, limits:
         created = create_token(settings.ask, request)
         write(f"{created['token']}\n")
     show_done(settings, {"file": str(path), "changed": True}, f"the token is in {path}; delete the file after use")

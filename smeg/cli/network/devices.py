@@ -24,6 +24,7 @@ from smeg.cli.output import Cell, ago, cell_text, local_time, show_rows, size_te
 from smeg.cli.parameters import DEVICE, NODE, mesh_argument, output_option
 from smeg.cli.program import report, shared_options, show_done, show_warning, with_settings
 from smeg.cli.qr import print_qr_code
+from smeg.cli.reach import accept_bridges_option, reach_in_force, reach_option
 from smeg.cli.settings import CliSettings
 from smeg.commands.devices import (
     DISABLE_DEVICE,
@@ -42,6 +43,7 @@ from smeg.model.devices.device_list import NEVER
 from smeg.model.settings.owners import ordinary_tags
 from smeg.steps.device_file_names import BACKUP_SUFFIX, MAX_TUNNEL_NAME, is_valid_file_name
 from smeg.steps.devices import NewFiles, locate_device, new_device, remove_device
+from smeg.steps.guests import with_guest_tag
 
 _F = TypeVar("_F", bound=Callable[..., None])
 
@@ -91,6 +93,8 @@ def devices_group() -> None:
 @click.option("--lasts", type=LASTS, callback=lambda context, option, value: None if value == NEVER else value,
               help="On an admin: end its access after this time, such as 30d. `grant --lasts` extends it.")  # fmt: skip
 @_file_options
+@reach_option
+@accept_bridges_option
 @with_settings
 def add(settings: CliSettings, **options: Any) -> None:
     """Add a phone or computer that connects to a peer with the WireGuard app.
@@ -135,10 +139,14 @@ def _issue_files(
     qr: bool,
     public_key: str | None,
     lasts: int | None = None,
+    reach: tuple[str, ...] = (),
+    yes: bool = False,
     **values: object,
 ) -> None:
     """Add or renew a device, and write or print its files. If that output fails, a new device is removed again."""
     options = _device_options(values)
+    if reach:
+        options["tags"] = with_guest_tag(options.get("tags", ()))
     has_spare, is_text_output = bool(options.get("spare")), settings.machine_format is None
     prints_files = output is None and is_text_output
     as_qr = _choose_qr(qr=qr, prints_files=prints_files, has_private_key=public_key is None, has_spare=has_spare)
@@ -153,6 +161,7 @@ def _issue_files(
     with ExitStack() as stack:
         # Create the files first, so that an unwritable path fails before the daemon changes anything.
         writers = [stack.enter_context(new_file(path, PRIVATE)) for path in paths]
+        stack.enter_context(reach_in_force(settings, options, reach, yes))
         files = stack.enter_context(new_device(settings.ask, options, public_key, is_renewal, warn, lasts))
         for write, text in zip(writers, _texts_by_heading(files).values(), strict=False):
             write(text)

@@ -1,0 +1,267 @@
+"""Limits a guest before she is invited: plans her access rule, signs it, and waits until the members enforce it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import contextmanager
+from ipaddress import ip_network
+from typing import Annotated, NotRequired, TypedDict
+
+from smeg.commands.declaration import Ask
+from smeg.commands.invitations import AdmissionArguments, Tags, WithOwner
+from smeg.commands.members import MEMBERS
+from smeg.commands.routes import ROUTES
+from smeg.commands.rules import RULES, RULES_APPLY, RULES_CHECK, CheckedRules, ProposedRules, RulesChange, RulesInForce
+from smeg.commands.values import Constraints, InMesh, NodeName, ProblemRow, problem_row
+from smeg.dns_labels import label_or_text
+from smeg.errors import LocalError, Problem, SmegError
+from smeg.gossip_versions import Since
+from smeg.model.settings.owners import NAMED, SIGNED_IN, WHO_IS_WHO, owner_tag
+from smeg.model.settings.tags import GUEST
+from smeg.rules.editing import with_rule
+from smeg.rules.guest_rule import Line, Reach, draft_guest_rule, first_rules, read_reach
+from smeg.rules.guests import NON_GUESTS, UPGRADE_HINT
+from smeg.rules.parser import ALL, read
+from smeg.rules.rebinding import command_to_rebind
+from smeg.steps.inviting import may_be_admin
+from smeg.steps.owners import RuleLine, list_owned, rule_lines
+from smeg.steps.people import has_departed
+from smeg.steps.rules_wait import await_rules_enforced
+
+Destinations = Annotated[list[str], Constraints(high=64, example=["nas:ssh"])]
+
+
+class GuestRequest(InMesh, WithOwner):
+    reach: Destinations
+    """What the guest may reach: `nas` for all ports, `nas:ssh`, `tag:web:80,443` or `192.168.1.0/24:53/udp`."""
+    tags: NotRequired[Tags]
+    """Further ACL tags of her machine."""
+
+
+class ReachOptions(TypedDict):
+    reach: NotRequired[Destinations]
+    """Make the `owner` a guest who reaches only these, such as `nas:ssh`. This changes the access rules first."""
+    narrow_rules: NotRequired[bool]
+    """With `reach`: agree to the `wide_lines` and `losses` that `guests/check` lists. Default: refuse if it has any."""
+    accept_bridges: NotRequired[bool]
+    """With `reach`: agree that she reaches the `bridged` meshes. Default: refuse if there are any."""
+
+
+class GuestPlan(TypedDict):
+    text: str
+    """The new rules in YAML."""
+    version: int
+    """The version of the rules on which the plan is based."""
+    wide_lines: list[RuleLine]
+    """The present lines by which she would reach more. In `text`, they have `non-guests` instead of `all`."""
+    losses: list[RulesChange]
+    """The access that the mesh's present guests would lose."""
+    bridged: list[str]
+    """The meshes that she reaches through a bridge, unless their own rules forbid that."""
+    warnings: list[ProblemRow]
+
+
+class FirstRules(TypedDict):
+    text: str
+    """Rules in YAML under which all but the guests keep their access."""
+    older: list[NodeName]
+    """The members that do not know `non-guests`. If there are any, the text has `all`, which includes guests."""
+
+
+def draft_first_rules(ask: Ask, mesh: str) -> FirstRules:
+    """The lines with which a mesh without rules can begin. This changes nothing."""
+    prefixes, _ = _behind_bridges(ask, mesh)
+    text = first_rules(prefixes)
+    older = _check(ask, mesh, text)["older"]
+    return {"text": first_rules(prefixes, ALL) if older else text, "older": older}
+
+
+def as_guest(admission: AdmissionArguments) -> AdmissionArguments:
+    """The invitation of a guest. Raises `LocalError` if it has a permission by which she could avoid the rules."""
+    if admission.get("role") == "peer" or admission.get("exit") or admission.get("prefixes"):
+        message = "a guest with --reach is only a client, so it excludes --role peer, --exit and --prefix"
+        raise LocalError("bad-argument", message, "leave these out")
+    return {**admission, "role": "client", "tags": with_guest_tag(admission.get("tags", ()))}
+
+
+def with_guest_tag(tags: Iterable[str]) -> list[str]:
+    return list(dict.fromkeys((*tags, GUEST)))
+
+
+def plan_guest(ask: Ask, request: GuestRequest) -> GuestPlan:
+    """The rules that limit a guest. This changes nothing. Raises `LocalError` if they could not take effect."""
+    mesh, owner = request["mesh"], request.get("owner")
+    if not owner or not request["reach"]:
+        raise LocalError("bad-argument", "a guest's rule needs --owner and --reach", "add both, as in --owner priya")
+    reach = [read_reach(each) for each in request["reach"]]
+    if not may_be_admin(ask, mesh):
+        raise LocalError("not-an-admin", "only an admin can use --reach", "run this on an admin")
+    _check_daemon(ask, mesh)
+    current = ask(RULES({"mesh": mesh}))
+    _check_settled(current)
+    names, warnings = _look_up_owner(ask, mesh, owner)
+    prefixes, bridged = _behind_bridges(ask, mesh)
+    text = first_rules(prefixes) if current["text"] is None else current["text"]
+    tags = with_guest_tag(map(label_or_text, request.get("tags", ())))
+    draft = draft_guest_rule(text, names, tags, reach)
+    checked = _check(ask, mesh, draft.text)
+    _check_enforceable(checked)
+    _check_same_meaning(ask, mesh, text, names[0], reach)
+    warnings += map(_further_access, draft.further)
+    warnings += (Problem("rules-warning", each["message"], "see `smeg-cli rules show`") for each in checked["warnings"])
+    return {
+        "text": draft.text,
+        "version": current["version"],
+        "wide_lines": rule_lines(draft.wide),
+        "losses": [change for change in checked["changes"] if not change["gained"]],
+        "bridged": bridged,
+        "warnings": list(map(problem_row, warnings)),
+    }
+
+
+def _check(ask: Ask, mesh: str, text: str) -> CheckedRules:
+    return ask(RULES_CHECK({"mesh": mesh, "text": text, "keep_bindings": True}))
+
+
+def _check_settled(rules: RulesInForce) -> None:
+    if rules["trial_until"]:
+        hint = "run `smeg-cli rules confirm` or `smeg-cli rules undo` first"
+        raise LocalError("rules-on-trial", "the current rules are still on trial", hint)
+    if rules["lost"]:
+        hint = "see `smeg-cli rules status`, and apply the rules that should stay"
+        raise LocalError("rules-conflict", "admins have changed the rules at the same time", hint)
+
+
+def _check_daemon(ask: Ask, mesh: str) -> None:
+    """An older daemon would ignore `keep_bindings`."""
+    members = ask(MEMBERS({"mesh": mesh}))["members"]
+    if any(row["self"] and row["protocol"] < Since.GUESTS for row in members):
+        message = "the running smeg-node is too old for --reach"
+        raise LocalError("daemon-outdated", message, "run `smeg-cli service restart`")
+
+
+def _check_same_meaning(ask: Ask, mesh: str, text: str, source: str, reach: Sequence[Reach]) -> None:
+    """Names keep the meaning that they have in the current rules, but the user means those who have them now."""
+    groups = read(text).rules.groups
+    own_lines = "allow: []"
+    for each in reach:
+        if each.destination not in groups:
+            own_lines, _ = with_rule(own_lines, source, each.destination, ())
+    checked = ask(RULES_CHECK({"mesh": mesh, "text": own_lines}))
+    _check_no_mistakes(checked)
+    if moved := checked["moved"]:
+        message = f"in the current rules, these names stand for others than those who have them now: {', '.join(moved)}"
+        raise LocalError("bad-rules", message, f"nothing was changed; to update them, run `{command_to_rebind(mesh)}`")
+
+
+def _check_no_mistakes(checked: CheckedRules) -> None:
+    if checked["mistakes"]:
+        message = "\n".join(each["message"] for each in checked["mistakes"])
+        raise LocalError("bad-rules", message, "nothing was changed; check --reach, and `smeg-cli rules show`")
+
+
+def _check_enforceable(checked: CheckedRules) -> None:
+    if older := checked["older"]:
+        message = f"nothing was changed, because these members need version 1.9.0 for `{NON_GUESTS}`: {_names(older)}"
+        raise LocalError("old-version", message, UPGRADE_HINT)
+    _check_no_mistakes(checked)
+    if unable := [row for row in checked["unable"] if row["alive"]]:
+        reasons = "; ".join(f"{row['name']}: {row['problem']}" for row in unable)
+        message = f"nothing was changed, because not all online members can enforce rules: {reasons}"
+        raise LocalError("rules-not-enforced", message, "see `smeg-cli rules status`")
+
+
+def _look_up_owner(ask: Ask, mesh: str, owner: str) -> tuple[list[str], list[Problem]]:
+    """The names of a person in rules, the best first, and warnings about her machines."""
+    id_ = owner_tag(owner)
+    owned = list_owned(ask, mesh)
+    known = {row["owner_id"]: row["owner"] for row in owned["machines"]}
+    known |= {row["owner_id"]: row["owner"] for row in owned["tokens"]}
+    name = known.get(id_, id_.removeprefix(NAMED))
+    namesakes = sorted(each for each in known if known[each] == name and each != id_)
+    # The daemon refuses these invitations too, but only after the rule was signed.
+    if id_ not in known and id_.startswith(SIGNED_IN):
+        raise LocalError("unknown-owner", f"no owner has the id {id_}", "give the person's name to see the id")
+    if id_ not in known and namesakes:
+        hint = f"choose another name, or give --owner {' or '.join(namesakes)}; {WHO_IS_WHO}"
+        raise LocalError("ambiguous-owner", f"{name} is the name of a person who has signed in", hint)
+    names = [f"tag:{id_}"] if namesakes else [f"user:{name}", f"tag:{id_}"]
+    present = (row for row in owned["machines"] if row["owner_id"] == id_ and not has_departed(row))
+    unlimited = sorted(row["name"] for row in present if GUEST not in row["tags"])
+    if not unlimited:
+        return names, []
+    message = f"these machines of {name} are no guests, and keep their access: {', '.join(unlimited)}"
+    return names, [Problem("owner-not-limited", message, f"`smeg-cli grant NAME --tag {GUEST}` limits one")]
+
+
+def _further_access(line: Line) -> Problem:
+    message = f"line {line.number} of the rules applies to this guest too: {line.text}"
+    return Problem("guest-reaches-more", message, "if that is not intended, run `smeg-cli rules edit`")
+
+
+def _behind_bridges(ask: Ask, mesh: str) -> tuple[list[str], list[str]]:
+    """The prefixes in other meshes from which packets can come, and the names of these meshes."""
+    listed = ask(ROUTES({"mesh": mesh}))
+    own = [ip_network(row["prefix"]) for row in listed["routes"] if row["via"] is None]
+    # The path of a route begins with this mesh. The offers are the routes for which this node is the bridge.
+    paths = [(row["prefix"], row["path"][1:]) for row in listed["routes"]]
+    paths += [(row["prefix"], row["path"]) for row in listed["offers"]]
+    prefixes, meshes = set(), set()
+    for prefix, path in paths:
+        meshes.update(path)
+        # A source such as ::/0 would contain this mesh's members, which rules do not allow.
+        contains_members = any(ip_network(prefix).overlaps(each) for each in own)
+        if path and not contains_members:
+            prefixes.add(prefix)
+    return sorted(prefixes), sorted(meshes)
+
+
+def check_agreed(plan: GuestPlan, answers: ReachOptions) -> None:
+    """Raises `LocalError` if a question of the plan is open."""
+    if (plan["wide_lines"] or plan["losses"]) and not answers.get("narrow_rules"):
+        hint = (
+            f"nothing was changed; agree at a terminal (in the API: narrow_rules), or write `from: {NON_GUESTS}` "
+            "with `smeg-cli rules edit`"
+        )
+        raise LocalError("guest-reaches-more", "\n".join(narrowing_in_words(plan)), hint)
+    if plan["bridged"] and not answers.get("accept_bridges"):
+        hint = "nothing was changed; accept this with --yes (in the API: accept_bridges)"
+        raise LocalError("guest-reaches-bridged", bridges_in_words(plan), hint)
+
+
+def narrowing_in_words(plan: GuestPlan) -> Iterator[str]:
+    for each in plan["wide_lines"]:
+        yield f"the guest would reach more by line {each['line']}: {each['text']}"
+    for loss in plan["losses"]:
+        yield f"with `{NON_GUESTS}`, {loss['from']} would lose {loss['services']} on {loss['to']}"
+
+
+def bridges_in_words(plan: GuestPlan) -> str:
+    return f"the guest reaches these bridged meshes, unless their own rules forbid that: {', '.join(plan['bridged'])}"
+
+
+@contextmanager
+def plan_in_force(ask: Ask, mesh: str, plan: GuestPlan) -> Iterator[list[ProblemRow]]:
+    """Sign the plan, and yield warnings once the online members enforce it. Invite the guest in the `with` block.
+
+    The rules stay after a failure, and its error says so."""
+    proposed = ProposedRules(mesh=mesh, text=plan["text"], version=plan["version"], strict=True)
+    version = ask(RULES_APPLY({**proposed, "keep_bindings": True}))["version"]
+    try:
+        offline = await_rules_enforced(ask, mesh, version)
+        yield [*plan["warnings"], *map(problem_row, _offline_warnings(offline))]
+    except SmegError as error:
+        if error.problem.code == "rules-changed":
+            raise
+        message = f"{error.problem.message}\nversion {version} of the rules, with the guest's rule, stays in force"
+        raise type(error)(error.problem.code, message, error.problem.hint) from error
+
+
+def _offline_warnings(offline: Sequence[NodeName]) -> Iterator[Problem]:
+    if offline:
+        message = f"these members are offline, and do not limit the guest until they have the rules: {_names(offline)}"
+        yield Problem("rules-not-everywhere", message, "see `smeg-cli rules status`")
+
+
+def _names(members: Iterable[NodeName]) -> str:
+    return ", ".join(sorted(each["name"] for each in members))
