@@ -45,7 +45,18 @@ class _ChangedDevice(Changed):
     """Present if the change makes a backup's devices final, although members may have a newer list."""
 
 
-class AddedDevice(_ChangedDevice):
+class DeviceAccess(TypedDict):
+    """The daemon that the user has asked adds these fields, and only those that are true."""
+
+    guest: NotRequired[bool]
+    """Whether the device is new, or was renewed on another peer, and has the tag `guest`."""
+    guest_inherited: NotRequired[bool]
+    """Whether it has got that tag because its owner is a guest."""
+    unrestricted: NotRequired[bool]
+    """Whether the device is new, and the mesh has no access rules."""
+
+
+class AddedDevice(_ChangedDevice, DeviceAccess):
     name: str
     address: str
     ipv4: str
@@ -193,6 +204,8 @@ class PreparedDevice(TypedDict):
     spare_id: str  # The node id of `spare`, or empty if there is none.
     wireguard: NotRequired[str]
     """For a renewal: the device's current public WireGuard key."""
+    guest: NotRequired[bool]
+    """For a renewal: whether this node knows that the device has the tag `guest`. Absent before 1.9.0."""
     options: ChosenOptions
     """For a renewal: the options of the current file."""
     exit: bool

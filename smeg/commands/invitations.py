@@ -6,6 +6,7 @@ from smeg.argument_limits import ADMIN_CERTIFICATE_LIFETIME, MAX_USES
 from smeg.commands.declaration import Command, Http
 from smeg.commands.members import MemberPermissions, RoleName
 from smeg.commands.values import Changed, Constraints, InMesh, ProblemRow
+from smeg.errors import Problem
 
 TOKEN_HOURS = 24
 """How long a token is valid by default."""
@@ -52,7 +53,20 @@ class NewToken(Changed):
     ends: NotRequired[int]
     """With `lasts`: when the access of the token's users ends, in seconds since 1970."""
     warnings: list[ProblemRow]
-    """With `lasts`: the members that do not enforce the expiry."""
+    """The members that do not enforce the expiry, that no rules limit a guest or a temporary member, and that the new
+    node is a guest because its owner is one."""
+
+
+UNRESTRICTED = Problem(
+    "no-rules",
+    "the mesh has no access rules (ACL), so the new machine may reach every member and shared subnet",
+    "to limit a guest, give --owner NAME and --reach MACHINE:PORT, as in --reach nas:ssh",
+)
+GUEST_INHERITED = Problem(
+    "guest-inherited",
+    "the new machine is a guest, like its owner's other machines and invitations",
+    "`smeg-cli revoke MACHINE --tag guest` makes it a non-guest",
+)
 
 
 INVITE = Command(

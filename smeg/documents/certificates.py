@@ -112,6 +112,8 @@ class InviteCertificate:
     """The lifetime of the node certificates issued under this invite, in seconds. 0 if from release 0.1."""
     ends: int | None = None
     """When the memberships of its users end, unless a limit says otherwise (`limits.py`)."""
+    is_for_guests: bool = False
+    """Repeats the tag `guest`, because a member may know the invitation's users before their tags."""
 
 
 class FormerKey(Struct, frozen=True):
@@ -134,6 +136,8 @@ class Renewal(Struct, frozen=True):
     host: bytes = b""
     """The key of the countersigner (the peer that admitted the node); empty if no peer did."""
     former: FormerKey | None = None  # Set if the renewal has replaced the WireGuard key.
+    joined_as_guest: bool = False
+    """Repeats the invitation's `is_for_guests`, because a member that joins later may never get that invitation."""
 
 
 class NodeCertificate(Struct, frozen=True):
@@ -191,10 +195,12 @@ def new_invite(
     grant: Grant,
     term: int = 0,
     ends: int | None = None,
+    is_for_guests: bool = False,
 ) -> Document:
     fields = {"issuer": encode(admin.hash), "key": encode(key), "serial": serial, "uses": uses, "deadline": deadline}
     fields |= {"term": term} if term else {}
     fields |= {"ends": ends} if ends is not None else {}
+    fields |= {"guest": True} if is_for_guests else {}
     return seal(Kind.INVITE, admin.mesh, {**fields, **_grant_fields(grant)}, admin_seed)
 
 
@@ -218,6 +224,7 @@ def certify_node(
     if renewal is not None:
         fields["renewed"] = renewal.at
         fields |= {"invite": encode(renewal.invite), "host": encode(renewal.host)} if renewal.host else {}
+        fields |= {"guest": True} if renewal.joined_as_guest else {}
         if (former := renewal.former) is not None:
             fields |= {"former": encode(former.wireguard), "formerPort": former.port, "formerUntil": former.until}
     return seal(Kind.NODE, issuer.mesh, fields, seed)
@@ -244,7 +251,13 @@ def _read_renewal(fields: Fields) -> Renewal | None:
         former = _read_former(fields)
         if "host" not in fields:
             return Renewal(at, former=former)
-        return Renewal(at, invite=fields.digest("invite"), host=fields.octets("host", KEY_BYTES), former=former)
+        return Renewal(
+            at,
+            invite=fields.digest("invite"),
+            host=fields.octets("host", KEY_BYTES),
+            former=former,
+            joined_as_guest=_read_guest(fields),
+        )
     except RemoteError:
         return None
 
@@ -252,6 +265,11 @@ def _read_renewal(fields: Fields) -> Renewal | None:
 def _read_end(value: object) -> int | None:
     """None if absent or malformed: release 1.6 accepts such an invitation, and members must agree."""
     return value if type(value) is int and 0 <= value <= MAX_END else None
+
+
+def _read_guest(fields: Fields) -> bool:
+    """False if absent or malformed: release 1.8 accepts such a certificate, and members must agree."""
+    return fields.unchecked("guest") is True
 
 
 def _read_former(fields: Fields) -> FormerKey | None:
@@ -284,6 +302,7 @@ def read_certificate(document: Document, fields: Fields | None = None) -> Certif
                 grant=_read_grant(fields),
                 term=fields.integer("term", 0, MAX_TIME, default=0),
                 ends=_read_end(fields.unchecked("ends")),
+                is_for_guests=_read_guest(fields),
             )
         case Kind.NODE:
             return NodeCertificate(

@@ -139,6 +139,8 @@ class CertifiedNode:
     """The time of the countersignature, or else the serial number. In seconds since 1970."""
     sponsor: NodeKey = NO_SPONSOR
     """The nearest countersigner in its chain that is not ephemeral. Token uses are counted per sponsor."""
+    joined_as_guest: bool = False
+    """Whether the invitation in `joined_with` has the tag `guest`. An admin may have revoked the tag since."""
 
     @property
     def raw_certificate(self) -> bytes:

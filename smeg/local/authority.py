@@ -102,7 +102,11 @@ class Authority:
         return certificate, seed
 
     def invite(
-        self, arguments: InviteRequest, contacts: tuple[Contact, ...], ends: int | None = None
+        self,
+        arguments: InviteRequest,
+        contacts: tuple[Contact, ...],
+        ends: int | None = None,
+        is_for_guests: bool = False,
     ) -> tuple[Secret, tuple[bytes, ...]]:
         """Create a token with `contacts` as bootstrap peers, and with the permissions, uses and lifetime in
         `arguments`. Returns it, and the admin's certificate and the invitation to publish. `ends` is the end of its
@@ -121,7 +125,9 @@ class Authority:
         uses = arguments.get("uses", 1)
         deadline = min(self._wall() + arguments.get("expires", TOKEN_HOURS * 3600), grant_ends, ends or grant_ends)
         key = node_key(token_key)
-        invite = new_invite(admin.document, seed, key, self._wall(), uses, deadline, grant, CERTIFICATE_LIFETIME, ends)
+        invite = new_invite(
+            admin.document, seed, key, self._wall(), uses, deadline, grant, CERTIFICATE_LIFETIME, ends, is_for_guests
+        )
         token = write_token(self._stored.name, admin.document, invite, token_key, contacts, via)
         return token, (admin.document.raw, invite.raw)
 

@@ -15,7 +15,7 @@ from smeg.local.contacts import StoredContacts, introduce
 from smeg.local.context import Behaviour, MeshContext
 from smeg.local.identity.membership_alarms import MembershipAlarms
 from smeg.model.addressing.ipv4 import unmapped
-from smeg.model.settings.tags import merged_tags, tags_of_invitation
+from smeg.model.settings.tags import merged_tags, tags_of_token
 from smeg.schedule import Schedule
 
 
@@ -44,7 +44,8 @@ def join_again(
     # The tags and the expiry in an expired token no longer matter.
     if member is not None and token.invite.deadline >= context.wall():
         settings = context.directory.facts.settings.merged_states
-        current, offered = merged_tags(member, settings).tags, tags_of_invitation(token.invite.document.hash, settings)
+        current = merged_tags(member, settings).tags
+        offered = tags_of_token(token.invite, settings)
         if current != offered:
             response["other_tags"] = {"node": node_id(member.key), "member": sorted(current), "token": sorted(offered)}
         is_new_token = token.invite.document.hash != member.certified.joined_with

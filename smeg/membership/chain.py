@@ -267,6 +267,7 @@ def _certified_by_admin(certificate: NodeCertificate) -> CertifiedNode:
         former=former_wireguard_key,
         admitted_at=certificate.serial,
         sponsor=original_countersigner or NO_SPONSOR,
+        joined_as_guest=renewal is not None and renewal.joined_as_guest,
     )
 
 
@@ -287,4 +288,5 @@ def _certified_by_peer(
         raw_certificates=(certificate.document.raw, countersignature.document.raw),
         admitted_at=countersignature.at,
         sponsor=peer.sponsor if peer.grant.ephemeral else peer.node,
+        joined_as_guest=invite.is_for_guests,
     )

@@ -71,7 +71,8 @@ def known_tokens(authority: m.AuthorityChanged, settings: SettingsInForce) -> di
     found, counts = {}, use_counts(authority)
     for key, each in authority.issuers.items():
         if isinstance(each, InviteCertificate):
-            its_tags, is_void = tags.tags_of_invitation(key, settings.merged_states), key in authority.void_invites
+            its_tags = tags.tags_of_token(each, settings.merged_states)
+            is_void = key in authority.void_invites
             found[key] = KnownToken(key, each, TokenSummary.of(each), its_tags, each.ends, counts[key], is_void)
     for document in settings.documents.values():
         if isinstance(document, SettingPart) and (invite := _invite_in(document.setting)) and invite not in found:

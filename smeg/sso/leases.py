@@ -20,11 +20,13 @@ from smeg.commands.owners import OWNED_MACHINES, OwnedMachine
 from smeg.commands.rules import RULES
 from smeg.errors import LocalError, SmegError
 from smeg.model.settings import owners
+from smeg.model.settings.tags import GUEST
 from smeg.sso.device_pool import KEPT_DAYS, DevicePool
 from smeg.sso.people import Person
 from smeg.sso.policy import DAY, Policy
 from smeg.steps.device_file_names import BACKUP_SUFFIX, file_name
-from smeg.steps.devices import NewFiles, new_device
+from smeg.steps.device_peers import choose_peer
+from smeg.steps.devices import NewFiles, await_guest_tag, new_device
 from smeg.steps.granting import change_permissions
 from smeg.steps.inviting import CODE_SECONDS, create_token
 from smeg.steps.people import has_departed
@@ -134,6 +136,9 @@ class Leases:
     def _add_with_lease(self, options: DeviceOptions, tags: list[str], lease: int, is_android: bool) -> NewFiles:
         with new_device(self._ask, options, None, must_resolve_offline=True, is_android=is_android) as files:
             change_permissions(self._ask, {"mesh": self.mesh, "node": files["address"], "tags": tags, "lasts": lease})
+            if GUEST in tags:
+                peer = choose_peer(self._ask, {"mesh": self.mesh, "peer": options.get("peer")})
+                await_guest_tag(peer, self.mesh, files["name"])
             return files
 
     def device_pool(self, policy: Policy) -> DevicePool:

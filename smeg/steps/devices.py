@@ -32,6 +32,7 @@ from smeg.commands.devices import (
     FileTemplate,
 )
 from smeg.commands.exits import EXITS
+from smeg.commands.invitations import GUEST_INHERITED, UNRESTRICTED
 from smeg.commands.members import EVICT, MEMBERS, DeviceRow
 from smeg.commands.values import Changed
 from smeg.dns_labels import label_or_text
@@ -52,6 +53,10 @@ from smeg.steps.device_plan import FilePlan, plan_files
 from smeg.steps.device_warnings import endpoint_warnings, notes, other_warnings
 from smeg.steps.granting import change_permissions
 from smeg.steps.inviting import may_be_admin
+from smeg.steps.polling import poll_for
+
+GUEST_TAG_SECONDS = 20.0
+"""How long a guest's file waits for its peer to have the tag."""
 
 
 class NewDeviceFields(Changed):
@@ -139,6 +144,9 @@ def new_device(
         with peer.parsing():
             files = _build_files(plan, added, private_key)
         files["remarks"] += backup_remarks
+        _explain_access(files, added, is_temporary=bool(lasts or (options.get("owner") and options.get("expires"))))
+        if added.get("guest"):
+            await_guest_tag(peer, mesh, added["name"])
         if lasts:
             limited = change_permissions(ask, {"mesh": mesh, "node": added["address"], "lasts": lasts})
             files["ends"] = limited["ends"]
@@ -151,6 +159,28 @@ def new_device(
             message = f"the old key of {added['name']} is revoked, but its new file could not be delivered: {error}"
             raise LocalError("file-failed", message, "run `smeg-cli device renew` again") from error
         raise
+
+
+def _explain_access(files: NewFiles, added: AddedDevice, is_temporary: bool) -> None:
+    if added.get("guest_inherited"):
+        files["remarks"].append(f"{GUEST_INHERITED.message}; {GUEST_INHERITED.hint}")
+    if added.get("unrestricted") and (is_temporary or added.get("guest")):
+        warning = f"{UNRESTRICTED.message}; {UNRESTRICTED.hint}"
+        files["warnings"].append(warning)
+        files["remarks"].append(warning)
+
+
+def await_guest_tag(peer: DevicePeer, mesh: str, name: str) -> None:
+    """Wait until a device's peer has its tag `guest`. Before that, it counts as a non-guest. Raises `LocalError`."""
+    if not peer.node:
+        return  # This node has signed the tag.
+    for _ in poll_for(GUEST_TAG_SECONDS):
+        device = peer.ask(PREPARE_DEVICE({"mesh": mesh, "name": name, "renew": True, "spare": ""}))
+        # An older peer does not say, but there `non-guests` matches nobody.
+        if device.get("guest", True):
+            return
+    message = f"the peer of {name} does not have its tag `guest` after {GUEST_TAG_SECONDS:g} s, so its file is withheld"
+    raise LocalError("peer-unanswered", message, "see `smeg-cli status` on that peer, and try again")
 
 
 def check_options(ask: Ask, options: DeviceOptions) -> None:

@@ -236,6 +236,7 @@ class CertificateRenewer(Behaviour):
         if certified.joined_with is not None and certified.countersigner is not None:
             # Evictions and token use counts still need the invitation, and the peer that admitted the node (`host`).
             renewal = replace(renewal, invite=certified.joined_with, host=certified.countersigner)
+            renewal = replace(renewal, joined_as_guest=certified.joined_as_guest)
         wireguard, proof, former = certified.wireguard, current.proof, certified.former
         if (request := self._key_request(member)) is not None:
             wireguard, proof, former = request.wireguard, request.proof, request.former(certified, wall)

@@ -34,7 +34,7 @@ from smeg.local.changes import Change
 from smeg.local.command_handlers import handles
 from smeg.local.context import Behaviour, MeshContext
 from smeg.local.directory import MemberDirectory
-from smeg.local.lookup import resolved_tags
+from smeg.local.lookup import tags_for_new_machine
 from smeg.membership.known_tokens import KnownToken, token_id
 from smeg.model.settings import tags
 from smeg.model.settings.limits import Holder
@@ -56,21 +56,28 @@ def invite(context: MeshContext, arguments: commands.InviteRequest) -> Change[Ne
     peers = context.directory.live_contacts(MAX_CONTACTS - 1) or context.directory.contacts(MAX_CONTACTS - 1)
     now = context.setting_signer.mesh_time()
     ends = now + lasts if (lasts := arguments.get("lasts")) else None
-    token, documents = context.authority.invite(arguments, (own, *peers), ends)
+    context.authority.require_admin()
+    new = tags_for_new_machine(context, arguments)
+    is_for_guests = tags.GUEST in new.tags
+    token, documents = context.authority.invite(arguments, (own, *peers), ends, is_for_guests)
     _admin_certificate, raw_invitation = documents
     invitation = context.verifier.read(raw_invitation)
     assert isinstance(invitation, InviteCertificate)
     summary = TokenSummary.of(invitation)
     documents += exempt_new_token(context, summary)
-    if token_tags := resolved_tags(context, arguments):
+    if new.tags:
         setting = tags.invitation_setting_name(invitation.document.hash)
-        documents += context.setting_signer.sign_for_token(setting, tags.invitation_value(token_tags), summary)
+        documents += context.setting_signer.sign_for_token(setting, tags.invitation_value(new.tags), summary)
     response = NewToken(token=token.reveal().decode(), id=token_id(invitation.document.hash), warnings=[], changed=True)
     if ends is not None:
         setting, value = Holder(invitation.document.hash).setting, write_limit(Limit(ends=ends, since=now))
         documents += context.setting_signer.sign_for_token(setting, value, summary)
         response["ends"] = ends
         response["warnings"] = list(map(problem_row, end_warnings(context.directory.members.values())))
+    if new.is_guest_inherited:
+        response["warnings"].append(problem_row(commands.GUEST_INHERITED))
+    if (is_for_guests or ends is not None) and context.facts.settings.allows_everything:
+        response["warnings"].append(problem_row(commands.UNRESTRICTED))
     return Change(documents=documents, response=response)
 
 

@@ -121,6 +121,8 @@ class UndoGuard:
     def _gains(self, entry: Entry) -> list[str]:
         old, new = self._before.limit_of(entry), self._limit_after(entry)
         gains = [f"the tag {tag}" for tag in sorted(self._after.tags_of(entry) - self._before.tags_of(entry))]
+        if tags.GUEST in self._before.tags_of(entry) - self._after.tags_of(entry):
+            gains.append("the access of a non-guest")
         both = old & new
         if both.ends != new.ends:
             gains.append("permanent access" if new.ends is None else "a later expiry")
@@ -141,7 +143,10 @@ class UndoGuard:
         But it gets its earlier owner back, or `evict-owner` would miss it."""
         earlier = self._after.tags_of(entry)
         doubtful = ordinary_tags(earlier - self._before.tags_of(entry))
-        self._sign(entry.tag_setting, self._tag_value(entry, earlier.difference(doubtful)))
+        kept = earlier.difference(doubtful)
+        if tags.GUEST in earlier | self._before.tags_of(entry):  # Without this tag, it would be among the non-guests.
+            kept |= {tags.GUEST}
+        self._sign(entry.tag_setting, self._tag_value(entry, kept))
         limit = self._limit_after(entry) & self._before.limit_of(entry)
         if self._is_lost(entry.limit_setting):
             limit &= replace(NO_ACCESS, ends=None)

@@ -25,10 +25,10 @@ from smeg.local.context import MeshContext
 from smeg.local.devices.backup_peers import describe_backup_peer, with_backup_peer
 from smeg.local.devices.better_peer import better_peer
 from smeg.local.devices.device_files import check_takes_no_name, prepare_config, with_config_file
-from smeg.local.devices.device_identity import admin_action, change_tags, with_address, with_verified_key
+from smeg.local.devices.device_identity import access_of_new, admin_action, change_tags, with_address, with_verified_key
 from smeg.local.devices.device_renewal import carry_over, inherit_details
 from smeg.local.devices.served_devices import ServedDevices
-from smeg.local.lookup import resolved_tags
+from smeg.local.lookup import resolved_tags, tags_for_new_machine
 from smeg.model.addressing.ipv4 import exported_device_address
 from smeg.model.devices import device_list
 from smeg.model.devices.details import AdminAction, DeviceDetails
@@ -92,10 +92,12 @@ class DeviceCommands:
     def add_device(self, arguments: AddDeviceRequest) -> Change[AddedDevice]:
         others, added = self._new_device(arguments, self._expiry(arguments, default=NEVER))
         added = replace(added, details=with_address(self._context, self._details(added, arguments), added.is_listed))
-        # A remote admin signs the tags itself.
-        tags = () if arguments.get("remote") else resolved_tags(self._context, arguments)
-        documents, _ = change_tags(self._context, self._context.directory.own, added, tags)
-        return self._save_new(others, added, documents)
+        if arguments.get("remote"):  # That admin signs the tags itself.
+            return self._save_new(others, added)
+        new = tags_for_new_machine(self._context, arguments)
+        documents, _ = change_tags(self._context, self._context.directory.own, added, new.tags)
+        change = self._save_new(others, added, documents)
+        return replace(change, response={**change.response, **access_of_new(self._context, new)})
 
     @method_handles(commands.PREPARE_DEVICE)
     def prepare(self, arguments: commands.PrepareDeviceRequest) -> Change[commands.PreparedDevice]:

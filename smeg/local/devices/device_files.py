@@ -21,6 +21,7 @@ from smeg.model.devices.device_list import Device
 from smeg.model.devices.files import FileInputs, FileOptions, best_endpoint
 from smeg.model.membership.name_resolution import names_of
 from smeg.model.membership.precedence import tenure_of
+from smeg.model.settings.tags import GUEST, tags_of_device
 from smeg.replacing import replace
 
 
@@ -40,6 +41,7 @@ def prepare_config(context: MeshContext, arguments: PrepareDeviceRequest, old: D
         response["better_peer"] = peer
     if old is not None:
         response["wireguard"] = wireguard_text(old.wireguard)
+        response["guest"] = GUEST in tags_of_device(context.directory.own, old, context.facts.settings.merged_states)
     backup_name = arguments.get("spare")  # None keeps the old backup peer, and "" removes it.
     if old is not None and old.details is not None:
         response["exit"] = old.details.exit

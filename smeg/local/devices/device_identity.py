@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from smeg.commands.devices import AddDeviceRequest, EnableDeviceRequest
+from smeg.commands.devices import AddDeviceRequest, DeviceAccess, EnableDeviceRequest
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey, from_base64_or_empty
 from smeg.errors import LocalError
 from smeg.local.context import MeshContext
+from smeg.local.lookup import NewTags
 from smeg.model.devices.details import AdminAction, DeviceDetails
 from smeg.model.devices.device_list import Device, listed_by_anybody
 from smeg.model.devices.numbers import choose_address
@@ -51,6 +52,17 @@ def admin_action(context: MeshContext, request: AddDeviceRequest | EnableDeviceR
     else:
         return None
     return AdminAction(admin, context.setting_signer.mesh_time()) if admin else None
+
+
+def access_of_new(context: MeshContext, new: NewTags) -> DeviceAccess:
+    access = DeviceAccess()
+    if tags.GUEST in new.tags:
+        access["guest"] = True
+    if new.is_guest_inherited:
+        access["guest_inherited"] = True
+    if context.facts.settings.allows_everything:
+        access["unrestricted"] = True
+    return access
 
 
 def change_tags(

@@ -24,7 +24,7 @@ from smeg.errors import LocalError, Problem, suppress_codes
 from smeg.gossip_versions import Since
 from smeg.local.changes import Change
 from smeg.local.context import Behaviour, MeshContext
-from smeg.local.devices.device_identity import change_tags
+from smeg.local.devices.device_identity import access_of_new, change_tags
 from smeg.local.devices.device_renewal import carry_over, check_renewable
 from smeg.local.devices.peer_choice import find_peer
 from smeg.local.devices.remote_protocol import (
@@ -35,8 +35,9 @@ from smeg.local.devices.remote_protocol import (
     read_response,
     remote_command,
 )
-from smeg.local.lookup import resolved_tags
+from smeg.local.lookup import resolved_tags, tags_for_new_machine
 from smeg.model.devices.device_list import Device, published_devices
+from smeg.model.settings.tags import GUEST, tags_of_device
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 from smeg.wire import PayloadKind, expect, unpack
@@ -157,24 +158,29 @@ class RemoteCommands(Behaviour):
 
     def _complete(self, call: _Call) -> list[Message]:
         try:
-            documents = self._sign_for_new_key(call) if call.has_new_key else ()
+            documents, access = self._sign_for_new_key(call) if call.has_new_key else ((), commands.DeviceAccess())
         except LocalError as error:
             message = f"{call.peer_name} has the new key, but its tags, expiry and rules were not signed: {error}"
             hint = "remove the device with `smeg-cli device remove`, and add it again"
             return self._fail(call, Problem(error.problem.code, message, hint))
         del self._calls[call.request.id]
-        result = call.result or {}
+        result = {**(call.result or {}), **access}
         response = commands.PeerResponse(result=result, changed=result.get("changed", False))
         self._context.committer.commit(Change(documents=documents, response=response, retry=True), call.reply_to)
         return []
 
-    def _sign_for_new_key(self, call: _Call) -> tuple[bytes, ...]:
-        peer, new_tags = call.request.peer, resolved_tags(self._context, call.arguments)
+    def _sign_for_new_key(self, call: _Call) -> tuple[tuple[bytes, ...], commands.DeviceAccess]:
+        context = self._context
+        peer = call.request.peer
         new = self._listed(peer, call.arguments["wireguard"])
         assert new is not None, "it has arrived"
-        if call.renewed is not None:
-            return carry_over(self._context, call.renewed, new, new_tags, peer)
-        return change_tags(self._context, peer, new, new_tags)[0]
+        if call.renewed is None:
+            chosen = tags_for_new_machine(context, call.arguments)
+            return change_tags(context, peer, new, chosen.tags)[0], access_of_new(context, chosen)
+        new_tags = resolved_tags(context, call.arguments)
+        old_tags = tags_of_device(peer, call.renewed, context.facts.settings.merged_states)
+        access = commands.DeviceAccess(guest=True) if GUEST in old_tags | new_tags else commands.DeviceAccess()
+        return carry_over(context, call.renewed, new, new_tags, peer), access
 
     def _time_out(self, call: _Call, now: float) -> list[Message]:
         may_have_run = bool(call.nonce) and call.command.effect != "read"

@@ -52,6 +52,12 @@ class SettingsInForce(Struct, frozen=True, eq=False, dict=True):
         """Whether the access rules (`rules`) must not be used. This host then denies all connections."""
         return self.loss is not None and self.loss.denies_all
 
+    @property
+    def allows_everything(self) -> bool:
+        """Whether the mesh is known to have no access rules."""
+        setting = self.rules.setting
+        return not self.are_rules_lost and (setting is None or not setting.value)
+
     def check_rules_known(self, mesh_name: str) -> None:
         if self.loss is not None and self.loss.denies_all:
             raise self.loss.error(mesh_name)
@@ -86,7 +92,8 @@ class SettingsInForce(Struct, frozen=True, eq=False, dict=True):
         return tags.tag_documents(self.documents.values())
 
     def tags_of(self, member: Member) -> frozenset[str]:
-        return tags.merged_tags(member, self.merged_states).tags if self.tag_documents else tags.NONE
+        may_have_tags = self.tag_documents or member.certified.joined_as_guest
+        return tags.merged_tags(member, self.merged_states).tags if may_have_tags else tags.NONE
 
     @cached_property
     def device_limits(self) -> Mapping[str, Limit]:

@@ -21,6 +21,7 @@ import msgspec
 
 from smeg.dns_labels import LABEL_RULE, did_you_mean, is_label, label_or_text
 from smeg.documents.addresses import key_text, node_id
+from smeg.documents.certificates import InviteCertificate
 from smeg.documents.keys import KEY_BYTES, NodeKey, base32
 from smeg.documents.records import PREFIX_BYTES, CertifiedNode, Member
 from smeg.documents.removes import AdminChange, AdminDocument, SettingPart
@@ -190,19 +191,28 @@ def _check_count(tags: frozenset[str]) -> frozenset[str]:
 
 def merged_tags(member: Member, settings: Mapping[str, MergedState]) -> MergedTags:
     """Merge a member's tags: from its own setting if it has one, and otherwise from that of its invitation."""
-    return _merged_tags(member.key, member.certified.joined_with, settings)
+    return _merged_tags(member.certified, settings)
 
 
 def tags_of_membership(certified: CertifiedNode, settings: Mapping[str, MergedState]) -> frozenset[str]:
     """The tags of any membership of a node. A change in a later one leaves only those of the invitation."""
-    return _merged_tags(certified.node, certified.joined_with, settings).tags
+    return _merged_tags(certified, settings).tags
 
 
-def _merged_tags(node: NodeKey, admission_id: bytes | None, settings: Mapping[str, MergedState]) -> MergedTags:
-    own = settings.get(member_setting_name(node))
+def _merged_tags(certified: CertifiedNode, settings: Mapping[str, MergedState]) -> MergedTags:
+    admission_id = certified.joined_with
+    own = settings.get(member_setting_name(certified.node))
     if own is not None and (found := merge(own.concurrent, admission_id)) is not None:
         return found
-    return MergedTags.of_invitation(NONE if admission_id is None else tags_of_invitation(admission_id, settings))
+    invited = NONE if admission_id is None else tags_of_invitation(admission_id, settings)
+    # A token can reach a peer before its tags do. Without this tag, its user would be a non-guest meanwhile.
+    return MergedTags.of_invitation(invited | {GUEST} if certified.joined_as_guest else invited)
+
+
+def tags_of_token(invitation: InviteCertificate, settings: Mapping[str, MergedState]) -> frozenset[str]:
+    """Like `tags_of_invitation`, with the tag that the certificate repeats."""
+    found = tags_of_invitation(invitation.document.hash, settings)
+    return found | {GUEST} if invitation.is_for_guests else found
 
 
 def tags_of_invitation(invite: bytes, settings: Mapping[str, MergedState]) -> frozenset[str]:
