@@ -156,7 +156,7 @@ def _rules(query: Query, arguments: InMesh) -> rules.RulesInForce:
 def _check_rules(query: Query, arguments: rules.CheckRulesRequest) -> rules.CheckedRules:
     connection = _open_connection(arguments)
     report = query.cache.rules(arguments["mesh"], query.wall)
-    return report.check(arguments["text"], connection, arguments.get("keep_bindings", False))
+    return report.check(arguments["text"], connection, arguments)
 
 
 @handles(rules.RULES_PREVIEW)

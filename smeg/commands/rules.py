@@ -80,9 +80,15 @@ class OpenConnection(TypedDict):
     """The destination port of that connection."""
 
 
-class CheckRulesRequest(RulesText, OpenConnection):
+class BindingOptions(TypedDict):
     keep_bindings: NotRequired[bool]
     """Let each name in the current rules keep its machine or person, even if that has left or another has the name."""
+    bindings: NotRequired[dict[str, str]]
+    """The ids for names that the current rules do not use, from the answer of `previous-rules`."""
+
+
+class CheckRulesRequest(RulesText, OpenConnection, BindingOptions):
+    pass
 
 
 class RulesMistake(TypedDict):
@@ -111,6 +117,8 @@ class CheckedRules(TypedDict):
     """The access that guests would gain by `all`, by an omitted `from`, or for lack of rules."""
     older: list[NodeName]
     """If the rules use `non-guests`: the members that are too old for it. `mistakes` then has a line about them."""
+    replaces_non_guests: NotRequired[bool]
+    """Whether the current rules use `non-guests`."""
 
 
 RULES_CHECK = Command(
@@ -141,11 +149,9 @@ class ProposedRules(RulesText):
     """Apply the rules even if the rules have changed meanwhile."""
 
 
-class ApplyRulesRequest(ProposedRules):
+class ApplyRulesRequest(ProposedRules, BindingOptions):
     trial: NotRequired[Annotated[int, Constraints("duration", low=0, high=MAX_TRIAL_SECONDS)] | None]
     """Roll back after this time, unless an admin confirms the new rules."""
-    keep_bindings: NotRequired[bool]
-    """Let each name in the current rules keep its machine or person, even if that has left or another has the name."""
     meshes: NotRequired[dict[str, str]]
     """The names of this node's meshes by id, which rules may name. The Node actor adds them."""
 
@@ -184,6 +190,8 @@ class PreviousRules(TypedDict):
     """Null if the mesh had no rules."""
     replaces: int
     """The version of the current rules."""
+    bindings: NotRequired[dict[str, str]]
+    """The ids that names in `text` stood for, if no machine has these names now."""
 
 
 PREVIOUS_RULES = Command(

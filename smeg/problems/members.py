@@ -212,6 +212,18 @@ RULES_UNCONFIRMED = ProblemKind(
     "New access rules are on trial, and are rolled back unless an admin confirms them.",
     "to keep them, run `smeg-cli rules confirm` on an admin's machine",
 )
+GUESTS_UNLIMITED = ProblemKind(
+    "guests-unlimited",
+    Severity.NOTE,
+    "Machines with the tag `guest` have access by a rule for `all`, or because the mesh has no rules.",
+    "write `from: non-guests` with `smeg-cli rules edit {mesh}`; to keep their access, add `tag:guest` there",
+)
+TOO_OLD_FOR_RULES = ProblemKind(
+    "too-old-for-rules",
+    Severity.NOTE,
+    "The access rules use `non-guests`, and a member before 1.9.0 denies what only that name allows.",
+    "upgrade older members with `smeg-cli upgrade`, or drop those that are gone with `smeg-cli forget`",
+)
 GC_BLOCKED = ProblemKind(
     "past-is-kept",
     Severity.NOTE,

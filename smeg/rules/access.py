@@ -14,6 +14,7 @@ from msgspec import Struct
 
 from smeg.documents.keys import NodeKey
 from smeg.model.settings import owners
+from smeg.model.settings.tags import GUEST
 from smeg.rules.entities import Entity, Kind, Network, as_network
 from smeg.rules.guests import NON_GUESTS, guest_indexes
 from smeg.rules.network_index import NetworkIndex
@@ -109,6 +110,14 @@ class Access:
     def with_entities(self, entities: Iterable[Entity]) -> Access:
         """The same rules with additional entities. The existing ones keep their indexes."""
         return Access(self.rules, self._names, (*self.entities, *entities))
+
+    def first_rule_for_all(self) -> Rule | None:
+        """The first rule that admits guests by `all` or an omitted `from`, and does not also say `tag:guest`."""
+        for rule in self.rules.allow if self.rules is not None else ():
+            sources = set(self.leaves(rule.sources))
+            if ALL in sources and f"tag:{GUEST}" not in sources:
+                return rule
+        return None
 
     def with_resolved(self, resolved: Iterable[ResolvedRule]) -> Access:
         """The same names and entities, but only these rules allow anything."""

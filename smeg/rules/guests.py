@@ -11,10 +11,11 @@ from collections.abc import Iterable, Iterator, Sequence
 from smeg.documents.records import Member
 from smeg.gossip_versions import Since
 from smeg.model.settings.tags import GUEST
+from smeg.problems.members import TOO_OLD_FOR_RULES
 from smeg.rules.entities import Entity, Kind
 
 NON_GUESTS = "non-guests"
-UPGRADE_HINT = "upgrade older members with `smeg-cli upgrade`, or drop those that are gone with `smeg-cli forget`"
+UPGRADE_HINT = TOO_OLD_FOR_RULES.problem("").hint
 _MAX_NAMED = 10
 
 

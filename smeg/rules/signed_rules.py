@@ -67,6 +67,12 @@ class SignedRules(Struct, frozen=True, dict=True):
         """The text for users, with `user:NAME` instead of the tags of owners."""
         return self.text and with_user_names(self.text, self.names)
 
+    def with_bindings(self, bindings: Mapping[str, str]) -> SignedRules:
+        """The same rules, with ids for further names. A name that is bound already keeps its ids."""
+        if not bindings:
+            return self
+        return replace(self, names={**{name: (each,) for name, each in bindings.items()}, **self.names})
+
     def numbered(self, version: int) -> SignedRules:
         """The same rules, with the version in a comment, by which `rules apply` detects a lost update. An existing
         comment keeps its place, so that all lines keep their numbers."""

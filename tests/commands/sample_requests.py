@@ -68,6 +68,7 @@ def requests(admin: Daemon, two: Daemon) -> Iterator[tuple[str, dict[str, Any]]]
     yield "cancel-token", {"token": token}
     for end in ("rules-undo", "rules-confirm"):
         yield "rules-apply", {"text": "allow: [{from: two}]", "trial": 600, "replace": True}
+        yield "rules-preview", {"change": "undo"}
         yield end, {}
     yield "admin-add", {"node": "two"}
     with _webhook() as url:
@@ -75,13 +76,14 @@ def requests(admin: Daemon, two: Daemon) -> Iterator[tuple[str, dict[str, Any]]]
     yield from (
         (each.name, {})
         for each in COMMANDS
-        if each.effect == "read" and each.name not in ("why", "evicted", "rules-check", "identify")
+        if each.effect == "read" and each.name not in ("why", "evicted", "rules-check", "rules-preview", "identify")
     )
     yield "why", {"destination": "two"}
     yield "why", {"destination": "two", "port": "ssh"}
     yield "rules-check", {"text": "allow: [{from: two}]"}
     yield "evicted", {"wireguard": KEY}
     yield "notify-off", {}
+    yield "rules-preview", {"change": "remove"}
     yield "rules-remove", {}
     yield "remove-name", {"name": "wiki"}
     yield "decline-domain", {"domain": "office.lan"}

@@ -17,6 +17,7 @@ from smeg.answers.shared.versions import runs_version_before
 from smeg.answers.shared.wording import with_admin_names
 from smeg.commands.rules import (
     Allowed,
+    BindingOptions,
     CheckedRules,
     EnforcingMember,
     LostRules,
@@ -166,12 +167,15 @@ class RulesReport:
             "problem": problem,
         }
 
-    def check(self, text: str, connection: Incoming | None = None, keep_bindings: bool = False) -> CheckedRules:
+    def check(
+        self, text: str, connection: Incoming | None = None, options: BindingOptions | None = None
+    ) -> CheckedRules:
         """Validate proposed rules, and diff their effect. `connection` is the user's ssh session, to detect lockout."""
-        current = rules_of(self._current)
+        options = options or {}
+        current = rules_of(self._current).with_bindings(options.get("bindings", {}))
         former = map(node_id, self._view.former_members.nodes())
         entities = with_absent_hosts(self._entities, self._view.inventory(self._wall), text, current)
-        checked = check_proposal(text, entities, self._meshes, current, former, keep_bindings)
+        checked = check_proposal(text, entities, self._meshes, current, former, options.get("keep_bindings", False))
         proposed = checked.signed
         if checked.mistakes:
             result = self._without_effect(proposed)
@@ -221,6 +225,7 @@ class RulesReport:
             "ends_connection": False,
             "guest_changes": [],
             "older": [],
+            "replaces_non_guests": rules_of(self._current).uses_non_guests,
         }
 
     def _absence_warnings(self, proposed: SignedRules) -> Diagnostics:

@@ -21,11 +21,20 @@ from smeg.model.devices.device_list import blind_members
 from smeg.model.membership.members import lacks_garbage_collection
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.route_policy import RoutePolicy
+from smeg.model.settings.tags import GUEST, tags_of_device
 from smeg.paths.choice import Reason
 from smeg.problems.daemon import OVERLOADED
 from smeg.problems.exits import EXIT_IPV6_ONLY, EXIT_PAUSED
 from smeg.problems.interfaces import FALLBACK_PORT_USED
-from smeg.problems.members import ADMIN_KEY_ONLY_HERE, DEVICES_UNSEEN, GC_BLOCKED, OLDER_VERSION, RULES_UNCONFIRMED
+from smeg.problems.members import (
+    ADMIN_KEY_ONLY_HERE,
+    DEVICES_UNSEEN,
+    GC_BLOCKED,
+    GUESTS_UNLIMITED,
+    OLDER_VERSION,
+    RULES_UNCONFIRMED,
+    TOO_OLD_FOR_RULES,
+)
 from smeg.problems.tunnels import (
     MEMBER_UNREACHABLE,
     NO_ML_KEM,
@@ -34,6 +43,8 @@ from smeg.problems.tunnels import (
     RELAYS_CAN_READ,
     UDP_BLOCKED,
 )
+from smeg.rules.guests import too_old, too_old_message
+from smeg.rules.signed_rules import SignedRules, rules_of
 
 
 def general_notes(
@@ -52,6 +63,7 @@ def general_notes(
         notes += duplicate_name_notes(view, node)
         notes += conflict_notes(view, node)
         notes += _unconfirmed_rules(view)
+        notes += _guest_notes(view, node)
         notes += _blocked_garbage_collection(view)
         notes += _older_versions(view)
         notes += _unseen_devices(view)
@@ -139,6 +151,36 @@ def _unconfirmed_rules(view: MeshView) -> Iterator[Problem]:
         until = f"{utc_time(view.rules_trial_until):%Y-%m-%d %H:%M:%S} UTC"
         message = f"the access rules of {view.name} are on trial: unless confirmed, they roll back at {until}"
         yield RULES_UNCONFIRMED.problem(message)
+
+
+def _guest_notes(view: MeshView, node: NodeKey) -> Iterator[Problem]:
+    """Only an admin gets these notes, because nobody else can change the rules."""
+    settings = view.facts.settings
+    if settings.are_rules_lost or node not in view.admin_nodes:
+        return
+    signed = rules_of(settings.rules.setting)
+    if signed.uses_non_guests and (older := too_old(view.table.values())):
+        yield TOO_OLD_FOR_RULES.problem(f"the rules of {view.name} deny too much: {too_old_message(older)}")
+    if (cause := _why_guests_are_unlimited(signed, view.name)) and (guests := _guest_names(view)):
+        yield GUESTS_UNLIMITED.problem(f"{cause}: {first_few(guests)}", mesh=view.name)
+
+
+def _why_guests_are_unlimited(signed: SignedRules, mesh: str) -> str:
+    """Empty if they have only the access that rules give them by name."""
+    if signed.text is None:
+        return f"{mesh} has no access rules, so its guests reach everything"
+    if rule := signed.access(()).first_rule_for_all():
+        return f"line {rule.line} of the access rules of {mesh} is for all machines, which includes the guests"
+    return ""
+
+
+def _guest_names(view: MeshView) -> list[str]:
+    settings = view.facts.settings
+    names = [member.record.name for member in view.table.values() if GUEST in settings.tags_of(member)]
+    for peer, device in view.facts.devices.values():
+        if GUEST in tags_of_device(device.primary_peer or peer, device, settings.merged_states):
+            names.append(device.name)
+    return names
 
 
 def _keys_without_backup(views: Collection[MeshView], keys: KeysWithoutBackup) -> Iterator[Problem]:

@@ -17,7 +17,17 @@ from tempfile import mkstemp
 import click
 
 from smeg.cli import output
-from smeg.cli.access.rules_preview import check_rules, confirm_risks, offer_rollback, show_changes, warn_of_lockout
+from smeg.cli.access.rules_preview import (
+    can_ask,
+    check_rules,
+    confirm_guest_access,
+    confirm_guests_of,
+    confirm_risks,
+    offer_rollback,
+    show_changes,
+    warn_of_guests,
+    warn_of_lockout,
+)
 from smeg.cli.output import print_labelled, sanitise, show_rows
 from smeg.cli.parameters import Duration, mesh_argument
 from smeg.cli.program import UNHEALTHY, report, shared_options, show_done, with_settings
@@ -107,6 +117,7 @@ def diff(settings: CliSettings, mesh: str, file: str) -> int:
     result = check_rules(settings, mesh, _read_rules(file))
     settings.show(result, lambda _: _show_preview(file, result))
     warn_of_lockout(result)
+    warn_of_guests(result)
     return UNHEALTHY if result["mistakes"] else 0
 
 
@@ -115,7 +126,7 @@ def diff(settings: CliSettings, mesh: str, file: str) -> int:
 @click.argument("file", type=click.Path(allow_dash=True))
 @_trial_option
 @click.option("--replace", is_flag=True, help="Apply the rules even if another admin has changed the rules meanwhile.")
-@click.option("--yes", is_flag=True, help="Do not ask, even if machines lose access.")
+@click.option("--yes", is_flag=True, help="Do not ask, even if machines lose access or guests gain it.")
 @with_settings
 def apply(settings: CliSettings, mesh: str, file: str, trial: int | None, replace: bool, yes: bool) -> int:
     """Apply the rules in FILE to all members. Run this on an admin.
@@ -133,7 +144,7 @@ def _try_apply(
 ) -> int | None:
     """Validate, preview and apply the rules. Returns the exit status, or None if their text has errors."""
     mesh = arguments["mesh"]
-    result = check_rules(settings, mesh, arguments["text"])
+    result = check_rules(settings, mesh, arguments["text"], arguments.get("bindings"))
     if result["mistakes"] or settings.machine_format is None:
         settings.show(result, partial(_show_preview, file))
     if result["mistakes"]:
@@ -148,7 +159,9 @@ def _try_apply(
     warn_of_lockout(result)
     loses_access = any(not row["gained"] for row in result["changes"])
     has_question = offers_rollback or result["blocks_everything"]
-    if is_at_terminal and settings.machine_format is None and (loses_access or always_ask) and not has_question:
+    may_ask = is_at_terminal and settings.machine_format is None
+    has_asked = confirm_guest_access(result, may_ask, yes)
+    if may_ask and (loses_access or (always_ask and not has_asked)) and not has_question:
         output.confirm("Apply these rules?", abort=True)
     if offers_rollback:
         arguments = {**arguments, "trial": offer_rollback(mesh)}
@@ -236,7 +249,7 @@ def confirm(settings: CliSettings, mesh: str) -> None:
 
 @rules.command()
 @mesh_argument
-@click.option("--yes", is_flag=True, help="Outside a trial, apply the previous rules without asking.")
+@click.option("--yes", is_flag=True, help="Return to the previous rules without asking.")
 @with_settings
 def undo(settings: CliSettings, mesh: str, yes: bool = False) -> int:
     """Return to the previous rules. Run this on an admin.
@@ -244,12 +257,13 @@ def undo(settings: CliSettings, mesh: str, yes: bool = False) -> int:
     This ends a trial from `apply --confirm` at once. Otherwise it shows who would lose and gain access, and asks. A
     second `undo` restores the rules that the first has replaced.
     """
+    confirm_guests_of(settings, mesh, "undo", yes)
     try:
         result = settings.ask(RULES_UNDO({"mesh": mesh}))
     except LocalError as error:
         if error.problem.code != "no-trial":
             raise
-        if yes or (sys.stdin.isatty() and sys.stderr.isatty() and settings.machine_format is None):
+        if yes or can_ask(settings):
             return _apply_previous(settings, mesh, yes)
         message = f"{error.problem.message}, so undoing them needs a confirmation"
         raise LocalError("no-trial", message, "to apply the previous rules, add --yes") from None
@@ -261,9 +275,12 @@ def _apply_previous(settings: CliSettings, mesh: str, yes: bool) -> int:
     if previous["text"] is None:
         if not yes:
             output.confirm("The mesh had no rules before. Allow all traffic again?", abort=True)
+        confirm_guests_of(settings, mesh, "remove", yes)
         result = settings.ask(RULES_REMOVE({"mesh": mesh}))
         return _await_and_show(settings, mesh, result, lambda *_: report("done", NO_RULES))
     request = ApplyRulesRequest(mesh=mesh, text=previous["text"], version=previous["replaces"], strict=True)
+    if bindings := previous.get("bindings"):
+        request["bindings"] = bindings
     if (status := _try_apply(settings, "previous rules", request, yes, always_ask=True)) is None:
         report("hint", f"the previous rules no longer fit the mesh; they are saved in {_save(previous['text'])}")
     return UNHEALTHY if status is None else status
@@ -279,9 +296,11 @@ def _save(text: str) -> str:
 
 @rules.command()
 @mesh_argument
+@click.option("--yes", is_flag=True, help="Do not ask, even if guests gain access.")
 @with_settings
-def remove(settings: CliSettings, mesh: str) -> None:
+def remove(settings: CliSettings, mesh: str, yes: bool = False) -> None:
     """Remove all rules, which allows all traffic again."""
+    confirm_guests_of(settings, mesh, "remove", yes)
     show_done(settings, settings.ask(RULES_REMOVE({"mesh": mesh})), NO_RULES)
 
 

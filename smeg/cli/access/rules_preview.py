@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import sys
+from typing import Literal
 
 import click
 
@@ -11,9 +12,9 @@ from smeg.cli.output import coloured, sanitise
 from smeg.cli.program import report
 from smeg.cli.settings import CliSettings
 from smeg.cli.wrapping import wrapped
-from smeg.commands.rules import RULES_CHECK, CheckedRules, CheckRulesRequest, RulesChange
+from smeg.commands.rules import RULES_CHECK, RULES_PREVIEW, CheckedRules, CheckRulesRequest, RulesChange
 from smeg.edges.system.processes import ssh_login
-from smeg.errors import LocalError
+from smeg.errors import LocalError, suppress_codes
 
 ROLLBACK_SECONDS = 60
 """The delay of the automatic rollback that `rules apply` offers if the rules would end the user's ssh session."""
@@ -21,9 +22,11 @@ _MAX_CHANGES = 20
 """How many losses, and how many gains, are listed."""
 
 
-def check_rules(settings: CliSettings, mesh: str, text: str) -> CheckedRules:
+def check_rules(settings: CliSettings, mesh: str, text: str, bindings: dict[str, str] | None = None) -> CheckedRules:
     """Have the daemon validate the rules, and test them against the user's ssh connection."""
     arguments: CheckRulesRequest = {"mesh": mesh, "text": text}
+    if bindings:
+        arguments["bindings"] = bindings
     if (login := ssh_login()) is not None:
         arguments |= {"client": str(login.client), "server": str(login.server), "port": login.port}
     return settings.ask(RULES_CHECK(arguments))
@@ -54,7 +57,7 @@ def _sentence(row: RulesChange, verb: str) -> str:
         what = f"{row['services']} on {where}"
     else:
         what = f"access to {where}, except for {exceptions}" if exceptions else f"all access to {where}"
-    is_plural = " and " in who
+    is_plural = " and " in who or who == "non-guests"
     return f"{who} {verb if is_plural else verb + 's'} {what}"
 
 
@@ -69,6 +72,42 @@ def confirm_risks(result: CheckedRules, is_interactive: bool) -> None:
         if not is_interactive:
             raise LocalError("unconfirmed", risk, "add --yes if that is intended")
         output.confirm(f"{risk}. Is that intended?", abort=True)
+
+
+def warn_of_guests(result: CheckedRules) -> None:
+    gains = result.get("guest_changes", [])
+    for row in gains[:_MAX_CHANGES]:
+        report("warning", f"guests are not limited: {_sentence(row, 'gain')}")
+    if len(gains) > _MAX_CHANGES:
+        report("warning", f"that is {_MAX_CHANGES} of {len(gains)} gains of guests")
+    if gains:
+        report("hint", "rules with `from: non-guests` leave them out; see `smeg-cli manual acls`")
+
+
+def confirm_guest_access(result: CheckedRules, may_ask: bool, yes: bool) -> bool:
+    """Warn of what guests gain without being named, and ask. Returns whether it has asked. Raises `LocalError`."""
+    gains = result.get("guest_changes", [])
+    needs_consent = bool(gains) and not yes
+    # Other meshes may have used the tag `guest` before it had a meaning, and their scripts must keep working.
+    if needs_consent and not may_ask and result.get("replaces_non_guests"):
+        message = f"guests would gain access: {_sentence(gains[0], 'gain')}"
+        raise LocalError("unconfirmed", message, "add --yes if that is intended")
+    warn_of_guests(result)
+    if needs_consent and may_ask:
+        output.confirm("Go on, although guests gain this access?", abort=True)
+        return True
+    return False
+
+
+def confirm_guests_of(settings: CliSettings, mesh: str, change: Literal["remove", "undo"], yes: bool) -> None:
+    """`confirm_guest_access` for the removal of the rules, or for the rollback of their trial."""
+    with suppress_codes("unknown-command", "no-trial"):  # The daemon is older, or there is nothing to roll back.
+        result = settings.ask(RULES_PREVIEW({"mesh": mesh, "change": change}))
+        confirm_guest_access(result, can_ask(settings), yes)
+
+
+def can_ask(settings: CliSettings) -> bool:
+    return sys.stdin.isatty() and sys.stderr.isatty() and settings.machine_format is None
 
 
 def warn_of_lockout(result: CheckedRules) -> None:

@@ -99,7 +99,7 @@ class MeshRules(Behaviour):
     def _checked_rules(self, state: MergedState, arguments: ApplyRulesRequest) -> SignedRules:
         """Raises `LocalError` if the rules have errors, or if a member is too old for them."""
         text = arguments["text"]
-        current = rules_of(state.setting)
+        current = rules_of(state.setting).with_bindings(arguments.get("bindings", {}))
         inventory = self._directory.inventory.at(self._wall())
         entities = with_absent_hosts(known_entities(inventory.facts), inventory, text, current)
         past_and_present_ids = map(node_id, self._directory.all_known_nodes())

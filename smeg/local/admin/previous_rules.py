@@ -12,9 +12,12 @@ from smeg.errors import LocalError
 from smeg.local.changes import Change
 from smeg.local.command_handlers import method_handles
 from smeg.local.context import Behaviour, MeshContext
+from smeg.model.settings.rules_value import MAX_UNPACKED
 from smeg.model.settings.settings_in_force import SettingsInForce
 from smeg.replacing import replace
-from smeg.rules.signed_rules import SignedRules, pack, rules_of, unpack
+from smeg.rules.entities import as_network, host_name_resolver, known_entities
+from smeg.rules.parser import PREFIXES
+from smeg.rules.signed_rules import DENY_ALL, SignedRules, pack, rules_of, unpack
 from smeg.schedule import Schedule
 
 
@@ -41,8 +44,13 @@ class RulesHistory(Behaviour):
             return
         if (rules.text is not None or any(self._history)) and not self._context.authority.is_admin():
             self._history = ()
-        elif (value := pack(SignedRules(rules.without_version().as_written))) not in self._history[-1:]:
-            self._history = (*self._history[-1:], value)
+            return
+        text = rules.without_version().as_written
+        hosts = {name: ids for name, ids in rules.names.items() if _is_host_name(name)}
+        # Binding the same text to other machines is no step that `rules undo` could take back.
+        is_same_text = bool(self._history) and _text_of(self._history[-1]) == text
+        earlier = self._history[-2:-1] if is_same_text else self._history[-1:]
+        self._history = (*earlier, pack(SignedRules(text, hosts), longest=MAX_UNPACKED))
 
     @method_handles(PREVIOUS_RULES)
     def previous(self, arguments: InMesh) -> Change[PreviousRules]:
@@ -52,4 +60,23 @@ class RulesHistory(Behaviour):
         except ValueError:
             message = "the rules are not on trial, and this machine has saved no earlier ones"
             raise LocalError("no-trial", message, "try another admin, or run `smeg-cli rules edit`") from None
-        return Change(response={"text": previous.text, "replaces": current.version if current is not None else 0})
+        response: PreviousRules = {"text": previous.text, "replaces": current.version if current is not None else 0}
+        if bindings := self._vacant_names(previous):
+            response["bindings"] = bindings
+        return Change(response=response)
+
+    def _vacant_names(self, rules: SignedRules) -> dict[str, str]:
+        """The id for each name in the rules that no machine has now, as after a `rename`."""
+        resolver = host_name_resolver(known_entities(self._context.facts))
+        return {name: ids[0] for name, ids in rules.names.items() if ids and not resolver.meanings(name)}
+
+
+def _is_host_name(name: str) -> bool:
+    return not name.startswith(PREFIXES) and as_network(name) is None
+
+
+def _text_of(value: bytes) -> str | None:
+    try:
+        return unpack(value).text
+    except ValueError:
+        return DENY_ALL.text
