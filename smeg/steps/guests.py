@@ -106,9 +106,8 @@ def plan_guest(ask: Ask, request: GuestRequest) -> GuestPlan:
     draft = draft_guest_rule(text, names, tags, reach)
     checked = _check(ask, mesh, draft.text)
     _check_enforceable(checked)
-    _check_same_meaning(ask, mesh, text, names[0], reach)
+    warnings += _check_own_lines(ask, mesh, text, names[0], reach)
     warnings += map(_further_access, draft.further)
-    warnings += (Problem("rules-warning", each["message"], "see `smeg-cli rules show`") for each in checked["warnings"])
     return {
         "text": draft.text,
         "version": current["version"],
@@ -140,8 +139,9 @@ def _check_daemon(ask: Ask, mesh: str) -> None:
         raise LocalError("daemon-outdated", message, "run `smeg-cli service restart`")
 
 
-def _check_same_meaning(ask: Ask, mesh: str, text: str, source: str, reach: Sequence[Reach]) -> None:
-    """Names keep the meaning that they have in the current rules, but the user means those who have them now."""
+def _check_own_lines(ask: Ask, mesh: str, text: str, source: str, reach: Sequence[Reach]) -> list[Problem]:
+    """The warnings about her destinations. Raises `LocalError` if the current rules bind one of these names to another
+    machine than the one that has it now, because she would reach the wrong one."""
     groups = read(text).rules.groups
     own_lines = "allow: []"
     for each in reach:
@@ -152,6 +152,9 @@ def _check_same_meaning(ask: Ask, mesh: str, text: str, source: str, reach: Sequ
     if moved := checked["moved"]:
         message = f"in the current rules, these names stand for others than those who have them now: {', '.join(moved)}"
         raise LocalError("bad-rules", message, f"nothing was changed; to update them, run `{command_to_rebind(mesh)}`")
+    # It is normal that she has no machine yet.
+    messages = (each["message"] for each in checked["warnings"] if not each["message"].startswith(f"{source}:"))
+    return [Problem("rules-warning", message, "see `smeg-cli rules show`") for message in messages]
 
 
 def _check_no_mistakes(checked: CheckedRules) -> None:

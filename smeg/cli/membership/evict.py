@@ -8,6 +8,7 @@ from __future__ import annotations
 import sys
 import time
 from collections.abc import Iterable, Mapping
+from contextlib import suppress
 from typing import Literal
 
 import click
@@ -22,7 +23,7 @@ from smeg.cli.settings import CliSettings
 from smeg.commands.members import EVICT, EVICTION_PROGRESS, FORGET, Evicted, EvictionProgress, ForgetRequest, Forgotten
 from smeg.commands.meshes import DEVICES_LOST
 from smeg.commands.values import NodeName
-from smeg.errors import suppress_codes
+from smeg.errors import LocalError
 from smeg.model.settings.owners import SIGNED_IN, WHO_IS_WHO
 from smeg.steps.owners import EvictedOwner, access_of, end_access, rules_naming
 from smeg.steps.polling import poll_until
@@ -133,7 +134,7 @@ def evict_owner(settings: CliSettings, mesh: str, owner: str, reason: str, yes: 
     if will_ask:
         names = [each["name"] for each in access.machines] + [f"the token {each['id']}" for each in access.tokens]
         names += [f"the admin role of {each['name']}" for each in access.admin_roles]
-        with suppress_codes("rules-lost"):  # The result reports that.
+        with suppress(LocalError):  # Unreadable rules must not prevent an eviction. Its result reports them.
             for rule in rules_naming(settings.ask, mesh, access):
                 report("note", f"line {rule['line']} of the rules names this person, and stays: {rule['text']}")
         confirm(f"End the access of {', '.join(names)} permanently?", abort=True)
