@@ -15,8 +15,8 @@ def test_release_9_joins_as_a_guest_and_adopts_a_renewal(world, tmp_path_factory
     admin.call("new-mesh", name="home")
     old.call("join-mesh", token=admin.call("invite", mesh="home", owner="priya", tags=["guest"])["token"])
     until("it is known", lambda: "old" in admin.members("home"))
-    admin.call("grant", mesh="home", node="old", prefixes=["2001:db8:1::/48"])
-    until("it has adopted the renewal", lambda: admin.members("home")["old"]["prefixes"])
+    admin.call("grant", mesh="home", node="old", prefixes=["10.9.0.0/24"])
+    until("it has adopted the renewal", lambda: old.members("home")["old"]["rights"]["prefixes"])
     old.wait_until_it_pings(admin.members("home")["admin"]["address"])
     assert ["guest" in node.members("home")["old"]["tags"] for node in (admin, old)] == [True, True]
 

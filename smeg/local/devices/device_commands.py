@@ -97,6 +97,7 @@ class DeviceCommands:
         new = tags_for_new_machine(self._context, arguments)
         documents, _ = change_tags(self._context, self._context.directory.own, added, new.tags)
         change = self._save_new(others, added, documents)
+        assert change.response is not None
         return replace(change, response={**change.response, **access_of_new(self._context, new)})
 
     @method_handles(commands.PREPARE_DEVICE)
