@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Annotated, NotRequired, TypedDict
+from typing import Annotated, Literal, NotRequired, TypedDict
 
 from fastapi import APIRouter, Request
 
@@ -11,21 +11,25 @@ from smeg.api.operations import operation
 from smeg.commands.declaration import Http
 from smeg.commands.rules import (
     ALLOWED,
+    MAX_RULES_VERSION,
     MAX_TRIAL_SECONDS,
+    PREVIOUS_RULES,
     RULES_APPLY,
     RULES_CHECK,
+    RULES_PREVIEW,
     Allowed,
     AppliedRules,
     CheckedRules,
-    CheckRulesRequest,
     Connection,
+    OpenConnection,
     ProposedRules,
     RulesText,
 )
-from smeg.commands.values import Constraints
+from smeg.commands.values import Constraints, InMesh
 from smeg.errors import LocalError
 from smeg.rules.editing import with_rule
 from smeg.rules.parser import read
+from smeg.steps.rules_undo import preview_previous, restore_previous
 
 router = APIRouter()
 
@@ -46,9 +50,28 @@ class CheckedForClient(CheckedRules):
 @operation(router, Http("POST /meshes/{mesh}/rules/check"))
 def check_rules(daemon: Daemon, arguments: RulesText, request: Request) -> CheckedForClient:
     """Find errors in new rules, and the access that members would gain or lose by them. Nothing is changed."""
-    client, (server, port) = request.scope["client"][0], request.scope["server"]
-    check_request: CheckRulesRequest = {**arguments, "client": client, "server": server, "port": port}
-    checked = daemon.ask(RULES_CHECK(check_request))
+    return _for_client(daemon.ask(RULES_CHECK({**arguments, **_connection(request)})), request)
+
+
+class PreviewRequest(InMesh):
+    change: Literal["remove", "undo"]
+    """`remove` stands for removing all rules, and `undo` for rolling back those that are on trial."""
+
+
+@operation(router, Http("GET /meshes/{mesh}/rules/preview"))
+def preview_rules(daemon: Daemon, arguments: PreviewRequest, request: Request) -> CheckedForClient:
+    """The access that members would gain or lose if the rules were removed, or their trial were rolled back."""
+    return _for_client(daemon.ask(RULES_PREVIEW({**arguments, **_connection(request)})), request)
+
+
+def _connection(request: Request) -> OpenConnection:
+    server, port = request.scope["server"]
+    return {"client": request.scope["client"][0], "server": server, "port": port}
+
+
+def _for_client(checked: CheckedRules, request: Request) -> CheckedForClient:
+    client = request.scope["client"][0]
+    port = request.scope["server"][1]
     message = f"the rules would block this browser or script: they deny {client} access to TCP port {port}"
     lockout = Lockout(client=client, port=port, message=message)
     return {**checked, "lockout": lockout if checked.get("ends_connection") else None}
@@ -88,9 +111,13 @@ def draft_rules(daemon: Daemon, arguments: DraftRequest) -> Draft:
     return {"text": text, "line": line, "groups": list(read(text).rules.groups)}
 
 
-class NewRules(ProposedRules):
+class Trial(TypedDict):
     confirm_within: NotRequired[Annotated[int, Constraints("duration", 1, MAX_TRIAL_SECONDS, example=60)] | None]
     """Roll the rules back after this time, unless an admin confirms them."""
+
+
+class NewRules(ProposedRules, Trial):
+    pass
 
 
 @operation(router, Http("PUT /meshes/{mesh}/rules"))
@@ -99,6 +126,34 @@ def apply_rules(daemon: Daemon, arguments: NewRules) -> AppliedRules:
     proposed: ProposedRules = arguments
     # `trial` is the command's name for `confirm_within`. The daemon fills `meshes` with its meshes' names, by id.
     return daemon.ask(RULES_APPLY({**proposed, "trial": arguments.get("confirm_within"), "meshes": {}}))
+
+
+class CheckedPreviousRules(TypedDict):
+    text: str | None
+    """The rules in YAML, or null if the mesh had none."""
+    replaces: int
+    """The version of the current rules."""
+    check: CheckedForClient
+    """What a return to these rules would change."""
+
+
+@operation(router, Http("GET /meshes/{mesh}/rules/previous"))
+def previous_rules(daemon: Daemon, arguments: InMesh, request: Request) -> CheckedPreviousRules:
+    """The rules that this admin last saw in force before the current ones, and who would lose and gain by them."""
+    previous = daemon.ask(PREVIOUS_RULES(arguments))
+    checked = preview_previous(daemon.ask, arguments["mesh"], previous, _connection(request))
+    return {"text": previous["text"], "replaces": previous["replaces"], "check": _for_client(checked, request)}
+
+
+class RestoreRequest(InMesh, Trial):
+    replaces: Annotated[int, Constraints(low=0, high=MAX_RULES_VERSION, example=1)]
+    """The version of the current rules. The request is refused if another one is in force."""
+
+
+@operation(router, Http("POST /meshes/{mesh}/rules/restore"))
+def restore_rules(daemon: Daemon, arguments: RestoreRequest) -> AppliedRules:
+    """Return to the previous rules, outside a trial. Needs the mesh's admin key on this node."""
+    return restore_previous(daemon.ask, arguments["mesh"], arguments["replaces"], arguments.get("confirm_within"))
 
 
 @operation(router, Http("GET /allowed"))

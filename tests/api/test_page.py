@@ -484,12 +484,12 @@ def test_an_admin_tries_rules_before_all_members_enforce_them(
         page.get_by_role("button", name="Line 3").click()
         assert page.evaluate("getSelection().toString()") == WRONG_RULES.splitlines()[2]
 
-        # The first press shows what would change.
+        # It asks before a machine loses access.
         rules_text(page).fill(RIGHT_RULES)
         press(page, "Apply")
-        page.get_by_text("cy will lose everything on all").wait_for()
+        page.get_by_role("dialog").get_by_text("cy will lose everything on all").wait_for()
         assert rules() is None
-        page.get_by_label("Roll back after").check()
+        page.get_by_role("dialog").get_by_label("Roll back after").check()
         press(page, "Apply")
         page.get_by_text("Version 1 is on trial").wait_for()
         press(page, "Keep")
@@ -509,8 +509,10 @@ def test_an_admin_tries_rules_before_all_members_enforce_them(
         press(page, "Check")
         page.get_by_text("What would change").wait_for()
         press(page, "Apply")
-        page.get_by_role("alert").get_by_text("another admin has changed the rules").wait_for()
+        page.get_by_role("dialog").wait_for()
         press(page, "Apply")
+        page.get_by_role("alert").get_by_text("another admin has changed the rules").wait_for()
+        press(page, "Replace")
         page.get_by_text("Version 4 by ada").wait_for()
 
         # The same holds for a change on the page's own admin.
@@ -521,10 +523,11 @@ def test_an_admin_tries_rules_before_all_members_enforce_them(
         page.get_by_text("Nobody gains or loses access").wait_for()
         press(page, "Apply")
         page.get_by_role("alert").get_by_text("the rules have changed since").wait_for()
-        press(page, "Apply")
+        press(page, "Replace")
         page.get_by_text("Version 6 by ada").wait_for()
 
         press(page, "Remove all rules")
+        page.get_by_role("dialog").wait_for()
         assert rules() is not None
         press(page, "Remove all rules")
         page.get_by_text("No rules. All traffic between members is allowed.").wait_for()

@@ -1,10 +1,11 @@
-"""The form in the tab Rules writes rules that a real daemon accepts."""
+"""The tab Rules writes rules that a real daemon accepts, asks before it changes who has access, and can undo that."""
 
 import pytest
 
 from tests.api.api_service import api_service
 from tests.api.pages import open_rules, opened, press, rules_text
 from tests.helpers.loopback import daemon_factory, form_mesh
+from tests.helpers.nodes import wait_for
 
 pytestmark = pytest.mark.long
 
@@ -12,9 +13,16 @@ pytestmark = pytest.mark.long
 def add_rule(page, source, destination, ports):
     page.locator("[name=source]").select_option(source)
     page.locator("[name=destination]").select_option(destination)
-    page.locator("[name=service]").select_option("custom")
+    page.get_by_role("combobox", name="Ports").select_option("custom")
     page.get_by_label("Port numbers").fill(ports)
     press(page, "Add rule")
+
+
+def confirm(page, button, reason):
+    """Press a button, and then the one of the same name in the dialog that gives this reason for asking."""
+    press(page, button)
+    page.get_by_role("dialog").get_by_text(reason).first.wait_for()
+    press(page, button)
 
 
 def test_the_form_adds_rules_and_keeps_the_text(browser, tmp_path):
@@ -26,11 +34,11 @@ def test_the_form_adds_rules_and_keeps_the_text(browser, tmp_path):
         node = ada.members("home")["all"]["node"]
         with api_service(ada.socket) as api, opened(browser, api, refused=[400]) as page:
             open_rules(page)
-            # The rule of the example gives way, and a member that is called `all` does not stand for everybody.
+            # Non-guests keep their access, and a member that is called `all` does not stand for everybody.
             add_rule(page, node, "ada", "22, 8000 - 8100")
-            page.get_by_text("What would change").wait_for()
+            page.get_by_text("keeps the access of all machines without the tag").wait_for()
             rules = [line for line in rules_text(page).input_value().splitlines() if line.startswith("  -")]
-            assert rules == [f"  - {{from: {node}, to: ada, ports: [22, 8000-8100]}}"]
+            assert rules == ["  - {from: non-guests}", f"  - {{from: {node}, to: ada, ports: [22, 8000-8100]}}"]
 
             mine = "groups:\n  büro: ada  # <b>mine</b>\nallow:\n- from: ada\n"
             rules_text(page).fill(mine)
@@ -40,7 +48,72 @@ def test_the_form_adds_rules_and_keeps_the_text(browser, tmp_path):
             add_rule(page, "büro", "internet", "443")
             page.get_by_text("What would change").wait_for()
             assert page.locator(".lockout").count() == 0
-            press(page, "Apply")
+            confirm(page, "Apply", "will lose")
             page.get_by_text("Version 1 by ada").wait_for()
             added = "- {from: büro, to: internet, ports: 443}\n"
             assert ada.ask("rules", mesh="home")["text"] == f"{mine}{added}# version: 1\n"
+
+
+def test_it_asks_before_a_guest_gains_access_and_undoes_changes(browser, tmp_path):
+    with daemon_factory() as make:
+        ada, nas, priya = (make(tmp_path / name) for name in ("ada", "nas", "priya"))
+        for daemon in (ada, nas, priya):
+            daemon.start()
+        form_mesh("home", ada, nas, priya)
+        ada.does("grant", "priya", "--tag", "guest")
+
+        def reaches_ada(source):
+            return ada.ask("why", source=source, destination="ada", port="80")["allowed"]
+
+        with api_service(ada.socket) as api, opened(browser, api, refused=[409]) as page:
+            dialog = page.get_by_role("dialog")
+            open_rules(page)
+            add_rule(page, "priya", "nas", "22")
+            page.get_by_text("What would change").wait_for()
+            # A preview is no confirmation.
+            press(page, "Apply")
+            dialog.get_by_text("priya will lose").first.wait_for()
+            press(page, "Cancel")
+            assert reaches_ada("priya")
+            confirm(page, "Apply", "priya will lose")
+            page.get_by_text("Version 1 by ada").wait_for()
+            assert reaches_ada("nas")
+            assert not reaches_ada("priya")
+
+            press(page, "Remove all rules")
+            dialog.get_by_text("Guests would gain access").wait_for()
+            press(page, "Cancel")
+            confirm(page, "Undo", "The mesh had no rules before")
+            page.get_by_text("No rules. All traffic").wait_for()
+            assert reaches_ada("priya")
+            # The previous rules mean the same machine after it was renamed.
+            nas.does("rename", "vault")
+            wait_for("ada knows the name", lambda: "vault" in ada.members("home"), 20)
+            confirm(page, "Undo", "priya will lose")
+            page.get_by_text("Version 3 by ada").wait_for()
+            assert not reaches_ada("priya")
+
+            add_rule(page, "all", "ada", "80")
+            page.get_by_text("Guests would gain access").wait_for()
+            confirm(page, "Apply", "Guests would gain access")
+            page.get_by_text("Version 4 by ada").wait_for()
+
+            ada.does("rules", "apply", "-", "--yes", "--confirm", "10m", input="allow: [{from: ada}]\n")
+            confirm(page, "Roll back", "Guests would gain access")
+            page.get_by_text("The rules were rolled back").wait_for()
+
+            # An undo applies only what its dialog has shown.
+            press(page, "Undo")
+            dialog.wait_for()
+            ada.does("rules", "apply", "-", "--yes", input="allow: [{from: vault}]\n")
+            press(page, "Undo")
+            dialog.get_by_text("the rules have changed since").wait_for()
+            assert not reaches_ada("priya")
+            press(page, "Cancel")
+
+            ada.does("rules", "apply", "-", "--yes", input="allow: [{from: ada}]\n")
+            ada.does("evict", "vault", "--yes")
+            press(page, "Undo")
+            dialog.get_by_text("The previous rules no longer fit the mesh").wait_for()
+            press(page, "Edit them")
+            assert rules_text(page).input_value().startswith("allow: [{from: vault}]")

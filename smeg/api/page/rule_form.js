@@ -4,6 +4,8 @@ import { choice, field, form, setOptions } from "./dialog.js";
 import { readable } from "./names.js";
 import { collator, h, splitWords } from "./words.js";
 
+const NON_GUESTS = "non-guests";
+const KEYWORDS = ["all", NON_GUESTS, "internet"];
 const CUSTOM = "custom";
 const PORTS = [
   ["ssh", "SSH (22)"],
@@ -21,22 +23,9 @@ const PORTS = [
 export function ruleForm(world, mesh, add) {
   const source = h("select", { name: "source", required: true });
   const destination = h("select", { name: "destination", required: true });
-  const service = choice("service", PORTS);
-  const typed = h("input", { name: "ports", placeholder: "443, 8000-8100, 53/udp", autocomplete: "off" });
-  const custom = field("Port numbers", typed, "A number without a protocol means TCP and UDP.");
-  const adapt = () => {
-    typed.required = service.value === CUSTOM;
-    custom.hidden = !typed.required;
-  };
-  service.addEventListener("change", adapt);
-  adapt();
-  const fields = [field("Source", source), field("Destination", destination), field("Ports", service), custom];
-  const send = () => {
-    const ports = splitWords(typed.required ? typed.value.replace(/\s*([-/])\s*/g, "$1") : service.value);
-    // An empty list would allow all traffic.
-    if (typed.required && !ports.length) throw new Error("Enter at least one port.");
-    return add({ source: source.value, destination: destination.value, ports });
-  };
+  const ports = portsField("ports");
+  const fields = [field("Source", source), field("Destination", destination), ...ports.fields];
+  const send = () => add({ source: source.value, destination: destination.value, ports: ports.values() });
   const refresh = (groups, people) => {
     const { sources, destinations } = choices(world, mesh, groups, people);
     setOptions(source, [["", "Choose a source"]], sources);
@@ -45,13 +34,33 @@ export function ruleForm(world, mesh, add) {
   return { element: form(fields, "Add rule", send, { kind: null }), refresh };
 }
 
+// `values()` gives the chosen ports, and none for all traffic. `name` is that of the typed ports in the form.
+export function portsField(name = null) {
+  const service = choice(null, PORTS);
+  const typed = h("input", { name, placeholder: "443, 8000-8100, 53/udp", autocomplete: "off" });
+  const custom = field("Port numbers", typed, "A number without a protocol means TCP and UDP.");
+  const adapt = () => {
+    typed.required = service.value === CUSTOM;
+    custom.hidden = !typed.required;
+  };
+  service.addEventListener("change", adapt);
+  adapt();
+  const values = () => {
+    const ports = splitWords(typed.required ? typed.value.replace(/\s*([-/])\s*/g, "$1") : service.value);
+    // An empty list would allow all traffic.
+    if (typed.required && !ports.length) throw new Error("Enter at least one port.");
+    return ports;
+  };
+  return { fields: [field("Ports", service), custom], values };
+}
+
 // The machines of a mesh, each with the `word` by which rules name it. That is its id or its address if its name would
 // mean something else: a keyword, a group or several machines.
 export function machinesIn(world, mesh, groups) {
   const rows = [...world.nodes.values()].flatMap((node) => node.rows.get(mesh.id) ?? []);
   const labelOf = (row) => row.label ?? row.name;
   const uses = new Map();
-  for (const name of ["all", "internet", ...groups, ...rows.flatMap((row) => [labelOf(row), row.alias])])
+  for (const name of [...KEYWORDS, ...groups, ...rows.flatMap((row) => [labelOf(row), row.alias])])
     uses.set(name, (uses.get(name) ?? 0) + 1);
   return rows.map((row) => {
     if (uses.get(labelOf(row)) === 1) return { row, word: readable(labelOf(row)), title: readable(row.name) };
@@ -64,11 +73,13 @@ export function machinesIn(world, mesh, groups) {
 const userWord = ({ id, name, title }) => (title === name ? `user:${readable(name)}` : `tag:${id}`);
 
 // Each list has pairs of a heading and its options.
-function choices(world, mesh, groups, people) {
+export function choices(world, mesh, groups, people) {
   const machines = machinesIn(world, mesh, groups);
   const sorted = (options) => options.sort((one, other) => collator.compare(one[1], other[1]));
   const listed = (names) => sorted([...new Set(names)].map((name) => [readable(name), readable(name)]));
-  const all = ["all", "All machines and subnets"];
+  const general = [["all", "All machines and subnets"]];
+  // A group of that name takes precedence.
+  if (!groups.includes(NON_GUESTS)) general.push([NON_GUESTS, "All except guests"]);
   const shared = [
     ["Groups", listed(groups)],
     ["People", people.map((one) => [userWord(one), readable(`user:${one.title}`)])],
@@ -79,7 +90,7 @@ function choices(world, mesh, groups, people) {
   const own = people.length ? [["user:self", "The machines of the source's owner"]] : [];
   const others = world.meshes.filter((other) => other.id !== mesh.id).map((other) => `mesh:${other.name}`);
   return {
-    sources: [["General", [all]], ...shared, ["Other meshes", listed(others)]],
-    destinations: [["General", [all, ["internet", "The internet, through an exit node"], ...own]], ...shared],
+    sources: [["General", general], ...shared, ["Other meshes", listed(others)]],
+    destinations: [["General", [...general, ["internet", "The internet, through an exit node"], ...own]], ...shared],
   };
 }

@@ -1,17 +1,28 @@
 // The tab "Rules": shows who may reach whom, checks and applies new rules, and says which members enforce them.
 
 import { NO_CONNECTION } from "./client.js";
-import { form, requestButton } from "./dialog.js";
+import { close, form, open, requestButton } from "./dialog.js";
 import { Editor } from "./editor.js";
 import { card, hint } from "./panel.js";
 import { machinesIn, ruleForm } from "./rule_form.js";
-import { changes, currentRules, difference, enforcing, lockedOut, lockoutWarning, mistakes } from "./rules_parts.js";
-import { h, sleep } from "./words.js";
+import {
+  changes,
+  currentRules,
+  difference,
+  enforcing,
+  firstRuleNote,
+  hasFindings,
+  isRisky,
+  lockedOut,
+  lockoutWarning,
+  mistakes,
+} from "./rules_parts.js";
+import { capitalized, h, sleep } from "./words.js";
 
-const ALLOW_ALL = "  - {from: all}  # allows everything\n";
+const EXAMPLE_RULE = "  - {from: all}  # allows everything\n";
 const EXAMPLE = `# Everything that no rule allows is denied.
 allow:
-${ALLOW_ALL}
+${EXAMPLE_RULE}
 # Examples. Assign tags in the tab Machines.
 # groups:
 #   admins: [ada, bo]
@@ -51,14 +62,14 @@ class Rules {
     this.people = [];
     this.lockout = null; // how the previewed text would block this browser
     this.previewed = null; // the text whose effects the user has seen
-    this.warned = ""; // the button that has shown a warning, and acts if it is pressed again
     this.editor = new Editor("text", "Rules", () => this.#typed());
     this.state = h("div", { class: "standing", role: "status" });
     this.other = h("details", {});
     this.result = h("div", { class: "result", role: "status" });
     this.members = h("section", { class: "enforcing", "aria-label": "Who enforces the rules" });
-    this.rollBack = h("input", { name: "trial", type: "checkbox" });
-    this.trial = h("label", { class: "check" }, this.rollBack, `Roll back after ${TRIAL} s, unless I press Keep`);
+    this.trial = trialField(false);
+    this.rollBack = this.trial.querySelector("input");
+    this.undoing = press("undo", "Undo");
     this.removal = press("remove", "Remove all rules", "danger");
     this.adding = ruleForm(world, mesh, (rule) => this.add(rule));
     this.editor.field.addEventListener("change", () => this.#findGroups());
@@ -77,12 +88,8 @@ class Rules {
     this.present = present;
     this.editor.value = this.draft ?? textOf(present);
     const fields = [this.state, this.editor.element, this.other, this.result, this.trial];
-    const act = async ({ press: name = "apply", text }) => {
-      const warned = this.warned === name;
-      this.warned = "";
-      await this[name](text, warned);
-    };
-    this.main.append(form(fields, "Apply", act, { beside: [this.removal, press("check", "Check")] }));
+    const act = ({ press: name = "apply", text }) => this[name](text);
+    this.main.append(form(fields, "Apply", act, { beside: [this.removal, this.undoing, press("check", "Check")] }));
     this.enforcement = card("Enforcement", this.members);
     const about = hint("The rule is added to the YAML. It takes effect when you press Apply.");
     this.side.append(card("Add a rule", about, this.adding.element), this.enforcement);
@@ -110,7 +117,7 @@ class Rules {
     else sessionStorage.setItem(this.path, text);
   }
 
-  // The actions of the buttons. `warned` is true if the previous press, of the same button, only showed a warning.
+  // The actions of the buttons.
 
   async check(text) {
     const found = await this.client.request("POST", `${this.path}/check`, { text });
@@ -129,72 +136,152 @@ class Rules {
   // Adds a rule to the text, and shows what the text would change.
   async add(rule) {
     const typed = this.editor.value;
-    // Beside the rule of the example, no other rule would have an effect.
-    const text = this.present.text === null ? typed.replace(ALLOW_ALL, "") : typed;
+    const isFirst = this.present.text === null && typed.includes(EXAMPLE_RULE);
+    const first = isFirst ? await this.client.get(`${this.path}/first`) : null;
+    // Beside the example's rule no other has an effect, and without it everybody else would lose all access.
+    const text = first ? typed.replace(EXAMPLE_RULE, first.text.replace("allow:\n", "")) : typed;
     const draft = await this.client.request("POST", "/rule-drafts", { text, ...rule });
     if (this.editor.value !== typed) throw new Error("The text has changed meanwhile. Add the rule again.");
     this.editor.value = draft.text;
     this.#typed();
     this.editor.reveal(draft.line);
     await this.check(draft.text);
+    if (first) this.result.append(firstRuleNote(first.older));
     this.result.scrollIntoView({ block: "nearest" });
   }
 
-  #warning({ client: address, port }) {
+  // `canAdd` is false for rules that are not the editor's.
+  #warning({ client: address, port }, canAdd = true) {
     const machines = machinesIn(this.world, this.mesh, this.groups);
     const own = machines.find(({ row }) => [row.address, row.ipv4].includes(address));
     const source = own?.word ?? address;
     const destination = machines.find(({ row }) => row.self).word;
     const add = () => this.add({ source, destination, ports: [`${port}/tcp`] });
-    const allow = requestButton("Add a rule that keeps my access", add, () => {});
+    const allow = canAdd ? requestButton("Add a rule that keeps my access", add, () => {}) : null;
     return lockoutWarning(own?.title ?? address, this.world.ownName, port, allow);
   }
 
-  // If somebody gains or loses anything, the first press shows that, and the second one applies the rules.
-  async apply(text, warned) {
-    if (this.previewed !== text) {
-      const found = await this.check(text);
-      if (found.mistakes.length) return;
-      if (found.lockout || [found.changes, found.unable, found.warnings, found.moved].some((rows) => rows.length)) {
-        this.result.append(h("p", {}, "Press Apply again to confirm."));
-        return;
-      }
-    }
-    const trial = this.rollBack.checked ? TRIAL : null;
-    const body = { text, strict: true, replace: warned, confirm_within: trial };
-    // The rules may end the connection before the answer arrives.
-    const notice = this.lockout && lockedOut(this.world.ownName, trial);
-    if (notice) this.result.replaceChildren(notice);
+  async apply(text) {
+    const hasSeenPreview = this.previewed === text;
+    // Members may have joined since the preview.
+    const found = await this.check(text);
+    if (found.mistakes.length) return;
+    const needsConfirmation = isRisky(found) || (hasFindings(found) && !hasSeenPreview);
+    if (!needsConfirmation) return this.#send(text, this.rollBack.checked);
+    const warning = found.lockout ? [this.#warning(found.lockout)] : [];
+    this.#ask("Apply these rules?", "Apply", found, [warning, changes(found, this.#chooser())], (values) =>
+      this.#send(text, Boolean(values.trial)),
+    );
+  }
+
+  // Applies the text. If the rules have changed since the version on which it is based, it asks first.
+  async #send(text, isTrial, replace = false) {
+    const body = { text, strict: true, replace, confirm_within: isTrial ? TRIAL : null };
     try {
-      await this.#changed(await this.client.request("PUT", this.path, body), notice);
+      await this.#change("PUT", this.path, body, this.lockout);
     } catch (error) {
-      if (notice && error.code === NO_CONNECTION.code) return;
-      notice?.remove();
       if (error.code !== "rules-changed") throw error;
       await this.#refresh();
-      await this.check(text);
-      this.warned = "apply";
-      throw Object.assign(error, { hint: "Compare them with yours. To replace them, press Apply again." });
+      const found = await this.check(text);
+      if (found.mistakes.length) return close();
+      const conflict = h("p", { class: "wrong", role: "alert" }, `${capitalized(error.message)}.`);
+      const warning = found.lockout ? [this.#warning(found.lockout)] : [];
+      const parts = [conflict, warning, changes(found, this.#chooser())];
+      this.rollBack.checked ||= isTrial;
+      this.#ask("Replace the other change?", "Replace", found, parts, (values) =>
+        this.#send(text, Boolean(values.trial), true),
+      );
     }
   }
 
   async keep() {
-    await this.#changed(await this.client.request("POST", `${this.path}/confirm`));
+    await this.#change("POST", `${this.path}/confirm`);
   }
 
+  async endTrial() {
+    const rollBack = () => this.#change("POST", `${this.path}/undo`);
+    const found = await this.client.get(`${this.path}/preview?change=undo`);
+    if (!found.guest_changes.length) return rollBack();
+    open("Roll the rules back?", [preview(changes(found, null, null))], "Roll back", rollBack, true);
+  }
+
+  // Returns to the rules that were in force before the current ones.
   async undo() {
-    await this.#changed(await this.client.request("POST", `${this.path}/undo`));
+    const { text, replaces, check: found } = await this.client.get(`${this.path}/previous`);
+    if (found.mistakes.length) return this.#offerToEdit(text, found);
+    const restore = async ({ trial }) => {
+      const body = { replaces, confirm_within: trial ? TRIAL : null };
+      await this.#change("POST", `${this.path}/restore`, body, found.lockout);
+    };
+    if (text === null) return this.#askToAllowAll("The mesh had no rules before. ", "Undo", found, restore);
+    const warning = found.lockout ? [this.#warning(found.lockout, false)] : [];
+    const previous = h("details", {}, h("summary", {}, "Show the previous rules"), h("pre", {}, spelledOut(text)));
+    const parts = [warning, changes(found, () => (previous.open = true), null), previous];
+    this.#ask("Return to the previous rules?", "Undo", found, parts, restore);
   }
 
-  async remove(text, warned) {
-    this.warned = "remove";
-    if (!warned)
-      throw new Error("Without rules, all traffic between members is allowed. Press the button again to confirm.");
-    const removed = await this.client.request("DELETE", this.path);
-    // The text stays in the field, so that the rules can be applied again.
-    this.editor.value = `${bare(this.editor.value)}\n# version: ${removed.version}\n`;
-    this.draft = this.editor.value;
-    await this.#changed(removed);
+  #offerToEdit(text, found) {
+    const edit = async () => {
+      close();
+      this.editor.value = `${bare(spelledOut(text))}\n# version: ${this.present.version}\n`;
+      this.#typed();
+      await this.check(this.editor.value);
+    };
+    const parts = [preview(mistakes(found, edit)), hint("Editing them replaces the text in the editor.")];
+    open("The previous rules no longer fit the mesh", parts, "Edit them", edit);
+  }
+
+  async remove() {
+    const found = await this.client.get(`${this.path}/preview?change=remove`);
+    this.#askToAllowAll("", "Remove all rules", found, async () => {
+      const removed = await this.client.request("DELETE", this.path);
+      close();
+      // The text stays in the field, so that the rules can be applied again.
+      this.editor.value = `${bare(this.editor.value)}\n# version: ${removed.version}\n`;
+      this.draft = this.editor.value;
+      await this.#changed(removed);
+    });
+  }
+
+  // Asks before a change that a check has `found` to have the effects in `parts`, and offers a rollback.
+  #ask(title, button, found, parts, done) {
+    const trial = trialField(this.rollBack.checked || Boolean(found.lockout));
+    open(title, [preview(parts), trial], button, done, isRisky(found));
+  }
+
+  #askToAllowAll(reason, button, found, done) {
+    const meaning = h("p", {}, `${reason}Without rules, all traffic between members is allowed.`);
+    const effects = found.changes.length ? preview(changes(found, null, null)) : null;
+    open("Allow all traffic?", [meaning, effects], button, done, true);
+  }
+
+  // Lets a remark in the dialog show its line in the editor.
+  #chooser() {
+    return (line) => {
+      close();
+      this.editor.choose(line);
+    };
+  }
+
+  // Sends a request that changes the rules. With a `lockout`, they may end the connection before the answer arrives.
+  async #change(method, path, body, lockout = null) {
+    const notice = lockout && lockedOut(this.world.ownName, body.confirm_within);
+    this.lockout = lockout;
+    if (notice) {
+      this.result.replaceChildren(notice);
+      close();
+    }
+    try {
+      const answer = await this.client.request(method, path, body);
+      close();
+      await this.#changed(answer, notice);
+    } catch (error) {
+      if (!notice) throw error;
+      if (error.code === NO_CONNECTION.code) return;
+      // The dialog is closed, so it cannot show the error.
+      notice.replaceWith(h("p", { class: "wrong" }, `${capitalized(error.message)}.`));
+      throw error;
+    }
   }
 
   // Shows what this browser has changed.
@@ -220,7 +307,6 @@ class Rules {
     this.draft = this.editor.value;
     this.lockout = null;
     this.previewed = null;
-    this.warned = "";
     this.result.replaceChildren();
     this.#show();
   }
@@ -249,11 +335,12 @@ class Rules {
 
   #show() {
     const { present, editor } = this;
-    const ends = present.trial_until ? [press("undo", "Roll back"), press("keep", "Keep", "main")] : [];
+    const ends = present.trial_until ? [press("endTrial", "Roll back"), press("keep", "Keep", "main")] : [];
     update(this.state, currentRules(present), ...ends);
     this.other.hidden = this.draft === null || isSame(editor.value, textOf(present));
     update(this.other, ...difference(present, textOf(present), () => this.#startAgain()));
     this.trial.hidden = Boolean(present.trial_until);
+    this.undoing.hidden = !present.version || Boolean(present.trial_until);
     this.removal.hidden = present.text === null;
     this.enforcement.hidden = present.text === null;
     update(this.members, ...enforcing(present));
@@ -274,6 +361,13 @@ function update(element, ...parts) {
   const copy = element.cloneNode(false);
   copy.append(...parts.filter(Boolean));
   if (!copy.isEqualNode(element)) element.replaceChildren(...copy.childNodes);
+}
+
+const preview = (parts) => h("div", { class: "result" }, parts.flat(2));
+
+function trialField(checked) {
+  const box = h("input", { name: "trial", type: "checkbox", checked });
+  return h("label", { class: "check" }, box, `Roll back after ${TRIAL} s, unless I press Keep`);
 }
 
 const press = (name, label, kind) => h("button", { name: "press", value: name, class: kind }, label);

@@ -45,38 +45,66 @@ export const mistakes = ({ mistakes: rows }, choose) => [
   remarks(rows, "mistakes", choose),
 ];
 
-export function changes({ changes: rows, blocks_everything: isEmpty, moved, warnings, unable }, choose) {
-  const row = ({ gained, from, to, services }) =>
-    h(
-      "li",
-      { class: gained ? "gained" : "lost" },
-      h(
-        "span",
-        {},
-        h("b", {}, readable(from)),
-        gained ? " will gain " : " will lose ",
-        `${services} on `,
-        h("b", {}, readable(to)),
-      ),
-    );
-  const list = (gained, kind) => {
-    const all = rows.filter((each) => each.gained === gained);
-    return [
-      all.length ? h("ul", {}, all.slice(0, SHOWN).map(row)) : null,
-      all.length > SHOWN ? h("p", {}, `Showing ${SHOWN} of ${count(all.length)} ${kind}.`) : null,
-    ];
-  };
+function changeRow({ gained, from, to, services }) {
+  const verb = gained ? " will gain " : " will lose ";
+  const sentence = [h("b", {}, readable(from)), verb, `${services} on `, h("b", {}, readable(to))];
+  return h("li", { class: gained ? "gained" : "lost" }, h("span", {}, sentence));
+}
+
+const keyOf = ({ from, to, services }) => JSON.stringify([from, to, services]);
+
+const changeList = (rows, kind) => [
+  rows.length ? h("ul", {}, rows.slice(0, SHOWN).map(changeRow)) : null,
+  rows.length > SHOWN ? h("p", {}, `Showing ${SHOWN} of ${count(rows.length)} ${kind}.`) : null,
+];
+
+// What a check has found in valid rules. `advice` says how the user keeps the guests out.
+export function changes(found, choose, advice = "Write `non-guests` instead of `all` to leave them out.") {
+  const { changes: rows, guest_changes: ofGuests, blocks_everything: isEmpty, moved, warnings, unable } = found;
+  const losses = rows.filter((row) => !row.gained);
+  const inWarning = new Set(ofGuests.map(keyOf));
+  const gains = rows.filter((row) => row.gained && !inWarning.has(keyOf(row)));
+  const heading = ofGuests.length ? "What else would change" : "What would change";
   return [
     isEmpty ? h("p", { class: "wrong" }, "These rules allow nothing. No member will reach another.") : null,
     ...moved.map((name) =>
       h("p", { class: "wrong" }, `${name} now refers to a different machine than in the current rules.`),
     ),
+    ofGuests.length ? guestWarning(ofGuests, advice) : null,
     warnings.length ? remarks(warnings, "warnings", choose) : null,
-    h("b", {}, rows.length ? "What would change" : "The rules are valid. Nobody gains or loses access."),
-    ...list(false, "losses"),
-    ...list(true, "gains"),
+    losses.length || gains.length ? h("b", {}, heading) : null,
+    rows.length || ofGuests.length ? null : h("b", {}, "The rules are valid. Nobody gains or loses access."),
+    ...changeList(losses, "losses"),
+    ...changeList(gains, "gains"),
     unable.length ? h("div", {}, "These machines cannot enforce the rules: ", names(unable)) : null,
   ].filter(Boolean);
+}
+
+const guestWarning = (rows, advice) =>
+  h(
+    "div",
+    { class: "lockout", role: "alert" },
+    h("b", {}, "Guests would gain access"),
+    changeList(rows, "gains"),
+    advice ? h("p", {}, commands(advice)) : null,
+  );
+
+// Whether a change needs a confirmation, even if the user has seen its preview.
+export function isRisky({ changes: rows, guest_changes: ofGuests, moved, lockout }) {
+  const losesAccess = rows.some((row) => !row.gained);
+  return losesAccess || ofGuests.length > 0 || moved.length > 0 || Boolean(lockout);
+}
+
+export const hasFindings = ({ changes: rows, unable, warnings }) => rows.length + unable.length + warnings.length > 0;
+
+// Says why a mesh's first rule comes with others. `older` are the members that do not know `non-guests`.
+export function firstRuleNote(older) {
+  const text = older.length
+    ? "The line `from: all` stays, so the new rule limits nobody. It can become `from: non-guests` once these " +
+      `members are upgraded or forgotten: ${shortList(older.map(({ name }) => readable(name)))}.`
+    : "The line `from: non-guests` keeps the access of all machines without the tag `guest`. " +
+      "Delete it to limit them too.";
+  return h("p", { class: "hint" }, commands(text));
 }
 
 // Warns that the rules would block this browser. `allow` adds a rule that prevents it.
@@ -142,6 +170,12 @@ export function enforcing({ text, members, unproven = [], gone, lost_by: lost = 
   ];
 }
 
+function shortList(all) {
+  const shown = [...all].sort(collator.compare).slice(0, SHOWN);
+  const more = all.length - SHOWN;
+  return `${shown.join(", ")}${more > 0 ? ` and ${count(more)} others` : ""}`;
+}
+
 // The names of members, grouped by their problem.
 function names(rows) {
   const groups = new Map();
@@ -149,10 +183,7 @@ function names(rows) {
     if (!groups.has(problem)) groups.set(problem, []);
     groups.get(problem).push(name);
   }
-  return [...groups].map(([problem, all]) => {
-    all.sort(collator.compare);
-    const more = all.length - SHOWN;
-    const list = `${all.slice(0, SHOWN).join(", ")}${more > 0 ? ` and ${count(more)} others` : ""}`;
-    return h("div", {}, list, problem ? h("small", {}, ` ${problem}`) : null);
-  });
+  return [...groups].map(([problem, all]) =>
+    h("div", {}, shortList(all), problem ? h("small", {}, ` ${problem}`) : null),
+  );
 }

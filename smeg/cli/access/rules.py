@@ -51,6 +51,7 @@ from smeg.errors import LocalError
 from smeg.steps.granting import not_an_admin
 from smeg.steps.inviting import may_be_admin
 from smeg.steps.redaction import problem_fields
+from smeg.steps.rules_undo import restoring_request
 from smeg.steps.rules_wait import await_rules_loaded
 from smeg.text_decoding import UNDECODED
 
@@ -161,7 +162,8 @@ def _try_apply(
     has_question = offers_rollback or result["blocks_everything"]
     may_ask = is_at_terminal and settings.machine_format is None
     has_asked = confirm_guest_access(result, may_ask, yes)
-    if may_ask and (loses_access or (always_ask and not has_asked)) and not has_question:
+    needs_consent = loses_access or (always_ask and not has_asked)
+    if may_ask and needs_consent and not has_question:
         output.confirm("Apply these rules?", abort=True)
     if offers_rollback:
         arguments = {**arguments, "trial": offer_rollback(mesh)}
@@ -272,17 +274,15 @@ def undo(settings: CliSettings, mesh: str, yes: bool = False) -> int:
 
 def _apply_previous(settings: CliSettings, mesh: str, yes: bool) -> int:
     previous = settings.ask(PREVIOUS_RULES({"mesh": mesh}))
-    if previous["text"] is None:
+    request = restoring_request(mesh, previous)
+    if request is None:
         if not yes:
             output.confirm("The mesh had no rules before. Allow all traffic again?", abort=True)
         confirm_guests_of(settings, mesh, "remove", yes)
         result = settings.ask(RULES_REMOVE({"mesh": mesh}))
         return _await_and_show(settings, mesh, result, lambda *_: report("done", NO_RULES))
-    request = ApplyRulesRequest(mesh=mesh, text=previous["text"], version=previous["replaces"], strict=True)
-    if bindings := previous.get("bindings"):
-        request["bindings"] = bindings
     if (status := _try_apply(settings, "previous rules", request, yes, always_ask=True)) is None:
-        report("hint", f"the previous rules no longer fit the mesh; they are saved in {_save(previous['text'])}")
+        report("hint", f"the previous rules no longer fit the mesh; they are saved in {_save(request['text'])}")
     return UNHEALTHY if status is None else status
 
 
