@@ -170,8 +170,10 @@ def _preview_rules(query: Query, arguments: rules.PreviewRulesRequest) -> rules.
 
 def _open_connection(arguments: rules.OpenConnection) -> Incoming | None:
     client, server, port = arguments.get("client"), arguments.get("server"), arguments.get("port")
+    if not (client and server and port):
+        return None
     try:
-        return Incoming.between(client, server, port) if client and server and port else None
+        return Incoming.between(client, server, port)
     except ValueError as error:
         raise LocalError("bad-argument", str(error), "give `client` and `server` as IP addresses") from None
 

@@ -21,7 +21,8 @@ _MAX_NAMED = 10
 
 def guest_indexes(entities: Sequence[Entity]) -> Iterator[int]:
     """The indexes of the guests. One guest among the routers of a subnet is enough: it can send from its addresses."""
-    members = {key for each in entities if each.kind is Kind.MEMBER and GUEST in each.tags for key in each.via}
+    tagged = (each for each in entities if GUEST in each.tags)
+    members = {key for each in tagged if each.kind is Kind.MEMBER for key in each.via}
     for i, entity in enumerate(entities):
         is_served_by_guest = entity.kind is not Kind.INTERNET and not members.isdisjoint(entity.via)
         if GUEST in entity.tags or is_served_by_guest:

@@ -161,7 +161,9 @@ def _guest_notes(view: MeshView, node: NodeKey) -> Iterator[Problem]:
     signed = rules_of(settings.rules.setting)
     if signed.uses_non_guests and (older := too_old(view.table.values())):
         yield TOO_OLD_FOR_RULES.problem(f"the rules of {view.name} deny too much: {too_old_message(older)}")
-    if (cause := _why_guests_are_unlimited(signed, view.name)) and (guests := _guest_names(view)):
+    cause = _why_guests_are_unlimited(signed, view.name)
+    guests = _guest_names(view) if cause else []
+    if guests:
         yield GUESTS_UNLIMITED.problem(f"{cause}: {first_few(guests)}", mesh=view.name)
 
 
