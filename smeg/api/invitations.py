@@ -38,9 +38,10 @@ class Invite(Changed, QrField, EndWarnings):
 def invite(daemon: Daemon, arguments: InviteWithQrRequest) -> Invite:
     """Create a token with which others can join. Needs the mesh's admin key on this node."""
     options = take_reach_options(arguments)
-    admission = as_guest(arguments) if "reach" in options else arguments
-    with reach_in_force(daemon, admission, options) as warnings:
-        created = create_token(daemon.ask, {**admission})
+    if "reach" in options:
+        arguments = {**arguments, **as_guest(arguments)}
+    with reach_in_force(daemon, arguments, options) as warnings:
+        created = create_token(daemon.ask, arguments)
     token = created["token"]
     warnings += created.get("warnings", [])
     return {"token": token, "warnings": warnings, "changed": True, **qr_field(arguments, token)}

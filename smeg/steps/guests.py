@@ -10,8 +10,17 @@ from typing import Annotated, NotRequired, TypedDict
 from smeg.commands.declaration import Ask
 from smeg.commands.invitations import AdmissionArguments, Tags, WithOwner
 from smeg.commands.members import MEMBERS
+from smeg.commands.owners import OwnedMachines
 from smeg.commands.routes import ROUTES
-from smeg.commands.rules import RULES, RULES_APPLY, RULES_CHECK, CheckedRules, ProposedRules, RulesChange, RulesInForce
+from smeg.commands.rules import (
+    RULES,
+    RULES_APPLY,
+    RULES_CHECK,
+    ApplyRulesRequest,
+    CheckedRules,
+    RulesChange,
+    RulesInForce,
+)
 from smeg.commands.values import Constraints, InMesh, NodeName, ProblemRow, problem_row
 from smeg.dns_labels import label_or_text
 from smeg.errors import LocalError, Problem, SmegError
@@ -99,14 +108,16 @@ def plan_guest(ask: Ask, request: GuestRequest) -> GuestPlan:
     _check_daemon(ask, mesh)
     current = ask(RULES({"mesh": mesh}))
     _check_settled(current)
-    names, warnings = _look_up_owner(ask, mesh, owner)
+    owned = list_owned(ask, mesh)
+    names = _names_in_rules(owned, owner_tag(owner))
     prefixes, bridged = _behind_bridges(ask, mesh)
     text = first_rules(prefixes) if current["text"] is None else current["text"]
     tags = with_guest_tag(map(label_or_text, request.get("tags", ())))
     draft = draft_guest_rule(text, names, tags, reach)
     checked = _check(ask, mesh, draft.text)
     _check_enforceable(checked)
-    warnings += _check_own_lines(ask, mesh, text, names[0], reach)
+    warnings = _check_own_lines(ask, mesh, text, names[0], reach)
+    warnings += _unlimited_machines(owned, owner_tag(owner))
     warnings += map(_further_access, draft.further)
     return {
         "text": draft.text,
@@ -174,10 +185,8 @@ def _check_enforceable(checked: CheckedRules) -> None:
         raise LocalError("rules-not-enforced", message, "see `smeg-cli rules status`")
 
 
-def _look_up_owner(ask: Ask, mesh: str, owner: str) -> tuple[list[str], list[Problem]]:
-    """The names of a person in rules, the best first, and warnings about her machines."""
-    id_ = owner_tag(owner)
-    owned = list_owned(ask, mesh)
+def _names_in_rules(owned: OwnedMachines, id_: str) -> list[str]:
+    """The ways in which rules can name this owner, the best first. Raises `LocalError`."""
     known = {row["owner_id"]: row["owner"] for row in owned["machines"]}
     known |= {row["owner_id"]: row["owner"] for row in owned["tokens"]}
     name = known.get(id_, id_.removeprefix(NAMED))
@@ -188,13 +197,15 @@ def _look_up_owner(ask: Ask, mesh: str, owner: str) -> tuple[list[str], list[Pro
     if id_ not in known and namesakes:
         hint = f"choose another name, or give --owner {' or '.join(namesakes)}; {WHO_IS_WHO}"
         raise LocalError("ambiguous-owner", f"{name} is the name of a person who has signed in", hint)
-    names = [f"tag:{id_}"] if namesakes else [f"user:{name}", f"tag:{id_}"]
+    return [f"tag:{id_}"] if namesakes else [f"user:{name}", f"tag:{id_}"]
+
+
+def _unlimited_machines(owned: OwnedMachines, id_: str) -> Iterator[Problem]:
     present = (row for row in owned["machines"] if row["owner_id"] == id_ and not has_departed(row))
     unlimited = sorted(row["name"] for row in present if GUEST not in row["tags"])
-    if not unlimited:
-        return names, []
-    message = f"these machines of {name} are no guests, and keep their access: {', '.join(unlimited)}"
-    return names, [Problem("owner-not-limited", message, f"`smeg-cli grant NAME --tag {GUEST}` limits one")]
+    if unlimited:
+        message = f"these machines of the same owner are not guests, and keep their access: {', '.join(unlimited)}"
+        yield Problem("owner-not-limited", message, f"`smeg-cli grant NAME --tag {GUEST}` limits one")
 
 
 def _further_access(line: Line) -> Problem:
@@ -248,8 +259,8 @@ def plan_in_force(ask: Ask, mesh: str, plan: GuestPlan) -> Iterator[list[Problem
     """Sign the plan, and yield warnings once the online members enforce it. Invite the guest in the `with` block.
 
     The rules stay after a failure, and its error says so."""
-    proposed = ProposedRules(mesh=mesh, text=plan["text"], version=plan["version"], strict=True)
-    version = ask(RULES_APPLY({**proposed, "keep_bindings": True}))["version"]
+    request = ApplyRulesRequest(mesh=mesh, text=plan["text"], version=plan["version"], strict=True, keep_bindings=True)
+    version = ask(RULES_APPLY(request))["version"]
     try:
         offline = await_rules_enforced(ask, mesh, version)
         yield [*plan["warnings"], *map(problem_row, _offline_warnings(offline))]

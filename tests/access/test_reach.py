@@ -132,6 +132,14 @@ def test_a_machine_that_has_the_tag_already_loses_nothing_unasked(admin, daemon)
     assert first_rules(daemon, {"mesh": MESH}) == {"text": "allow:\n  - {from: non-guests}\n", "older": []}
 
 
+def test_a_token_from_the_api_is_a_guests_and_says_what_stays_unlimited(admin, daemon):
+    admin.does("grant", admin.add_device("tablet"), "--owner", "priya")
+    created = invitations.invite(daemon, {"mesh": MESH, "owner": "priya", "reach": ["nas"], "uses": 2})
+    assert [each["code"] for each in created["warnings"]] == ["owner-not-limited"]
+    (token,) = admin.shows("list-tokens")["tokens"]
+    assert (token["role"], token["uses"], "guest" in token["tags"]) == ("client", 2, True)
+
+
 def test_other_names_keep_their_machines_and_hers_must_be_unambiguous(admin):
     old = admin.add_device("printer")
     apply(admin, "allow: [{from: printer, to: nas}]")
