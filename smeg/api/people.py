@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Annotated
+from typing import Annotated, NotRequired
 
 from fastapi import APIRouter
 
@@ -27,10 +27,13 @@ class ExtendOwnerRequest(InMesh):
     owner: Annotated[str, Constraints("name or id", example="ada")]
     lasts: Lasts
     """How long the access lasts at least, counted from now."""
+    from_expiry: NotRequired[bool]
+    """Add `lasts` to each machine's expiry instead, unless that has passed. A repeated request adds it again."""
 
 
 @operation(router, Http("POST /meshes/{mesh}/owners/{owner}/extensions"))
 def extend_owner(daemon: Daemon, arguments: ExtendOwnerRequest) -> ExtendedOwner:
     """Extend one person's temporary members and devices. It shortens nothing. Needs an admin key on this node."""
     access = access_of(daemon.ask, arguments["mesh"], arguments["owner"])
-    return extend_access(daemon.ask, arguments["mesh"], access, arguments["lasts"])
+    from_expiry = arguments.get("from_expiry", False)
+    return extend_access(daemon.ask, arguments["mesh"], access, arguments["lasts"], from_expiry=from_expiry)

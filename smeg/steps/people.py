@@ -29,7 +29,7 @@ class PersonRow(TypedDict):
     """The invitations that can still be used."""
     tags: list[str]
     next_expiry: int | None
-    """The earliest expiry that lies ahead, of a machine or of an invitation's access, in seconds since 1970."""
+    """The earliest expiry that lies ahead, in seconds since 1970. Invitations count only while she has no machine."""
     admin_roles: list[OwnedRole]
     """The machines that were admins while this person owned them, and still are."""
 
@@ -66,7 +66,10 @@ def list_people(ask: Ask, mesh: str) -> People:
     uses = Counter(names.values())
 
     def row(id_: str, name: str) -> PersonRow:
-        held: list[OwnedMachine | OwnedToken] = [*(m for m in machines[id_] if not has_departed(m)), *tokens[id_]]
+        present = [machine for machine in machines[id_] if not has_departed(machine)]
+        held: list[OwnedMachine | OwnedToken] = [*present, *tokens[id_]]
+        # An extension skips invitations, so an unused one would hide the new expiry of her machines.
+        expiries = [each.get("ends") for each in present or held]
         return {
             "id": id_,
             "name": name,
@@ -75,7 +78,7 @@ def list_people(ask: Ask, mesh: str) -> People:
             "machines": machines[id_],
             "tokens": tokens[id_],
             "tags": sorted({tag for each in held for tag in ordinary_tags(each.get("tags", ()))}),
-            "next_expiry": min((ends for each in held if (ends := each.get("ends")) and ends > now), default=None),
+            "next_expiry": min((ends for ends in expiries if ends and ends > now), default=None),
             "admin_roles": roles[id_],
         }
 
@@ -86,21 +89,32 @@ def has_departed(machine: OwnedMachine) -> bool:
     return State(machine.get("state", State.PRESENT)).is_departed
 
 
-def extend_access(ask: Ask, mesh: str, access: OwnerAccess, lasts: int) -> ExtendedOwner:
-    """Give each temporary machine at least `lasts` seconds from now. One that has left gets nothing."""
+def extend_access(ask: Ask, mesh: str, access: OwnerAccess, lasts: int, *, from_expiry: bool = False) -> ExtendedOwner:
+    """Give each temporary machine at least `lasts` seconds. One that has left gets nothing.
+
+    The time counts from now or, with `from_expiry`, from the machine's own expiry if that lies ahead."""
+
+    def seconds_for(ends: int) -> int:
+        remaining = max(0, ends - int(time.time()))
+        return remaining + lasts if from_expiry else lasts
+
+    def is_extensible(ends: int) -> bool:
+        return ends < time.time() + seconds_for(ends)
+
     result = ExtendedOwner(extended=[], unchanged=[], failures=[], warnings=[], changed=False)
     for machine in (each for each in access.machines if not has_departed(each)):
-        if machine["ends"] is None or machine["ends"] >= time.time() + lasts:
+        if machine["ends"] is None or not is_extensible(machine["ends"]):
             result["unchanged"].append(machine)
             continue
+        seconds = seconds_for(machine["ends"])
         try:
-            granted = change_permissions(ask, {"mesh": mesh, "node": machine["id"], "lasts": lasts, "extend": True})
+            granted = change_permissions(ask, {"mesh": mesh, "node": machine["id"], "lasts": seconds, "extend": True})
         except LocalError as error:
             result["failures"].append(failure_row(machine["name"], error))
         else:
             result["extended" if granted["changed"] else "unchanged"].append({**machine, "ends": granted["ends"]})
             result["warnings"] += [each for each in granted["warnings"] if each not in result["warnings"]]
-    if any(0 < (token.get("ends") or 0) < time.time() + lasts for token in access.tokens):
+    if any(is_extensible(ends) for token in access.tokens if (ends := token.get("ends"))):
         message, hint = "an open invitation keeps its expiry", "extend the access again after the machine has joined"
         result["warnings"].append(problem_row(Problem("invitation-not-extended", message, hint)))
     if result["extended"] and access.id.startswith(SIGNED_IN):

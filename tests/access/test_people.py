@@ -2,7 +2,10 @@
 
 import pytest
 
+from smeg.steps.owners import access_of
+from smeg.steps.people import extend_access
 from tests.access.company import Company
+from tests.local.admins_world import MESH
 
 pytestmark = pytest.mark.slow
 
@@ -30,6 +33,26 @@ def test_an_extension_shortens_nothing_and_skips_permanent_machines(admin):
     assert [each["code"] for each in done["warnings"]] == ["invitation-not-extended"]
     assert admin.does("owners")["owners"][0]["machines"][1:] == before["machines"][1:]
     assert not any(admin.do("grant", node=name, lasts=60, extend=True)["changed"] for name in ("phone", "tablet"))
+
+
+def days_left(admin, ends):
+    return ends and round((ends - admin.runtime.wall()) / 86400)
+
+
+def test_an_invitations_expiry_is_shown_only_without_a_machine(admin):
+    admin.does("invite", "--owner", "bob", "--lasts", "2d")
+    admin.does("extend-owner", "ada", "--lasts", "7d")
+    assert [days_left(admin, each["next_expiry"]) for each in admin.does("owners")["owners"]] == [7, 2]
+
+
+def test_added_time_counts_from_each_machines_expiry(admin):
+    def ask(call):
+        return admin._send(None, call, None)
+
+    extend_access(ask, MESH, access_of(ask, MESH, "ada"), 7 * 86400, from_expiry=True)
+    machines = admin.does("owners")["owners"][0]["machines"]
+    days = {each["name"]: days_left(admin, each["ends"]) for each in machines}
+    assert days == {"laptop": 7, "phone": 97, "tablet": None}
 
 
 def test_why_answers_for_each_machine(admin):

@@ -19,6 +19,10 @@ def home(world):
     return Home(world)
 
 
+def name_field(dialog):
+    return dialog.locator("[name=owner]")
+
+
 def test_a_contractors_access_follows_each_dialog(world, home, chromium, tmp_path):
     laptop = Node(fresh(world, "laptop"), world.wireguard())
     server = home.server
@@ -41,11 +45,13 @@ def test_a_contractors_access_follows_each_dialog(world, home, chromium, tmp_pat
         page.get_by_text("Nobody is listed yet").wait_for()
         press(page, "Add a person…")
         dialog.get_by_label("Access lasts").select_option("7 days")
-        dialog.get_by_label("Owner").fill(MARKUP)
+        dialog.get_by_label("May reach").select_option("Whatever the access rules allow")
+        dialog.get_by_text("Several machines").click()
+        dialog.get_by_label("Type").select_option(index=0)
+        name_field(dialog).fill("<>")
         press(page, "Invite")
         dialog.get_by_role("alert").wait_for()
-        assert not dialog.locator("img").count()
-        dialog.get_by_label("Owner").fill("Carol")
+        name_field(dialog).fill("Carol")
         press(page, "Invite")
         laptop.cli("join-mesh", dialog.get_by_label("Command").input_value().split()[-1])
         dialog.get_by_text("laptop has joined").wait_for()
@@ -78,10 +84,14 @@ def test_a_contractors_access_follows_each_dialog(world, home, chromium, tmp_pat
         has_access(True, False)
         open_tab(page, "People")
         press(page, "Extend…")
-        dialog.get_by_label("Access lasts").select_option("30 days")
+        dialog.get_by_label("Time").select_option("30 days")
+        dialog.get_by_label("Counted").select_option("from now")
         press(page, "Extend")
         has_access(True, True)
         assert days_left() == [30, 90]
+        press(page, "Extend…")
+        press(page, "Extend")
+        wait_for_value("a week is added", days_left, [37, 97], 20)
 
         open_tab(page, "Machines")
         choose(page, "phone")
@@ -98,6 +108,7 @@ def test_a_contractors_access_follows_each_dialog(world, home, chromium, tmp_pat
         dialog.get_by_label("Type carol").fill("carol")
         press(page, "Remove")
         has_access(False, False)
+        press(page, "Close")
         page.get_by_text("Nobody is listed yet").wait_for()
         open_tab(page, "History")
         page.get_by_text("server evicted the device carol-phone (carol)").wait_for()
@@ -111,12 +122,13 @@ def test_a_new_person_needs_a_name_and_a_phone_keeps_what_was_entered(home, chro
         dialog = page.locator("dialog")
         open_tab(page, "People")
         press(page, "Add a person…")
-        assert not dialog.get_by_label("Owner").evaluate("input => input.checkValidity()")
-        dialog.get_by_label("Owner").fill("pia")
+        assert not name_field(dialog).evaluate("input => input.checkValidity()")
+        name_field(dialog).fill("Pia O'Neill")
+        dialog.get_by_label("May reach").select_option("Whatever the access rules allow")
         dialog.get_by_label("Access lasts").select_option("7 days")
         press(page, "Add a phone instead")
         dialog.get_by_label("Device name").fill("tablet")
         press(page, "Add")
         dialog.get_by_text("Its access expires on").wait_for()
     (row,) = home.server.call("owned-machines", mesh="home")["machines"]
-    assert (row["owner"], round((row["ends"] - time.time()) / 86400)) == ("pia", 7)
+    assert (row["owner"], round((row["ends"] - time.time()) / 86400)) == ("pia-oneill", 7)

@@ -16,7 +16,7 @@ const DURATIONS = [
   ["date", "Until a date…"],
 ];
 const PERMANENT = ["never", "No expiry"];
-const OWNER_HINT = "The person's short name, such as carol.";
+const OWNER_HINT = "The person's name, such as carol.";
 const DEPARTED = ["left", "lapsed", "unserved", "removed"];
 
 export const now = () => Math.floor(Date.now() / 1000);
@@ -50,8 +50,11 @@ function ownerField(value = "") {
   const known = h("datalist", { id: "owners" });
   const input = h("input", { name: "owner", value, list: known.id, autocomplete: "off", autocapitalize: "none" });
   const element = field("Owner", input, `${OWNER_HINT} Leave it empty for a server.`);
+  const suggestion = h("small", { role: "status" });
+  element.append(suggestion);
   const require = () => {
     input.required = true;
+    element.querySelector("span").textContent = "Name";
     element.querySelector("small").textContent = OWNER_HINT;
   };
   let people = [];
@@ -63,33 +66,58 @@ function ownerField(value = "") {
     }
     known.replaceChildren(...people.map((one) => h("option", { value: ownerWord(one) })));
   };
-  const person = () => people.find((one) => comparable(ownerWord(one)) === comparable(input.value.trim()));
-  return { fields: [element, known], input, load, require, person, value: () => person()?.id ?? input.value.trim() };
+  const called = (word) => people.find((one) => comparable(ownerWord(one)) === comparable(word));
+  const typed = () => input.value.trim();
+  const name = () => (called(typed()) ? typed() : suggestedName(typed()));
+  const person = () => called(name());
+  input.addEventListener("input", () => {
+    const words = [];
+    if (name() !== typed()) words.push(`In the mesh, this person is called \`${name()}\`.`);
+    if (input.required && person()) words.push("Somebody has this name already, and would own the new machine.");
+    suggestion.replaceChildren(...commands(words.join(" ")));
+  });
+  return { fields: [element, known], input, load, require, person, name, value: () => person()?.id ?? name() };
+}
+
+// An owner's name is a DNS label, so "Priya Nair" becomes priya-nair. What cannot be mended is left to the API's error.
+function suggestedName(text) {
+  const isOneWord = /^(user:)?[\p{L}\p{M}\p{N}-]*$/u.test(text);
+  if (isOneWord) return text;
+  const withoutApostrophes = text.toLowerCase().replace(/['’]/g, "");
+  return withoutApostrophes.match(/[\p{L}\p{M}\p{N}]+/gu)?.join("-") ?? text;
 }
 
 // People choose their own names at a provider, so a bare name never means somebody who signs in.
 const ownerWord = (person) => readable(person.signs_in ? `${person.title} (signs in)` : person.name);
 
 // For a new machine. If all access of its owner is temporary, the duration begins as hers.
-// `values()` gives {owner, lasts} for the API. `onchange` is told whether the access is temporary.
+// `values()` gives {owner, lasts} for the API. `onchange` is told whether the access is temporary or a guest's.
 export function accessFields(client, mesh, person = null, onchange = () => {}) {
   const owner = ownerField();
   const duration = durationField("Access lasts", [PERMANENT]);
   let isChosen = false;
-  const follow = () => {
-    if (isChosen) return;
+  const heldByOwner = () => {
     const known = person ?? owner.person();
-    const held = known ? [...known.machines.filter((one) => !hasDeparted(one)), ...known.tokens] : [];
+    return known ? [...known.machines.filter((one) => !hasDeparted(one)), ...known.tokens] : [];
+  };
+  const report = () => {
+    const held = heldByOwner();
+    const isGuest = held.length > 0 && held.every((one) => one.tags.includes("guest"));
+    onchange(isGuest || duration.select.value !== PERMANENT[0]);
+  };
+  const follow = () => {
+    if (isChosen) return report();
+    const held = heldByOwner();
     const isTemporary = held.length > 0 && held.every((one) => one.ends);
     const last = isTemporary ? Math.max(...held.map((one) => one.ends)) : 0;
     const same = last > now() ? [[`@${last}`, `Until ${dateAndTime(last)}, like this person's other access`]] : [];
     setOptions(duration.select, [PERMANENT, ...same, ...DURATIONS]);
     duration.select.value = isTemporary ? (same[0]?.[0] ?? WEEK) : PERMANENT[0];
-    onchange(isTemporary);
+    report();
   };
   duration.select.addEventListener("change", () => {
     isChosen = true;
-    onchange(duration.select.value !== PERMANENT[0]);
+    report();
   });
   owner.input.addEventListener("input", follow);
   const chooseMesh = (id) => owner.load(client, id).then(follow);
@@ -99,6 +127,7 @@ export function accessFields(client, mesh, person = null, onchange = () => {}) {
     fields: [...(person ? [] : owner.fields), ...duration.fields],
     chooseMesh,
     requireOwner: owner.require,
+    ownerName: () => person?.name ?? owner.name(),
     values: () => ({ owner: person?.id ?? (owner.value() || undefined), lasts: duration.seconds() }),
   };
 }
@@ -127,7 +156,7 @@ export function changeAccess(client, world, node, changed, mesh = node.first.mes
         node: row.role === "phone" ? row.address : row.node,
         ...body,
       });
-    const typed = owner.input.value.trim();
+    const typed = owner.name();
     const grant = {
       owner: typed && typed !== before ? owner.value() : undefined,
       lasts: duration.seconds(),

@@ -11,25 +11,35 @@ const ANDROID_HINT =
   "While the tunnel is on but broken, it then finds no names at all.";
 
 // `person` is a row of the tab "People", or null if the form asks for the owner. `access` may come from an invitation.
-export function addDevice(client, world, first, changed, person = null, access = accessFields(client, first, person)) {
+// So may `guest`, the fields of guests.js, which belong to the mesh `first`.
+export function addDevice(client, world, first, changed, person = null, access = null, guest = null) {
+  access ??= accessFields(client, first, person);
   const form = fileForm(client, world, first);
-  const meshes = world.meshes.length > 1 && !person ? meshField(world.meshes, first) : null;
+  const isMeshFixed = person || guest;
+  const meshes = world.meshes.length > 1 && !isMeshFixed ? meshField(world.meshes, first) : null;
   meshes?.addEventListener("change", ({ target }) => [form, access].forEach((part) => part.chooseMesh(target.value)));
-  const value = person && !person.name.startsWith("xn--") ? `${person.name}-phone` : ""; // Scripts must not mix.
+  const owner = access.ownerName();
+  const isLatin = /^(?!xn--)[a-z0-9-]+$/i.test(owner);
+  const value = isLatin ? `${owner.toLowerCase()}-phone` : ""; // Scripts must not mix.
   const fields = [
     h("p", {}, "Add a phone, a Mac or a Windows PC that runs the WireGuard app."),
     meshes,
     field("Device name", h("input", { name: "name", value, required: true, maxlength: 63, placeholder: "phone" })),
     access.fields,
+    guest?.fields,
     form.fields,
+    guest?.outcome,
   ];
   const title = person ? `Add a phone for ${readable(person.title)}` : "Add a phone";
-  open(title, fields, "Add", async ({ mesh = first, ...values }) => {
+  open(title, fields, "Add", ({ mesh = first, ...values }) => {
     const body = requestBody({ ...values, ...access.values() });
     if (body.lasts && body.expires) throw new Error("Choose either 'Access lasts' or 'Valid for'.");
-    const made = await client.request("POST", `/meshes/${mesh}/device-files?qr=true`, body);
-    showFile(made, `${values.name.trim()} was added`);
-    changed();
+    const create = async (request) => {
+      const made = await client.request("POST", `/meshes/${mesh}/device-files?qr=true`, request);
+      showFile(made, `${values.name.trim()} was added`);
+      changed();
+    };
+    return guest ? guest.submit(body, create) : create(body);
   });
 }
 

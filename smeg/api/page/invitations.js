@@ -7,69 +7,97 @@ import { readable } from "./names.js";
 import { empty } from "./panel.js";
 import { commands, h, splitWords } from "./words.js";
 
+const TYPES = [
+  ["", "Code: 1 machine, valid for 10 minutes"],
+  ["1", "Token: 1 machine, valid for 1 day"],
+  ["10", "Token: 10 machines, valid for 1 day"],
+  ["1000", "Token: 1,000 machines, valid for 1 day"],
+];
+
 // `person` is a row of the tab "People", or null if the form asks for the owner. `phone` gets the chosen mesh, and the
-// fields for the owner and the duration.
-export function invite(client, meshes, first, phone, person, refresh, needsOwner = false) {
+// fields for the owner and the duration. With `guest`, the fields of guests.js, the form adds a new person.
+export function invite(client, meshes, first, phone, person, refresh, guest = null) {
   const roles = choice("role", [
     ["peer", "peer: accepts connections if it can"],
     ["client", "client: only connects to others"],
   ]);
-  // A peer relays for others and adds devices, so a guest is a client unless the admin decides otherwise.
+  // A peer relays for others and adds devices, so a visitor is a client unless the admin decides otherwise.
   let isRoleChosen = false;
   roles.addEventListener("change", () => (isRoleChosen = true));
-  const access = accessFields(client, first, person, (isTemporary) => {
-    if (!isRoleChosen) roles.value = isTemporary ? "client" : "peer";
+  const access = accessFields(client, first, person, (isVisitor) => {
+    if (!isRoleChosen) roles.value = isVisitor ? "client" : "peer";
   });
-  if (needsOwner) access.requireOwner();
+  const permissions = h(
+    "fieldset",
+    {},
+    field("Role", roles),
+    field("Subnets that it may share", h("input", { name: "prefixes", placeholder: "192.168.1.0/24 …" })),
+    h("label", { class: "check" }, h("input", { name: "exit", type: "checkbox" }), "Allow it to be an exit node"),
+  );
+  if (guest) {
+    access.requireOwner();
+    guest.hidesForGuest(permissions);
+  }
   const addPhone = () => phone(pick?.querySelector("select").value ?? first, access);
   const pick = meshes.length > 1 ? meshField(meshes, first) : null;
   pick?.addEventListener("change", (event) => access.chooseMesh(event.target.value));
+  // A person is rarely at her machine within the ten minutes of a code.
+  const type = choice("uses", TYPES, guest ? "1" : "");
+  const explanation = h("p", {});
+  const explain = () =>
+    (explanation.textContent = type.value
+      ? "You get a token that is valid for a day. Send it in a private message."
+      : "You get a command with a one-time code. Run it on the new machine.");
+  type.addEventListener("change", explain);
+  explain();
   const fields = [
     pick,
-    h("p", {}, "You get a command with a one-time code. Run it on the new machine."),
+    explanation,
     access.fields,
+    guest?.fields,
     h(
       "details",
       {},
       h("summary", {}, "Several machines, tags and permissions"),
-      field(
-        "Type",
-        choice("uses", [
-          ["", "Code: 1 machine, valid for 10 minutes"],
-          ["1", "Token: 1 machine, valid for 1 day"],
-          ["10", "Token: 10 machines, valid for 1 day"],
-          ["1000", "Token: 1,000 machines, valid for 1 day"],
-        ]),
-      ),
-      field("Role", roles),
+      field("Type", type),
       field(
         "Tags",
         h("input", { name: "tags", placeholder: "server …", autocomplete: "off" }),
         "Access rules can refer to tags.",
       ),
-      field("Subnets that it may share", h("input", { name: "prefixes", placeholder: "192.168.1.0/24 …" })),
-      h("label", { class: "check" }, h("input", { name: "exit", type: "checkbox" }), "Allow it to be an exit node"),
+      permissions,
     ),
     h("button", { class: "plain link", type: "button", onclick: addPhone }, "Add a phone instead"),
+    guest?.outcome,
   ];
-  const title = person ? `Invite a machine for ${readable(person.title)}` : "Invite a machine";
-  open(title, fields, "Invite", async ({ mesh = first, uses, role, exit, prefixes, tags }) => {
+  const forWhom = person ? ` for ${readable(person.title)}` : "";
+  const send = ({ mesh = first, uses, role, exit, prefixes = "", tags }) => {
     const rights = { role, exit: exit === "on", prefixes: splitWords(prefixes), tags: splitWords(tags) };
-    const create = (kind, more) =>
-      client
-        .request("POST", `/meshes/${mesh}/${kind}`, { ...rights, ...access.values(), ...more })
-        .finally(() => void refresh());
-    if (uses) {
-      const { token, warnings } = await create("invites", { uses: Number(uses) });
-      const words = [
-        "Save this token to a file on each machine, and run ",
-        h("code", {}, "sudo smeg-cli up FILE"),
-        " there. Anyone with it can join.",
-      ];
-      return secret("Token", "Token", token, null, words, cautions(warnings));
-    }
-    showCode(await create("codes"));
-  });
+    const create = async (body) => {
+      const post = (kind, more) =>
+        client.request("POST", `/meshes/${mesh}/${kind}`, { ...body, ...more }).finally(() => void refresh());
+      if (uses) showToken(await post("invites", { uses: Number(uses) }));
+      else showCode(await post("codes"));
+    };
+    const body = { ...rights, ...access.values() };
+    return guest ? guest.submit(body, create) : create(body);
+  };
+  open(guest ? "Add a person" : `Invite a machine${forWhom}`, fields, "Invite", send);
+}
+
+// The daemon's hint names options of the command line.
+function invitationCautions(warnings = []) {
+  const hint = "to limit a guest, use 'Add a person' in the tab People";
+  return cautions(warnings.map((one) => (one.code === "no-rules" ? { ...one, hint } : one)));
+}
+
+function showToken({ token, warnings }) {
+  const words = [
+    "Save this token to a file on each machine, and run ",
+    h("code", {}, "sudo smeg-cli up FILE"),
+    " there. Anyone with it can join.",
+  ];
+  secret("Token", "Token", token, null, words, invitationCautions(warnings));
 }
 
 function showCode({ command, seconds, note, warnings }) {
@@ -81,7 +109,7 @@ function showCode({ command, seconds, note, warnings }) {
     command,
     null,
     [`It works once, until ${until}. Install smegmesh there first.`],
-    [state, note ? h("p", { class: "hint" }, commands(note)) : null, ...cautions(warnings)],
+    [state, note ? h("p", { class: "hint" }, commands(note)) : null, ...invitationCautions(warnings)],
   );
   const joined = ({ detail }) => {
     if (detail.kind !== "joined" || !state.isConnected) return;

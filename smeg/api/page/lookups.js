@@ -107,6 +107,7 @@ const TIMES = new Set(["at", "since", "expires", "made", "listed", "time"]);
 
 function cell(name, value) {
   if (value === null || value === undefined || value === "") return "";
+  if (value instanceof Element) return value;
   if (TIMES.has(name) && value > 1e9) return dateAndTime(value);
   if (typeof value === "boolean") return value ? "yes" : "no";
   if (Array.isArray(value)) return value.map((one) => cell("", one)).join(", ");

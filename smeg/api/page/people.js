@@ -2,12 +2,14 @@
 
 import { WEEK, cautions, durationField, expiryWords, finish, hasDeparted, leaseNote, now } from "./access.js";
 import { addDevice } from "./devices.js";
-import { field, open } from "./dialog.js";
+import { choice, close, field, open } from "./dialog.js";
+import { guestFields } from "./guests.js";
 import { invite } from "./invitations.js";
 import { table } from "./lookups.js";
 import { readable } from "./names.js";
 import { button, card, empty, hint, liveList } from "./panel.js";
-import { count, dateAndTime, h, plural } from "./words.js";
+import { dot } from "./signs.js";
+import { count, dateAndTime, h, plural, statusWords } from "./words.js";
 
 const SHOWN = 200;
 const COLUMNS = ["name", "machines", "devices", "invitations", "tags", "next_expiry", "signs_in"];
@@ -15,10 +17,10 @@ const NOBODY =
   "Nobody is listed yet. Give machines and phones an owner, and you can write rules for that person, " +
   "and extend or remove all of their access at once.";
 
-export function showPeople({ client, world, mesh, changed, refresh }) {
-  const addPhone = (person, access) => addDevice(client, world, mesh.id, refresh, person, access);
-  const inviteMachine = (person) =>
-    invite(client, [mesh], mesh.id, (_, access) => addPhone(person, access), person, refresh, !person);
+export function showPeople({ client, world, mesh, changed, refresh, choose }) {
+  const addPhone = (person, access, guest) => addDevice(client, world, mesh.id, refresh, person, access, guest);
+  const inviteMachine = (person, guest) =>
+    invite(client, [mesh], mesh.id, (_, access) => addPhone(person, access, guest), person, refresh, guest);
   const actions = ({ person }) =>
     h(
       "div",
@@ -29,11 +31,12 @@ export function showPeople({ client, world, mesh, changed, refresh }) {
       button("Remove…", () => remove(client, world, mesh, person, changed), "danger"),
     );
   const search = h("input", { type: "search", placeholder: "Search people", "aria-label": "Search people" });
-  const onboard = button("Add a person…", () => inviteMachine(null), "main");
+  const onboard = button("Add a person…", () => inviteMachine(null, guestFields(client, world, mesh)), "main");
+  const showMachines = ({ person }) => machinesDialog(world, mesh, person, choose);
   const list = liveList(([rows, total, isAdmin]) => [
     !isAdmin && hint(`${world.ownName} is not an admin. To change access, open the web UI of an admin.`),
     rows.length
-      ? table(rows.slice(0, SHOWN), filledColumns(rows), isAdmin ? actions : null)
+      ? peopleTable(rows, isAdmin ? actions : null, showMachines)
       : empty(total ? "Nobody matches." : NOBODY),
     rows.length > SHOWN && hint(`These are ${SHOWN} of ${count(rows.length)} people. Search for the others.`),
   ]);
@@ -77,30 +80,79 @@ const personRow = (person) => ({
   signs_in: person.signs_in,
 });
 
+// A click on a row opens it. The name is a button, so that the keyboard can do the same.
+function peopleTable(rows, actions, onopen) {
+  const shown = rows.slice(0, SHOWN).map((row) => ({ ...row, name: button(row.name, null, "plain") }));
+  const element = table(shown, filledColumns(rows), actions);
+  for (const row of shown) {
+    const line = row.name.closest("tr");
+    line.className = "opens";
+    line.addEventListener("click", ({ target }) => target.closest(".action button") || onopen(row));
+  }
+  return element;
+}
+
+function machinesDialog(world, mesh, person, choose) {
+  const showDetails = (node) => {
+    close();
+    choose(node.id);
+  };
+  const machineRow = (machine) => {
+    const name = readable(machine.name);
+    const access = hasDeparted(machine) ? "" : expiryWords(machine.ends);
+    const node = nodeOf(world, mesh, machine);
+    if (!node) return { name, status: machine.state, access };
+    const row = node.rows.get(mesh.id);
+    const status = h("span", {}, dot(row.status), " ", statusWords(row));
+    return { name: button(name, () => showDetails(node), "plain link"), status, access };
+  };
+  const rows = [
+    ...person.machines.map(machineRow),
+    ...person.tokens.map((token) => ({ name: "Invitation", status: "open", access: expiryWords(token.ends) })),
+  ];
+  const content = rows.length ? table(rows, ["name", "status", "access"]) : empty("No machines.");
+  open(`Machines of ${readable(person.title)}`, [content], null);
+}
+
+// The id of a member is its key, and that of a device is its address.
+function nodeOf(world, mesh, machine) {
+  const idIn = (row) => (machine.device ? row?.address : row?.node);
+  return [...world.nodes.values()].find((node) => idIn(node.rows.get(mesh.id)) === machine.id);
+}
+
 function extend(client, mesh, person, changed) {
   const name = readable(person.title);
   const title = `Extend the access of ${name}`;
   if (person.signs_in) return open(title, [h("p", {}, leaseNote(name))], null);
-  const duration = durationField("Access lasts, from now", [], WEEK);
-  // The first duration that adds at least a day.
-  const left = Math.max(...temporaryMachines(person).map((one) => one.ends)) - now();
-  const useful = [...duration.select.options].find((one) => one.value >= Math.max(WEEK, left + 86400));
-  duration.select.value = useful?.value ?? WEEK;
+  const duration = durationField("Time", [], WEEK);
+  const start = choice(null, [
+    ["expiry", "from each machine's expiry"],
+    ["now", "from now"],
+  ]);
+  const startField = field("Counted", start);
+  const isDate = () => duration.select.value === "date";
+  const isFromExpiry = () => !isDate() && start.value === "expiry";
+  const outcomeOf = ({ ends }) => {
+    const from = isFromExpiry() ? Math.max(ends, now()) : now();
+    const newEnds = from + (duration.seconds() ?? -Infinity);
+    return ends && ends < newEnds ? ` → ${dateAndTime(newEnds)}` : ", unchanged";
+  };
   const preview = h("ul", { class: "names" });
   const showPreview = () => {
-    const ends = now() + (duration.seconds() ?? -Infinity);
-    const outcome = (one) => (one.ends && one.ends < ends ? ` → ${dateAndTime(ends)}` : ", unchanged");
+    startField.hidden = isDate();
     const present = person.machines.filter((one) => !hasDeparted(one));
-    const lines = present.map((one) => `${readable(one.name)} ${expiryWords(one.ends)}${outcome(one)}`);
+    const lines = present.map((one) => `${readable(one.name)} ${expiryWords(one.ends)}${outcomeOf(one)}`);
     lines.push(...person.tokens.map((one) => `The access from an open invitation ${expiryWords(one.ends)}, unchanged`));
     preview.replaceChildren(...items(lines));
   };
-  for (const element of duration.fields) element.addEventListener("change", showPreview);
+  const fields = [...duration.fields, startField];
+  for (const element of fields) element.addEventListener("change", showPreview);
   showPreview();
-  open(title, [duration.fields, preview], "Extend", async () => {
-    const done = await client.request("POST", pathOf(mesh, person, "extensions"), { lasts: duration.seconds() });
+  open(title, [fields, preview], "Extend", async () => {
+    const body = { lasts: duration.seconds(), from_expiry: isFromExpiry() };
+    const done = await client.request("POST", pathOf(mesh, person, "extensions"), body);
     const outcome = done.changed
-      ? `Extended ${plural(done.extended.length, "machine")} of ${name} until ${dateAndTime(done.extended[0].ends)}`
+      ? `Extended ${plural(done.extended.length, "machine")} of ${name}`
       : `No machine of ${name} was extended`;
     finish(changed, outcome, [...done.failures, ...done.warnings]);
   });
@@ -121,6 +173,11 @@ async function remove(client, world, mesh, person, changed) {
     const unknown = (error) => ({ losses: [{ message: `${machine.name} was not checked: ${error.message}` }] });
     losses.push(...(await client.get(`/meshes/${mesh.id}/losses?node=${machine.id}`).catch(unknown)).losses);
   }
+  const { rules } = await client.get(pathOf(mesh, person, "rules")).catch((error) => {
+    losses.push({ message: `the access rules were not checked: ${error.message}` });
+    return { rules: [] };
+  });
+  losses.push(...rules.map((rule) => remainingRule(rule, person)));
   if (person.signs_in)
     losses.push({ message: "this person can sign in again", hint: "first disable the account at the provider" });
   const lines = [
@@ -141,11 +198,21 @@ async function remove(client, world, mesh, person, changed) {
   const send = async (values) => {
     if (values.name.trim().toLowerCase() !== readable(person.name)) throw new Error("The name does not match.");
     const done = await client.request("POST", pathOf(mesh, person, "evictions"), { reason: values.reason });
-    const problems = [...done.failures, ...done.warnings, ...done.evictions.flatMap(evictionWarnings)];
+    const problems = [
+      ...done.failures,
+      ...done.rules.map((rule) => remainingRule(rule, person)),
+      ...done.warnings.filter((one) => one.code !== "rule-remains"),
+      ...done.evictions.flatMap(evictionWarnings),
+    ];
     finish(changed, done.failures.length ? `${name} still has some access` : `${name} was removed`, problems);
   };
   open(`Remove ${name}?`, fields, "Remove", send, true);
 }
+
+const remainingRule = ({ line, text }, person) => ({
+  message: `the rule \`${text}\` stays, and would apply to a later ${person.name}`,
+  hint: `delete line ${line} in the tab Rules`,
+});
 
 function hasMachineIn(world, mesh, person) {
   const rows = [...world.nodes.values()].flatMap((node) => node.rows.get(mesh.id) ?? []);
