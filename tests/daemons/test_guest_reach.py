@@ -27,7 +27,7 @@ def test_only_the_guest_is_limited(world):
     assert (error["code"], error["message"][-4:]) == ("guest-reaches-bridged", "work")
     assert admin.call("rules", mesh="home")["text"] is None
 
-    guest.call("join-mesh", token=admin.ask(*invite, "--yes")["token"])
+    guest.ask("join-mesh", admin.ask(*invite, "--yes", "--code")["code"])
     guest.wait_until_it_pings(admin.members("home")["nas"]["address"])
     admin.wait_until_it_pings(guest.members("home")["guest"]["address"])  # So their tunnel works.
     assert guest.host.run(["ping", "-c2", "-W1", admin_address], check=False).returncode == 1
