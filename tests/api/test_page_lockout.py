@@ -47,7 +47,7 @@ def test_rules_that_block_the_browser_get_a_warning_and_a_rollback(world, chromi
         press(page, "Check")
         press(page, "Add a rule that keeps my access")
         page.locator("main .lockout").wait_for(state="detached")
-        page.get_by_text("What would change").wait_for()
+        page.locator("main").get_by_text("What would change").wait_for()
         press(page, "Apply")
         dialog.wait_for()
         press(page, "Apply")

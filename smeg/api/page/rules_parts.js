@@ -64,6 +64,7 @@ export function changes(found, choose, advice = "Write `non-guests` instead of `
   const losses = rows.filter((row) => !row.gained);
   const inWarning = new Set(ofGuests.map(keyOf));
   const gains = rows.filter((row) => row.gained && !inWarning.has(keyOf(row)));
+  const isUnchanged = !rows.length && !ofGuests.length;
   const heading = ofGuests.length ? "What else would change" : "What would change";
   return [
     isEmpty ? h("p", { class: "wrong" }, "These rules allow nothing. No member will reach another.") : null,
@@ -72,8 +73,8 @@ export function changes(found, choose, advice = "Write `non-guests` instead of `
     ),
     ofGuests.length ? guestWarning(ofGuests, advice) : null,
     warnings.length ? remarks(warnings, "warnings", choose) : null,
-    losses.length || gains.length ? h("b", {}, heading) : null,
-    rows.length || ofGuests.length ? null : h("b", {}, "The rules are valid. Nobody gains or loses access."),
+    isUnchanged || losses.length || gains.length ? h("b", {}, heading) : null,
+    isUnchanged ? h("p", {}, "The rules are valid. Nobody gains or loses access.") : null,
     ...changeList(losses, "losses"),
     ...changeList(gains, "gains"),
     unable.length ? h("div", {}, "These machines cannot enforce the rules: ", names(unable)) : null,
