@@ -93,20 +93,13 @@ def extend_access(ask: Ask, mesh: str, access: OwnerAccess, lasts: int, *, from_
     """Give each temporary machine at least `lasts` seconds. One that has left gets nothing.
 
     The time counts from now or, with `from_expiry`, from the machine's own expiry if that lies ahead."""
-
-    def seconds_for(ends: int) -> int:
-        remaining = max(0, ends - int(time.time()))
-        return remaining + lasts if from_expiry else lasts
-
-    def is_extensible(ends: int) -> bool:
-        return ends < time.time() + seconds_for(ends)
-
     result = ExtendedOwner(extended=[], unchanged=[], failures=[], warnings=[], changed=False)
-    for machine in (each for each in access.machines if not has_departed(each)):
-        if machine["ends"] is None or not is_extensible(machine["ends"]):
+    present = [machine for machine in access.machines if not has_departed(machine)]
+    for machine in present:
+        seconds = _new_duration(machine["ends"], lasts, from_expiry)
+        if seconds is None:
             result["unchanged"].append(machine)
             continue
-        seconds = seconds_for(machine["ends"])
         try:
             granted = change_permissions(ask, {"mesh": mesh, "node": machine["id"], "lasts": seconds, "extend": True})
         except LocalError as error:
@@ -114,10 +107,21 @@ def extend_access(ask: Ask, mesh: str, access: OwnerAccess, lasts: int, *, from_
         else:
             result["extended" if granted["changed"] else "unchanged"].append({**machine, "ends": granted["ends"]})
             result["warnings"] += [each for each in granted["warnings"] if each not in result["warnings"]]
-    if any(is_extensible(ends) for token in access.tokens if (ends := token.get("ends"))):
-        message, hint = "an open invitation keeps its expiry", "extend the access again after the machine has joined"
+    if any(_new_duration(token.get("ends"), lasts, from_expiry) for token in access.tokens):
+        message = "an open invitation keeps its expiry"
+        hint = "extend the access again after the machine has joined"
         result["warnings"].append(problem_row(Problem("invitation-not-extended", message, hint)))
     if result["extended"] and access.id.startswith(SIGNED_IN):
         message = "this person signs in: a new refusal shortens this access, but an earlier one does not"
         result["warnings"].append(problem_row(Problem("may-sign-in", message, "see `smeg-sso status` on its host")))
     return {**result, "changed": bool(result["extended"])}
+
+
+def _new_duration(ends: int | None, lasts: int, from_expiry: bool) -> int | None:
+    """The seconds from now that an extension gives. None if the access is permanent, or lasts that long already."""
+    if ends is None:
+        return None
+    remaining = max(0, ends - int(time.time()))
+    if from_expiry:
+        return remaining + lasts
+    return lasts if lasts > remaining else None

@@ -65,6 +65,13 @@ def test_guests_reach_what_was_chosen_and_nobody_else_loses_access(world, office
             press(page, "Close")
             return secret
 
+        begin("tom")
+        dialog.get_by_label("Access lasts").select_option("7 days")
+        dialog.get_by_label("May reach").select_option("Whatever the access rules allow")
+        press(page, "Invite")
+        dialog.get_by_text("The mesh has no access rules").wait_for()
+        press(page, "Close")
+
         begin("Priya Nair")
         dialog.get_by_text("this person is called priya-nair").wait_for()
         dialog.get_by_label("Access lasts").select_option("30 days")
@@ -72,7 +79,12 @@ def test_guests_reach_what_was_chosen_and_nobody_else_loses_access(world, office
         press(page, "Invite")
         dialog.get_by_label("Accept that").check()
         assert rules() is None, "nothing changes before the answer"
+        held = []
+        page.route("**/invites", lambda route: held.append(route), times=1)
         press(page, "Invite")
+        progress = dialog.get_by_text("Waiting until the online members")
+        wait_for("the dialog waits", lambda: progress.is_visible() and bool(held), 20)
+        held[0].continue_()
         priya = office.add_node("priya", take("Token"))
         wait_for("she knows the exit node", lambda: priya.call("exits")["exits"] != [], 20)
         priya.cli_in_process("--timeout", "1s", "exit", "use", check=False)

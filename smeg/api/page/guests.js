@@ -81,7 +81,7 @@ function questionsOf({ wide_lines: wideLines, losses, bridged }) {
         : "The new rules limit the mesh's other guests, too:",
       lines: [
         ...wideLines.map(({ line, text }) => `Line ${line}: \`${text}\``),
-        ...losses.map((loss) => readable(`${loss.from} would lose ${loss.services} on ${loss.to}`)),
+        ...losses.map((loss) => readable(`With this change, ${loss.from} loses ${loss.services} on ${loss.to}`)),
       ],
       label: "Allow this only to non-guests",
     });

@@ -87,7 +87,7 @@ export function invite(client, meshes, first, phone, person, refresh, guest = nu
 
 // The daemon's hint names options of the command line.
 function invitationCautions(warnings = []) {
-  const hint = "to limit a guest, use 'Add a person' in the tab People";
+  const hint = "to limit a guest, set 'May reach' under 'Add a person' in the tab People";
   return cautions(warnings.map((one) => (one.code === "no-rules" ? { ...one, hint } : one)));
 }
 
