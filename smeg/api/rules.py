@@ -19,7 +19,9 @@ from smeg.commands.rules import (
     RULES_PREVIEW,
     Allowed,
     AppliedRules,
+    ApplyRulesRequest,
     CheckedRules,
+    CheckRulesRequest,
     Connection,
     OpenConnection,
     ProposedRules,
@@ -50,7 +52,9 @@ class CheckedForClient(CheckedRules):
 @operation(router, Http("POST /meshes/{mesh}/rules/check"))
 def check_rules(daemon: Daemon, arguments: RulesText, request: Request) -> CheckedForClient:
     """Find errors in new rules, and the access that members would gain or lose by them. Nothing is changed."""
-    return _for_client(daemon.ask(RULES_CHECK({**arguments, **_connection(request)})), request)
+    check_request = CheckRulesRequest(mesh=arguments["mesh"], text=arguments["text"])
+    checked = daemon.ask(RULES_CHECK({**check_request, **_connection(request)}))
+    return _for_client(checked, request)
 
 
 class PreviewRequest(InMesh):
@@ -123,9 +127,11 @@ class NewRules(ProposedRules, Trial):
 @operation(router, Http("PUT /meshes/{mesh}/rules"))
 def apply_rules(daemon: Daemon, arguments: NewRules) -> AppliedRules:
     """Apply new rules. Needs the mesh's admin key on this node."""
-    proposed: ProposedRules = arguments
     # `trial` is the command's name for `confirm_within`. The daemon fills `meshes` with its meshes' names, by id.
-    return daemon.ask(RULES_APPLY({**proposed, "trial": arguments.get("confirm_within"), "meshes": {}}))
+    trial = arguments.get("confirm_within")
+    request = ApplyRulesRequest(mesh=arguments["mesh"], text=arguments["text"], trial=trial, meshes={})
+    proposed: ProposedRules = arguments
+    return daemon.ask(RULES_APPLY({**request, **proposed}))
 
 
 class CheckedPreviousRules(TypedDict):

@@ -26,10 +26,10 @@ def preview_previous(ask: Ask, mesh: str, previous: PreviousRules, connection: O
     """Who would lose and gain access by the previous rules."""
     if previous["text"] is None:
         return ask(RULES_PREVIEW({"mesh": mesh, "change": "remove", **connection}))
-    request: CheckRulesRequest = {"mesh": mesh, "text": previous["text"], **connection}
+    request = CheckRulesRequest(mesh=mesh, text=previous["text"])
     if bindings := previous.get("bindings"):
         request["bindings"] = bindings
-    return ask(RULES_CHECK(request))
+    return ask(RULES_CHECK({**request, **connection}))
 
 
 def restoring_request(mesh: str, previous: PreviousRules) -> ApplyRulesRequest | None:
