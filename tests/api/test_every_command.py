@@ -40,7 +40,7 @@ TERMINAL = {
     "root use", "completion", "manual", "report", "add", "upgrade", "down",
 }  # fmt: skip
 """The commands without an operation. docs/reference/api.md says why."""
-CHANGE_NOTHING = {"check_configuration", "check_rules", "draft_rules", "ping"}
+CHANGE_NOTHING = {"check_configuration", "check_guest", "check_rules", "draft_rules", "ping"}
 """Operations that only show something, although their method is not GET."""
 ELSEWHERE = {
     "--json": "the API always answers JSON",
