@@ -6,6 +6,7 @@ calls a device a static client, and makes a single file, without the mesh's DNS 
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Annotated, NotRequired, TypedDict
 
 from fastapi import APIRouter
@@ -33,7 +34,7 @@ from smeg.interface.wg_quick import wg_quick
 from smeg.steps.device_peers import choose_peer
 from smeg.steps.device_warnings import default_endpoint_warning
 from smeg.steps.devices import NewDeviceFields, NewFiles, locate_device, new_device
-from smeg.steps.guests import ReachOptions, with_guest_tag
+from smeg.steps.guests import ReachOptions, subnets_in, with_guest_tag
 from smeg.steps.static_devices import new_static_device
 
 router = APIRouter()
@@ -90,7 +91,7 @@ def create_device_files(daemon: Daemon, arguments: AddFilesRequest) -> FilesWith
     if "reach" in options:
         arguments["tags"] = with_guest_tag(arguments.get("tags", ()))
     with reach_in_force(daemon, arguments, options) as warnings:
-        files = _create_files(daemon, arguments, renew=False)
+        files = _create_files(daemon, arguments, renew=False, reach=options.get("reach", ()))
     messages = [each["message"] for each in warnings]
     files["remarks"] = [*messages, *files["remarks"]]
     files["warnings"] = [*messages, *files["warnings"]]
@@ -152,11 +153,15 @@ def device_endpoint(daemon: Daemon, arguments: DefaultEndpointRequest) -> Defaul
     return {"peer": peer.node or None, "endpoint": device["endpoint"], "warning": warning}
 
 
-def _create_files(daemon: Daemon, arguments: CreateFilesRequest, *, renew: bool) -> FilesWithQr:
+def _create_files(
+    daemon: Daemon, arguments: CreateFilesRequest, *, renew: bool, reach: Iterable[str] = ()
+) -> FilesWithQr:
     options = CreateFilesRequest(**arguments)
     wants_qr, public_key = options.pop("qr", False), options.pop("public_key", None)
     lasts, is_android = options.pop("lasts", None), options.pop("android", False)
-    with new_device(daemon.ask, options, public_key, renew=renew, lasts=lasts, is_android=is_android) as files:
+    with new_device(
+        daemon.ask, options, public_key, renew, lasts=lasts, is_android=is_android, guest_subnets=subnets_in(reach)
+    ) as files:
         codes: QrFields = {}
         if wants_qr and files["has_private_key"]:
             codes["qr"] = svg(files["configuration"])

@@ -72,7 +72,8 @@ def reach_in_force(
     if "reach" not in options:
         return nullcontext([])
     mesh = machine["mesh"]
-    request = GuestRequest(mesh=mesh, owner=machine.get("owner"), reach=options["reach"], tags=machine.get("tags", []))
+    owner = machine.get("owner") or ""
+    request = GuestRequest(mesh=mesh, owner=owner, reach=options["reach"], tags=machine.get("tags", []))
     plan = plan_guest(daemon.ask, request)
     check_agreed(plan, options)
     return plan_in_force(daemon.ask, mesh, plan)

@@ -94,6 +94,18 @@ class FilePlan(Struct, frozen=True, dict=True):
             return plan
         return replace(plan, options=replace(self.options, dns=(MESH_DNS,)))
 
+    def with_route(self, network: Network) -> FilePlan:
+        """This plan with a network added to `--networks`, unless the file routes it already, or the user has chosen
+        mapped subnets. Raises `LocalError` if the file cannot route it."""
+        chosen = self.options.networks
+        if RANGES in chosen or is_within(network, self.allowed_ips):
+            return self
+        self.check_routable(network)
+        if len(chosen) >= MAX_NETWORKS:
+            message = f"the file cannot route {network}: it has {MAX_NETWORKS} networks already"
+            raise LocalError("bad-argument", message, "give fewer, larger subnets")
+        return replace(self, options=replace(self.options, networks=(*chosen, str(network))))
+
     @property
     def resolves_only_mesh(self) -> bool:
         """Whether the peer refuses the device's queries for other names, as 1.7.0 does."""

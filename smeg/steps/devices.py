@@ -46,6 +46,7 @@ from smeg.interface.wg_quick import DeviceFile
 from smeg.model.devices.files import best_endpoint
 from smeg.model.devices.proofs import create_proof, device_key
 from smeg.model.routes.load_balancing import part_of
+from smeg.prefixes import Network
 from smeg.replacing import replace
 from smeg.steps.device_file_names import BACKUP_SUFFIX, file_name
 from smeg.steps.device_peers import DevicePeer, choose_peer
@@ -112,6 +113,7 @@ def new_device(
     lasts: int | None = None,
     must_resolve_offline: bool = False,
     is_android: bool = False,
+    guest_subnets: Iterable[Network] = (),
 ) -> Iterator[NewFiles]:
     """Add or `renew` a device, and yield its config files. Without `public_key`, the files hold the only copy of a new
     private key, so a new device is removed again if the `with` block raises.
@@ -119,6 +121,7 @@ def new_device(
     Before anything is changed, `warn` gets the reasons why the device may be unable to connect. It may raise to abort.
     `lasts` is an expiry that an admin can extend, in seconds. `must_resolve_offline` asks for a second DNS server.
     `is_android` leaves that out where it can: see `FilePlan.for_android`.
+    `guest_subnets` are those that a guest may reach. The file routes them, or a warning says why it cannot.
     """
     mesh = options["mesh"]
     if lasts:
@@ -132,6 +135,7 @@ def new_device(
     with peer.parsing():
         plan = replace(_plan(peer, options, renew), must_resolve_offline=must_resolve_offline)
         plan = replace(plan, spare_resolves_only_mesh=_spare_resolves_only_mesh(ask, plan))
+        plan, unrouted = _with_routes(plan, guest_subnets)
         if is_android:
             plan = plan.for_android()
         private_key, arguments = _request_with_key(options, plan, public_key)
@@ -143,7 +147,8 @@ def new_device(
     try:
         with peer.parsing():
             files = _build_files(plan, added, private_key)
-        files["remarks"] += backup_remarks
+        files["warnings"] += unrouted
+        files["remarks"] += [*unrouted, *backup_remarks]
         _explain_access(files, added, is_temporary=bool(lasts or (options.get("owner") and options.get("expires"))))
         if added.get("guest"):
             await_guest_tag(peer, mesh, added["name"])
@@ -159,6 +164,17 @@ def new_device(
             message = f"the old key of {added['name']} is revoked, but its new file could not be delivered: {error}"
             raise LocalError("file-failed", message, "run `smeg-cli device renew` again") from error
         raise
+
+
+def _with_routes(plan: FilePlan, networks: Iterable[Network]) -> tuple[FilePlan, list[str]]:
+    """The plan that also routes these networks, and a warning for each one that it cannot route."""
+    warnings = []
+    for network in networks:
+        try:
+            plan = plan.with_route(network)
+        except LocalError as error:
+            warnings.append(f"{error.problem.message}; {error.problem.hint}")
+    return plan, warnings
 
 
 def _explain_access(files: NewFiles, added: AddedDevice, is_temporary: bool) -> None:

@@ -8,7 +8,7 @@ from ipaddress import ip_network
 from typing import Annotated, NotRequired, TypedDict
 
 from smeg.commands.declaration import Ask
-from smeg.commands.invitations import AdmissionArguments, Tags, WithOwner
+from smeg.commands.invitations import AdmissionArguments, Tags
 from smeg.commands.members import MEMBERS
 from smeg.commands.owners import OwnedMachines
 from smeg.commands.routes import ROUTES
@@ -27,6 +27,7 @@ from smeg.errors import LocalError, Problem, SmegError
 from smeg.gossip_versions import Since
 from smeg.model.settings.owners import NAMED, SIGNED_IN, WHO_IS_WHO, owner_tag
 from smeg.model.settings.tags import GUEST
+from smeg.prefixes import Network, parse_networks
 from smeg.rules.editing import with_rule
 from smeg.rules.guest_rule import Line, Reach, draft_guest_rule, first_rules, read_reach
 from smeg.rules.guests import NON_GUESTS, UPGRADE_HINT
@@ -37,10 +38,12 @@ from smeg.steps.owners import RuleLine, list_owned, rule_lines
 from smeg.steps.people import has_departed
 from smeg.steps.rules_wait import await_rules_enforced
 
-Destinations = Annotated[list[str], Constraints(high=64, example=["nas:ssh"])]
+Destinations = Annotated[list[str], Constraints(low=1, high=64, example=["nas:ssh"])]
 
 
-class GuestRequest(InMesh, WithOwner):
+class GuestRequest(InMesh):
+    owner: Annotated[str, Constraints("dns label as typed", low=1, example="priya")]
+    """The guest."""
     reach: Destinations
     """What the guest may reach: `nas` for all ports, `nas:ssh`, `tag:web:80,443` or `192.168.1.0/24:53/udp`."""
     tags: NotRequired[Tags]
@@ -97,9 +100,14 @@ def with_guest_tag(tags: Iterable[str]) -> list[str]:
     return list(dict.fromkeys((*tags, GUEST)))
 
 
+def subnets_in(reach: Iterable[str]) -> list[Network]:
+    """The destinations that are subnets or addresses. Raises `LocalError`."""
+    return parse_networks(read_reach(each).destination for each in reach)
+
+
 def plan_guest(ask: Ask, request: GuestRequest) -> GuestPlan:
     """The rules that limit a guest. This changes nothing. Raises `LocalError` if they could not take effect."""
-    mesh, owner = request["mesh"], request.get("owner")
+    mesh, owner = request["mesh"], request["owner"]
     if not owner or not request["reach"]:
         raise LocalError("bad-argument", "a guest's rule needs --owner and --reach", "add both, as in --owner priya")
     reach = [read_reach(each) for each in request["reach"]]

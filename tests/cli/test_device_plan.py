@@ -1,5 +1,7 @@
 """The contents of a device's file, and the notes for its user. The peer is at home, behind a router."""
 
+from ipaddress import ip_network
+
 import pytest
 
 from smeg.dns_labels import label
@@ -54,6 +56,16 @@ def plan(device=(), peer=(), host=(), **wishes):
 )
 def test_the_networks_of_a_file(given, routed):
     assert list(map(str, plan(**given).allowed_ips)) == routed
+
+
+def test_a_guests_subnet_is_routed_if_the_file_lacks_it():
+    office = ip_network(OFFICE)
+    assert plan().with_route(office).options == plan(networks=[OFFICE]).options
+    assert plan().with_route(ip_network(HOME)).options.networks == ()
+    assert plan(exit=True).with_route(office).options.networks == ()
+    assert plan(networks=["ranges"]).with_route(office).options.networks == ("ranges",)
+    with pytest.raises(LocalError, match="its own route"):
+        plan().with_route(ip_network(GARAGE))
 
 
 def test_the_home_network_stays_in_a_full_file():

@@ -2,6 +2,7 @@
 
 import { accessFields, expiryWords } from "./access.js";
 import { choice, field, ignoreEscape, meshField, open, secret } from "./dialog.js";
+import { withPageHint } from "./guests.js";
 import { readable } from "./names.js";
 import { commands, errorText, h, splitWords } from "./words.js";
 
@@ -184,7 +185,7 @@ function showFile(made, title, isSpare = false) {
     h("p", {}, "Its DNS name is ", h("code", {}, readable(made.dns_name)), "."),
     made.ends ? h("p", {}, `Its access ${expiryWords(made.ends)}.`) : null,
     ...made.remarks.map((remark) =>
-      h("p", { class: made.warnings.includes(remark) ? "caution" : "hint" }, commands(readable(remark))),
+      h("p", { class: made.warnings.includes(remark) ? "caution" : "hint" }, commands(readable(withPageHint(remark)))),
     ),
   ];
   const heading = isSpare ? readable(`The spare tunnel of ${made.name}, through ${made.spare}`) : title;

@@ -12,6 +12,10 @@ const KINDS = [
   ["member", "Whatever the access rules allow"],
 ];
 
+// The daemon's hint for a mesh without rules names options of the command line.
+export const withPageHint = (text) =>
+  text.replace(/to limit a guest, .*/, "to limit a guest, set 'May reach' under 'Add a person' in the tab People");
+
 // `fields` go into a form, and `outcome` at its end. `submit(body, create)` calls `create` with the request for an
 // invitation or a device. If her rule raises new questions, it shows these instead.
 export function guestFields(client, world, mesh) {

@@ -2,6 +2,7 @@
 
 import { accessFields, cautions } from "./access.js";
 import { choice, meshField, field, open, requestButton, secret } from "./dialog.js";
+import { withPageHint } from "./guests.js";
 import { table } from "./lookups.js";
 import { readable } from "./names.js";
 import { empty } from "./panel.js";
@@ -85,10 +86,8 @@ export function invite(client, meshes, first, phone, person, refresh, guest = nu
   open(guest ? "Add a person" : `Invite a machine${forWhom}`, fields, "Invite", send);
 }
 
-// The daemon's hint names options of the command line.
 function invitationCautions(warnings = []) {
-  const hint = "to limit a guest, set 'May reach' under 'Add a person' in the tab People";
-  return cautions(warnings.map((one) => (one.code === "no-rules" ? { ...one, hint } : one)));
+  return cautions(warnings.map((one) => (one.code === "no-rules" ? { ...one, hint: withPageHint(one.hint) } : one)));
 }
 
 function showToken({ token, warnings }) {

@@ -43,7 +43,7 @@ from smeg.model.devices.device_list import NEVER
 from smeg.model.settings.owners import ordinary_tags
 from smeg.steps.device_file_names import BACKUP_SUFFIX, MAX_TUNNEL_NAME, is_valid_file_name
 from smeg.steps.devices import NewFiles, locate_device, new_device, remove_device
-from smeg.steps.guests import with_guest_tag
+from smeg.steps.guests import subnets_in, with_guest_tag
 
 _F = TypeVar("_F", bound=Callable[..., None])
 
@@ -162,7 +162,8 @@ def _issue_files(
         # Create the files first, so that an unwritable path fails before the daemon changes anything.
         writers = [stack.enter_context(new_file(path, PRIVATE)) for path in paths]
         stack.enter_context(reach_in_force(settings, options, reach, yes))
-        files = stack.enter_context(new_device(settings.ask, options, public_key, is_renewal, warn, lasts))
+        device = new_device(settings.ask, options, public_key, is_renewal, warn, lasts, guest_subnets=subnets_in(reach))
+        files = stack.enter_context(device)
         for write, text in zip(writers, _texts_by_heading(files).values(), strict=False):
             write(text)
         settings.show(_json_result(files, paths), lambda _: _print_files(files, paths, as_qr))
