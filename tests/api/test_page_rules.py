@@ -74,6 +74,7 @@ def test_it_asks_before_a_guest_gains_access_and_undoes_changes(browser, tmp_pat
             press(page, "Apply")
             dialog.get_by_text("priya will lose").first.wait_for()
             press(page, "Cancel")
+            page.locator("main button:focus", has_text="Apply").wait_for()
             assert reaches_ada("priya")
             confirm(page, "Apply", "priya will lose")
             page.get_by_text("Version 1 by ada").wait_for()

@@ -19,6 +19,8 @@ document.addEventListener("keydown", (event) => {
   if (event.key === "Escape" && dialogElement().matches("[open][closedby=none]")) event.preventDefault();
 });
 
+const isFocusLost = () => document.activeElement.matches("body, dialog:not([open]) *");
+
 export const errorBox = () => h("p", { class: "wrong error", role: "alert", hidden: true });
 
 // Opens a form in the dialog.
@@ -55,8 +57,11 @@ export function form(fields, button, done, { kind = "main", beside = [] } = {}) 
       showError(form, error);
     } finally {
       pressed.disabled = false;
-      // A button that is disabled loses the focus.
-      if (document.activeElement === document.body) pressed.focus({ preventScroll: true });
+      // A button that is disabled loses the focus, so a dialog that it has opened cannot give it back either.
+      const refocus = () => isFocusLost() && pressed.focus({ preventScroll: true });
+      if (dialogElement().open && !dialogElement().contains(form))
+        dialogElement().addEventListener("close", refocus, { once: true });
+      else refocus();
     }
   });
   // The browser itself refuses some values, and then an earlier error would mislead.
