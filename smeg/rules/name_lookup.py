@@ -43,6 +43,7 @@ class NameLookup:
         """The names that now resolve to another node than in the current rules."""
         self._rules = rules
         self._hosts = [entity for entity in entities if entity.kind in (Kind.MEMBER, Kind.DEVICE)]
+        self._sites = {entity.site for entity in entities}
         # The current rules may name a node by its id, or by a prefix of it.
         named_by_id = [node for name, ids in current.items() for node in ids if node.startswith(name[:ID_LENGTH])]
         # The id of an absent node resolves to None, so that no member can take it as its name and get its access.
@@ -102,6 +103,7 @@ class NameLookup:
         close: list[str] = []
         if len(self.mistakes) < MAX_GUESSES:
             close += [f"tag:{name}" for host in self._hosts if name in host.tags]
+            close += [f"site:{name}"] if name in self._sites else []
             close += [ALL] if name in ("any", "everyone", "everybody") else []
             close += get_close_matches(name, set(self._resolver.names()) - {name}, 1)
             close += [f"the group {each}" for each in get_close_matches(name, self._rules.groups, 1)]

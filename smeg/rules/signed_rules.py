@@ -12,7 +12,7 @@ An older version ignores each rule that it does not understand. That fails close
 from __future__ import annotations
 
 import zlib
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from difflib import get_close_matches
 from functools import cached_property, lru_cache
 from typing import Any
@@ -25,6 +25,7 @@ from smeg.config.yaml_diagnostics import LINE_BREAK
 from smeg.dns_labels import label_or_text, readable
 from smeg.documents.signed_settings import MAX_VALUE_BYTES, Setting
 from smeg.errors import LocalError
+from smeg.model.settings.owners import NAMED, is_reserved
 from smeg.model.settings.rules_value import MAX_UNPACKED, end_of_trial
 from smeg.public_addresses import has_public
 from smeg.replacing import replace
@@ -39,6 +40,7 @@ from smeg.rules.rule_tests import run_tests
 from smeg.rules.users import UserLookup, misplaced_users, with_owner_tags, with_user_names
 from smeg.untrusted_json import parse_json
 
+_OWNER_TAG = f"tag:{NAMED}"
 _HEADROOM = 256
 """Characters of a text, and bytes of a value, that stay free for the version comment and for `until`."""
 
@@ -253,7 +255,7 @@ def _warnings(access: Access, rules: Rules) -> Diagnostics:
                 found.append((rule.line, message))
     for name, line in rules.lines.items():
         if name.startswith(("tag:", "site:")) and name not in known and name != SAME_OWNER:
-            similar = get_close_matches(name, sorted(known), n=1) if len(found) < MAX_GUESSES else []
+            similar = _similar_names(name, known) if len(found) < MAX_GUESSES else []
             suggestion = f"; did you mean {similar[0]}?" if similar else ""
             found.append((line, f"{name}: nobody has it now{suggestion}"))
         elif (network := as_network(name)) is not None and not access.bitmap(name) & in_mesh:
@@ -263,6 +265,16 @@ def _warnings(access: Access, rules: Rules) -> Diagnostics:
                 message = f"{name}: no member shares this subnet now; a rule cannot open a part of the internet"
                 found.append((line, message))
     return [*found, *_tags_in_other_spellings(access, rules)]
+
+
+def _similar_names(name: str, known: Collection[str]) -> list[str]:
+    """The closest of the `known` tags and sites, if any, as an admin would write it."""
+    if name.startswith(_OWNER_TAG):
+        # The long common prefix would make all owners look alike.
+        people = sorted(each.removeprefix(_OWNER_TAG) for each in known if each.startswith(_OWNER_TAG))
+        return [f"user:{each}" for each in get_close_matches(name.removeprefix(_OWNER_TAG), people, n=1)]
+    ordinary = sorted(each for each in known if not is_reserved(each.removeprefix("tag:")))
+    return get_close_matches(name, ordinary, n=1)
 
 
 def _tags_in_other_spellings(access: Access, rules: Rules) -> Iterator[tuple[int, str]]:

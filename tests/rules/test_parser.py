@@ -47,6 +47,7 @@ def mistakes(text: str) -> list[tuple[int, str]]:
         ("allow:\n  - {}", 2, "from: all"),
         ("allow:\n  - {from: adda}", 2, "did you mean ada?"),
         ("allow:\n  - {from: server}", 2, "did you mean tag:server?"),
+        ("allow:\n  - {to: office}", 2, "did you mean site:office?"),
         ("allow:\n  - {from: internet}", 2, "cannot connect to a mesh"),
         ("allow:\n  - {from: 192.168.1.5/24}", 2, "is not a network"),
         ("allow:\n  - {from: fd00::/8}", 2, "contains members"),

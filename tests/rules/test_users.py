@@ -70,3 +70,12 @@ def test_a_machine_that_changes_hands_loses_the_tags_of_its_former_owners_groups
 def test_other_owners_are_refused(arguments):
     with pytest.raises(LocalError, match="owner"):
         requested_tags(arguments)
+
+
+@pytest.mark.parametrize(
+    ("name", "suggestion"), [("user:carl", ""), ("user:adda", "; did you mean user:ada?"), ("tag:users", "")]
+)
+def test_only_a_similar_name_is_suggested_and_never_the_tag_of_an_owner(name, suggestion):
+    machines = [member("laptop", 10, "user--ada")]
+    warnings = check(f"allow: [{{from: {name}}}]", machines, {}).warnings
+    assert warnings == [(1, f"{name}: nobody has it now{suggestion}")]
