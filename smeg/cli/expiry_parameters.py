@@ -73,7 +73,7 @@ lasts_option = click.option(
 
 
 def warn_of_default_role() -> None:
-    """Warn that a guest from `--lasts` may be a peer, unless the user has chosen its `--role`."""
+    """Warn that a member from `--lasts` may be a peer, unless the user has chosen its `--role`."""
     if click.get_current_context().get_parameter_source("role") is ParameterSource.DEFAULT:
-        report("warning", "the guest can become a peer, which relays for others and adds devices")
+        report("warning", "the new machine can become a peer, which relays for others and adds devices")
         report("hint", "an invitation with `--role client` rules that out")

@@ -96,7 +96,7 @@ def test_a_guest_and_a_device_take_nothing_from_each_other():
 def test_an_invitation_for_a_guest_warns_of_the_default_role():
     admin = Company(1).hosts[0]
     said = [admin.cli("invite", *each).stderr for each in (GUEST, (*GUEST, "--role", "peer"), ())]
-    assert ["can become a peer" in each for each in said] == [True, False, False]
+    assert ["new machine can become a peer" in each for each in said] == [True, False, False]
 
 
 @pytest.mark.parametrize("command", ["evict", "forget", "leave-mesh", "grant"])
