@@ -58,6 +58,8 @@ class RulesInForce(TypedDict):
     """The admins who signed the rules in `lost`."""
     lost: list[LostRules]
     """Rules that are not in force, because another admin changed the rules at the same time."""
+    owner_ids: NotRequired[dict[str, str]]
+    """The id of the person for whom each `user:NAME` in the rules stands."""
 
 
 RULES = Command(

@@ -60,8 +60,13 @@ def with_user_names(text: str, names: Names) -> str:
     return _replace_words(text, {tag: user for user, tag in _tags_by_user(names).items()})
 
 
+def owner_ids(names: Names) -> dict[str, str]:
+    """The id to which each `user:NAME` is bound."""
+    return {name: ids[0] for name, ids in names.items() if name.startswith(PREFIX) and ids}
+
+
 def _tags_by_user(names: Names) -> dict[str, str]:
-    return {name: f"tag:{ids[0]}" for name, ids in names.items() if name.startswith(PREFIX) and ids}
+    return {name: f"tag:{id_}" for name, id_ in owner_ids(names).items()}
 
 
 def _replace_words(text: str, words: Mapping[str, str]) -> str:

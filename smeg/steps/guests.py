@@ -125,6 +125,7 @@ def plan_guest(ask: Ask, request: GuestRequest) -> GuestPlan:
     checked = _check(ask, mesh, draft.text)
     _check_enforceable(checked)
     warnings = _check_own_lines(ask, mesh, text, names[0], reach)
+    _check_means_her(current, names[0], owner_tag(owner))
     warnings += _unlimited_machines(owned, owner_tag(owner))
     warnings += map(_further_access, draft.further)
     return {
@@ -174,6 +175,15 @@ def _check_own_lines(ask: Ask, mesh: str, text: str, source: str, reach: Sequenc
     # It is normal that she has no machine yet.
     messages = (each["message"] for each in checked["warnings"] if not each["message"].startswith(f"{source}:"))
     return [Problem("rules-warning", message, "see `smeg-cli rules show`") for message in messages]
+
+
+def _check_means_her(current: RulesInForce, source: str, id_: str) -> None:
+    """The plan keeps all bindings, so a name that is bound to a former person would give her access to that one."""
+    bound = current.get("owner_ids", {}).get(source, id_)
+    if bound != id_:
+        message = f"in the current rules, {source} stands for another person, who has the id {bound}"
+        hint = f"nothing was changed; choose another --owner, or remove {source} with `smeg-cli rules edit`"
+        raise LocalError("ambiguous-owner", message, hint)
 
 
 def _check_no_mistakes(checked: CheckedRules) -> None:

@@ -164,3 +164,17 @@ def test_an_offline_member_is_named_and_a_silent_one_prevents_the_invitation(wor
     done = admin.cli("--json", *INVITE)
     assert json.loads(done.stdout)["token"]
     assert "until they have the rules: nas" in " ".join(done.stderr.split())
+
+
+def test_the_name_of_an_evicted_person_is_refused_while_the_rules_mean_her(world):
+    admin, nas, laptop = world.hosts
+    admin.add_device("tablet")
+    admin.do("grant", node="tablet", tags=["sso--aaaa", "sso-name--priya"])
+    apply(admin, "allow:\n- {from: non-guests}\n- {from: user:priya, to: nas, ports: 80}\n")
+    admin.does("evict-owner", "priya")
+    error = refusal(admin, *INVITE)
+    assert (error["code"], "sso--aaaa" in error["message"]) == ("ambiguous-owner", True)
+
+    apply(admin, "allow:\n- {from: non-guests}\n")
+    laptop.join(admin.does(*INVITE)["token"])
+    assert open_ports(nas, laptop.view.address) == [22]

@@ -47,6 +47,7 @@ from smeg.rules.older_members import FIXED_IN, wrongly_allowed
 from smeg.rules.parser import INTERNET, read
 from smeg.rules.rebinding import stale_names
 from smeg.rules.signed_rules import DENY_ALL, NO_RULES, SignedRules, check_proposal, rules_of
+from smeg.rules.users import owner_ids
 from smeg.rules.version_check import base_version_conflict
 
 _MAX_PAIRS = 100
@@ -94,6 +95,7 @@ class RulesReport:
             "gone": stale_names(signed, (*entities, *expired)),  # Names that are bound to former members.
             "lost_by": [each["by"] for each in lost],
             "lost": lost,
+            "owner_ids": owner_ids(signed.names),
         }
 
     def _spoofing_warnings(self, access: Access) -> Iterator[str]:
