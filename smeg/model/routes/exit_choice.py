@@ -3,12 +3,40 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from ipaddress import IPv4Address, IPv6Address
+from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
 
 EXIT_DNS_IPS = (IPv4Address("192.0.0.8"), IPv6Address("100::53"))
 """Addresses that belong to no host (RFC 7600, RFC 6666). A query to one of them is answered by the exit."""
 ANY_EXIT_USE = "*"
 """The wildcard for `ExitOverride.turned_off`. It is written while no daemon runs, when `exitUse` is not known."""
+MAX_EXCEPTIONS = 64
+"""Each exception is a routing rule, which the kernel checks for each packet."""
+MAX_USER_ID = 2**32 - 2
+"""The next number is `(uid_t) -1`, which means "no user"."""
+
+
+@dataclass(frozen=True, slots=True)
+class ExitExceptions:
+    """The traffic that bypasses the exit node and the kill switch (split tunnelling). Entries may overlap or repeat.
+    Raises `ValueError` for a list that the kernel could not load."""
+
+    networks: tuple[IPv4Network | IPv6Network, ...] = ()
+    """Destinations, for this host and its containers. Meshes and shared subnets within them stay in the mesh."""
+    users: tuple[int, ...] = ()
+    """The numeric ids of local users."""
+
+    def __post_init__(self) -> None:
+        if len(self.networks) + len(self.users) > MAX_EXCEPTIONS:
+            raise ValueError(f"there can be at most {MAX_EXCEPTIONS} exceptions")
+        for user in self.users:
+            if type(user) is not int or not 0 <= user <= MAX_USER_ID:
+                raise ValueError(f"{user!r} is not a user id")
+        for network in self.networks:
+            if "%" in str(network):  # Python accepts any text as the zone of an IPv6 address.
+                raise ValueError(f"the network {str(network)!r} must not have a zone")
+
+    def __bool__(self) -> bool:
+        return bool(self.networks or self.users)
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,6 +58,8 @@ class ExitOverride:
     turned_off: str = ""
     """The value of the configuration key `exitUse` that `exit off` has suspended, so that editing the key turns the
     exit on again. Empty if none is suspended, and `ANY_EXIT_USE` if every value is."""
+    exceptions: ExitExceptions = ExitExceptions()
+    """The traffic that bypasses the exit. It reaches the host's plan in `HostSettings.exit`."""
 
     @property
     def use_now(self) -> bool | None:
