@@ -53,14 +53,21 @@ def read_reach(text: str) -> Reach:
     name, colon, ports = text.rpartition(":")
     try:
         destination = _destination(name if colon else text)
-        words = tuple(port.strip() for port in ports.split(","))
+    except ValueError as error:
+        raise _unreadable(text, f"the name {error}") from error
+
+    words = tuple(port.strip() for port in ports.split(","))
+    try:
         for word in words:
             read_service(word)
     except ValueError as error:
-        hint = "give a machine, tag or subnet, and optionally ports: nas, nas:ssh, tag:web:80,443 or 10.0.0.0/24:53/udp"
-        message = f"cannot read {short_repr(text)} as a destination: a part {error}"
-        raise LocalError("bad-argument", message, hint) from error
+        raise _unreadable(text, f"the port {error}") from error
     return Reach(destination, words)
+
+
+def _unreadable(text: str, reason: str) -> LocalError:
+    hint = "give a machine, tag or subnet, and optionally ports: nas, nas:ssh, tag:web:80,443 or 10.0.0.0/24:53/udp"
+    return LocalError("bad-argument", f"cannot read {short_repr(text)} as a destination: {reason}", hint)
 
 
 def _destination(text: str) -> str:
