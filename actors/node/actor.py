@@ -30,7 +30,7 @@ from actors.node.device_support import DeviceSupport
 from actors.node.duplicate_identity import DuplicateIdentityHandler
 from actors.node.environment import ActorEnvironment, ActorOnDemand, ResolvedFallbackActor
 from actors.node.exit_expiry import end_exit_pause, expire_exit_off
-from actors.node.exit_overrides import exit_off_notes
+from actors.node.exit_overrides import exit_off_notes, refused_exception_problems
 from actors.node.factory import ActorFactory
 from actors.node.mesh_entry import MeshEntry, MeshPhase, MeshProgress
 from actors.node.meshes import Meshes
@@ -140,7 +140,8 @@ class Node(Actor):
         found = [*self._damaged_files.problems(), *self._problems.all(), *self._supervisor.problems()]
         found += self._configured_join.problems()
         found += self._duplicates.problems() if self._duplicates is not None else []
-        return found + self._devices.problems() + exit_off_notes(self._factory.config)
+        config = self._factory.config
+        return found + self._devices.problems() + exit_off_notes(config) + refused_exception_problems(config)
 
     def _handle(self, message: Message, now: float) -> list[Message]:
         match message:

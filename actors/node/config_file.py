@@ -14,6 +14,7 @@ from smeg.config.variables import misspelt_variable_warnings
 from smeg.edges.as_root.obstacles import refuse_exposed_files
 from smeg.edges.disk.restored_name import load_restored_name
 from smeg.edges.disk.volumes import state_folder
+from smeg.edges.host_setup.exit_setting import with_configured_exceptions
 from smeg.edges.system.config_source import ConfigSource, ConfigText, config_source
 from smeg.edges.system.daemon_user import belongs_to_daemon
 from smeg.edges.underlay.proxy_password import password_damage
@@ -36,6 +37,12 @@ def _parse(source: ConfigSource, found: ConfigText) -> Config:
     if name is not None:
         config = source.parse(found, name)
     return replace(config, state_dir=folder).with_damage(damage).with_damage(password_damage(folder))
+
+
+def _check_exceptions(config: Config) -> None:
+    if config.refused_exceptions:
+        message = "\n".join(f"exitExcept: {reason}" for reason in config.refused_exceptions)
+        raise LocalError("bad-configuration", message, "correct `exitExcept`; see `smeg-cli manual exit-nodes`")
 
 
 class ConfigFile:
@@ -65,8 +72,12 @@ class ConfigFile:
         node_name.delete_superseded_name(_parse(self.source, self._text))
 
     def reload(self) -> Config:
-        """Run `read` and `delete_superseded_name`. A missing file is an error here (`no-configuration`)."""
-        config = self.read()
+        """Like `read` and `delete_superseded_name`. Here a missing file is an error (`no-configuration`), and so is a
+        refused user in `exitExcept`."""
+        text = self.source.read()
+        config = with_overrides(_parse(self.source, text))
+        _check_exceptions(config)
+        self._text = text
         self.delete_superseded_name()
         if not self._text.path:
             default = self.source.default_files[0]
@@ -83,6 +94,7 @@ class ConfigFile:
         found = self.source.read()
         config = self.source.parse(found)
         check_userspace(config)
+        _check_exceptions(with_configured_exceptions(config, daemon_uid=None))
         if os.geteuid() == 0 and belongs_to_daemon(state_folder(config.state_dir)):
             refuse_exposed_files(config, found.path)
         file_warnings = lint(found.text, found.path, known_meshes(config.control_socket)) if found.path else []

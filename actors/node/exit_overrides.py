@@ -7,14 +7,17 @@ The handlers share one signature for `overrides.py`, so all take the Unix time `
 
 from __future__ import annotations
 
+import os
+
 from smeg.commands.exits import AdvertiseExitRequest, PauseExitRequest, UseExitRequest
 from smeg.config.command_keys import ANY_EXIT, NO_EXIT
 from smeg.config.configuration import Config
 from smeg.edges.disk.state_files import EXIT
+from smeg.edges.host_setup.exit_setting import read_exceptions
 from smeg.errors import Problem, set_in_configuration_error
 from smeg.model.routes.exit_choice import ExitOverride
 from smeg.model.routes.route_policy import matches_exit
-from smeg.problems.exits import EXIT_TURNED_OFF
+from smeg.problems.exits import EXIT_EXCEPTION_REFUSED, EXIT_TURNED_OFF
 from smeg.replacing import replace
 
 
@@ -25,11 +28,12 @@ def use_exit(config: Config, arguments: UseExitRequest, wall: int) -> Config:
     if not override.use:
         # `turned_off` holds the value of `exitUse` that is overridden, so that a new value applies again.
         return replace(config, exit=replace(override, turned_off=config.exit_use))
+    exceptions = read_exceptions(arguments.get("exceptions", ()), daemon_uid=os.geteuid())
     if not config.exit_use:
-        return replace(config, exit=override)
+        return replace(config, exit=replace(override, exceptions=exceptions))
     is_same_exit = matches_exit(config.exit_use, node, name) if node else config.exit_use == ANY_EXIT
     has_same_flags = or_direct == config.exit_or_direct and local_names == config.exit_local_names
-    if is_same_exit and has_same_flags:
+    if is_same_exit and has_same_flags and exceptions == config.configured_exceptions:
         return replace(config, exit=replace(config.exit, paused_until=0, turned_off=""))
     alternative = "" if config.exit_use == NO_EXIT else f"run `{_equivalent_command(config)}`"
     raise set_in_configuration_error("exitUse", "the exit node of this host", alternative)
@@ -38,7 +42,15 @@ def use_exit(config: Config, arguments: UseExitRequest, wall: int) -> Config:
 def _equivalent_command(config: Config) -> str:
     words = [] if config.exit_use == ANY_EXIT else [config.exit_use]
     flags = {"--or-direct": config.exit_or_direct, "--local-names": config.exit_local_names}
-    return " ".join(["smeg-cli exit use", *words, *(flag for flag, is_set in flags.items() if is_set)])
+    words += [flag for flag, is_set in flags.items() if is_set]
+    words += [f"--except {entry}" for entry in config.configured_exceptions.texts()]
+    return " ".join(["smeg-cli exit use", *words])
+
+
+def refused_exception_problems(config: Config) -> list[Problem]:
+    if not config.exit_use or not config.exit_in_force.use:
+        return []
+    return [EXIT_EXCEPTION_REFUSED.problem(f"exitExcept: {reason}") for reason in config.refused_exceptions]
 
 
 def exit_off_notes(config: Config) -> list[Problem]:

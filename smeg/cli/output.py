@@ -10,6 +10,7 @@ escape sequences into the terminals of others.
 from __future__ import annotations
 
 import os
+import pwd
 import sys
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import datetime, timedelta
@@ -322,3 +323,18 @@ def _print_wrapped(columns: Sequence[str], cells: list[list[str]], width: int) -
         # rich would interpret markup in plain strings, but not in a `Text`.
         table.add_row(*(Text(cell, style=_STATE_COLOURS.get(cell, "")) for cell in row))
     Console(width=width).print(table)
+
+
+def exceptions_text(exceptions: list[str]) -> str:
+    """The networks and users that bypass the exit node. The daemon reports ids, so each user's name is added."""
+    return ", ".join(map(_with_user_name, exceptions))
+
+
+def _with_user_name(exception: str) -> str:
+    kind, _, uid = exception.partition(":")
+    if kind != "user":
+        return exception
+    try:
+        return f"{exception} ({pwd.getpwuid(int(uid)).pw_name})"
+    except KeyError:
+        return exception

@@ -50,6 +50,8 @@ class ExitList(TypedDict):
     """Whether the kill switch is off, so that traffic leaves directly while no exit node is reachable."""
     local_names: bool
     """Whether queries to the local network's DNS server bypass the exit node."""
+    exceptions: list[str]
+    """The networks, and the users as `user:ID`, that bypass the exit node."""
     exits: list[ExitRow]
     withheld: list[WithheldExit]
     """The members that are set to be an exit node, but cannot carry traffic at the moment."""
@@ -67,6 +69,8 @@ class ExitOptions(TypedDict):
     """Turn the kill switch off, so that traffic leaves directly while no exit node is reachable."""
     local_names: NotRequired[bool]
     """Let queries to the local network's DNS server bypass the exit node."""
+    exceptions: NotRequired[Annotated[list[str], Constraints(example=["203.0.113.0/24"])]]
+    """The networks, and the users as `user:NAME` or `user:ID`, that bypass the exit node. Replaces the last list."""
 
 
 class UseExitRequest(ExitOptions):

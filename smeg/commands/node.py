@@ -50,6 +50,8 @@ class ExitStatus(TypedDict):
     """The names of the exit nodes to which this node routes its internet traffic now."""
     paused_until: int | None
     """When this node uses its exit node again after `exit off --for`, in seconds since 1970."""
+    exceptions: list[str]
+    """The networks, and the users as `user:ID`, that bypass the exit node."""
 
 
 class OwnOffer(TypedDict):  # A route that this node is set to advertise.

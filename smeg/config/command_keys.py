@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Mapping
-from ipaddress import IPv4Network, IPv6Network
+from ipaddress import IPv4Network, IPv6Network, ip_interface
 from typing import NamedTuple, TypeVar, cast
 
 from smeg import notation
@@ -17,8 +17,10 @@ from smeg.commands.shares import ShareRequest
 from smeg.config.values import boolean, integer, label, normalised_text, one_of, seconds
 from smeg.documents.profile import NodeProfile, Service
 from smeg.errors import LocalError
+from smeg.model.addressing.ipv4 import parse_prefix, unmapped
 from smeg.model.alerts.subscription import DEFAULT_DELAY, Subscription, selector
 from smeg.model.alerts.webhook import BodyFormat, WebhookUrl, webhook_url
+from smeg.model.routes.exit_choice import USER_PREFIX
 from smeg.model.routes.local_shares import LocalShares, read_network
 from smeg.notation import short_repr
 
@@ -186,6 +188,21 @@ def exit_choice(value: str | None) -> str:
         return ANY_EXIT if notation.read_boolean(text) else NO_EXIT
     except ValueError:
         return text
+
+
+def exit_exception(value: str | None) -> str:
+    """A network in its standard form, or `user:` with a name or id. Whether the user exists is not checked here."""
+    text = (value or "").strip()
+    if re.fullmatch(rf"{USER_PREFIX}[^\s:\x00]{{1,256}}", text) and text.isprintable():
+        return text
+    try:
+        network = parse_prefix(text, strict=False)
+    except ValueError:
+        raise ValueError(f"is {short_repr(text)}") from None
+    if ip_interface(text).ip != network.network_address:
+        # Rounding down would let more bypass the kill switch than the user may have meant.
+        raise ValueError(f"is {short_repr(text)}, which has host bits (did you mean {network}?)")
+    return str(unmapped(network) if isinstance(network, IPv6Network) else network)
 
 
 def _check_option_names(options: Options, required: list[str], optional: list[str]) -> None:

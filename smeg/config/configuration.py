@@ -20,7 +20,7 @@ from smeg.documents.keys import Secret
 from smeg.errors import LocalError
 from smeg.model.host_setup.hooks import Hook, HookPolicy, Hooks
 from smeg.model.per_mesh_config import entry_for_mesh
-from smeg.model.routes.exit_choice import ANY_EXIT_USE, ExitOverride
+from smeg.model.routes.exit_choice import ANY_EXIT_USE, ExitExceptions, ExitOverride
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.local_shares import LocalShares
 from smeg.model.routes.route_policy import MeshPolicy, PrefixFilter, RoutePolicy
@@ -47,6 +47,10 @@ class Config(FileConfig):
     """The external DNS domains of `smeg-cli name accept`, each with the id of the mesh that may serve it."""
     damaged: tuple[Damage, ...] = field(default=(), kw_only=True, compare=False)
     """The files of runtime overrides that could not be used."""
+    configured_exceptions: ExitExceptions = field(default=ExitExceptions(), kw_only=True, compare=False)
+    """The key `exitExcept`, with the ids that its users had when the file was read."""
+    refused_exceptions: tuple[str, ...] = field(default=(), kw_only=True, compare=False)
+    """For each user of `exitExcept` that is left out of `configured_exceptions`, the reason."""
 
     def with_damage(self, damage: Damage | None) -> Config:
         return self if damage is None else replace(self, damaged=(*self.damaged, damage))
@@ -93,7 +97,7 @@ class Config(FileConfig):
             return ExitOverride(use=False, offer=offer)
         node = "" if self.exit_use == ANY_EXIT else self.exit_use
         by_keys = ExitOverride(use=True, node=node, or_direct=self.exit_or_direct, local_names=self.exit_local_names)
-        return replace(by_keys, offer=offer, paused_until=self.exit.paused_until)
+        return replace(by_keys, offer=offer, paused_until=self.exit.paused_until, exceptions=self.configured_exceptions)
 
     @property
     def shared_in_force(self) -> LocalShares:
@@ -153,6 +157,7 @@ class Config(FileConfig):
             local_names=exit_settings.local_names,  # Queries to the LAN's DNS server bypass the exit node.
             awaits_host=self.has_interfaces,  # Advertise only once the host is set up to forward.
             dns_zone=self.dns_zone,
+            exit_exceptions=exit_settings.exceptions,
         )
 
 

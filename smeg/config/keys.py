@@ -63,6 +63,7 @@ from smeg.domains import MAX_DOMAINS
 from smeg.model.alerts.subscription import Subscription
 from smeg.model.host_setup.firewall_openings import CONTAINER_DNS
 from smeg.model.host_setup.hooks import MAX_COMMANDS, Command
+from smeg.model.routes.exit_choice import MAX_EXCEPTIONS
 from smeg.model.routes.load_balancing import MAX_WEIGHT
 from smeg.model.routes.route_policy import PrefixRule
 from smeg.model.routes.shares import MAX_SHARES
@@ -306,6 +307,10 @@ class FileConfig:
         BOOLEAN,
         "Whether queries to the LAN's DNS server bypass the exit node of exitUse.",
     )] = field(default=False, kw_only=True)
+    exit_except: Annotated[tuple[str, ...], Key(
+        ValueType("a network or user:NAME, or a list of them", command_keys.exit_exception),
+        f"The destinations and local users that bypass the exit node of exitUse; at most {MAX_EXCEPTIONS}.",
+        max_values=MAX_EXCEPTIONS)] = field(default=(), kw_only=True)
 
     # DNS.
 

@@ -43,7 +43,8 @@ def overruled_keys(values: Mapping[str, object]) -> dict[str, str]:
     warnings = {}
     if values.get("metered") and values.get("role") == "peer":
         warnings["role"] = "role: has no effect, because a node with `metered: true` is a client"
-    for field, name in (("exit_or_direct", "exitOrDirect"), ("exit_local_names", "exitLocalNames")):
+    exit_options = {"exit_or_direct": "exitOrDirect", "exit_local_names": "exitLocalNames", "exit_except": "exitExcept"}
+    for field, name in exit_options.items():
         if values.get(field) and not values.get("exit_use"):
             warnings[name] = f"{name}: has no effect without exitUse"
     return warnings

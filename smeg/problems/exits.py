@@ -95,6 +95,12 @@ EXIT_PAUSED = ProblemKind(
     "Internet traffic leaves directly until the time of `smeg-cli exit off --for` is over.",
     "to end the pause now, run `smeg-cli exit use` as you did before",
 )
+EXIT_EXCEPTION_REFUSED = ProblemKind(
+    "exit-exception-refused",
+    Severity.PROBLEM,
+    "A user in `exitExcept` is unknown or not allowed, and does not bypass the exit node.",
+    "create the user or correct `exitExcept`, then run `smeg-cli reload`",
+)
 EXIT_TURNED_OFF = ProblemKind(
     "exit-turned-off",
     Severity.NOTE,

@@ -5,6 +5,8 @@ In the daemon's responses, `withheld` lists the exit nodes that do not advertise
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from smeg.commands.declaration import Ask
 from smeg.commands.exits import (
     EXIT_CHECK,
@@ -36,6 +38,10 @@ class UsedExits(Changed):
     """Names."""
     or_direct: bool  # Whether the kill switch is off.
     local_names: bool  # Whether queries to the LAN's DNS server bypass the exit node.
+    exceptions: list[str]
+    """The networks, and the users as `user:ID`, that bypass the exit node."""
+    removed_exceptions: list[str]
+    """Those that did so before this request, and no longer do."""
     works: bool | None
     """Whether the exit has answered; null if that cannot be tested."""
     problem: ProblemRow | None
@@ -44,10 +50,16 @@ class UsedExits(Changed):
 
 
 def use_exit(
-    ask: Ask, node: str | None, or_direct: bool, local_names: bool = False, seconds: float = EXIT_CHECK_SECONDS
+    ask: Ask,
+    node: str | None,
+    or_direct: bool,
+    local_names: bool = False,
+    seconds: float = EXIT_CHECK_SECONDS,
+    exceptions: Sequence[str] = (),
 ) -> UsedExits:
     """Use the exit node `node`, or any if it is None, and wait up to `seconds` for it to work. `or_direct` turns off
-    the kill switch, and `local_names` keeps using the LAN's DNS server. Raises `LocalError`."""
+    the kill switch, and `local_names` keeps using the LAN's DNS server. `exceptions` replaces the list of networks
+    and users that bypass the exit node. Raises `LocalError`."""
     exit_list = ask(EXITS({}))
     check_not_withheld(exit_list, node)
     require_kernel(ask, "using an exit node")
@@ -58,18 +70,26 @@ def use_exit(
         raise LocalError("exit-ipv6-only", f"{ipv6_only} would carry only IPv6", hint)
     if local_names:
         _check_daemon_supports(exit_list, "--local-names")
+    if exceptions:
+        _check_daemon_supports(exit_list, "--except", field="exceptions")
     if exit_list.get("offers"):
         hint = "choose an exit node that does not route through this host, or run `smeg-cli exit offer --stop` first"
         check_no_loop(exit_list, str(ask(STATUS({}))["node"]), [row["node"] for row in chosen], hint)
     request = UseExitRequest(use=True, node="", or_direct=or_direct, local_names=local_names)  # "" is any exit node.
     if node:
         request["node"], request["name"] = chosen[0]["node"], chosen[0]["name"]
+    if exceptions:
+        request["exceptions"] = list(exceptions)
     saved = ask(EXIT_USE(request))
+    # The daemon has replaced the names of users with their ids.
+    in_force = ask(EXITS({}))["exceptions"] if exceptions else []
     test = _wait_until_it_works(ask, seconds)
     return {
         "exits": sorted({row["name"] for row in chosen}),
         "or_direct": or_direct,
         "local_names": local_names,
+        "exceptions": in_force,
+        "removed_exceptions": [each for each in exit_list.get("exceptions", ()) if each not in in_force],
         "works": test["works"],
         "problem": test.get("problem"),
         "notes": test.get("notes", []),
@@ -94,9 +114,9 @@ def _wait_until_it_works(ask: Ask, seconds: float) -> ExitTest:
     return result
 
 
-def _check_daemon_supports(exit_list: ExitList, option: str) -> None:
-    """Raises `LocalError` for a daemon of release 1.2, which would ignore the option."""
-    if "paused_until" not in exit_list:
+def _check_daemon_supports(exit_list: ExitList, option: str, field: str = "paused_until") -> None:
+    """Raises `LocalError` for a daemon that would ignore the option. Its answer lacks `field`, which came with it."""
+    if field not in exit_list:
         message = f"the running smeg-node is too old for {option}"
         raise LocalError("daemon-outdated", message, "run `smeg-cli service restart`")
 

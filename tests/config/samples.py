@@ -98,6 +98,7 @@ WRONG = {
     "exitUse": "-no-",
     "exitOrDirect": "2",
     "exitLocalNames": "2",
+    "exitExcept": "203.0.113.5/24",
     "alias": "-no-",
     "services": "http",
     "dnsAddress": "2001:db8::1",

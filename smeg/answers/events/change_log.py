@@ -12,6 +12,7 @@ _LOGGED_ARGUMENTS = (
     "mesh", "name", "node", "alias", "role", "prefixes", "exit", "tags", "revoke", "ephemeral", "uses", "expires",
     "spare", "undo", "with_guests", "dead_for", "use", "or_direct", "local_names", "for", "offer", "network", "site",
     "both_ways", "range", "on", "trial", "domain", "target", "second", "lasts", "never_expires", "owner",
+    "exceptions",
 )  # fmt: skip
 _LOGGED_RESPONSE_FIELDS = {"node": "node_id", "version": "version", "address": "address"}
 """Maps each field to its name in the log."""

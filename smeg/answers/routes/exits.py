@@ -38,6 +38,7 @@ def exit_list(views: Collection[MeshView], own: NodeKey, policy: RoutePolicy) ->
         "paused_until": policy.paused_until or None,
         "or_direct": policy.or_direct,
         "local_names": policy.local_names,
+        "exceptions": policy.exit_exceptions.texts(),
         "offers": policy.is_exit,
         "exits": [row for view in views for row in _exit_rows(view, chains[view.id], own)],
         "withheld": [row for view in views for row in _withheld_rows(view, chains[view.id], own)],
@@ -53,6 +54,7 @@ def exit_status(views: Collection[MeshView], own: NodeKey, policy: RoutePolicy) 
         "chosen": sorted({name for view in views for name in chosen_exit_names(view, own, policy)}),
         "used": sorted({view.display_name(key) for view in views for key in _exits_in_use(view)}),
         "paused_until": policy.paused_until or None,
+        "exceptions": policy.exit_exceptions.texts(),
     }
 
 

@@ -11,6 +11,7 @@ from smeg.cli.output import (
     Cell,
     cell_text,
     duration_text,
+    exceptions_text,
     labelled_fields,
     local_time,
     print_labelled,
@@ -113,6 +114,8 @@ def _mesh_fields(result: Status, is_terminal: bool) -> Iterator[tuple[str, str]]
     # An older daemon does not say whether it uses an exit node.
     if "exit" in result:
         yield "exit", _exit_text(result["exit"])
+        if result["exit"] and (exceptions := result["exit"].get("exceptions")):
+            yield "except", exceptions_text(exceptions)
     for advertised in result.get("offers", []):
         network = cell_text(advertised, "network")
         label, text = ("offers", "an exit node") if network == _DEFAULT_ROUTE else ("shares", network)

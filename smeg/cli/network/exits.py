@@ -10,7 +10,7 @@ from pathlib import Path
 import click
 
 from smeg.argument_limits import LONGEST_PAUSE
-from smeg.cli.output import TERMINAL_STATE_NAMES, local_time, show_table
+from smeg.cli.output import TERMINAL_STATE_NAMES, exceptions_text, local_time, show_table
 from smeg.cli.parameters import FILE, NODE, Duration
 from smeg.cli.program import UNHEALTHY, report, report_error, report_with_hint, shared_options, show_done, with_settings
 from smeg.cli.settings import DAEMON_ABSENT, CliSettings
@@ -53,6 +53,7 @@ def _show_exits(result: ExitList) -> None:
         show_table(("EXIT", "MESH", "STATE", "USE", "REMARK"), sorted(lines), optional=("MESH",))
     else:
         report("note", "no other member is an exit node; to set one up, run `smeg-cli exit offer` on that machine")
+    _show_exceptions(result.get("exceptions", []))
     if result["offers"]:
         report("note", "this machine is set to be an exit node")
     if result["paused_until"]:
@@ -66,8 +67,13 @@ def _show_exits(result: ExitList) -> None:
 @click.option("--or-direct", is_flag=True,
               help="No kill switch: use the direct internet connection while no exit node is reachable.")  # fmt: skip
 @click.option("--local-names", is_flag=True, help="Let queries to the local network's DNS server bypass the exit node.")
+@click.option("--except", "exceptions", multiple=True, metavar="NETWORK|user:NAME",
+              help="Let traffic to this network, or from this local user, bypass the exit node and the kill switch. "
+                   "Can be repeated. Each `exit use` replaces the list.")  # fmt: skip
 @with_settings
-def use(settings: CliSettings, node: str | None, or_direct: bool, local_names: bool) -> int:
+def use(
+    settings: CliSettings, node: str | None, or_direct: bool, local_names: bool, exceptions: tuple[str, ...] = ()
+) -> int:
     """Send the internet traffic of this host through an exit node.
 
     Without NODE, traffic is load-balanced across all exit nodes. While none is reachable, a kill switch blocks internet
@@ -76,7 +82,7 @@ def use(settings: CliSettings, node: str | None, or_direct: bool, local_names: b
     The command waits up to 20 seconds (or --timeout) for the exit node. If it does not answer, the exit status is 3,
     and the setting stays.
     """
-    result = use_exit(settings.ask, node, or_direct, local_names, settings.timeout_or(EXIT_CHECK_SECONDS))
+    result = use_exit(settings.ask, node, or_direct, local_names, settings.timeout_or(EXIT_CHECK_SECONDS), exceptions)
     settings.show({**result, "undo": _UNDO_USE}, lambda _: _show_used(result))
     return UNHEALTHY if result["works"] is False else 0
 
@@ -95,7 +101,18 @@ def _show_used(result: UsedExits) -> None:
         report("note", "the kill switch is off: while no exit node is reachable, traffic leaves directly")
     if result["local_names"]:
         report("note", "queries to the LAN's DNS server bypass the exit node, so that server sees them")
+    if removed := result["removed_exceptions"]:
+        report("note", f"these no longer bypass the exit node: {exceptions_text(removed)}")
+    _show_exceptions(result["exceptions"])
+    if result["exceptions"] and not result["or_direct"]:
+        resolver = "a local resolver, such as systemd-resolved, still asks through the exit node"
+        report("note", f"{resolver}, so names fail while that is down")
     report("hint", f"to undo this, run `{_UNDO_USE}`")
+
+
+def _show_exceptions(exceptions: list[str]) -> None:
+    if exceptions:
+        report("note", f"these bypass the exit node: {exceptions_text(exceptions)}")
 
 
 @exit_.command()

@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 from dataclasses import asdict
+from ipaddress import ip_network
 from pathlib import Path
 
 import orjson
@@ -13,7 +14,7 @@ import orjson
 from smeg.edges.disk.files import ensure_private_folder
 from smeg.edges.disk.loader import load, save
 from smeg.edges.disk.state_files import EXIT
-from smeg.model.routes.exit_choice import ExitOverride
+from smeg.model.routes.exit_choice import USER_PREFIX, ExitExceptions, ExitOverride
 from smeg.model.storage.damage import Damage
 
 
@@ -29,7 +30,11 @@ def write_exit_override(folder: Path, override: ExitOverride) -> None:
 
 def encode_exit_override(override: ExitOverride) -> bytes:
     """One line of JSON."""
-    return orjson.dumps(asdict(override)) + b"\n"
+    fields = asdict(override)
+    del fields["exceptions"]
+    if override.exceptions:
+        fields["exceptions"] = override.exceptions.texts()
+    return orjson.dumps(fields) + b"\n"
 
 
 def parse_exit_override(data: bytes) -> ExitOverride:
@@ -51,5 +56,15 @@ def parse_exit_override(data: bytes) -> ExitOverride:
                 local_names=optional.get("local_names") is True,  # Whether DNS queries to the LAN bypass the exit node.
                 paused_until=until if isinstance(until, int) else 0,
                 turned_off=str(optional.get("turned_off", "")),  # The `exitUse` value that `exit off` has suspended.
+                exceptions=_parse_exceptions(optional.get("exceptions", [])),
             )
     raise ValueError("it lacks a field, or one has the wrong type")
+
+
+def _parse_exceptions(entries: object) -> ExitExceptions:
+    """The inverse of `ExitExceptions.texts`. Raises `ValueError`."""
+    if not isinstance(entries, list) or not all(isinstance(each, str) for each in entries):
+        raise ValueError("its exceptions are not a list of strings")
+    networks = [ip_network(each) for each in entries if not each.startswith(USER_PREFIX)]
+    users = [int(each.removeprefix(USER_PREFIX)) for each in entries if each.startswith(USER_PREFIX)]
+    return ExitExceptions(tuple(networks), tuple(users))

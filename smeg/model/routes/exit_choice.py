@@ -13,6 +13,8 @@ MAX_EXCEPTIONS = 64
 """Each exception is a routing rule, which the kernel checks for each packet."""
 MAX_USER_ID = 2**32 - 2
 """The next number is `(uid_t) -1`, which means "no user"."""
+USER_PREFIX = "user:"
+"""Marks a user among the networks in a list of exceptions, as in `user:backup`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,6 +39,10 @@ class ExitExceptions:
 
     def __bool__(self) -> bool:
         return bool(self.networks or self.users)
+
+    def texts(self) -> list[str]:
+        """The entries as `exit use --except` takes them."""
+        return [*map(str, self.networks), *(f"{USER_PREFIX}{user}" for user in self.users)]
 
 
 @dataclass(frozen=True, slots=True)

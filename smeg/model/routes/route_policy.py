@@ -11,6 +11,7 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
 from smeg.model.addressing.ipv4 import mapped
 from smeg.model.per_mesh_config import SHORT_ID, entry_for_mesh
+from smeg.model.routes.exit_choice import ExitExceptions
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.shares import Share
 
@@ -106,6 +107,8 @@ class RoutePolicy:
     """Whether a new offer is advertised only after `AdvertisementsChecked` has said that the host is set up for it."""
     dns_zone: str = "smeg"
     """The health check of a service address sends the service's name in this zone."""
+    exit_exceptions: ExitExceptions = field(default_factory=ExitExceptions)
+    """The traffic that bypasses the exit. It does not affect the choice of routes."""
 
     def of(self, mesh: str, name: str) -> MeshPolicy:
         return entry_for_mesh(self.meshes, mesh, name) or self.general
