@@ -12,6 +12,7 @@ expected, and stays until the kernel's table is empty.
 | 21249 | gossip | main table | Nodes find each other outside the meshes. |
 | 21250 | unmarked | `UNMARKED_TABLE`, no default route | Advertised subnets still reach other members' subnets. |
 | 21251 | from a subnet that this node advertises | go to the end | That subnet's traffic uses no exit node. |
+| 21251 | of this host, with an exception | go to the end | They bypass the exit node (split tunnelling). |
 | 21252 | unmarked | `UNMARKED_TABLE` | It has the default routes, and other members' subnets. |
 
 WireGuard's own packets are marked, so a tunnel never carries itself. These rules have a known limit: Linux 7.3 was seen
@@ -25,6 +26,7 @@ from ipaddress import IPv6Interface, IPv6Network
 
 from smeg.config.keys import WEB_PORTS
 from smeg.host.layout import Layout
+from smeg.host.nft_text import collapsed
 from smeg.model.host_setup.kernel_routing import (
     GOSSIP_DSCP,
     MAIN_TABLE,
@@ -33,6 +35,7 @@ from smeg.model.host_setup.kernel_routing import (
     TO_OVERLAY_TABLE,
     UNMARKED_TABLE,
     RoutingRule,
+    own_packets_to,
     own_table,
 )
 from smeg.model.routes.load_balancing import GLOBAL_UNICAST
@@ -61,6 +64,7 @@ def ipv6_rules(layout: Layout, gossip_ports: Collection[int]) -> Iterator[Routin
         yield RoutingRule(UNMARKED_RULE, UNMARKED_TABLE, unmarked=True)
         advertised = layout.settings.routes.behind  # The prefixes behind this node, for which it is the router.
         yield from _skipping_rules(layout.facts.outside_ipv6, advertised)
+        yield from _exception_rules(layout)
 
 
 def own_address_rules(layout: Layout) -> Iterator[RoutingRule]:
@@ -70,6 +74,19 @@ def own_address_rules(layout: Layout) -> Iterator[RoutingRule]:
     for index, address in facts.mesh_ipv6:
         if expects_routes or own_table(index) in facts.ipv6_tables:
             yield RoutingRule(OWN_ADDRESS_RULE, own_table(index), source=f"{address}/128")
+
+
+def _exception_rules(layout: Layout) -> Iterator[RoutingRule]:
+    """Exceptions have jumped over the kill switch's rules, but `UNMARKED_RULE` leads to the exit node, too."""
+    networks = collapsed(layout.excepted_networks, 6)
+    if not layout.has_kill_switch or not (networks or layout.excepted_users):
+        return
+    yield RoutingRule(NON_DEFAULT_RULE, UNMARKED_TABLE, suppress=0, unmarked=True)  # Shared subnets stay reachable.
+    for network in networks:
+        yield own_packets_to(network, ADVERTISED_RULE, goto=END_RULE)
+    for user in layout.excepted_users:
+        yield RoutingRule(ADVERTISED_RULE, goto=END_RULE, user=user)
+    yield RoutingRule(END_RULE)
 
 
 def _gossip_rules(ports: Iterable[int]) -> Iterator[RoutingRule]:

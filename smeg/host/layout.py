@@ -11,6 +11,7 @@ from msgspec import Struct
 from smeg.model.addressing.ipv4 import is_private
 from smeg.model.host_setup.host_plan import Address, HostFacts, HostLink, HostSettings, MeshOnHost
 from smeg.model.host_setup.kernel_routing import Network
+from smeg.model.routes.exit_choice import EXIT_DNS_IPS
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.shares import Share, range_of
 from smeg.model.settings.service_addresses import ServiceAddress
@@ -60,6 +61,18 @@ class Layout(Struct, frozen=True, dict=True):
             lans = _networks(filter(self.is_gateway_for, self.facts.links))
             exempt += (each for each in lans if each.version == 6 and each.prefixlen >= 64)
         return exempt
+
+    @property
+    def excepted_networks(self) -> Collection[Network]:
+        """The destinations of split tunnelling. They are not `exit_exempt`, which also applies to the users of this
+        exit node, and decides what it masquerades."""
+        return self.settings.exit.exceptions.networks
+
+    @property
+    def excepted_users(self) -> list[int]:
+        """The users of split tunnelling. The commands refuse root, as whom the kernel routes forwarded packets, and
+        the daemon's user, who asks DNS servers for others. A stored id may have become the daemon's since."""
+        return sorted(set(self.settings.exit.exceptions.users) - {0, self.facts.user})
 
     def is_gateway_for(self, link: HostLink) -> bool:
         """Whether this host is the internet gateway of the machines on this link."""
@@ -192,9 +205,10 @@ class Layout(Struct, frozen=True, dict=True):
         where a property is clearer. `foreign_devices` are the `exit_devices` that other machines have added."""
         own: list[Address] = [*self.facts.mesh_addresses, *(address for _, address in self.own_mapped_addresses())]
         own += [mesh.address.ip for mesh in self.meshes if mesh.address is not None]
+        meshes = [*self.own_meshes, *(network for mesh in self.meshes for network in mesh.bridged)]
         return {
             "own": list(map(ip_network, own)),
-            "meshes": [*self.own_meshes, *(network for mesh in self.meshes for network in mesh.bridged)],
+            "meshes": meshes,
             "devices": self.devices,
             "exit_devices": self.exit_devices,
             "foreign_devices": [address for mesh in self.meshes for address in mesh.foreign_devices],
@@ -205,6 +219,8 @@ class Layout(Struct, frozen=True, dict=True):
             "private": self.exit_sources,
             "near": self.exit_exempt,
             "direct_dns": self.direct_dns,
+            "excepted": self.excepted_networks,
+            "never_excepted": [*meshes, *self.remote_subnets, *map(ip_network, EXIT_DNS_IPS)],
             "offered": self.routed_subnets,
             "invited": self.initiating_subnets,
             "both_ways": self.two_way_subnets,

@@ -22,6 +22,7 @@
 | `@foreign_devices` | the `@exit_devices` that were added on another machine: by their peer, or by an admin |
 | `@not_internet`; `@closed_to_users` | special-purpose networks; those that this exit node's users may not reach |
 | `@direct_dns`; `@public_links` | DNS servers that bypass the exit node; connected public networks, which do not |
+| `@excepted`; `@never_excepted` | the networks of `exit use --except`; the destinations that only a mesh reaches |
 | `@both_ways`; `@containers` | the subnets that this host shares in both directions; the bridges of containers |
 
 | Mark | On a packet | On a connection |
@@ -30,6 +31,7 @@
 | direct | It takes the host's own routes: WireGuard, gossip, replies to the outside. | Its replies do. |
 | shared | It may take the routes to shared subnets. | |
 | stale | | It began directly, and now would have to use the exit node. Its next packet resets it. |
+| excepted | | It is direct only while an exception covers it, and then becomes stale. |
 """
 
 from __future__ import annotations
@@ -64,9 +66,15 @@ _EXIT = f"{EXIT_MARK:#x}"
 _DIRECT = f"{DIRECT_MARK:#x}"
 _SHARED = f"{SHARED_MARK:#x}"
 _STALE = f"{EXIT_MARK + 1:#x}"
+_EXCEPTED = f"{EXIT_MARK + 3:#x}"
 _USE_EXIT = f"meta mark set {_EXIT} accept"
 _GO_DIRECT = f"meta mark set {_DIRECT} accept"
 _STAY_DIRECT = f"ct mark set {_DIRECT} {_GO_DIRECT}"
+_AS_EXCEPTION = (
+    f"daddr != @never_excepted saddr != @own meta mark != {_EXIT} ct mark != {{ {_DIRECT}, {_EXIT} }} "
+    f"ct mark set {_EXCEPTED} {_GO_DIRECT}"
+)
+"""An open connection keeps its way, and so does a socket with a mesh address, which nobody outside could answer."""
 _FROM_MESH, _TO_MESH = f"iifname {MESHES}", f"oifname {MESHES}"
 _FROM_OUTSIDE = f'iifname != {MESHES} iifname != "lo"'
 _REPLY_DIRECTLY = f"{REPLY} ct mark {_DIRECT} {_GO_DIRECT}"
@@ -211,6 +219,9 @@ def _mark_arriving(layout: Layout) -> Chains:
         f"daddr @direct_dns {_FROM_OUTSIDE} {_QUERY} {_GO_DIRECT}",
         f"daddr @public_links {_FROM_MESH} {REPLY} {_GO_DIRECT}",  # Replies return to a LAN with public addresses.
         f"{only_ipv(4)} daddr @near {_FROM_OUTSIDE} {REPLY} {_GO_DIRECT}",
+        f"daddr @excepted {_QUERY} accept" if layout.sends_dns_to_exit else "",
+        # The hosts behind an `@opened` interface have no direct way: `_filter` would drop their packets.
+        f"daddr @excepted {_FROM_OUTSIDE} iifname != @opened {REQUEST} meta mark != {_DIRECT} {_AS_EXCEPTION}",
     ]
     yield "exit_arriving", "filter hook prerouting priority dstnat + 20", rules
 
@@ -220,13 +231,18 @@ def _mark_own(layout: Layout) -> Chains:
     reply_through_mesh = f"daddr @shared {REPLY} ct mark {_EXIT} meta mark 0 meta mark set {_SHARED}"
     yield "own", "route hook output priority mangle + 1", [f"daddr @shared {_REPLY_DIRECTLY}", reply_through_mesh]
     gossip = f"dscp {GOSSIP_DSCP} meta skuid {layout.facts.user}"
+    users = ", ".join(map(str, layout.excepted_users))
+    has_exceptions = bool(users or layout.excepted_networks)
     rules = [
         'oifname "lo" accept',
         f'{_REPLY_DIRECTLY} comment "answers"',
+        # A packet also passes the table's owned copy, where the next rule would make its connection direct for good.
+        f"meta mark {_DIRECT} ct mark {_EXCEPTED} accept" if has_exceptions else "",
         f'meta mark {_DIRECT} {_STAY_DIRECT} comment "WireGuard, and the daemon"',
         "daddr @meshes accept",
         f"{_FOR_CONTAINER_DNS} {_GO_DIRECT}" if layout.settings.answers_containers else "",
         f"daddr @direct_dns {_QUERY} {_GO_DIRECT}",
+        f"meta skuid {{ {users} }} {_QUERY} {_AS_EXCEPTION}" if users else "",
         f"{_QUERY} {_USE_EXIT}" if layout.sends_dns_to_exit else "",
         "daddr @near accept",
         f"icmpv6 type {{ nd-neighbor-solicit, nd-neighbor-advert }} {_GO_DIRECT}",
@@ -235,11 +251,20 @@ def _mark_own(layout: Layout) -> Chains:
         f"ip6 {gossip} {_STAY_DIRECT}",
         f"ct mark {_DIRECT} {_GO_DIRECT}",
         f"ct mark != {_EXIT} tcp sport < {layout.facts.first_ephemeral_port} jump exit_serving",
+        f"daddr @excepted {_AS_EXCEPTION}",
+        *(_except_users(users) if users else ()),
         _USE_EXIT,
     ]
     yield "exit_own", "route hook output priority mangle", rules
     # Replies on connections that predate this table, such as ssh sessions. `MIDSTREAM` is TCP without SYN or RST.
     yield "exit_serving", NO_HOOK, [f"{REPLY} {_STAY_DIRECT}", f"ct state new {MIDSTREAM} {_STAY_DIRECT}"]
+
+
+def _except_users(users: str) -> Iterator[str]:
+    yield f"meta skuid {{ {users} }} {_AS_EXCEPTION}"
+    # The last packets of a closed socket have no user, so they match neither `skuid` nor `skuid !=`.
+    yield f"ct mark {_EXCEPTED} meta skuid != {{ {users} }} {_USE_EXIT}"
+    yield f"ct mark {_EXCEPTED} meta mark != {_EXIT} {_GO_DIRECT}"
 
 
 def _filter_for_exit(layout: Layout) -> Chains:

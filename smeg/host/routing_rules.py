@@ -21,6 +21,7 @@ packets that have to use the exit node, and `SHARED_MARK` on those that may go t
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator
+from ipaddress import IPv4Network
 from itertools import product
 
 from smeg.host.ipv6_rules import GOSSIP_RULE, ipv6_rules, own_address_rules
@@ -37,6 +38,7 @@ from smeg.model.host_setup.kernel_routing import (
     UNMARKED_TABLE,
     ForeignRuleSummary,
     RoutingRule,
+    own_packets_to,
     own_table,
 )
 from smeg.model.routes.shares import MIN_PREFIX_LENGTH
@@ -108,17 +110,23 @@ def _exit_rules(layout: Layout, family: int, gossip_ports: Collection[int]) -> I
     yield from (replace(exempt, destination=str(each)) for each in collapsed(layout.own_meshes, family))
     for network in collapsed(layout.direct_dns, family):  # The DNS servers there bypass the exit node.
         yield replace(exempt, destination=str(network), destination_port=53)
+    yield from (replace(exempt, user=user) for user in layout.excepted_users)
 
     if layout.sends_dns_to_exit:
         yield RoutingRule(_DESPITE_LAN, UNMARKED_TABLE, destination_port=53)
     if family == 4:
         # A strict `rp_filter` checks ARP, too, so ARP in directly connected public networks bypasses the exit node.
-        for link in map(str, collapsed(layout.public_links, 4)):
+        for link in map(str, _unexcepted_public_links(layout)):
             for protocol in (TCP, UDP, _ICMP):  # No rule can name ARP, so the other protocols are named.
                 yield RoutingRule(_DESPITE_LAN, UNMARKED_TABLE, destination=link, protocol=protocol)
             yield RoutingRule(_LAN, goto=_END, destination=link)
-    for lan in collapsed(layout.exit_exempt, family):  # Private networks, own subnets and those of containers.
+    lans = collapsed(layout.exit_exempt, family)  # Private networks, own subnets and those of containers.
+    for lan in lans:
         yield RoutingRule(_LAN, goto=_END, destination=str(lan))
+    for network in collapsed(layout.excepted_networks, family):
+        if network not in lans:  # Release 1.8 could not tell the two rules apart, and would remove only one.
+            # Only nftables can tell containers from the users of this exit node, so forwarded packets need its mark.
+            yield own_packets_to(network, _LAN, goto=_END)
 
     yield RoutingRule(_INTERNET, UNMARKED_TABLE)
     if family == 6 and not layout.settings.exit.or_direct:  # No direct fallback if the exit node fails.
@@ -127,6 +135,19 @@ def _exit_rules(layout: Layout, family: int, gossip_ports: Collection[int]) -> I
         yield RoutingRule(_BOUND_DNS, goto=_END, destination_port=53)
         yield RoutingRule(_REFUSED, refuses=True)
     yield RoutingRule(_END)
+
+
+def _unexcepted_public_links(layout: Layout) -> Iterator[IPv4Network]:
+    """The parts of the directly connected public IPv4 networks that no exception covers."""
+    excepted = collapsed(layout.excepted_networks, 4)
+    parts = [each for each in collapsed(layout.public_links, 4) if isinstance(each, IPv4Network)]
+    while parts:
+        part = parts.pop()
+        overlapping = [each for each in excepted if each.overlaps(part)]
+        if not overlapping:
+            yield part
+        elif overlapping[0].prefixlen > part.prefixlen:
+            parts += part.subnets()
 
 
 def _device_rules(layout: Layout) -> Iterator[RoutingRule]:

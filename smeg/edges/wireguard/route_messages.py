@@ -121,6 +121,7 @@ def rule_message(rule: RoutingRule) -> nlmsg:
         FRA_SPORT_RANGE=_format_range(rule.source_port) if rule.source_port else None,
         FRA_DPORT_RANGE=_format_range(rule.destination_port) if rule.destination_port else None,
         FRA_UID_RANGE=_format_range(rule.user) if rule.user != ANY else None,
+        FRA_IIFNAME=rule.iif or None,
     )
 
 
@@ -144,6 +145,7 @@ def decode_rule(rule: nlmsg) -> RoutingRule:
         destination_port=_range_start(rule.get("dport_range"), 0),
         tos=rule["tos"],
         user=_range_start(rule.get("uid_range"), ANY),
+        iif=rule.get("iifname", ""),
     )
 
 

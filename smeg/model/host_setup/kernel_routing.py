@@ -83,6 +83,8 @@ class RoutingRule(Struct, frozen=True, order=True):
     """The traffic class."""
     user: int = ANY
     """The uid of the sending process."""
+    iif: str = ""
+    """The interface by which packets have to arrive. The packets of this host arrive by `lo`."""
 
     @property
     def does_nothing(self) -> bool:
@@ -199,6 +201,12 @@ class ForeignRuleSummary(Struct, frozen=True):
 def own_table(index: int) -> int:
     """The number of the table for packets from the own addresses of the interface with this index."""
     return DIRECT_MARK + index % (1 << 24)
+
+
+def own_packets_to(network: Network, priority: int, goto: int) -> RoutingRule:
+    """A jump for the packets that this host itself sends to `network`."""
+    destination = str(network) if network.prefixlen else ""  # The kernel lists a rule for /0 without a destination.
+    return RoutingRule(priority, goto=goto, destination=destination, iif="lo")
 
 
 def order_of_adding(rule: RoutingRule) -> tuple[bool, RoutingRule]:
