@@ -74,6 +74,34 @@ def test_a_warning_of_the_test_is_shown(daemon: CannedDaemon) -> None:
     assert (done.exit_code, "warning: no names" in done.stderr) == (0, True)
 
 
+def test_use_prints_the_exceptions_in_force_and_those_that_it_has_removed(daemon: CannedDaemon) -> None:
+    prepare(daemon, exceptions=["192.0.2.0/24", "203.0.113.0/24"])
+    in_force = {"exceptions": ["203.0.113.0/24", "user:65534"]}
+    daemon.answers["exit"] = lambda _: daemon.answers["exits"].update(in_force) or {}
+    said = run(daemon, "exit", "use", "--except", "user:nobody", "--except", "203.0.113.0/24").stderr
+    assert changes(daemon)[0]["exceptions"] == ["user:nobody", "203.0.113.0/24"]
+    assert "these bypass the exit node: 203.0.113.0/24, user:65534 (nobody)\n" in said
+    assert "these no longer bypass the exit node: 192.0.2.0/24\n" in said
+    assert "still asks through the exit node" in said
+    said = run(daemon, "exit", "use").stderr
+    assert "no longer bypass the exit node: 203.0.113.0/24, user:65534" in said
+    assert "still asks" not in said
+
+
+def test_the_api_takes_exceptions(daemon: CannedDaemon) -> None:
+    prepare(daemon, exceptions=["user:65534"])
+    with api_service(daemon.path) as api:
+        used = api.does("PUT", "/api/v2/exits/used", {"exceptions": ["user:nobody"]})
+    assert changes(daemon)[0]["exceptions"] == ["user:nobody"]
+    assert used["exceptions"] == ["user:65534"]
+
+
+def test_a_daemon_of_release_9_gets_no_exceptions_that_it_would_ignore(daemon: CannedDaemon) -> None:
+    prepare(daemon)
+    assert "too old for --except" in run(daemon, "exit", "use", "--except", "203.0.113.0/24").stderr
+    assert changes(daemon) == []
+
+
 def test_a_daemon_of_release_3_gets_no_option_that_it_would_ignore(daemon: CannedDaemon) -> None:
     daemon.answers = {"exits": {"uses": True, "exits": [{"name": "oslo", "node": OSLO, "ipv4": True}]}, "exit": {}}
     for argv in (("off", "--for", "5m"), ("use", "--local-names")):

@@ -78,6 +78,23 @@ def test_names_are_found_once_the_command_has_returned(hosts: Hosts) -> None:
     assert hosts.finds_names("+tcp")
 
 
+def test_wide_exceptions_fool_neither_the_test_nor_why(hosts: Hosts) -> None:
+    user = hosts.user
+    exceptions = ["128.0.0.0/1", "::/0", "user:65534"]  # The networks cover the mesh, and what the test asks.
+    result = user.ask_in_process("exit", "use", *(f"--except={each}" for each in exceptions))
+    assert (result["works"], result["exceptions"]) == (True, exceptions)
+    assert "128.0.0.0/1, ::/0, user:65534" in user.cli_in_process("status", check=False).stdout
+    for address in ("203.0.113.9", "2001:db8:9::1"):
+        trace = user.ask_in_process("why", address)
+        assert (trace["reached"], trace["interface"]) == (True, "eth0")
+        assert "is an exception" in trace["steps"][0]["rule"]
+    assert user.ask_in_process("why", hosts.exit_node.address(MESH))["steps"][0]["mesh"] == MESH
+    tunnelled = user.ask_in_process("why", "9.9.9.9")
+    assert tunnelled["interface"] == f"smeg-{MESH}"
+    assert any("user:65534 bypass" in note for note in tunnelled["notes"])
+    assert user.ask_in_process("exit", "use")["removed_exceptions"] == exceptions
+
+
 def test_the_exit_follows_its_list_of_resolvers(hosts: Hosts) -> None:
     set_resolvers(hosts.exit_node.host, NOBODY)
     wait_for(

@@ -26,6 +26,7 @@ from smeg.answers.routes.service_addresses import ServiceReport, service_at
 from smeg.answers.routes.withheld_offers import MAX_NOTES
 from smeg.answers.shared.lookup import find_host
 from smeg.answers.shared.mesh_view import MeshView
+from smeg.answers.shared.wording import first_few
 from smeg.answers.why.no_route import is_on_internet, why_unrouted, why_unserved
 from smeg.answers.why.subnet_routers import last_resort_notes, mapped_subnet_notes, subnet_routers_for
 from smeg.commands.routes import Step, Trace
@@ -35,6 +36,7 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import Route
 from smeg.model.addressing.ipv4 import ALL_IPV4, unmapped
 from smeg.model.host_setup.kernel_routing import Address, Network
+from smeg.model.routes.exit_choice import USER_PREFIX
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE, is_part_of_default, part_of
 from smeg.routing.path_vector import CandidateRoute
 
@@ -66,6 +68,9 @@ class Tracer:
             return {**_empty_trace(str(to)), "reached": False, "problem": problem}
         if report := service_at(self._views.values(), self._own, to):
             return self._with_notes(self._trace_service(report), to)
+        if network := self._excepted_network(to):
+            step = _step(_OUTSIDE_MESH, "here", str(to), f"{network} is an exception, so it bypasses the exit node")
+            return self._with_notes({**_empty_trace(str(to)), "steps": [step]}, to)
         if isinstance(to, IPv4Address):
             return self._with_notes(self._with_nat_notes(self._trace_ipv4(to), to), to)
         trace = self._with_notes(self._trace_ipv6(to), to)
@@ -77,6 +82,31 @@ class Tracer:
                 paths = PathReport(view, self._own, self._now, self._wall)
                 return {**trace, **paths.fields(key), "endpoints": paths.endpoints(key)}
         return trace
+
+    def _is_for_exit(self, to: Address) -> bool:
+        """Whether this node is set to use an exit node, and no mesh or more specific route takes this address."""
+        if not self._routes.forecast.policy.uses_exit or not is_on_internet(to):
+            return False
+        if any(to in view.facts.network or to in overlay_prefix(view.id) for view in self._views.values()):
+            return False
+        if self._steps_to_own_share(to, routed=()):
+            return False
+        if isinstance(to, IPv4Address):
+            return all(route.network.prefixlen == 0 for route in self._ipv4_routes(to))
+        longest = self._longest_route(to)
+        return longest is None or is_part_of_default(longest[1].prefix)
+
+    def _excepted_network(self, to: Address) -> Network | None:
+        """The network of `exit use --except` because of which packets to this address leave directly."""
+        networks = self._routes.forecast.policy.exit_exceptions.networks
+        network = next((each for each in networks if to in each), None)
+        return network if network is not None and self._is_for_exit(to) else None
+
+    def _excepted_user_notes(self, to: Address) -> Iterator[str]:
+        users = self._routes.forecast.policy.exit_exceptions.users
+        if users and self._is_for_exit(to) and self._excepted_network(to) is None:
+            names = first_few(f"{USER_PREFIX}{user}" for user in users)
+            yield f"packets of {names} bypass the exit node, and leave directly"
 
     def _trace_ipv6(self, to: IPv6Address) -> Trace:
         trace = _empty_trace(str(to), self._name_at(to))
@@ -181,6 +211,7 @@ class Tracer:
 
     def _with_notes(self, trace: Trace, to: Address) -> Trace:
         notes = last_resort_notes(subnet_routers_for(self._views.values(), to))[:MAX_NOTES]
+        notes += self._excepted_user_notes(to)
         return {**trace, "notes": [*notes, *trace["notes"], *self._relay_notes(trace["steps"])]}
 
     def _relay_notes(self, steps: list[Step]) -> Iterator[str]:

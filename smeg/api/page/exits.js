@@ -27,7 +27,7 @@ function outcome(own, name, { problem, notes }) {
 }
 
 function exitList({ client, changed }, present, own) {
-  const { uses, offers, paused_until: pausedUntil, exits, withheld = [] } = present;
+  const { uses, offers, paused_until: pausedUntil, exits, withheld = [], exceptions = [] } = present;
   const isSet = Boolean(uses || pausedUntil);
   const stop = (label, path, message, kind) =>
     requestButton(
@@ -41,7 +41,12 @@ function exitList({ client, changed }, present, own) {
   const use = ({ node, name }) =>
     requestButton(
       `Use on ${own}`,
-      () => client.request("PUT", "/exits/used", { node, or_direct: direct.checked, local_names: localNames.checked }),
+      async () => {
+        // The request replaces the exceptions, and a command may have changed them since this list was drawn.
+        const { exceptions: kept = [] } = await client.get("/exits");
+        const options = { or_direct: direct.checked, local_names: localNames.checked, exceptions: kept };
+        return client.request("PUT", "/exits/used", { node, ...options });
+      },
       (result) => changed(outcome(own, name, result)),
     );
   const rows = exits.map((row) => ({ ...row, state: stateWord(row.state), IPv4: row.ipv4 }));
@@ -68,6 +73,8 @@ function exitList({ client, changed }, present, own) {
       h("label", { class: "check" }, localNames, "Allow queries to the local network's DNS server"),
     ],
     rows.length && hint(`The choice applies only to ${own}. On another machine, run \`sudo smeg-cli exit use NAME\`.`),
+    exceptions.length &&
+      hint(`These bypass the exit node until you stop using it: ${exceptions.join(", ")}.`),
     pausedUntil && hint(`The exit node is paused until ${clock(pausedUntil)}.`),
     buttons.length && h("p", { class: "beside" }, buttons),
   ];
