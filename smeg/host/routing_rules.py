@@ -93,7 +93,8 @@ def _gossip_through_foreign_vpn(rule: RoutingRule, layout: Layout) -> RoutingRul
 
 def _exit_rules(layout: Layout, family: int, gossip_ports: Collection[int]) -> Iterator[RoutingRule]:
     """The routing half of the kill switch, which prevents leaks even if nftables is flushed. Without marks, these rules
-    cannot tell a reply from a leak, so replies to the internet then stop, too."""
+    cannot tell a reply from a leak, so replies to the internet then stop, too. So does the IPv4 of excepted users
+    behind a strict `rp_filter`, which knows no users."""
     if family not in layout.exit_families:
         return
     yield RoutingRule(_MARKED, UNMARKED_TABLE, mark=EXIT_MARK)

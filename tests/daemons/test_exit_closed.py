@@ -34,15 +34,21 @@ OWN_4, GATE_4, WEB_4, LINK_4 = "192.168.1.50", "192.168.1.1", "203.0.113.9", "19
 COUNTS = f"""
 table inet watch {{
   counter seen {{ }}
+  counter without_udp {{ }}
   chain c {{
     type filter hook prerouting priority raw
     iifname eth0 ip6 daddr {WEB} counter name seen
     iifname eth0 ip daddr {WEB_4} counter name seen
     iifname eth0 udp dport 53 counter name seen
+    meta l4proto udp accept
+    iifname eth0 ip6 daddr {WEB} counter name without_udp
+    iifname eth0 ip daddr {WEB_4} counter name without_udp
   }}
 }}
 """
 BUSY_USER = [sys.executable, "-IS", busy_user.__file__]
+AS_NOBODY = ("setpriv", "--reuid=65534", "--inh-caps=+dac_override", "--ambient-caps=+dac_override")
+"""The capability lets it read this checkout and its Python."""
 
 
 @dataclass
@@ -59,9 +65,9 @@ class Hosts:
     def is_offline(self) -> bool:
         return not any(self._answers(1))
 
-    def busy_user(self) -> Popen[bytes]:
+    def busy_user(self, *wrapper: str) -> Popen[bytes]:
         """Start downloads from the internet, and a stream of datagrams to it."""
-        user = self.near.host.converse([*BUSY_USER, "use", WEB, WEB_4])
+        user = self.near.host.converse([*wrapper, *BUSY_USER, "use", WEB, WEB_4])
         assert line(user) == "ready"
         return user
 
@@ -79,9 +85,9 @@ class Hosts:
         argv = ["dig", "+short", "+time=2", "+tries=1", "who.test", f"@{GATE_4}"]
         return self.near.host.run(argv, check=False).stdout == "10.9.9.1\n"
 
-    def seen(self) -> int:
+    def seen(self, counter: str = "seen") -> int:
         """The packets to the internet that came by the local network."""
-        found = re.search(r"packets (\d+)", self.gate.run(["nft", "list", "counters"]).stdout)
+        found = re.search(r"packets (\d+)", self.gate.run(["nft", f"list counter inet watch {counter}"]).stdout)
         assert found is not None
         return int(found[1])
 
@@ -168,6 +174,38 @@ def test_shared_public_networks_are_reached_beside_the_exit(hosts: Hosts, world:
     for node, target in product((near, exit_node), ("198.51.100.20", "192.0.2.20")):
         wait_for(f"{node.name} reaches {target}", partial(node.pings, target), 10)
     near.host.run(["ping", "-c1", "-i0.2", "-w10", "-I", OWN_4, "192.0.2.20"])
+
+
+@pytest.mark.parametrize(
+    ("excepted", "remaining", "wrapper"),
+    [([WEB, WEB_4], [], ()), (["user:nobody"], ["--except=user:daemon"], AS_NOBODY)],
+    ids=["networks", "user"],
+)
+def test_an_exception_holds_for_new_connections_until_it_is_removed(hosts: Hosts, excepted, remaining, wrapper) -> None:
+    if wrapper and os.geteuid() != 0:
+        pytest.skip("an ordinary user's namespace has no other user than root")
+    near = hosts.near
+    rules = routing_rules(near)
+    earlier = hosts.busy_user(*wrapper)
+    # Its sockets for datagrams are not connected, so the exception applies to them at once.
+    before = hosts.seen("without_udp")
+    near.cli("exit", "use", "exit", *(f"--except={each}" for each in excepted))
+    assert hosts.resolves()
+    if wrapper:
+        assert hosts.is_online()
+    assert hosts.seen("without_udp") == before, "open connections and other users stay on the exit"
+
+    direct = hosts.busy_user(*wrapper)
+    assert hosts.seen("without_udp") > before
+    near.cli("exit", "use", "exit", *remaining)
+    before = hosts.seen()
+    assert [line(direct), line(direct)] == ["ConnectionResetError"] * 2
+    assert hosts.is_online()
+    assert hosts.seen() == before, "the datagrams have ended, too"
+    direct.communicate(b"\n", 10)
+    assert earlier.communicate(b"\n", 10)[0] == b"", "connections through the exit have lasted"
+    near.cli("exit", "use", "exit")
+    assert routing_rules(near) == rules
 
 
 def routing_rules(node: Node) -> set[tuple[str, str]]:

@@ -36,7 +36,7 @@ from smeg.model.routes.shares import Share
 from smeg.model.tunnels.interface import EXIT_MARK
 from smeg.replacing import replace
 from tests.edges.crowded import crowded, without_descriptors
-from tests.host.hosts import DEVICE, FAR_LAN, FAR_LAN_6, HOME, LAN, LAN_6, WIKI, WORK, Case, random_case
+from tests.host.hosts import DEVICE, EXCEPTIONS, FAR_LAN, FAR_LAN_6, HOME, LAN, LAN_6, WIKI, WORK, Case, random_case
 
 NETWORKS = """
 for name in wan lan smeg-home smeg-work; do
@@ -57,7 +57,7 @@ SERVING = replace(
     HOME, device_network=IPv4Network("10.7.192.0/18"), devices=DEVICE, exit_devices=DEVICE, foreign_devices=DEVICE
 )
 EVERYTHING = Case(
-    ExitOverride(use=True, offer=True),
+    ExitOverride(use=True, offer=True, exceptions=EXCEPTIONS),
     LocalShares((Share(LAN, "oslo"),), {LAN_6: True}, both_ways=frozenset({LAN, LAN_6})),
     meshes=(replace(SERVING, has_ipv4_exit=True, remote_subnets=(FAR_LAN, FAR_LAN_6), service_addresses=(WIKI,)), WORK),
     answers_containers=True,

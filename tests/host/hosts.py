@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from ipaddress import IPv4Address, IPv4Interface, IPv4Network, IPv6Network, ip_address, ip_interface
+from ipaddress import IPv4Address, IPv4Interface, IPv4Network, IPv6Network, ip_address, ip_interface, ip_network
 from random import Random
 
 from smeg.host.forwarding import forwarding_sysctl
@@ -11,7 +11,7 @@ from smeg.host.layout import GLOBAL_FORWARDING, Layout
 from smeg.host.plan import plan_host
 from smeg.model.host_setup.forwarding import Mode
 from smeg.model.host_setup.host_plan import HostFacts, HostLink, HostPlan, HostSettings, MeshOnHost
-from smeg.model.routes.exit_choice import ExitOverride
+from smeg.model.routes.exit_choice import ExitExceptions, ExitOverride
 from smeg.model.routes.load_balancing import DEFAULT_ROUTE
 from smeg.model.routes.local_shares import LocalShares
 from smeg.model.routes.route_policy import RoutePolicy
@@ -29,6 +29,9 @@ INSIDE = HostLink("lan", (ip_interface("192.168.1.1/24"), ip_interface("2001:db8
 CONTAINERS = HostLink("docker0", (ip_interface("172.17.0.1/16"),), is_for_containers=True)
 DEVICE = (IPv6Network("fd0a::d/128"), IPv4Network("10.7.192.9/32"))
 WIKI = ServiceAddress("wiki", IPv4Address("10.7.191.9"), (), (PortRange("tcp", 80, 80), PortRange("udp", 53, 55)))
+EXCEPTED = ("0.0.0.0/0", "10.0.0.0/8", "10.7.0.0/24", "203.0.113.64/26", "192.0.2.7", "::/0", "2001:db8::/32")
+EXCEPTIONS = ExitExceptions(tuple(map(ip_network, (*EXCEPTED[1:], "192.0.2.7"))), (1234, 1234, 60000))
+"""They repeat and overlap each other, the meshes, the uplink and the shared networks."""
 INTERFACES = ("all", "default", "wan", "lan", "docker0", HOME.interface, WORK.interface)
 SEED_RANGES = [range(50), *long_cases(range(50, 150))]
 """The seeds of the random hosts."""
@@ -117,7 +120,7 @@ def random_case(random: Random) -> Case:
         sysctls=sysctls(maybe(), random.randrange(3), maybe()),
         can_rewrite_packets=maybe(),
     )
-    return Case(
+    case = Case(
         ExitOverride(maybe() or None, "", maybe() and maybe(), maybe(), maybe()),
         LocalShares(ipv4, ipv6, both_ways=frozenset(some(*(each.network for each in ipv4), *ipv6))),
         frozenset(some(ADVERTISED)),
@@ -126,3 +129,5 @@ def random_case(random: Random) -> Case:
         facts,
         accepts_defaults=maybe() and maybe(),
     )
+    exceptions = ExitExceptions(some(*map(ip_network, EXCEPTED)), some(1234, 60000))
+    return replace(case, exit=replace(case.exit, exceptions=exceptions)) if maybe() else case
