@@ -15,11 +15,13 @@ from smeg.documents.keys import Secret
 from smeg.edges.disk.backup import COMMITTED_FOLDER, STAGING_FOLDER, restore_archive
 from smeg.edges.disk.backup_encryption import seal, unseal
 from smeg.edges.disk.copied_state import set_aside
+from smeg.edges.disk.exit_override import load_exit_override, write_exit_override
 from smeg.edges.disk.shares_file import load_shares, write_shares_file
 from smeg.edges.disk.store import Store
 from smeg.errors import LocalError, Problem
 from smeg.local.mesh_creation import create_mesh
 from smeg.messages import Loaded
+from smeg.model.routes.exit_choice import ExitExceptions, ExitOverride
 from smeg.model.routes.local_shares import LocalShares
 from smeg.model.routes.shares import Share
 from smeg.model.storage.manifest import Manifest
@@ -67,6 +69,14 @@ def test_a_backup_restores_the_state_and_counts_as_a_copy_of_the_keys(tmp_path: 
     store.close()
     with pytest.raises(LocalError, match="already meshes"):
         restore_archive(tmp_path / "new", archive)
+
+
+def test_a_restore_keeps_the_networks_that_bypass_the_exit_node_but_no_user_ids(tmp_path: Path) -> None:
+    networks = (IPv4Network("203.0.113.0/24"),)
+    write_exit_override(tmp_path / "old", ExitOverride(use=True, exceptions=ExitExceptions(networks, users=(734,))))
+    (tmp_path / "new").mkdir(mode=0o700)
+    restore_archive(tmp_path / "new", backed_up(tmp_path / "old"))
+    assert load_exit_override(tmp_path / "new") == (ExitOverride(use=True, exceptions=ExitExceptions(networks)), None)
 
 
 def test_a_backup_is_restored_beside_the_keys_of_meshes_that_were_left(tmp_path: Path) -> None:

@@ -27,6 +27,7 @@ from smeg.documents.verifier import Verifier
 from smeg.edges.disk import state_files
 from smeg.edges.disk.document_table import DATABASE, DocumentTable
 from smeg.edges.disk.ended_meshes import clear_ended_meshes
+from smeg.edges.disk.exit_override import forget_excepted_users
 from smeg.edges.disk.files import (
     PRIVATE_FILE,
     append_suffix,
@@ -104,6 +105,7 @@ def restore_archive(folder: Path, archive: bytes, make_room: Callable[[], object
             _unpack(archive, staged)
             meshes = _mark_restored(staged)
             write_restored_name(staged, next((mesh.node_name for mesh in meshes if mesh.node_name), ""))
+            forget_excepted_users(staged)
             if has_meshes and make_room is not None:
                 make_room()
             os.rename(staged, folder / COMMITTED_FOLDER)

@@ -16,6 +16,7 @@ from smeg.edges.disk.loader import load, save
 from smeg.edges.disk.state_files import EXIT
 from smeg.model.routes.exit_choice import USER_PREFIX, ExitExceptions, ExitOverride
 from smeg.model.storage.damage import Damage
+from smeg.replacing import replace
 
 
 def load_exit_override(folder: Path, is_expected: bool = False) -> tuple[ExitOverride | None, Damage | None]:
@@ -26,6 +27,18 @@ def write_exit_override(folder: Path, override: ExitOverride) -> None:
     """Raises `LocalError` (`store-failed`, `folder-exposed`)."""
     ensure_private_folder(folder)
     save(folder, EXIT, parse_exit_override, encode_exit_override(override))
+
+
+def forget_excepted_users(folder: Path) -> None:
+    """For a restored backup: on another host, the same ids would let other users bypass the kill switch. Raises
+    `LocalError`."""
+    try:
+        override = parse_exit_override((folder / EXIT.name).read_bytes())
+    except (FileNotFoundError, ValueError):
+        return  # The daemon reports a damaged file.
+    if override.exceptions.users:
+        networks_only = ExitExceptions(override.exceptions.networks)
+        write_exit_override(folder, replace(override, exceptions=networks_only))
 
 
 def encode_exit_override(override: ExitOverride) -> bytes:

@@ -62,7 +62,7 @@ def read_exceptions(texts: Collection[str], daemon_uid: int) -> ExitExceptions:
         entries = [exit_exception(text) for text in texts]
     except ValueError as error:
         hint = "write a network like 203.0.113.0/24, or a user like user:backup"
-        raise LocalError("bad-argument", f"an exception {error}", hint) from None
+        raise LocalError("bad-argument", f"an exception is not valid: it {error}", hint) from None
     exceptions, refusals = _look_up(entries, daemon_uid)
     if refusals:
         raise LocalError(

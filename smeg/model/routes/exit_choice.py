@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
+
+from msgspec import Struct
 
 EXIT_DNS_IPS = (IPv4Address("192.0.0.8"), IPv6Address("100::53"))
 """Addresses that belong to no host (RFC 7600, RFC 6666). A query to one of them is answered by the exit."""
@@ -17,8 +19,7 @@ USER_PREFIX = "user:"
 """Marks a user among the networks in a list of exceptions, as in `user:backup`."""
 
 
-@dataclass(frozen=True, slots=True)
-class ExitExceptions:
+class ExitExceptions(Struct, frozen=True):
     """The traffic that bypasses the exit node and the kill switch (split tunnelling). Entries may overlap or repeat.
     Raises `ValueError` for a list that the kernel could not load."""
 
@@ -64,7 +65,7 @@ class ExitOverride:
     turned_off: str = ""
     """The value of the configuration key `exitUse` that `exit off` has suspended, so that editing the key turns the
     exit on again. Empty if none is suspended, and `ANY_EXIT_USE` if every value is."""
-    exceptions: ExitExceptions = ExitExceptions()
+    exceptions: ExitExceptions = field(default_factory=ExitExceptions)
     """The traffic that bypasses the exit. It reaches the host's plan in `HostSettings.exit`."""
 
     @property
