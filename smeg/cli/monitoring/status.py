@@ -113,9 +113,7 @@ def _mesh_fields(result: Status, is_terminal: bool) -> Iterator[tuple[str, str]]
             yield "admin", f"{', '.join(row['admins'])} (`smeg-cli admin list {name}` lists all)"
     # An older daemon does not say whether it uses an exit node.
     if "exit" in result:
-        yield "exit", _exit_text(result["exit"])
-        if result["exit"] and (exceptions := result["exit"].get("exceptions")):
-            yield "except", exceptions_text(exceptions)
+        yield from _exit_fields(result["exit"])
     for advertised in result.get("offers", []):
         network = cell_text(advertised, "network")
         label, text = ("offers", "an exit node") if network == _DEFAULT_ROUTE else ("shares", network)
@@ -135,6 +133,12 @@ def _online_text(mesh: MeshRow) -> str:
     if mesh.get("devices"):
         counts.append((mesh.get("devices_online"), mesh["devices"], "device"))
     return ", ".join(f"{online} of {total} {noun}{'' if total == 1 else 's'}" for online, total, noun in counts)
+
+
+def _exit_fields(exit_: ExitStatus | None) -> Iterator[tuple[str, str]]:
+    yield "exit", _exit_text(exit_)
+    if exit_ is not None and exit_.get("exceptions"):  # A daemon of 1.8.0 does not have the field.
+        yield "except", exceptions_text(exit_["exceptions"])
 
 
 def _exit_text(exit_: ExitStatus | None) -> str:

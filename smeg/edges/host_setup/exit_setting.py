@@ -65,9 +65,7 @@ def read_exceptions(texts: Collection[str], daemon_uid: int) -> ExitExceptions:
         raise LocalError("bad-argument", f"an exception is not valid: it {error}", hint) from None
     exceptions, refusals = _look_up(entries, daemon_uid)
     if refusals:
-        raise LocalError(
-            "bad-argument", refusals[0], "run the app as its own user, which `useradd` creates"
-        )
+        raise LocalError("bad-argument", refusals[0], "run the app as its own user, which `useradd` creates")
     return exceptions
 
 
