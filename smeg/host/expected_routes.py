@@ -91,7 +91,8 @@ def _to_exit_node(layout: Layout) -> Iterator[ExpectedRoute]:
     """Skips the networks that bypass the exit node, either entirely or for DNS (`direct_dns`)."""
     bypassing = [*layout.exit_exempt, *layout.excepted_networks]
     for address in _INTERNET_SAMPLES:
-        if address.version in layout.exit_families and not any(address in each for each in bypassing):
+        goes_directly = any(address in each for each in bypassing)
+        if address.version in layout.exit_families and not goes_directly:
             yield ExpectedRoute(f"the internet over IPv{address.version}", Packet(address, SAMPLE_PORT), Goal.EXIT)
     may_bypass_dead_exit = layout.settings.exit.or_direct
     if layout.sends_dns_to_exit and not may_bypass_dead_exit:

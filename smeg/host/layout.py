@@ -206,6 +206,7 @@ class Layout(Struct, frozen=True, dict=True):
         own: list[Address] = [*self.facts.mesh_addresses, *(address for _, address in self.own_mapped_addresses())]
         own += [mesh.address.ip for mesh in self.meshes if mesh.address is not None]
         meshes = [*self.own_meshes, *(network for mesh in self.meshes for network in mesh.bridged)]
+        exit_dns: list[Address] = list(EXIT_DNS_IPS)
         return {
             "own": list(map(ip_network, own)),
             "meshes": meshes,
@@ -220,7 +221,7 @@ class Layout(Struct, frozen=True, dict=True):
             "near": self.exit_exempt,
             "direct_dns": self.direct_dns,
             "excepted": self.excepted_networks,
-            "never_excepted": [*meshes, *self.remote_subnets, *map(ip_network, EXIT_DNS_IPS)],
+            "never_excepted": [*meshes, *self.remote_subnets, *map(ip_network, exit_dns)],
             "offered": self.routed_subnets,
             "invited": self.initiating_subnets,
             "both_ways": self.two_way_subnets,

@@ -115,6 +115,19 @@ def _exit_rules(layout: Layout, family: int, gossip_ports: Collection[int]) -> I
 
     if layout.sends_dns_to_exit:
         yield RoutingRule(_DESPITE_LAN, UNMARKED_TABLE, destination_port=53)
+    yield from _direct_network_rules(layout, family)
+
+    yield RoutingRule(_INTERNET, UNMARKED_TABLE)
+    if family == 6 and not layout.settings.exit.or_direct:  # No direct fallback if the exit node fails.
+        # A socket that is bound to an interface skips the routes through all others. systemd-resolved binds its
+        # sockets, and nftables sends their queries to the exit node.
+        yield RoutingRule(_BOUND_DNS, goto=_END, destination_port=53)
+        yield RoutingRule(_REFUSED, refuses=True)
+    yield RoutingRule(_END)
+
+
+def _direct_network_rules(layout: Layout, family: int) -> Iterator[RoutingRule]:
+    """The part of `_exit_rules` for the local networks and the excepted ones."""
     if family == 4:
         # A strict `rp_filter` checks ARP, too, so ARP in directly connected public networks bypasses the exit node.
         for link in map(str, _unexcepted_public_links(layout)):
@@ -128,14 +141,6 @@ def _exit_rules(layout: Layout, family: int, gossip_ports: Collection[int]) -> I
         if network not in lans:  # Release 1.8 could not tell the two rules apart, and would remove only one.
             # Only nftables can tell containers from the users of this exit node, so forwarded packets need its mark.
             yield own_packets_to(network, _LAN, goto=_END)
-
-    yield RoutingRule(_INTERNET, UNMARKED_TABLE)
-    if family == 6 and not layout.settings.exit.or_direct:  # No direct fallback if the exit node fails.
-        # A socket that is bound to an interface skips the routes through all others. systemd-resolved binds its
-        # sockets, and nftables sends their queries to the exit node.
-        yield RoutingRule(_BOUND_DNS, goto=_END, destination_port=53)
-        yield RoutingRule(_REFUSED, refuses=True)
-    yield RoutingRule(_END)
 
 
 def _unexcepted_public_links(layout: Layout) -> Iterator[IPv4Network]:
