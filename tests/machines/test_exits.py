@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import ExitStack
 
 import pytest
 
@@ -22,7 +23,7 @@ from tests.machines.traffic import (
     ways_out,
 )
 from tests.machines.traffic_program import PORT
-from tests.machines.user import form_mesh, install, mesh_addresses, ping
+from tests.machines.user import ANYBODY, form_mesh, install, mesh_addresses, ping
 
 CYCLES = """
 for verb in $(yes start reload stop | head -n 10); do
@@ -38,11 +39,27 @@ net.ipv4.conf.*.src_valid_mark=0
 net.ipv4.ip_forward=0
 net.ipv6.conf.all.forwarding=0
 """
+EARLY_SERVICE = "[Unit]\nDefaultDependencies=no\n[Install]\nWantedBy=sysinit.target\n[Service]\n"
+BANK = "192.0.2.77"
+BANK_6 = "2001:db8:77::1"
+EXCEPTIONS = "--except 192.0.2.0/24 --except 2001:db8:77::/48 --except user:backup"
+AS_BACKUP = "setpriv --reuid=backup --regid=backup --clear-groups"
+BACKUP_PORT = 7001
+"""Only the user `backup` sends to this port, so a capture can tell its packets from those of other users."""
+DROP_IN = "/etc/systemd/system/smeg-node.service.d/test.conf"
+KEEP_DOWN = "/etc/keep-smeg-node-down"
+REFUSED_USERS = {
+    "root": "it is root",
+    "systemd-resolve": "user of systemd-resolved",
+    "smeg-node": "user of smeg-node",
+    "passing": "dynamic",
+}
+"""Words of each refusal. `passing` is a service with `DynamicUser=`."""
 
 
 @pytest.fixture(scope="module")
 def machines(shared_bed: Bed) -> list[Machine]:
-    paris, laptop = made = boot_with_internet(shared_bed, paris=(), laptop=["systemd-resolved"])
+    paris, laptop = made = boot_with_internet(shared_bed, paris=(), laptop=["systemd-resolved", "libnss-systemd"])
     install(*made)
     form_mesh(paris, laptop)
     paris.run("smeg-cli exit offer")
@@ -156,7 +173,6 @@ def test_after_a_reboot_nothing_leaks_and_requests_from_outside_are_answered(
     shared_bed: Bed, paris: Machine, laptop: Machine
 ) -> None:
     router = shared_bed.router
-    early = "[Unit]\nDefaultDependencies=no\n[Install]\nWantedBy=sysinit.target\n[Service]\nExecStart="
     programs = {
         "talk": command(laptop, "talk", *ways_out(laptop), ",127.0.0.53,53"),
         "ssh": command(laptop, "serve", SSH),
@@ -164,7 +180,7 @@ def test_after_a_reboot_nothing_leaks_and_requests_from_outside_are_answered(
     use_exit(laptop, paris)
     laptop.write(HARDENING, HARDENED)
     for name, program in programs.items():
-        laptop.write(f"/etc/systemd/system/{name}-test.service", f"{early}{program}\n")
+        laptop.write(f"/etc/systemd/system/{name}-test.service", f"{EARLY_SERVICE}ExecStart={program}\n")
         laptop.run(f"systemctl enable --now {name}-test")
 
     def wait_for_answers() -> None:
@@ -189,3 +205,86 @@ def test_after_a_reboot_nothing_leaks_and_requests_from_outside_are_answered(
     finally:
         wire.stop()
         laptop.run("systemctl disable --now talk-test ssh-test")
+
+
+@pytest.fixture
+def undo(laptop: Machine) -> Iterator[ExitStack]:
+    """Undoes a test's changes, before the fixture `laptop` starts the daemon again."""
+    with ExitStack() as stack:
+        yield stack
+
+
+def talk_from_the_boot_on(laptop: Machine, undo: ExitStack, name: str, user: str, *ways: str) -> None:
+    unit = f"{EARLY_SERVICE}User={user}\nExecStart={command(laptop, 'talk', *ways)}\n"
+    laptop.write(f"/etc/systemd/system/{name}.service", unit)
+    laptop.run(f"systemctl enable --now {name}")
+    undo.callback(laptop.run, f"systemctl disable --now {name}")
+
+
+def wait_until_exceptions_go_directly(laptop: Machine) -> None:
+    for own, internet, bank in ((laptop.address, INTERNET, BANK), (address_6(laptop), INTERNET_6, BANK_6)):
+        laptop.eventually(f"{AS_BACKUP} {command(laptop, 'ask', internet, BACKUP_PORT)} | grep -x {own}")
+        laptop.eventually(f"{ANYBODY} {command(laptop, 'ask', bank)} | grep -x {own}")
+
+
+def test_only_the_exceptions_go_directly_after_a_reboot_a_killed_daemon_and_a_flush_of_nftables(
+    shared_bed: Bed, paris: Machine, laptop: Machine, undo: ExitStack
+) -> None:
+    shared_bed.router.run(f"ip address add {BANK}/32 dev lo; ip address add {BANK_6}/128 dev lo")
+    undo.callback(Running(shared_bed.router, "serve", BACKUP_PORT).stop)
+    laptop.write(DROP_IN, f"[Unit]\nConditionPathExists=!{KEEP_DOWN}\n[Service]\nRestart=no\n")
+    undo.callback(laptop.run, f"rm -f {DROP_IN} {KEEP_DOWN}; systemctl daemon-reload")
+    use_exit(laptop, paris)
+    assert "resolver" in laptop.run(f"smeg-cli exit use {EXCEPTIONS}")
+    wire = capture(shared_bed, laptop)
+    undo.callback(wire.stop)
+    backups = [f",{server},{BACKUP_PORT}" for server in (INTERNET, INTERNET_6)]
+    talk_from_the_boot_on(laptop, undo, "tunnelled-root", "root", *ways_out(laptop))
+    talk_from_the_boot_on(laptop, undo, "tunnelled-user", "nobody", *ways_out(laptop))
+    talk_from_the_boot_on(laptop, undo, "tunnelled-queries", "nobody", ",127.0.0.53,53")
+    talk_from_the_boot_on(laptop, undo, "excepted-user", "backup", *backups)
+
+    def only_exceptions_go_directly(when: str) -> None:
+        wait_until_exceptions_go_directly(laptop)
+        wire.wait_for_more()
+        laptop.run("systemctl is-active tunnelled-root; systemctl is-active tunnelled-user")
+        leaks = [line for line in wire.lines() if not line.endswith(f" port {BACKUP_PORT}")]
+        assert leaks == [], when
+
+    only_exceptions_go_directly("at first")
+
+    laptop.run(f"touch {KEEP_DOWN}")
+    laptop.reboot()
+    assert not laptop.succeeds("systemctl is-active smeg-node")
+    assert not laptop.succeeds(f"{AS_BACKUP} timeout 2 getent hosts {INTERNET_NAME}")
+    only_exceptions_go_directly("after a boot without the daemon")
+
+    laptop.run(f"rm {KEEP_DOWN}; systemctl start smeg-node")
+    wait_until_seen_as(laptop, paris)
+    laptop.run("nft flush ruleset")
+    only_exceptions_go_directly("after a flush beside the daemon")
+
+    laptop.run("systemctl kill --signal=KILL smeg-node")
+    laptop.eventually("systemctl is-failed smeg-node")
+    only_exceptions_go_directly("after the daemon was killed")
+
+    # Routing alone does not keep in the queries of systemd-resolved, with or without exceptions.
+    laptop.run("systemctl stop tunnelled-queries; systemctl restart systemd-resolved; nft flush ruleset")
+    only_exceptions_go_directly("after a flush without the daemon")
+    assert laptop.run("nft list ruleset") == ""
+
+
+@pytest.mark.parametrize("user", REFUSED_USERS)
+def test_a_user_that_acts_for_others_or_has_no_lasting_id_is_refused_by_name_and_by_id(
+    paris: Machine, laptop: Machine, undo: ExitStack, user: str
+) -> None:
+    use_exit(laptop, paris)
+    laptop.run("systemd-run --unit=passing --property=DynamicUser=yes --property=Type=exec sleep infinity")
+    undo.callback(laptop.run, "systemctl stop passing")
+    user_id = laptop.run(f"id -u {user}").strip()
+    before = laptop.run("ip -4 rule; ip -6 rule")
+    for spelling in (user, user_id):
+        refused = laptop.attempt(f"smeg-cli exit use --except user:{spelling}")
+        assert refused.returncode != 0, refused.stdout
+        assert REFUSED_USERS[user] in refused.stdout
+    assert laptop.run("ip -4 rule; ip -6 rule") == before

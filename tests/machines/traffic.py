@@ -20,7 +20,7 @@ ROUTER_6 = "2001:db8::1"
 INTERNET_6 = "2001:db8:ffff::1"
 OFFICE, PRINTER = "192.168.1.0/24", "192.168.1.20"
 PROGRAM = Path(traffic_program.__file__)
-_ON_MACHINES = f"/root/{PROGRAM.name}"
+_ON_MACHINES = f"/opt/{PROGRAM.name}"
 _numbers = itertools.count()
 
 
