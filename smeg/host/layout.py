@@ -69,6 +69,12 @@ class Layout(Struct, frozen=True, dict=True):
         return self.settings.exit.exceptions.networks
 
     @property
+    def excepts_queries(self) -> bool:
+        """Whether `excepted_networks` also apply to DNS queries. On an exit node they do not, because its resolver asks
+        on behalf of its users."""
+        return not self.sends_dns_to_exit and not self.is_exit
+
+    @property
     def excepted_users(self) -> list[int]:
         """The users of split tunnelling. The commands refuse root, as whom the kernel routes forwarded packets, and
         the daemon's user, who asks DNS servers for others. A stored id may have become the daemon's since."""

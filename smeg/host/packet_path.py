@@ -219,7 +219,7 @@ def _mark_arriving(layout: Layout) -> Chains:
         f"daddr @direct_dns {_FROM_OUTSIDE} {_QUERY} {_GO_DIRECT}",
         f"daddr @public_links {_FROM_MESH} {REPLY} {_GO_DIRECT}",  # Replies return to a LAN with public addresses.
         f"{only_ipv(4)} daddr @near {_FROM_OUTSIDE} {REPLY} {_GO_DIRECT}",
-        f"daddr @excepted {_QUERY} accept" if layout.sends_dns_to_exit else "",
+        "" if layout.excepts_queries else f"daddr @excepted {_QUERY} accept",
         # The hosts behind an `@opened` interface have no direct way: `_filter` would drop their packets.
         f"daddr @excepted {_FROM_OUTSIDE} iifname != @opened {REQUEST} meta mark != {_DIRECT} {_AS_EXCEPTION}",
     ]
@@ -251,6 +251,7 @@ def _mark_own(layout: Layout) -> Chains:
         f"ip6 {gossip} {_STAY_DIRECT}",
         f"ct mark {_DIRECT} {_GO_DIRECT}",
         f"ct mark != {_EXIT} tcp sport < {layout.facts.first_ephemeral_port} jump exit_serving",
+        "" if layout.excepts_queries else f"daddr @excepted {_QUERY} {_USE_EXIT}",
         f"daddr @excepted {_AS_EXCEPTION}",
         *(_except_users(users) if users else ()),
         _USE_EXIT,
