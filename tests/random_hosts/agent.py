@@ -2,9 +2,10 @@
 
 Every request is a DNS query, whatever its port is, and its name is a token. So an exit can pass it on to a resolver.
 
-Its arguments are the ports at which it answers. A line of its input is a JSON list of requests, each with its token,
-protocol, address, port and bytes of padding. They replace the earlier ones. It prints `heard TOKEN SOURCE` for a
-request that it gets, and `answered TOKEN` when one of its own has succeeded. An answer has the padding of its request.
+Its arguments are its user id and the ports at which it answers. A line of its input is a JSON list of requests, each
+with its token, protocol, address, port and bytes of padding. They replace the earlier ones. It prints
+`heard TOKEN SOURCE` for a request that it gets, and `answered TOKEN` when one of its own has succeeded. An answer has
+the padding of its request.
 """
 
 import json
@@ -21,8 +22,10 @@ HEADER = 12
 ZONE = b"\x07example\x03org\x00"
 selector = selectors.DefaultSelector()
 asking: list[socket.socket] = []
-source_ports = cycle(range(33000, 60000))
-"""A port that was used a moment ago could still have the translation and the marks of an earlier combination."""
+user_id = int(sys.argv[1])
+source_ports = cycle(range(33001 if user_id else 33000, 60000, 2))
+"""A port that was used a moment ago could still have the translation and the marks of an earlier combination. Root has
+the even ports, so that another user can have an agent on the same machine."""
 
 
 def query(token: str) -> bytes:
@@ -129,7 +132,8 @@ def obey(_: object) -> None:
 
 
 if __name__ == "__main__":
-    for port in sys.argv[1:]:
+    os.setuid(user_id)
+    for port in sys.argv[2:]:
         serve(int(port))
     selector.register(sys.stdin, selectors.EVENT_READ, obey)
     print("ready")

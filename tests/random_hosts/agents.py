@@ -11,11 +11,12 @@ from collections import defaultdict
 from collections.abc import Iterable, Mapping
 from itertools import count
 from pathlib import Path
+from subprocess import Popen
 
 from scenarios.real.hosts import Host
 from tests.helpers.nodes import PATIENCE
 from tests.random_hosts.model import NOTHING, sees
-from tests.random_hosts.network import Addresses
+from tests.random_hosts.network import USER_ID, Addresses
 from tests.random_hosts.probes import CLOSED, DNS, OPEN, Probe
 
 _PROGRAM = Path(__file__).with_name("agent.py").read_text()
@@ -28,15 +29,17 @@ _PADDING = 3000
 
 
 class Agents:
-    """One `agent.py` on each of these machines."""
+    """One `agent.py` on each of these machines. `with_user` gets a second one, `user`, that does not run as root."""
 
-    def __init__(self, hosts: Iterable[Host], fills_packets: bool = False) -> None:
+    def __init__(self, hosts: Iterable[Host], fills_packets: bool = False, with_user: Host | None = None) -> None:
         self.fills_packets = fills_packets
         """Whether the requests and answers by TCP need full-size packets. Those to DNS servers never do."""
         self._programs = {}
         for host in hosts:
             ports = (OPEN, CLOSED, DNS) if host.name in _DNS_SERVERS else (OPEN, CLOSED)
-            self._programs[host.name] = host.converse([sys.executable, "-IS", "-c", _PROGRAM, *map(str, ports)])
+            self._programs[host.name] = _start(host, 0, ports)
+        if with_user is not None:
+            self._programs["user"] = _start(with_user, USER_ID, ())
         for program in self._programs.values():
             assert program.stdout.readline() == b"ready\n"
         self._names = {program.stdout.fileno(): name for name, program in self._programs.items()}
@@ -82,6 +85,10 @@ class Agents:
                 *whole, self._unread[pipe] = (self._unread[pipe] + piece).split(b"\n")
                 lines += [[self._names[pipe], *line.decode().split()] for line in whole]
         return lines
+
+
+def _start(host: Host, user_id: int, ports: Iterable[int]) -> Popen[bytes]:
+    return host.converse([sys.executable, "-IS", "-c", _PROGRAM, str(user_id), *map(str, ports)])
 
 
 def _outcome(heard: set[str], is_answered: bool) -> str:

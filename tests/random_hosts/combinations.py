@@ -39,6 +39,10 @@ class Combination:
     """Another VPN takes all traffic, and starts before or after the daemon. Such a host cannot use an exit."""
     narrow_link: Switch = ""
     """The host's uplink drops the full-size packets of its tunnels."""
+    except_networks: Literal["", "ipv4", "ipv6", "wide"] = ""
+    """They bypass the host's exit. See `EXCEPTED_NETWORKS`."""
+    except_user: Switch = ""
+    """The host's `user` bypasses its exit."""
 
     @property
     def phone_has_exit(self) -> bool:
@@ -50,9 +54,9 @@ class Combination:
 
 
 CHOICES: dict[str, tuple[str, ...]] = {name: get_args(kind) for name, kind in get_type_hints(Combination).items()}
-_WEIGHTS = {"uses_exit": (4, 3, 2, 1), "rules": (3, 1, 1, 1), "narrow_link": (3, 1)}
+_WEIGHTS = {"uses_exit": (4, 3, 2, 1), "rules": (3, 1, 1, 1), "narrow_link": (3, 1), "except_networks": (1, 2, 2, 2)}
 """Rules and a missing exit refuse much, which would hide other faults, and a narrow link takes time. So they are drawn
-less often."""
+less often. Excepted networks need an exit, so they are drawn more often."""
 
 
 def draw(seed: int, number: int) -> Combination:
@@ -63,6 +67,9 @@ def draw(seed: int, number: int) -> Combination:
         drawn["both_ways"] = ""
     if drawn["uses_exit"]:
         drawn["vpn"] = ""
+    else:
+        drawn["except_networks"] = ""
+        drawn["except_user"] = ""
     return Combination(**drawn)
 
 
@@ -79,4 +86,7 @@ def read(text: str) -> Combination:
         raise ValueError("both_ways needs share")
     if chosen.get("vpn") and chosen.get("uses_exit"):
         raise ValueError("vpn excludes uses_exit")
+    has_exceptions = chosen.get("except_networks") or chosen.get("except_user")
+    if has_exceptions and not chosen.get("uses_exit"):
+        raise ValueError("exceptions need uses_exit")
     return Combination(**chosen)

@@ -11,7 +11,18 @@ from tests.helpers.nodes import Node, all_at_once, wait_for, wait_for_value, wai
 from tests.helpers.wireguard_files import wg_quick_file
 from tests.random_hosts.combinations import Combination
 from tests.random_hosts.model import RULES
-from tests.random_hosts.network import CONTAINERS, FIXED, LAN, OFFICE, PRIVATE_UPLINK, Addresses, set_narrow_link, shell
+from tests.random_hosts.network import (
+    CONTAINERS,
+    EXCEPTED_NETWORKS,
+    FIXED,
+    LAN,
+    OFFICE,
+    PRIVATE_UPLINK,
+    USER_ID,
+    Addresses,
+    set_narrow_link,
+    shell,
+)
 from tests.random_hosts.other_vpn import start_vpn, stop_vpn
 from tests.random_hosts.owner import change_host
 
@@ -47,7 +58,7 @@ class Meshes:
             return any(getattr(old, name) != getattr(new, name) for name in names)
 
         # `exit use` reports it if the internet is not reached. So the exits are set up without such obstacles.
-        exits_change = differs("uses_exit", "offers_exit")
+        exits_change = differs("uses_exit", "offers_exit", "except_networks", "except_user")
         # A phone knows the host's key, and the rules know the phone's.
         phone_changes = bool(old.phone or new.phone) and differs("phone", "phone_has_exit", "replaced_key")
         rules_change = exits_change or phone_changes or differs("rules", "share")
@@ -116,8 +127,9 @@ class Meshes:
             self.host.cli_in_process("exit", "offer", "--stop")
         if old.uses_exit and not new.uses_exit:
             self.host.cli_in_process("exit", "off")
-        if new.uses_exit and new.uses_exit != old.uses_exit:
-            self._use_exit(self.host, self.far, *(["--local-names"] if new.uses_exit == "local-names" else []))
+        use_changes = new.uses_exit != old.uses_exit or _exit_options(new) != _exit_options(old)
+        if new.uses_exit and use_changes:
+            self._use_exit(self.host, self.far, *_exit_options(new))
         if new.offers_exit and not old.offers_exit:
             self.host.cli_in_process("exit", "offer")
             self._use_exit(self.laptop, self.host)
@@ -185,6 +197,15 @@ class Meshes:
                 return False
             found[name, 4] = str(ip_network(ranges[mesh, site])[number])
         return True
+
+
+def _exit_options(c: Combination) -> list[str]:
+    options = [f"--except={network}" for network in EXCEPTED_NETWORKS[c.except_networks]]
+    if c.except_user:
+        options.append(f"--except=user:{USER_ID}")
+    if c.uses_exit == "local-names":
+        options.append("--local-names")
+    return options
 
 
 def _join(node: Node, admin: Node, *rights: str) -> None:

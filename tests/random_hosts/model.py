@@ -7,11 +7,16 @@
 
 The container has private addresses. The desktop in the host's LAN has a private IPv4 and a public IPv6 address.
 `host.mesh` is the host's address in the mesh, `desktop.range` the desktop's in the range of its site, and so on.
+The client `user` is a program on the host that does not run as root.
 """
 
 from __future__ import annotations
 
+from ipaddress import ip_address, ip_network
+
+from smeg.replacing import replace
 from tests.random_hosts.combinations import Combination
+from tests.random_hosts.network import EXCEPTED_NETWORKS, FIXED
 from tests.random_hosts.probes import CLOSED, DNS, OPEN, PUBLISHED, Probe
 
 NOTHING = "nothing"
@@ -37,6 +42,8 @@ RULES = {
 def expected(c: Combination, p: Probe) -> str:
     if (p.port == PUBLISHED and not c.container) or (p.port == CLOSED and c.firewall == "inet"):
         return NOTHING
+    if p.client == "user":
+        return expected(without_exit(c) if c.except_user else c, p._replace(client="host"))
     in_mesh = p.which in ("mesh", "former", "work", "range", "work_range") or p.machine == "printer"
     if p.client in ("host", "container", "desktop"):
         return from_host_to_mesh(c, p) if in_mesh else from_host_to_elsewhere(c, p)
@@ -95,6 +102,8 @@ def from_host_to_elsewhere(c: Combination, p: Probe) -> str:
     """With an exit, the internet and all DNS servers are reached by the exit only, except from public addresses."""
     if p.machine == "host":
         return sees(p.server, p.client)
+    if is_excepted(c, p):
+        return from_host_to_elsewhere(without_exit(c), p)
     is_routed = p.client != "desktop" or routes_lan(c)
     is_public = p.client == "desktop" and p.family == 6
     is_local_name = c.uses_exit == "local-names" and p.machine != "web"
@@ -105,6 +114,21 @@ def from_host_to_elsewhere(c: Combination, p: Probe) -> str:
         return NOTHING  # The desktop is then a neighbour with a public address, and the exit has no way to it.
     own = {"container": "host.bridge", "desktop": "host.lan", "neighbour.private": "host.private"}
     return sees(p.server, "desktop" if is_public else own.get(p.target, "host")) if is_routed else NOTHING
+
+
+def is_excepted(c: Combination, p: Probe) -> bool:
+    if p.port == DNS and c.uses_exit != "local-names":
+        return False  # The exit gets all queries, whichever server they are for.
+    if p.port == DNS and c.offers_exit:
+        return False  # The host's resolver also asks for the host's users.
+    if p.client == "desktop" and not forwards(c):
+        return False  # An exception does not make the host a router.
+    address = ip_address(FIXED[p.target, p.family])
+    return any(address in ip_network(each) for each in EXCEPTED_NETWORKS[c.except_networks])
+
+
+def without_exit(c: Combination) -> Combination:
+    return replace(c, uses_exit="", except_networks="", except_user="")
 
 
 def by_exit(c: Combination, p: Probe) -> str:

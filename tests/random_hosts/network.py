@@ -6,6 +6,7 @@ networks of the office. So the printer reaches the host without a tunnel, from a
 
 from __future__ import annotations
 
+import os
 from functools import partial
 from ipaddress import ip_interface
 
@@ -21,6 +22,17 @@ OFFICE = ("192.168.2.0/24", "2001:db8:b::/64")
 CONTAINERS = ("172.17.0.0/16", "fd00:17::/64")
 PRIVATE_UPLINK = "192.168.0.0/24"
 RESOLVER = "192.0.2.53"
+USER_ID = 65534
+"""The host's user `nobody`."""
+HAS_USER = os.geteuid() == 0
+"""An ordinary user's namespace has no other user than root."""
+EXCEPTED_NETWORKS = {
+    "": (),
+    "ipv4": ("198.18.6.0/24",),
+    "ipv6": ("2001:db8:6::2/128",),
+    "wide": ("10.0.0.0/8", "128.0.0.0/1", "198.18.6.0/24", "2000::/3", "fc00::/7"),
+}
+"""The narrow ones hold `web`. The wide ones overlap, and hold all machines, the meshes and the shared networks."""
 _PUBLIC = ("host", "far", "laptop", "partner", "phone", "web")
 """Each of these machines has a link of its own to the router."""
 _NAMED = {

@@ -39,6 +39,7 @@ _FROM_INSIDE = """web web:53 neighbour neighbour:53 neighbour.private neighbour.
     laptop.mesh far.mesh partner.work printer printer.range printer:53"""
 _TARGETS = {
     "host": f"{_FROM_INSIDE} container desktop desktop:53 desktop.range phone.mesh",
+    "user": f"{_FROM_INSIDE} container desktop desktop:53 desktop.range phone.mesh",
     "container": f"{_FROM_INSIDE} host.mesh desktop desktop:53",
     "desktop": f"{_FROM_INSIDE} host.mesh host.lan host.lan:8080",
     "laptop": """web web:53 neighbour neighbour.private container phone.mesh partner.work host.work

@@ -18,7 +18,7 @@ from tests.random_hosts.agents import Agents, Comparison
 from tests.random_hosts.combinations import CHOICES, Combination, draw, read
 from tests.random_hosts.meshes import Meshes
 from tests.random_hosts.model import expected, first_problem
-from tests.random_hosts.network import build
+from tests.random_hosts.network import HAS_USER, build
 from tests.random_hosts.owner import changed_forwarding
 from tests.random_hosts.probes import probes
 
@@ -41,6 +41,8 @@ class Bench:
         self.last = Combination()
 
     def check(self, combination: Combination) -> None:
+        if not HAS_USER:
+            combination = replace(combination, except_user="")
         meshes, agents = self._running or self._start()
         before, self.last = meshes.now, combination
         try:
@@ -58,7 +60,8 @@ class Bench:
         self.close()
         world = self._stack.enter_context(make_world())
         build(world)
-        self._running = Meshes(world), Agents(world.hosts.values())
+        with_user = world.hosts["host"] if HAS_USER else None
+        self._running = Meshes(world), Agents(world.hosts.values(), with_user=with_user)
         return self._running
 
     def close(self) -> None:
@@ -68,7 +71,7 @@ class Bench:
 
 def _compare(meshes: Meshes, agents: Agents) -> None:
     c, addresses = meshes.now, meshes.addresses()
-    present = {"container": c.container, "phone": c.phone, "partner": c.second_mesh}
+    present = {"container": c.container, "phone": c.phone, "partner": c.second_mesh, "user": HAS_USER}
     absent = {name for name, exists in present.items() if not exists}
     claims = {probe: expected(c, probe) for probe in probes(absent, addresses, c.phone_has_exit)}
     agents.fills_packets = bool(c.narrow_link)
@@ -115,6 +118,10 @@ def test_the_200_combinations_have_every_choice_together_with_every_other() -> N
     impossible = {
         ("share", "both_ways"): {("", "yes")},
         ("uses_exit", "vpn"): set(product(CHOICES["uses_exit"][1:], CHOICES["vpn"][1:])),
+        ("uses_exit", "except_networks"): set(product([""], CHOICES["except_networks"][1:])),
+        ("uses_exit", "except_user"): {("", "yes")},
+        ("vpn", "except_networks"): set(product(CHOICES["vpn"][1:], CHOICES["except_networks"][1:])),
+        ("vpn", "except_user"): set(product(CHOICES["vpn"][1:], ["yes"])),
     }
     for one, other in combinations(CHOICES, 2):
         missing = set(product(CHOICES[one], CHOICES[other])) - {(each[one], each[other]) for each in drawn}
