@@ -31,7 +31,7 @@
 | direct | It takes the host's own routes: WireGuard, gossip, replies to the outside. | Its replies do. |
 | shared | It may take the routes to shared subnets. | |
 | stale | | It began directly, and now would have to use the exit node. Its next packet resets it. |
-| excepted | | It is direct only while an exception covers it, and then becomes stale. |
+| excepted | | It is direct only while an exception covers it, and then becomes stale. Each user has their own. |
 """
 
 from __future__ import annotations
@@ -67,14 +67,14 @@ _DIRECT = f"{DIRECT_MARK:#x}"
 _SHARED = f"{SHARED_MARK:#x}"
 _STALE = f"{EXIT_MARK + 1:#x}"
 _EXCEPTED = f"{EXIT_MARK + 3:#x}"
+_FIRST_USER_MARK = 0x53010000
+_OF_ANY_USER = f"ct mark & 0xffff0000 == {_FIRST_USER_MARK:#x}"
 _USE_EXIT = f"meta mark set {_EXIT} accept"
 _GO_DIRECT = f"meta mark set {_DIRECT} accept"
 _STAY_DIRECT = f"ct mark set {_DIRECT} {_GO_DIRECT}"
-_AS_EXCEPTION = (
-    f"daddr != @never_excepted saddr != @own meta mark != {_EXIT} ct mark != {{ {_DIRECT}, {_EXIT} }} "
-    f"ct mark set {_EXCEPTED} {_GO_DIRECT}"
-)
+_MAY_BE_EXCEPTED = f"daddr != @never_excepted saddr != @own meta mark != {_EXIT} ct mark != {{ {_DIRECT}, {_EXIT} }}"
 """An open connection keeps its way, and so does a socket with a mesh address, which nobody outside could answer."""
+_AS_EXCEPTION = f"{_MAY_BE_EXCEPTED} ct mark set {_EXCEPTED} {_GO_DIRECT}"
 _FROM_MESH, _TO_MESH = f"iifname {MESHES}", f"oifname {MESHES}"
 _FROM_OUTSIDE = f'iifname != {MESHES} iifname != "lo"'
 _REPLY_DIRECTLY = f"{REPLY} ct mark {_DIRECT} {_GO_DIRECT}"
@@ -231,18 +231,19 @@ def _mark_own(layout: Layout) -> Chains:
     reply_through_mesh = f"daddr @shared {REPLY} ct mark {_EXIT} meta mark 0 meta mark set {_SHARED}"
     yield "own", "route hook output priority mangle + 1", [f"daddr @shared {_REPLY_DIRECTLY}", reply_through_mesh]
     gossip = f"dscp {GOSSIP_DSCP} meta skuid {layout.facts.user}"
-    users = ", ".join(map(str, layout.excepted_users))
+    users = layout.excepted_users
     has_exceptions = bool(users or layout.excepted_networks)
     rules = [
         'oifname "lo" accept',
         f'{_REPLY_DIRECTLY} comment "answers"',
         # A packet also passes the table's owned copy, where the next rule would make its connection direct for good.
         f"meta mark {_DIRECT} ct mark {_EXCEPTED} accept" if has_exceptions else "",
+        f"meta mark {_DIRECT} {_OF_ANY_USER} accept" if has_exceptions else "",
         f'meta mark {_DIRECT} {_STAY_DIRECT} comment "WireGuard, and the daemon"',
         "daddr @meshes accept",
         f"{_FOR_CONTAINER_DNS} {_GO_DIRECT}" if layout.settings.answers_containers else "",
         f"daddr @direct_dns {_QUERY} {_GO_DIRECT}",
-        f"meta skuid {{ {users} }} {_QUERY} {_AS_EXCEPTION}" if users else "",
+        f"{_QUERY} {_as_user_exception(users)}" if users else "",
         f"{_QUERY} {_USE_EXIT}" if layout.sends_dns_to_exit else "",
         "daddr @near accept",
         f"icmpv6 type {{ nd-neighbor-solicit, nd-neighbor-advert }} {_GO_DIRECT}",
@@ -261,11 +262,24 @@ def _mark_own(layout: Layout) -> Chains:
     yield "exit_serving", NO_HOOK, [f"{REPLY} {_STAY_DIRECT}", f"ct state new {MIDSTREAM} {_STAY_DIRECT}"]
 
 
-def _except_users(users: str) -> Iterator[str]:
-    yield f"meta skuid {{ {users} }} {_AS_EXCEPTION}"
+def _except_users(users: list[int]) -> Iterator[str]:
+    ids = ", ".join(map(str, users))
+    marks = ", ".join(sorted({_user_mark(user) for user in users}))
+    yield _as_user_exception(users)
     # The last packets of a closed socket have no user, so they match neither `skuid` nor `skuid !=`.
-    yield f"ct mark {_EXCEPTED} meta skuid != {{ {users} }} {_USE_EXIT}"
-    yield f"ct mark {_EXCEPTED} meta mark != {_EXIT} {_GO_DIRECT}"
+    yield f"{_OF_ANY_USER} meta skuid != {{ {ids} }} {_USE_EXIT}"
+    yield f"ct mark {{ {marks} }} meta mark != {_EXIT} {_GO_DIRECT}"
+
+
+def _as_user_exception(users: list[int]) -> str:
+    ids = ", ".join(map(str, users))
+    marks = ", ".join(f"{user} : {_user_mark(user)}" for user in users)
+    return f"meta skuid {{ {ids} }} {_MAY_BE_EXCEPTED} ct mark set meta skuid map {{ {marks} }} {_GO_DIRECT}"
+
+
+def _user_mark(user: int) -> str:
+    """The connection mark that tells whose a closed socket was. It has room for the lower 16 bits of the id."""
+    return f"{_FIRST_USER_MARK | (user & 0xFFFF):#x}"
 
 
 def _filter_for_exit(layout: Layout) -> Chains:

@@ -18,7 +18,7 @@ import pytest
 
 from scenarios.real.hosts import Host, World
 from smeg.edges.wireguard.routes import PROTOCOL
-from tests.daemons import busy_user
+from tests.daemons import busy_user, closed_upload
 from tests.daemons.internet_routes import WEB, ip, pings
 from tests.daemons.lans import plug
 from tests.helpers.left_out import need
@@ -206,6 +206,30 @@ def test_an_exception_holds_for_new_connections_until_it_is_removed(hosts: Hosts
     assert earlier.communicate(b"\n", 10)[0] == b"", "connections through the exit have lasted"
     near.cli("exit", "use", "exit")
     assert routing_rules(near) == rules
+
+
+@pytest.mark.parametrize(
+    ("excepted", "remaining", "outcome"),
+    [
+        (["user:nobody", "user:daemon"], "user:nobody", b"complete"),
+        (["user:nobody", "user:daemon"], "user:daemon", b"cut"),
+        ([WEB, WEB_4, "user:daemon"], "user:daemon", b"cut"),
+    ],
+    ids=["kept", "user removed", "networks removed"],
+)
+def test_a_closed_socket_sends_directly_only_while_its_own_exception_lasts(hosts: Hosts, excepted, remaining, outcome):
+    if os.geteuid() != 0:
+        pytest.skip("an ordinary user's namespace has no other user than root")
+    near = hosts.near
+    program = [sys.executable, "-IS", closed_upload.__file__]
+    receiver = hosts.web.converse([*program, "receive", "2"])
+    assert line(receiver) == "ready"
+    near.cli("exit", "use", "exit", *(f"--except={each}" for each in excepted))
+    near.host.run([*AS_NOBODY, *program, "send", WEB, WEB_4])
+    near.cli("exit", "use", "exit", f"--except={remaining}")
+    outcomes = receiver.communicate(timeout=30)[0].split()
+    near.cli("exit", "use", "exit")
+    assert outcomes == [outcome] * 2
 
 
 def routing_rules(node: Node) -> set[tuple[str, str]]:
