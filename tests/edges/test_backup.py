@@ -10,7 +10,9 @@ from ipaddress import IPv4Network
 from pathlib import Path
 
 import pytest
+from click.testing import CliRunner
 
+from smeg.cli.daemon.backups import restore
 from smeg.documents.keys import Secret
 from smeg.edges.disk.backup import COMMITTED_FOLDER, STAGING_FOLDER, restore_archive
 from smeg.edges.disk.backup_encryption import seal, unseal
@@ -77,6 +79,18 @@ def test_a_restore_keeps_the_networks_that_bypass_the_exit_node_but_no_user_ids(
     (tmp_path / "new").mkdir(mode=0o700)
     restore_archive(tmp_path / "new", backed_up(tmp_path / "old"))
     assert load_exit_override(tmp_path / "new") == (ExitOverride(use=True, exceptions=ExitExceptions(networks)), None)
+
+
+@pytest.mark.parametrize("users", [(), (734, 735)])
+def test_the_restore_command_names_the_user_ids_that_it_leaves_out(tmp_path: Path, users) -> None:
+    write_exit_override(tmp_path / "old", ExitOverride(use=True, exceptions=ExitExceptions(users=users)))
+    (tmp_path / "backup").write_bytes(seal(backed_up(tmp_path / "old"), PASSPHRASE))
+    (tmp_path / "node.yaml").write_text(f"stateDir: {tmp_path / 'new'}\n")
+    arguments = [str(tmp_path / "backup"), "--config", str(tmp_path / "node.yaml"), "--passphrase-file", "-"]
+    result = CliRunner().invoke(restore, arguments, input="häuser\n")
+    assert result.exit_code == 0, result.output
+    assert ("no longer bypass the exit node" in result.stderr) == bool(users)
+    assert all(f"user:{user}" in result.stderr for user in users)
 
 
 def test_a_backup_is_restored_beside_the_keys_of_meshes_that_were_left(tmp_path: Path) -> None:

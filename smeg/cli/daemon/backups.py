@@ -32,11 +32,14 @@ from smeg.edges.system.listeners import listener_at
 from smeg.edges.system.user_files import PRIVATE, new_file
 from smeg.edges.system.userspace_mode import has_own_daemon
 from smeg.errors import LocalError
+from smeg.model.routes.exit_choice import ExitExceptions
 from smeg.steps.configuring import load_config
 from smeg.text_decoding import decode
 
 _MAX_PASSPHRASE_BYTES = 4096
 _MAX_PASSPHRASE_PROMPTS = 3
+_Restored = tuple[tuple[str, ...], str | None, tuple[int, ...]]
+"""The names of the meshes, the folder to which `--replace` has moved the old state, and the user ids left out."""
 
 passphrase_option = click.option(
     "--passphrase-file", metavar="FILE",
@@ -84,17 +87,25 @@ def restore(
     # Probe the lock, so that a running daemon is reported before the user types the passphrase.
     as_owner(folder, lambda: _lock(folder).close(), result=object)
     archive = decrypt_with_passphrase(ciphertext, passphrase_file)
-    names, old_state = as_owner(folder, lambda: _restore(folder, archive, replace), tuple[tuple[str, ...], str | None])
-    result = {"meshes": list(names), "folder": str(folder), "set_aside": old_state, "changed": True}
+    names, old_state, dropped_users = as_owner(folder, lambda: _restore(folder, archive, replace), _Restored)
+    result = {
+        "meshes": list(names),
+        "folder": str(folder),
+        "set_aside": old_state,
+        "dropped_exceptions": ExitExceptions(users=dropped_users).texts(),
+        "changed": True,
+    }
     settings.show(result, _show_restored)
 
 
-def _restore(folder: Path, archive: bytes, replace: bool) -> tuple[tuple[str, ...], str | None]:
-    """Unpack a backup. Returns the names of its meshes, and the folder to which `replace` has moved the old state."""
+def _restore(folder: Path, archive: bytes, replace: bool) -> _Restored:
+    """Unpack a backup."""
     moved: list[Path] = []  # `restore_archive` calls the lambda only if there are meshes to move.
+    make_room = (lambda: moved.append(set_aside(folder))) if replace else None
+    dropped_users: list[int] = []
     with closing(_lock(folder)):
-        names = restore_archive(folder, archive, (lambda: moved.append(set_aside(folder))) if replace else None)
-    return names, str(moved[0]) if moved else None
+        names = restore_archive(folder, archive, make_room, dropped_users.extend)
+    return names, str(moved[0]) if moved else None, tuple(dropped_users)
 
 
 def _lock(folder: Path) -> StateLock:
@@ -116,6 +127,9 @@ def _show_restored(result: Mapping[str, Any]) -> None:
         report("note", f"the previous keys and meshes are in {result['set_aside']}")
         lost = "rules, tags, DNS records, token cancellations and evictions"
         report("warning", f"{lost} from after the backup are lost, unless another member has them")
+    if dropped := ", ".join(result["dropped_exceptions"]):
+        report("warning", f"these no longer bypass the exit node, because user ids differ between machines: {dropped}")
+        report("hint", "once smeg-node runs, repeat the whole `smeg-cli exit use` command, with `--except user:NAME`")
     report("note", "backups have no webhooks, so repeat `smeg-cli notify add` if this machine sent alerts")
     if os.geteuid() == 0 or has_own_daemon():
         report("hint", "start smeg-node with `smeg-cli up`")

@@ -85,10 +85,16 @@ def write_archive(folder: Path, documents: DocumentTable) -> Path:
     return target
 
 
-def restore_archive(folder: Path, archive: bytes, make_room: Callable[[], object] | None = None) -> tuple[str, ...]:
+def restore_archive(
+    folder: Path,
+    archive: bytes,
+    make_room: Callable[[], object] | None = None,
+    on_dropped_users: Callable[[tuple[int, ...]], object] | None = None,
+) -> tuple[str, ...]:
     """Restore an archive into a folder that has no meshes. Returns the names of the restored meshes. The folders of
     meshes that this node has left stay, because they hold root or admin keys. If there are meshes, `make_room` is
-    called after the unpacking, and has to move them away.
+    called after the unpacking, and has to move them away. `on_dropped_users` gets the ids of the users that no longer
+    bypass the exit node.
 
     The caller must hold the folder's lock. Raises `LocalError`: `has-meshes`, `backup-damaged`, `store-failed`."""
     has_meshes = any(not is_folder_of_left_mesh(file.parent.name) for file in (folder / MESHES).glob("*/*"))
@@ -105,7 +111,7 @@ def restore_archive(folder: Path, archive: bytes, make_room: Callable[[], object
             _unpack(archive, staged)
             meshes = _mark_restored(staged)
             write_restored_name(staged, next((mesh.node_name for mesh in meshes if mesh.node_name), ""))
-            forget_excepted_users(staged)
+            dropped_users = forget_excepted_users(staged)
             if has_meshes and make_room is not None:
                 make_room()
             os.rename(staged, folder / COMMITTED_FOLDER)
@@ -115,6 +121,8 @@ def restore_archive(folder: Path, archive: bytes, make_room: Callable[[], object
             raise
         sync_folder(folder)
     finish_restore(folder)
+    if on_dropped_users is not None:
+        on_dropped_users(dropped_users)
     return tuple(mesh.name for mesh in meshes)
 
 

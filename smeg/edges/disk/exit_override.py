@@ -29,16 +29,17 @@ def write_exit_override(folder: Path, override: ExitOverride) -> None:
     save(folder, EXIT, parse_exit_override, encode_exit_override(override))
 
 
-def forget_excepted_users(folder: Path) -> None:
-    """For a restored backup: on another host, the same ids would let other users bypass the kill switch. Raises
-    `LocalError`."""
+def forget_excepted_users(folder: Path) -> tuple[int, ...]:
+    """For a restored backup: on another host, the same ids would let other users bypass the kill switch. Returns the
+    ids. Raises `LocalError`."""
     try:
         override = parse_exit_override((folder / EXIT.name).read_bytes())
     except (FileNotFoundError, ValueError):
-        return  # The daemon reports a damaged file.
+        return ()  # The daemon reports a damaged file.
     if override.exceptions.users:
         networks_only = ExitExceptions(override.exceptions.networks)
         write_exit_override(folder, replace(override, exceptions=networks_only))
+    return override.exceptions.users
 
 
 def encode_exit_override(override: ExitOverride) -> bytes:
