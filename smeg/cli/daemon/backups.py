@@ -11,7 +11,7 @@ import sys
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import closing, contextmanager, suppress
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 import click
 
@@ -38,13 +38,17 @@ from smeg.text_decoding import decode
 
 _MAX_PASSPHRASE_BYTES = 4096
 _MAX_PASSPHRASE_PROMPTS = 3
-_Restored = tuple[tuple[str, ...], str | None, tuple[int, ...]]
-"""The names of the meshes, the folder to which `--replace` has moved the old state, and the user ids left out."""
 
 passphrase_option = click.option(
     "--passphrase-file", metavar="FILE",
     help="Read the passphrase from FILE, or from standard input (-), instead of asking.",
 )  # fmt: skip
+
+
+class _Restored(NamedTuple):
+    meshes: tuple[str, ...]
+    old_state: str | None  # The folder to which `--replace` has moved it.
+    dropped_users: tuple[int, ...]  # The ids that no longer bypass the exit node.
 
 
 @click.command()
@@ -105,7 +109,7 @@ def _restore(folder: Path, archive: bytes, replace: bool) -> _Restored:
     dropped_users: list[int] = []
     with closing(_lock(folder)):
         names = restore_archive(folder, archive, make_room, dropped_users.extend)
-    return names, str(moved[0]) if moved else None, tuple(dropped_users)
+    return _Restored(names, str(moved[0]) if moved else None, tuple(dropped_users))
 
 
 def _lock(folder: Path) -> StateLock:
