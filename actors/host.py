@@ -94,7 +94,8 @@ class HostActor(Actor):
                 self._commands.waiting.append((message, now))
                 self._times.check_by(now)
             case m.Readable():
-                host_changed, routes_changed = self._host_watch.take_changed(), self._route_changes.take_changed(now)
+                host_changed = self._host_watch.take_changed()
+                routes_changed = self._route_changes.take_changed(now)
                 if host_changed or routes_changed:
                     self._times.check_after_pause(now)
             case m.InterfaceReady() | m.ForwardingNeeded():
@@ -180,7 +181,8 @@ class HostActor(Actor):
 
     def _current_inputs(self) -> tuple[object, ...]:
         """An opaque snapshot of what the plan depends on, which is only compared to detect changes."""
-        meshes, owns_table = self._meshes, self._acls.has_owned_table()
+        meshes = self._meshes
+        owns_table = self._acls.has_owned_table()
         return meshes.settings, meshes.on_host(), meshes.has_kill_switch, meshes.gossip_ports, meshes.dns, owns_table
 
     def _reconcile(self) -> Outcome:
@@ -199,7 +201,8 @@ class HostActor(Actor):
         return self._outcome
 
     def _plan_and_apply(self, existing_interfaces: Container[str]) -> Outcome:
-        meshes, facts = self._meshes, self._refresh_host_state()
+        meshes = self._meshes
+        facts = self._refresh_host_state()
         present = [mesh for mesh in meshes.on_host() if mesh.interface in existing_interfaces]
         inputs = meshes.settings, present, facts, meshes.has_kill_switch
         compute = partial(plan_host, *inputs, has_rules=self._acls.has_owned_table(), gossip_ports=meshes.gossip_ports)
@@ -218,7 +221,8 @@ class HostActor(Actor):
 
     def _check_direct_access(self, layout: Layout) -> None:
         """Check the routed subnets of each mesh, except those that the certificate or `exportRoutes` forbid there."""
-        before, subnets = self._direct_access.unreadable, layout.routed_subnets
+        before = self._direct_access.unreadable
+        subnets = layout.routed_subnets
         allowed = {mesh.interface: [each for each in subnets if each not in mesh.forbidden] for mesh in layout.meshes}
         self._direct_access.check(allowed)
         for error in set(self._direct_access.unreadable) - set(before):

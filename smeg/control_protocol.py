@@ -47,7 +47,8 @@ def decode_request(data: bytes) -> Command:
     if len(data) > MAX_REQUEST:
         raise RemoteError("request-too-big", f"the request has {len(data)} bytes, and the limit is {MAX_REQUEST}")
     fields = _parse_envelope(data, "bad-request", "request")
-    name, arguments = fields.get("command"), fields.get("arguments")
+    name = fields.get("command")
+    arguments = fields.get("arguments")
     if not isinstance(name, str) or not _COMMAND.fullmatch(name):
         raise RemoteError("bad-request", "the request names no command")
     if not isinstance(arguments, dict):

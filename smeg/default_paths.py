@@ -17,7 +17,8 @@ def default_folders(root: bool, environ: Mapping[str, str]) -> tuple[Path, Path]
     state = _xdg_folder(environ, "XDG_STATE_HOME", ".local/state")
     if state is None:
         raise LocalError("no-home", "neither HOME nor XDG_STATE_HOME is set", "set HOME, then try again")
-    state_dir, runtime = state / "smegmesh", environ.get("XDG_RUNTIME_DIR", "")
+    state_dir = state / "smegmesh"
+    runtime = environ.get("XDG_RUNTIME_DIR", "")
     # Not in /tmp, because others can write there.
     runtime_dir = Path(runtime) / "smegmesh" if runtime.startswith("/") else state_dir / "run"
     return state_dir, runtime_dir
@@ -54,7 +55,8 @@ def control_socket(runtime_dir: Path) -> Path:
 
 
 def _xdg_folder(environ: Mapping[str, str], variable: str, below_home: str) -> Path | None:
-    explicit, home = environ.get(variable, ""), environ.get("HOME", "")
+    explicit = environ.get(variable, "")
+    home = environ.get("HOME", "")
     if explicit.startswith("/"):
         return Path(explicit)
     return Path(home) / below_home if home.startswith("/") else None

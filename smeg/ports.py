@@ -16,7 +16,8 @@ def peer_ports(gossip: int, wireguard: Iterable[int], codes: Iterable[int] = ())
 
     `codes` are the TCP ports for short invitation codes. Each has the number of its mesh's WireGuard port.
     """
-    tcp, udp = (gossip, *sorted(codes)), sorted(wireguard)
+    tcp = (gossip, *sorted(codes))
+    udp = sorted(wireguard)
     ports = [*(("tcp", each) for each in tcp), *(("udp", each) for each in udp)]
     return [port for port in dict.fromkeys(ports) if port[1]]
 

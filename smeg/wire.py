@@ -120,7 +120,8 @@ def chunks(kind: PayloadKind, items: Iterable[bytes]) -> Iterator[bytes]:
     for item in items:
         if batch and (size + _LENGTH.size + len(item) > MAX_PAYLOAD or len(batch) == MAX_ITEMS):
             yield pack(kind, batch)
-            batch, size = [], 1
+            batch = []
+            size = 1
         batch.append(item)
         size += _LENGTH.size + len(item)
     if batch:

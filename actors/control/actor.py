@@ -82,7 +82,8 @@ class ControlActor(Actor):
         super().__init__(runtime)
         self._config = config
         self._accepts_admins = config.remote_devices
-        node, run_id = node_key(keys.identity), runtime.entropy(8).hex()
+        node = node_key(keys.identity)
+        run_id = runtime.entropy(8).hex()
         self._cache = StatusCache(
             node, config.name, runtime.now(), config.routes, config.keep_alive_wg, run=run_id, zone=config.dns_zone
         )
@@ -179,9 +180,11 @@ class ControlActor(Actor):
 
     def _dispatch(self, pending: _Pending, schedule: Schedule) -> Iterable[Message]:
         """Validate the arguments, then defer, answer or forward the request. Raises `LocalError`."""
-        declared, now = find(pending.command.name, pending.command.arguments), schedule.now
+        declared = find(pending.command.name, pending.command.arguments)
+        now = schedule.now
         arguments = validate_arguments(declared, pending.command.arguments)
-        query, mesh = Query(self._cache, now, self.runtime.wall()), arguments.get("mesh", "")
+        query = Query(self._cache, now, self.runtime.wall())
+        mesh = arguments.get("mesh", "")
         may_wait = len(self._awaiting_mesh) < MAX_WAITING and must_wait_for_snapshots(self._cache, declared, mesh)
         if may_wait and not schedule.is_due(pending.since + LOADING_TIMEOUT):
             self._awaiting_mesh.append(pending)
@@ -241,7 +244,8 @@ class ControlActor(Actor):
                 self._reply(pending.client, problem)
 
     def _log_change(self, pending: _Pending, reply: m.Reply) -> None:
-        command, client = pending.command, pending.client
+        command = pending.command
+        client = pending.client
         admin = {"by": node_id(client.sender)} if isinstance(client, m.AdminRequest) else {}
         if find(command.name, command.arguments).effect == "read":
             return

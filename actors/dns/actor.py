@@ -266,7 +266,8 @@ class DnsActor(Actor):
 
     def _update_served_records(self, now: float) -> None:
         """Recompute which of the admins' DNS records are served, and which domains `NameCheck` has to probe."""
-        is_serving, assignment = bool(self._servers), self._short_names.assignment
+        is_serving = bool(self._servers)
+        assignment = self._short_names.assignment
         is_registered = self._resolved is not None and self._resolved.is_registered
         inputs = self._zone.version, is_serving, assignment, is_registered, self._avoids_resolved
         if inputs == self._records.inputs:
@@ -301,5 +302,6 @@ class DnsActor(Actor):
         zones = tuple(zone for mesh in self._zone.started for zone in self._zones_of(mesh) if not self._avoids_resolved)
         counts = self._responder.query_count + self._non_zone_query_count, self._responder.dropped
         if counts != self._reported_counts and schedule.is_due(self._report_at):
-            self._reported_counts, self._report_at = counts, schedule.now + COUNTER_REPORT_SECONDS
+            self._reported_counts = counts
+            self._report_at = schedule.now + COUNTER_REPORT_SECONDS
         return m.DnsServed(endpoints, *self._reported_counts, zones, self._forwarded.lacks_upstream)

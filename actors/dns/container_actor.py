@@ -36,8 +36,10 @@ from smeg.rate_limits import TokenBucket, TokenBuckets
 from smeg.schedule import Schedule
 
 LISTEN_RETRY_SECONDS = 2.0
-TOTAL_QUERIES_PER_SECOND, TOTAL_BURST = 4000.0, 8000.0
-RATE_PER_CONTAINER, BURST_PER_CONTAINER = 2000.0, 4000.0
+TOTAL_QUERIES_PER_SECOND = 4000.0
+TOTAL_BURST = 8000.0
+RATE_PER_CONTAINER = 2000.0
+BURST_PER_CONTAINER = 4000.0
 _QUERY_ID_BYTES = 2
 _MAX_BUCKETS = 4096
 
@@ -83,7 +85,8 @@ class ContainerDnsActor(Actor):
                     for received in listener.receive(now):
                         self._answer(received, now)
             case m.ContainerBridges():
-                self._bridges, self._listen_at = message, now
+                self._bridges = message
+                self._listen_at = now
             case m.SleptOrMoved():
                 self._resolver_health.reset()
                 self._forwarder.split_dns_health.reset()
@@ -133,7 +136,10 @@ class ContainerDnsActor(Actor):
         self.address.watch((self._forwarder.descriptor, *(each.descriptor for each in self._listeners.values())))
 
     def _answer(self, received: ReceivedQuery, now: float) -> None:
-        raw, tcp, client, reply = received.raw, received.tcp, received.client, partial(self._pending.reply, received)
+        raw = received.raw
+        tcp = received.tcp
+        client = received.client
+        reply = partial(self._pending.reply, received)
         if not self._rate_limit.take(client.packed, now):
             received.reply(None)
             return

@@ -63,7 +63,8 @@ from smeg.schedule import Schedule
 LISTENER_CHECK_SECONDS = 2.0
 RATE, BURST = 2000.0, 4000.0
 """The token bucket for all queries together, per second."""
-RATE_PER_CLIENT, BURST_PER_CLIENT = 500.0, 1000.0
+RATE_PER_CLIENT = 500.0
+BURST_PER_CLIENT = 1000.0
 _MAX_BUCKETS = 4096
 
 
@@ -200,7 +201,8 @@ class ExitDnsActor(Actor):
             bound.listener.close()
 
     def _listen(self) -> m.ExitDnsServed:
-        wanted, problem = self._interfaces(), None
+        wanted = self._interfaces()
+        problem = None
         self.address.watch(())
         for index in self._bound.keys() - wanted.keys():
             self._bound.pop(index).listener.close()
@@ -263,7 +265,9 @@ class ExitDnsActor(Actor):
         return peer is None or peer.is_temporary or not self._trusts_other_peers
 
     def _forward(self, to: ForwardedQuery, received: RedirectedQuery, now: float) -> None:
-        raw, tcp, reply = received.raw, received.tcp, partial(self._pending.reply, received)
+        raw = received.raw
+        tcp = received.tcp
+        reply = partial(self._pending.reply, received)
         if isinstance(to, ToSplitDns):
             self._forwarder.ask_split_dns(to, raw, tcp, reply, now)
             return

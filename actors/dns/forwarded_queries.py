@@ -115,7 +115,8 @@ class ForwardedQueries:
             if not is_conclusive(answer):
                 failure = self._no_answer_problem(asked) if asked else _no_server_problem(upstream, scopes)
                 if failure is not None:
-                    self._failure, self._shown_until = failure, now + FAILURE_SHOWN_SECONDS
+                    self._failure = failure
+                    self._shown_until = now + FAILURE_SHOWN_SECONDS
             self._pending_by_question -= Counter([(name, record_type)])
             self._reply(received, to.rewrite_answer(answer))
 

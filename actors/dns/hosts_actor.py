@@ -125,11 +125,13 @@ class HostsActor(Actor):
         try:
             is_file_busy = not self._write_if_changed(assignment, now)
         except LocalError as error:
-            self._written_inputs, self._written_records = None, frozenset()
+            self._written_inputs = None
+            self._written_records = frozenset()
             self._first_failure = self._first_failure or error.problem
             return []
         if is_file_busy:
-            self._written_inputs, self._write_at = None, self._earliest_write
+            self._written_inputs = None
+            self._write_at = self._earliest_write
             return []
         return self._report(assignment)
 
@@ -162,10 +164,13 @@ class HostsActor(Actor):
 
     def _probes(self, overlapping: list[Network]) -> dict[str, Probe]:
         """One test name for each mesh. This node's own name is preferred, because a failed lookup may leak upstream."""
-        zone, probes = self._zone, {}
-        ids, apex = zone.mesh_ids_by_label(), ".".join(zone.apex)
+        zone = self._zone
+        probes = {}
+        ids = zone.mesh_ids_by_label()
+        apex = ".".join(zone.apex)
         for label, mesh_label, addresses in writable_entries(overlapping, zone.host_entries()):
-            mesh, domain = zone.started[ids[mesh_label]], f"{mesh_label}.{apex}"
+            mesh = zone.started[ids[mesh_label]]
+            domain = f"{mesh_label}.{apex}"
             if domain not in probes or str(addresses[0]) == mesh.own_address:
                 probes[domain] = Probe(mesh.networks, f"{label}.{domain}")
         return probes
@@ -180,7 +185,8 @@ class HostsActor(Actor):
         return [*self._short_names.report(clashes), applied, *set_up]
 
     def _write_names(self, assignment: Assignment, overlapping: list[Network], now: float) -> bool:
-        zones, ids = self._zone.zones_by_network(), self._zone.mesh_ids_by_label()
+        zones = self._zone.zones_by_network()
+        ids = self._zone.mesh_ids_by_label()
         fqdns = [(name, writable_addresses(addresses, overlapping)) for name, addresses in self._zone.fqdn_entries()]
         entries = writable_entries(overlapping, self._zone.host_entries())
         owners = {(name.label, name.mesh) for name in assignment.assigned.values()}

@@ -82,8 +82,10 @@ class ShortNameManager:
 
     def _recompute(self, now: float) -> Assignment:
         zone = self._zone
-        apex, ids = ".".join(zone.apex), zone.mesh_ids_by_label()
-        entries, mesh_networks = list(zone.host_entries()), zone.zones_by_network()
+        apex = ".".join(zone.apex)
+        ids = zone.mesh_ids_by_label()
+        entries = list(zone.host_entries())
+        mesh_networks = zone.zones_by_network()
         names = [MemberName(label, ids[mesh], f"{label}.{mesh}.{apex}") for label, mesh, _ in entries]
         labels = {name.label for name in names}
         # It is no conflict if the resolver returns the same address as the mesh, as for an office's printer.

@@ -63,7 +63,8 @@ class GossipActor(Actor):
         super().__init__(runtime)
         self._io = io
         self._keys = keys
-        self._bind_address, self._bind_port = address, port
+        self._bind_address = address
+        self._bind_port = port
         self._own = node_key(keys.identity)
         self._own_curve = x25519_public(keys.curve)
         self._limits = limits
@@ -258,7 +259,8 @@ class GossipActor(Actor):
         except LocalError as error:
             self._listen_problem = error.problem
             return []
-        self._bind_address, self._bind_port = message.address, message.port
+        self._bind_address = message.address
+        self._bind_port = message.port
         return [m.GossipReady(self.transport.port, self._addresses.local)]
 
     def _refresh_addresses(self, now: float) -> Iterable[Message]:
@@ -352,7 +354,8 @@ class GossipActor(Actor):
             out += self._refresh_addresses(now)
         self._links.sample_rtts(self.transport, now)
         if schedule.is_due(self._next_report_at, TIMER_SLACK):
-            self._last_report_at, self._next_report_at = now, now + QUIET_REPORT_INTERVAL
+            self._last_report_at = now
+            self._next_report_at = now + QUIET_REPORT_INTERVAL
             out.append(self._counters())
         if self._has_backlog():
             schedule.wake_at(now)

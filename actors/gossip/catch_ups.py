@@ -46,7 +46,8 @@ class FlushBarriers:
         """Start counting reads for the barriers whose backlog is sent. Each then needs `connections` reads."""
         for barrier in self._barriers.values():
             if barrier.unread is None and self._queue.has_sent(barrier.last_number):
-                barrier.unread, barrier.sent_at = connections, now
+                barrier.unread = connections
+                barrier.sent_at = now
 
     def poll_replies(self, read_count: int, is_more_waiting: bool) -> list[m.CaughtUp]:
         """Remove and answer the completed barriers. The caller must deliver waiting datagrams before the replies."""

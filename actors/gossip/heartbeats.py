@@ -19,7 +19,8 @@ from smeg.rate_limits import TokenBucket
 from smeg.wire import PayloadKind, unpack
 
 HEARTBEAT = m.Channel.HEARTBEAT
-_BEAT, _PING = PayloadKind.BEAT.value, PayloadKind.PING.value
+_BEAT = PayloadKind.BEAT.value
+_PING = PayloadKind.PING.value
 _NEGOTIATION = (PayloadKind.UDP_HEARTBEAT_OFFER, PayloadKind.UDP_HEARTBEAT_ACK, PayloadKind.UDP_HEARTBEAT_SHORT)
 MAX_READS_PER_SECOND = 20
 """Above this rate, datagrams are read in batches, because a wake-up costs several times as much as a heartbeat."""

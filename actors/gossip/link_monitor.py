@@ -63,7 +63,8 @@ class LinkMonitor:
 
     def sample_rtts(self, transport: BaseTransport, now: float) -> None:
         if self._has_traffic and now >= self._measure_at:
-            self._has_traffic, self._measure_at = False, now + MEASURE_EVERY
+            self._has_traffic = False
+            self._measure_at = now + MEASURE_EVERY
             for curve, rtt in transport.rtts().items():
                 self.rtts.record(curve, rtt)
 
@@ -85,8 +86,11 @@ class LinkMonitor:
 
     def connect_failed(self, event: ConnectFailed, transport: BaseTransport, now: float) -> list[Message]:
         """Report a failed attempt to every mesh for which the key was dialled, and to the failure detector."""
-        curve, endpoint, reason = event.curve, event.endpoint, event.reason
-        is_silent, is_timeout = reason is Reason.UNREACHABLE, reason in _HANDSHAKE_TIMEOUTS
+        curve = event.curve
+        endpoint = event.endpoint
+        reason = event.reason
+        is_silent = reason is Reason.UNREACHABLE
+        is_timeout = reason in _HANDSHAKE_TIMEOUTS
         failures: list[Message] = [
             m.LinkFailed(mesh, curve, endpoint, str(reason), silent=is_silent, handshake_timed_out=is_timeout)
             for mesh in self._address_book.meshes_of(curve)

@@ -18,7 +18,8 @@ from smeg.membership.address_book import AddressBook, ConnectionTarget
 from smeg.schedule import Schedule
 
 HOLD_SECONDS = 5.0
-MAX_MESSAGES_PER_RECEIVER, MAX_BYTES_PER_RECEIVER = 64, 512 * 1024
+MAX_MESSAGES_PER_RECEIVER = 64
+MAX_BYTES_PER_RECEIVER = 512 * 1024
 MAX_HELD_RECEIVERS = 1024
 
 Outgoing = m.SendMember | m.SendNonMember
@@ -93,7 +94,8 @@ class Outbox:
         """Send a challenge that detects clones of this node (`Channel.TWINS`), dialling if there is no connection. The
         receiver reflects it to the clones, and is recorded so that its responses are accepted."""
         self._address_book.add_reflector(message)
-        target, channel = ConnectionTarget(message.curve, message.endpoints), m.Channel.TWINS
+        target = ConnectionTarget(message.curve, message.endpoints)
+        channel = m.Channel.TWINS
         if self._must_hold_after_flush(target):
             self._hold(target, m.SendNonMember(message.mesh, channel, target.curve, message.payload), now)
         else:

@@ -50,7 +50,8 @@ class OwnAddresses:
     def refresh(self, now: float) -> set[str]:
         """Read the local addresses again, and return those that are gone or no longer lead to the internet."""
         self.refresh_at = now + REFRESH_INTERVAL_SECONDS
-        before, found = self.local, self._io.local_addresses()
+        before = self.local
+        found = self._io.local_addresses()
         self._networks = self._io.local_networks()
         # Keep an address while it is assigned, even if another VPN has taken over the default route.
         self.local = (*filter(self._networks.is_own, before), *(each for each in found if each not in before))
@@ -91,7 +92,8 @@ class OwnAddresses:
 
     def confirm_public_address(self, outbox: Outbox, now: float) -> None:
         """On a peer: dial one more peer if the connected ones disagree about this host's public address."""
-        book, member_keys = self._address_book, self._address_book.curves
+        book = self._address_book
+        member_keys = self._address_book.curves
         is_peer = book.is_client(self._own) is False  # None means that the role is not known yet.
         if not is_peer or not self.discovery.try_extra_dial(member_keys, self.local):
             return

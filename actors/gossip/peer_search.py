@@ -103,7 +103,8 @@ class PeerSearch:
 
     def _classify(self, event: ConnectFailed) -> DialResult | None:
         """None if the endpoint was not tried."""
-        result, host = _RESULT_BY_REASON.get(event.reason), event.endpoint.host
+        result = _RESULT_BY_REASON.get(event.reason)
+        host = event.endpoint.host
         if result is not DialResult.NO_ANSWER:
             return result
         if not self._has_route(event.endpoint):
@@ -125,7 +126,8 @@ class PeerSearch:
 
     def _dial(self, mesh: str, member: Member, search: _Search, outbox: Outbox, now: float) -> _Peer:
         """Redial one peer. Returns its new state, with the earlier results for the endpoints that it still has."""
-        target, transport = self._address_book.target_of_member(mesh, member.key), outbox.transport
+        target = self._address_book.target_of_member(mesh, member.key)
+        transport = outbox.transport
         before = search.peer_by_curve.get(target.curve) or _Peer(member.key)
         peer = _Peer(member.key, _published_by_resolved(target.endpoints, outbox, now))
         unresolved = dict.fromkeys(self._resolver.unresolved(target.endpoints), DialResult.NAME_NOT_FOUND)

@@ -19,7 +19,8 @@ def accept_domain(reloading: ReloadHandler, request_id: int, domain: str, mesh: 
     """Let the mesh with this id answer for the domain. Raises `LocalError`."""
     if reloading.factory.environment.is_simulated:
         raise LocalError("no-configuration", "a simulated host accepts no domains")
-    config, names = reloading.factory.config, reloading.meshes.names()
+    config = reloading.factory.config
+    names = reloading.meshes.names()
     read_saved = partial(empty_if_damaged, partial(read_accepted_domains, config.state_dir))
     wanted, is_unsaved = after_accepting(config, names, domain, mesh, read_saved)
     if is_unsaved:
@@ -33,7 +34,8 @@ def decline_domain(reloading: ReloadHandler, request_id: int, domain: str, now: 
     """Undo `accept_domain`. Raises `LocalError`."""
     if reloading.factory.environment.is_simulated:
         raise LocalError("no-configuration", "a simulated host accepts no domains")
-    config, names = reloading.factory.config, reloading.meshes.names()
+    config = reloading.factory.config
+    names = reloading.meshes.names()
     wanted, is_unsaved = after_declining(config, names, domain, partial(read_accepted_domains, config.state_dir))
     if is_unsaved:
         save_accepted_domains(wanted, f"decline {domain}")

@@ -226,7 +226,8 @@ class Node(Actor):
 
     def _start_daemon_actors(self, schedule: Schedule) -> None:
         """Reconcile the running daemon-wide actors with the wanted ones. Failed actors wait for their backoff."""
-        supervisor, wanted = self._supervisor, [ActorKind.STORE]
+        supervisor = self._supervisor
+        wanted = [ActorKind.STORE]
         if self._factory.keys is not None:
             wanted += [ActorKind.GOSSIP, ActorKind.ROUTING, ActorKind.CONTROL]
             wanted += filter(self._is_needed, self._devices.optional_actors())

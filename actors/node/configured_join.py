@@ -123,7 +123,8 @@ class ConfiguredJoin:
             # Scale the wait, because a cap would remove its jitter. Waits of up to a second stay as they are.
             scaled_down = wait * MAX_UNANSWERED_WAIT_SECONDS / LONGEST_WAIT_SECONDS
             wait = min(wait, scaled_down + 1.0)
-        self._failure, self._attempt_at = problem, now + wait
+        self._failure = problem
+        self._attempt_at = now + wait
 
     def _read_if_due(self, schedule: Schedule) -> None:
         config = self._factory.config
@@ -131,14 +132,19 @@ class ConfiguredJoin:
         is_from_file = config.token is None
         if self._read_from is config and not (is_from_file and schedule.is_due(self._read_at + interval)):
             return
-        self._read_from, self._read_at = config, schedule.now
+        self._read_from = config
+        self._read_at = schedule.now
         try:
             token = _read_token(config)
         except LocalError as error:
-            self._token, self._failure = None, error.problem
+            self._token = None
+            self._failure = error.problem
         else:
             if token != self._token:
-                self._token, self._failure, self._backoff, self._attempt_at = token, None, None, schedule.now
+                self._token = token
+                self._failure = None
+                self._backoff = None
+                self._attempt_at = schedule.now
         if is_from_file:
             schedule.wake_at(self._read_at + interval)
 
@@ -151,7 +157,9 @@ class ConfiguredJoin:
     def problems(self) -> list[Problem]:
         if not self._needs_join():
             return []
-        token, source, failure = self._token, self._source, self._failure
+        token = self._token
+        source = self._source
+        failure = self._failure
         if token is not None and token.mesh in self._no_rejoin:
             message = f"this node has left {token.name} or was evicted, so it does not join again with {source}"
             return [AUTO_JOIN_DISABLED.problem(message)]

@@ -35,7 +35,8 @@ class DamagedFiles:
         """The removed interfaces that the Host actor has yet to learn of. It then removes their nftables tables."""
 
     def update(self, damage: StateDamage) -> None:
-        self._meshes.damage, self._retry_at = damage, 0.0
+        self._meshes.damage = damage
+        self._retry_at = 0.0
         self.remove_interfaces(damage.stopped)
 
     def problems(self) -> list[Problem]:
@@ -59,7 +60,8 @@ class DamagedFiles:
 
     def remove_interfaces(self, meshes: Collection[str]) -> None:
         """Remove those interfaces of these meshes that no actor manages."""
-        stopped, self._removal_failure = self._meshes.damage.stopped, None
+        stopped = self._meshes.damage.stopped
+        self._removal_failure = None
         if not meshes:
             return
         running = (each for mesh, each in self._meshes.items() if not (mesh in stopped and each.is_waiting_or_loading))
@@ -79,7 +81,8 @@ class DamagedFiles:
         return names
 
     def _read_overrides_again(self, now: float) -> list[Message]:
-        config, read = self._factory.config, self._factory.environment.read_overrides
+        config = self._factory.config
+        read = self._factory.environment.read_overrides
         if not config.damaged or read is None:
             return []
         try:

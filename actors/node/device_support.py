@@ -58,7 +58,8 @@ class DeviceSupport:
         """Raises `LocalError` if a new device would not work. `is_remote`: an admin on another machine adds it."""
         if self._factory.config.backend == "netstack":
             raise needs_kernel("serving a device")
-        services, lacks_exit = self.services(mesh), wants_exit and not self.offers_exit(mesh)
+        services = self.services(mesh)
+        lacks_exit = wants_exit and not self.offers_exit(mesh)
         if lacks_exit and is_remote:
             text = "a device reaches the internet through its peer, and this node is no exit node"
             raise LocalError("device-needs-exit", text, "run `smeg-cli exit offer` there first")

@@ -57,7 +57,8 @@ class DuplicateIdentityHandler:
 
     def act(self, schedule: Schedule) -> list[Message]:
         out = self._detector.act(schedule)
-        pause, is_paused = self._detector.pause, self._meshes.pause_reason is not None
+        pause = self._detector.pause
+        is_paused = self._meshes.pause_reason is not None
         if pause is None:
             if is_paused:
                 self._runtime.log("info", "the other daemon no longer answers, so this daemon resumes")

@@ -22,8 +22,10 @@ from smeg.replacing import replace
 
 
 def use_exit(config: Config, arguments: UseExitRequest, wall: int) -> Config:
-    node, name = arguments.get("node", ""), arguments.get("name", "")
-    or_direct, local_names = arguments.get("or_direct", False), arguments.get("local_names", False)
+    node = arguments.get("node", "")
+    name = arguments.get("name", "")
+    or_direct = arguments.get("or_direct", False)
+    local_names = arguments.get("local_names", False)
     override = ExitOverride(arguments["use"], node, or_direct, offer=config.exit.offer, local_names=local_names)
     if not override.use:
         # `turned_off` holds the value of `exitUse` that is overridden, so that a new value applies again.

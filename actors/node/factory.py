@@ -68,7 +68,8 @@ class ActorFactory:
         return self.gossip or m.GossipReady(port=0, addresses=())
 
     def make_daemon_actor(self, kind: ActorKind) -> Actor:
-        runtime, environment = self._runtime, self.environment
+        runtime = self._runtime
+        environment = self.environment
         match kind:
             case ActorKind.STORE:
                 return StoreActor(runtime, environment.open_disk)
@@ -83,7 +84,8 @@ class ActorFactory:
 
     def make_core_actors(self, stored: StoredMesh, origin: Origin, token: Token | None) -> Iterator[Actor]:
         """All actors of a mesh except its WireGuard device and Relay actors. These do no I/O."""
-        runtime, mesh = self._runtime, stored.id
+        runtime = self._runtime
+        mesh = stored.id
         yield self._paths_actor(mesh)
         yield MembershipActor(runtime, mesh, self._membership_core(stored, origin))
         yield HeartbeatActor(runtime, mesh, self._heartbeat_core(stored))
@@ -152,14 +154,17 @@ class ActorFactory:
         return Heartbeat(stored.id, self._own, detection, self._runtime.random(f"heartbeat@{stored.id}"), dead_for)
 
     def _paths_actor(self, mesh: str) -> PathsActor:
-        runtime, identity, environment = self._runtime, self._keys.identity, self.environment
+        runtime = self._runtime
+        identity = self._keys.identity
+        environment = self.environment
         random = runtime.random(f"paths@{mesh}")
         preshared = self.config.preshared_keys
         core = Paths(mesh, self._own, identity, random, runtime.wall, runtime.entropy, preshared, environment.ml_kem)
         return PathsActor(runtime, mesh, core)
 
     def _mesh_core(self, stored: StoredMesh, origin: Origin, token: Token | None) -> Mesh:
-        runtime, verifier = self._runtime, self.environment.verifier()
+        runtime = self._runtime
+        verifier = self.environment.verifier()
         random = runtime.random(f"mesh@{stored.id}")
         settings = self._mesh_settings(stored)
         return Mesh(stored, origin, self._keys, settings, verifier, random, runtime.entropy, runtime.wall, token)

@@ -36,7 +36,8 @@ from smeg.problems.members import ADMIN_KEYS_LEFT_BEHIND
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 
-_NO_INTERFACE, _NO_PORT = "", 0
+_NO_INTERFACE = ""
+_NO_PORT = 0
 _NO_RECEIVERS = ActorRegistry(0, {})  # Lets an actor begin without any other actor getting its messages.
 MAX_MESHES = 64
 PORTS_TRIED = 16
@@ -77,7 +78,8 @@ class Meshes(dict[str, MeshEntry]):
         if name in self.names().values():
             raise LocalError("name-taken", f"this node is already in a mesh called {name}", "choose another name")
         entropy = self._runtime.entropy
-        wireguard, wall = new_secret(entropy), self._runtime.wall()
+        wireguard = new_secret(entropy)
+        wall = self._runtime.wall()
         taken_ipv4 = [*self._factory.environment.routed(), *(derived_network(mesh) for mesh in self)]
         stored = mesh_creation.create_mesh(
             name, keys.identity, keys.curve, wireguard, _NO_INTERFACE, _NO_PORT, entropy, wall, routed=taken_ipv4
@@ -156,7 +158,9 @@ class Meshes(dict[str, MeshEntry]):
             return []
         if not entry.is_on_disk:
             self._problems.clear_ended_meshes()
-        entry.progress, entry.token, entry.is_ephemeral = MeshProgress.STARTED, None, started.ephemeral
+        entry.progress = MeshProgress.STARTED
+        entry.token = None
+        entry.is_ephemeral = started.ephemeral
         mesh = MeshName(name=started.name, id=started.mesh)
         response = JoinedMesh(mesh=mesh, address=started.address, interface=started.interface, changed=True)
         return entry.answer_requests(response)
@@ -276,7 +280,8 @@ class Meshes(dict[str, MeshEntry]):
     def _remove_interface(self, entry: MeshEntry, deadline: float) -> None:
         """Have the interface's actor remove it and run the hooks (`release`). If the actor has died before that,
         start one more. Call this repeatedly until the actor has stopped, because it may still fail."""
-        supervisor, slot = self._supervisor, (ActorKind.WIREGUARD_DEVICE, entry.stored.id)
+        supervisor = self._supervisor
+        slot = (ActorKind.WIREGUARD_DEVICE, entry.stored.id)
         if supervisor.have_ended([slot]) and not supervisor.was_released(slot) and not entry.started_cleanup_actor:
             entry.started_cleanup_actor = True
             self._start_interface_actor(entry)

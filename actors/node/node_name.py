@@ -25,7 +25,8 @@ class _Override(NamedTuple):
 
 def rename(in_force: Config, arguments: RenameRequest, wall: int) -> tuple[Config, Renamed]:
     """`wall` is unused, but all handlers in `overrides.py` have this signature."""
-    name, configured = node_label(arguments["name"]), _configured_name(in_force)
+    name = node_label(arguments["name"])
+    configured = _configured_name(in_force)
     replaces = "" if name == configured else configured
     response = Renamed(name=name, former=in_force.name, replaces=replaces, changed=name != in_force.name)
     return replace(in_force, name=name), response

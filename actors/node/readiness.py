@@ -30,7 +30,8 @@ class Readiness:
         """Set from the start of the meshes until the daemon is ready."""
 
     def begin(self, meshes: Collection[str], now: float) -> None:
-        self._meshes, self._deadline = frozenset(meshes), now + READY_TIMEOUT
+        self._meshes = frozenset(meshes)
+        self._deadline = now + READY_TIMEOUT
 
     def note(self, report: m.MeshSetUp) -> None:
         if self._deadline is not None:

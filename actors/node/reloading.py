@@ -123,7 +123,8 @@ class ReloadHandler:
         return for_config(change.effective)
 
     def _apply(self, change: Change, environment: ActorEnvironment, now: float) -> list[Message]:
-        config, before = change.effective, self.factory.environment
+        config = change.effective
+        before = self.factory.environment
         self.factory.environment = environment
         changed, restart = (" ".join(keys) or "nothing" for keys in (change.at_once, change.restart))
         self.runtime.log("info", "reloaded", changed=changed, restart=restart)

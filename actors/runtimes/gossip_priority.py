@@ -34,7 +34,8 @@ class Priority(IntEnum):
 def priority_of(message: Gossip) -> Priority:
     if isinstance(message, m.HeartbeatsReceived):
         return Priority.LIVENESS
-    kind, to_one_member = message.payload[:1], isinstance(message, m.SendMember)
+    kind = message.payload[:1]
+    to_one_member = isinstance(message, m.SendMember)
     match message.channel:
         case m.Channel.HEARTBEAT if kind in _LIVENESS:
             return Priority.LIVENESS

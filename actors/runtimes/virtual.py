@@ -157,7 +157,8 @@ class VirtualInbox:
     def step(self) -> bool:
         """Let the actor handle one message. If it returns False, the caller has to remove this inbox from `ready`."""
         if self.alive:
-            message, host = self._waiting.take(), self.host
+            message = self._waiting.take()
+            host = self.host
             if host.runtime.tracing:
                 host.runtime.add_to_trace(host.name, self.actor.name, message)
             if host.runtime.recorder is not None:
@@ -318,7 +319,8 @@ class VirtualRuntime:
                 gc.enable()
 
     def _run(self, until: float, stop: Callable[[], bool] | None) -> bool:
-        events, ready = self._events, self.ready
+        events = self._events
+        ready = self.ready
         events_at_once = 0
         while True:
             if ready:
@@ -341,7 +343,8 @@ class VirtualRuntime:
 
     def _drain(self) -> None:
         """Deliver all waiting messages, each to a randomly chosen ready actor."""
-        ready, random = self.ready, self._random
+        ready = self.ready
+        random = self._random
         while ready:
             count = len(ready)
             index = int(random() * count) if count > 1 else 0

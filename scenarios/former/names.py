@@ -21,7 +21,8 @@ def as_installed() -> dict[str, str]:
 
 def in_sections(self: SectionedGroup, names: Iterable[str]) -> list[tuple[str, list[str]]]:
     """Group these commands by their headings in the help. Headings without any of them are omitted."""
-    wanted, known = list(names), [name for row in self.sections.values() for name in row]
+    wanted = list(names)
+    known = [name for row in self.sections.values() for name in row]
     rest = [name for name in wanted if name not in known]
     headings = {**self.sections, "Other commands" if known else "Commands": rest}
     found = [(heading, [name for name in row if name in wanted]) for heading, row in headings.items()]
@@ -34,7 +35,8 @@ def wrong(self: ScriptReader, line: int, place: str, what: str, expected: str) -
 
 def cut(self: Network, source: Iterable[bytes], target: Iterable[bytes]) -> None:
     """Drop all messages from the CURVE keys in `source` to those in `target`, after healing earlier cuts."""
-    sending, receiving = set(source), set(target)
+    sending = set(source)
+    receiving = set(target)
     senders = [station.name for station in self.stations if station.curve in sending]
     receivers = [station.name for station in self.stations if station.curve in receiving]
     self.heal()
@@ -77,4 +79,6 @@ def _story(self: RunResult) -> object:
 
 
 payloads = property(_counted_payloads, _count_payloads)
-volume, seen, story = property(_volume), property(_seen), property(_story)
+volume = property(_volume)
+seen = property(_seen)
+story = property(_story)

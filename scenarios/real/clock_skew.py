@@ -20,8 +20,10 @@ SITECUSTOMIZE = "from scenarios.real.clock_skew import install\n\ninstall({path!
 class SkewedClocks:
     def __init__(self, path: str) -> None:
         self._path = path
-        self._true_wall, self._true_monotonic = time.time, time.monotonic
-        self._offset, self._rate = 0.0, 1.0
+        self._true_wall = time.time
+        self._true_monotonic = time.monotonic
+        self._offset = 0.0
+        self._rate = 1.0
         self._base_time = self._base_value = self._polled_at = self._true_monotonic()
         self._mtime = -1
 
@@ -46,12 +48,16 @@ class SkewedClocks:
         except (OSError, ValueError):
             return
         # The monotonic clock never jumps. From now on it only runs at another rate.
-        self._base_value, self._base_time = self._base_value + (now - self._base_time) * self._rate, now
-        self._mtime, self._offset, self._rate = mtime, float(offset), float(rate)
+        self._base_value = self._base_value + (now - self._base_time) * self._rate
+        self._base_time = now
+        self._mtime = mtime
+        self._offset = float(offset)
+        self._rate = float(rate)
 
 
 def install(path: str) -> None:
     clocks = SkewedClocks(path)
-    time.time, time.monotonic = clocks.wall, clocks.monotonic
+    time.time = clocks.wall
+    time.monotonic = clocks.monotonic
     time.time_ns = lambda: round(clocks.wall() * 1e9)
     time.monotonic_ns = lambda: round(clocks.monotonic() * 1e9)

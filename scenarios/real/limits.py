@@ -116,7 +116,8 @@ def _host_limitations(script: Script, features: KernelFeatures) -> Iterator[Limi
 
 def _action_limitations(script: Script, features: KernelFeatures) -> Iterator[Limitation]:
     for event in script.timeline:
-        action, verb = event.action, a.WORDS[type(event.action)]
+        action = event.action
+        verb = a.WORDS[type(event.action)]
         match action.needs:
             case LinkFeature.DELAY if not features.netem:
                 yield _delay_limitation(event.line, verb, features)

@@ -14,13 +14,16 @@ import struct
 import sys
 from ipaddress import IPv6Address
 
-REQUEST, REPLY = 128, 129
-UNREACHABLE, EXCEEDED = 1, 3
+REQUEST = 128
+REPLY = 129
+UNREACHABLE = 1
+EXCEEDED = 3
 WORDS = {REPLY: "reply", UNREACHABLE: "unreachable", EXCEEDED: "exceeded"}
 _HEADER = struct.Struct("!BBHHHQ")
 """Type, code, checksum, identifier, sequence number, and the caller's NUMBER as the start of the payload."""
 _PADDING = bytes(40)
-_ERROR_HEADER_BYTES, _IPV6_HEADER_BYTES = 8, 40
+_ERROR_HEADER_BYTES = 8
+_IPV6_HEADER_BYTES = 40
 
 
 def open_socket() -> socket.socket:

@@ -253,7 +253,8 @@ class RealHost:
         shutil.copytree(other.host.folder / "state", state, dirs_exist_ok=True)
         if needs_pause:
             other.resume()
-        self._configured_name, self._settings = other._configured_name, other._settings
+        self._configured_name = other._configured_name
+        self._settings = other._settings
         self._configure(other.group)
         if other.group.advertises:
             self.set_probe_target(exists=True)

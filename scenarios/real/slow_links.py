@@ -24,7 +24,8 @@ BATCH = 64
 MAX_FRAME_BYTES = 1 << 17
 """Large enough for a GSO frame, which the kernel has not segmented yet."""
 _ETH_P_ALL = 0x0003
-_SOL_PACKET, _PACKET_VNET_HDR = 263, 15
+_SOL_PACKET = 263
+_PACKET_VNET_HDR = 15
 _PACKET_OUTGOING = 4
 
 
@@ -77,7 +78,8 @@ def main() -> None:
     for pair in sys.argv[1:]:
         port, far = pair.split(":")
         links[port] = LinkDelay()
-        near_end, far_end = open_port(port), open_port(far)
+        near_end = open_port(port)
+        far_end = open_port(far)
         directions[near_end], directions[far_end] = (far_end, links[port], False), (near_end, links[port], True)
     os.write(1, b"ready\n")
     sources: list[socket.socket | int] = [0, *directions]

@@ -75,7 +75,8 @@ class RealTestbed:
         added = max((event.action.by for event in script.timeline if isinstance(event.action, a.Delay)), default=0.0)
         self.packets = RealPackets(self._reactor, self.hosts, patience + 4 * (slowest + added))
         sending = (self.packets.exchange, self._reactor.call, lambda: self.now, self.packets.timeout)
-        self.traffic, self._loop_probes = Traffic(*sending), Traffic(*sending)
+        self.traffic = Traffic(*sending)
+        self._loop_probes = Traffic(*sending)
 
     @property
     def now(self) -> float:
@@ -110,7 +111,8 @@ class RealTestbed:
         settings: dict[str, object] = {**self._script.settings, "backend": self._features.backend}
         if any(DEFAULT_ROUTE in group.advertises for group in self._script.hosts):
             settings["acceptDefaults"] = True
-        uses, roams = self._script.uses, moves_peers(self._script)
+        uses = self._script.uses
+        roams = moves_peers(self._script)
         for number, (name, group) in enumerate(self._groups.items(), 1):
             host = self.hosts[name] = RealHost(world, self._reactor, name, group, self._patience)
             shared = next((one.nat for one in self.hosts.values() if one.group is group and one.nat), None)

@@ -174,7 +174,8 @@ class Underlay:
 
     def _start_slow_links(self) -> subprocess.Popen[bytes]:
         for name, host in self._hosts.items():
-            near, far = f"near{host.number}", f"far{host.number}"
+            near = f"near{host.number}"
+            far = f"far{host.number}"
             self.links.ports[name] = far
             for argv in (
                 ("add", near, "type", "veth", "peer", "name", far),

@@ -31,11 +31,13 @@ def _leader_row(run: RunData, mesh: str, row: int) -> str:
     colours: dict[str, int] = {}
     found = tag("text", escape(mesh), x=LEFT - 8, y=LEADER_ROW_HEIGHT * row + 17, class_="tick end")
     for leader, begin, end in _terms(run, row):
-        left, right = x_of(run, begin), x_of(run, end)
+        left = x_of(run, begin)
+        right = x_of(run, end)
         name = leader or "nobody"
         kind = f"reign r{colours.setdefault(name, len(colours)) % 6}" if leader else "reign none"
         content = tag("title", escape(f"{mesh}: {name} from {seconds(begin)} to {seconds(end)}"))
-        top, width = LEADER_ROW_HEIGHT * row + 3, max(1.0, right - left)
+        top = LEADER_ROW_HEIGHT * row + 3
+        width = max(1.0, right - left)
         content += tag("rect", x=left, y=top, width=width, height=LEADER_ROW_HEIGHT - 5, rx=4, class_=kind)
         if right - left > 7 * len(name) + 8:
             content += tag("text", escape(name), x=left + 8, y=LEADER_ROW_HEIGHT * row + 17.5, class_="reigns")
@@ -45,11 +47,13 @@ def _leader_row(run: RunData, mesh: str, row: int) -> str:
 
 def _terms(run: RunData, mesh: int) -> Iterable[tuple[str | None, float, float]]:
     """Yield the leader, start and end of each term in the mesh with this index."""
-    since, leader = 0.0, run.series.samples[0].meshes[mesh].leader
+    since = 0.0
+    leader = run.series.samples[0].meshes[mesh].leader
     for sample in run.series.samples[1:]:
         if sample.meshes[mesh].leader != leader:
             yield leader, since, sample.at
-            since, leader = sample.at, sample.meshes[mesh].leader
+            since = sample.at
+            leader = sample.meshes[mesh].leader
     yield leader, since, run.span
 
 
@@ -63,7 +67,8 @@ def alive(run: RunData) -> str:
     least = total(lambda mesh: mesh.least_alive)
     most = total(lambda mesh: mesh.most_alive)
     values = [value for line in (up, least, most) for _, value in line]
-    low, high = min(values), max(values)
+    low = min(values)
+    high = max(values)
     # If most members are alive, the axis does not start at 0, so that one failure among a thousand is visible.
     bottom = max(0.0, low - max(1.0, (high - low) * 0.25)) if low > high / 2 else 0.0
     scale = _Scale(run, bottom, high + max(0.5, (high - bottom) * 0.06))
@@ -115,7 +120,9 @@ class _Scale:
     """Converts times and values to positions in a chart."""
 
     def __init__(self, run: RunData, low: float, high: float) -> None:
-        self._run, self._low, self._high = run, low, high
+        self._run = run
+        self._low = low
+        self._high = high
 
     def y(self, value: float) -> float:
         return PLOT_HEIGHT * (1 - (value - self._low) / (self._high - self._low))

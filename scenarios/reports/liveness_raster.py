@@ -51,7 +51,8 @@ class _LivenessReplay:
     def __init__(self, run: RunData) -> None:
         self._run = run
         self._state = {host: sample.state for host, sample in run.series.before.items()}
-        before, after = run.series.before, run.series.after
+        before = run.series.before
+        after = run.series.after
         self._meshes = {
             host: [run.series.meshes[index] for index in sorted({*before[host].meshes, *after[host].meshes})]
             for host in before
@@ -82,7 +83,8 @@ class _LivenessReplay:
         for host in run.result.hosts:
             self._rows[host] = bytearray(COLUMNS)
             self._since[host] = (self._cell_value(host), 0)
-        column, touched = 0, set[str]()
+        column = 0
+        touched = set[str]()
         for at, is_report, index in timeline:
             now = min(COLUMNS - 1, int(at / run.span * COLUMNS))
             if now > column:

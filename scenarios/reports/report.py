@@ -91,7 +91,8 @@ def _overall_verdict(run: RunData) -> tuple[str, str]:
 
 def _sections(run: RunData, name: str) -> list[str]:
     heat_map = raster(run)
-    quiet, left_out = heat_map.quiet, run.result.observations.left_out
+    quiet = heat_map.quiet
+    left_out = run.result.observations.left_out
     quiet_note = f" {quiet:,} others were up all the time, and no host thought them dead." if quiet else ""
     omitted = f" {left_out:,} later changes are left out." if left_out else ""
     alive = _figure(curves.alive(run), _legend(ALIVE_LEGEND))
@@ -140,7 +141,8 @@ def _legend(text_by_class: dict[str, str]) -> str:
 
 def _reproduction_section(run: RunData, name: str) -> str:
     """The last section: commands that reproduce the run, reported problems, the testbed's limitations, the script."""
-    parameters, source = run.parameters, Path(run.parameters.script.source)
+    parameters = run.parameters
+    source = Path(run.parameters.script.source)
     library = LIBRARY / f"{source.stem}.yaml"
     in_library = library.exists() and library.read_text(encoding="utf-8") == run.parameters.script.text
     script = source.stem if in_library else source.name

@@ -47,7 +47,8 @@ class RunData:
         """Whether a later event ends or replaces the effect of an event, on at least one of its hosts."""
         if event.hosts and later.hosts and set(event.hosts).isdisjoint(later.hosts):
             return False
-        action, other = self._actions[event.index], self._actions[later.index]
+        action = self._actions[event.index]
+        other = self._actions[later.index]
         if isinstance(action, a.Pause) and isinstance(other, a.Kill | a.PowerOff):
             return True
         return action.is_ended_by(other) or (isinstance(action, LastingFault) and type(other) is type(action))

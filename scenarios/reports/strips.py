@@ -81,7 +81,8 @@ def event_strip(run: RunData) -> str:
     left_out = 0
     for event in run.events:
         text = _event_label(event, len(run.result.hosts))
-        begin, end = x_of(run, event.at), x_of(run, event.until)
+        begin = x_of(run, event.at)
+        end = x_of(run, event.until)
         width = 14 + 6.7 * len(text)
         right_edge = end + width if end + width < WIDTH else max(end, begin + 8)
         left_edge = _left_edge(begin, end, width)
@@ -163,10 +164,12 @@ def liveness_strip(run: RunData, raster: Raster) -> str:
 def _group_brackets(rows: Sequence[Sequence[str]], row_height: float) -> str:
     """A bracket beside the rows of each group, with the name of the group if there is room."""
     groups = [group_of(row[0]) for row in rows]
-    svg, begin = "", 0
+    svg = ""
+    begin = 0
     for number in range(1, len(groups) + 1):
         if number == len(groups) or groups[number] != groups[begin]:
-            top, bottom = row_height * begin + 1, row_height * number - 1
+            top = row_height * begin + 1
+            bottom = row_height * number - 1
             svg += tag("path", d=f"M{LEFT - 4} {top:.1f}h-5V{bottom:.1f}h5", class_="bracket")
             if bottom - top >= 9:
                 svg += tag("text", escape(groups[begin]), x=LEFT - 15, y=(top + bottom) / 2 + 4, class_="tick end")

@@ -127,7 +127,8 @@ class Checks:
     # Members.
 
     def _converged(self, check: e.Converged) -> str:
-        mesh, failures = self.script.mesh(check.mesh), []
+        mesh = self.script.mesh(check.mesh)
+        failures = []
         chosen = set(self.chooser.stable_hosts(check.hosts))
         running = self.truth.running_members(mesh)
         hosts = [host for host in running if host in chosen and not self.truth.is_cut_off(host)]
@@ -167,13 +168,15 @@ class Checks:
         return failures
 
     def _hidden_dropped_or_kept(self, check: e.Hidden | e.Dropped | e.Kept) -> str:
-        mesh, subjects = self.script.mesh(check.mesh), self.chooser.stable_hosts(check.hosts)
+        mesh = self.script.mesh(check.mesh)
+        subjects = self.chooser.stable_hosts(check.hosts)
         hosts = [host for host in self.truth.running_members(mesh) if self.truth.has_valid_view(host, self.testbed.now)]
         failures = [] if hosts and subjects else [NO_OBSERVER if subjects else NO_MATCHING_HOST]
         for host in hosts:
             if isinstance(check, e.Hidden):
                 gone = (one for one in subjects if not self.truth.can_send(one) or not self.truth.same_side(host, one))
-                verb, found = "lists", [one for one in gone if self.testbed.is_member(host, mesh, one)]
+                verb = "lists"
+                found = [one for one in gone if self.testbed.is_member(host, mesh, one)]
             else:
                 verb, is_wanted = ("lacks", True) if isinstance(check, e.Kept) else ("has", False)
                 found = [one for one in subjects if self.testbed.has_record(host, mesh, one) is not is_wanted]
@@ -181,10 +184,12 @@ class Checks:
         return _summary(failures)
 
     def _known_by_all(self, check: e.KnownByAll, event: int | None) -> str:
-        mesh, index = self.script.mesh(check.mesh), self.script.index_of(check.event) if check.event else event
+        mesh = self.script.mesh(check.mesh)
+        index = self.script.index_of(check.event) if check.event else event
         if index is None or index not in self.chooser.subjects:
             return f"{check.event or 'the event'} has not happened yet"
-        action, subjects = self.script.timeline[index].action, self.chooser.subjects[index]
+        action = self.script.timeline[index].action
+        subjects = self.chooser.subjects[index]
         if action.visible_change in HOST_CHANGES and not self.truth.members[mesh] & {*subjects}:
             return f"none of the hosts of this event is in {mesh}"
         undone = self._undone(index, action, subjects)
@@ -228,7 +233,8 @@ class Checks:
         dead = {side: affected & self.truth.expected_dead(mesh, host) for side, host in one_of_each_side.items()}
         certain = {side: (affected - self.truth.uncertain()) | dead[side] for side in dead}
         for host in hosts:
-            view, side = self.testbed.daemon_view(host, mesh), self._side(host)
+            view = self.testbed.daemon_view(host, mesh)
+            side = self._side(host)
             yield host, {host} if view is None else ((view.silent & certain[side]) ^ dead[side]) - {host}
 
     def _one_leader(self, mesh: str) -> str:
@@ -255,7 +261,8 @@ class Checks:
 
     def _same_address(self, check: e.SameAddress) -> str:
         """A host that has left a mesh, or has only just restarted, need not have an address there."""
-        failures, compared = [], 0
+        failures = []
+        compared = 0
         for host in filter(self.truth.running, self.chooser.stable_hosts(check.hosts)):
             now = self._own_addresses(host)
             for mesh, before in self.addresses[host].items():
@@ -287,7 +294,8 @@ class Checks:
             self._traffic.sample_relays()
         if not any(isinstance(one, e.Bounded) and one.rate for _, one in self.script.actions_and_checks()):
             return
-        now, sent = self.testbed.now, self.testbed.sent()
+        now = self.testbed.now
+        sent = self.testbed.sent()
         while len(self._sent) > 1 and self._sent[1][0] <= now - e.RATE_WINDOW:
             self._sent.popleft()
         since, before = self._sent[0]
@@ -343,7 +351,8 @@ class Checks:
     def _relayed_by(self, check: e.RelayedBy | e.NotRelayedBy) -> str:
         running = filter(self.truth.running, self.chooser.stable_hosts(check.hosts))
         clients = [host for host in running if self.truth.groups[host].role == "client"]
-        peers, failures = self.chooser.stable_hosts(check.peers), []
+        peers = self.chooser.stable_hosts(check.peers)
+        failures = []
         for client in clients:
             relay = self.testbed.relay(client)
             if relay is None:
@@ -382,7 +391,8 @@ class Checks:
         return f"{busiest} has {peak / mean:.2f} times the average" if peak / mean > limit else ""
 
     def _leads_through(self, check: e.LeadsThrough) -> str:
-        over, chosen = set(self.chooser.stable_hosts(check.over)), self.chooser.stable_hosts(check.hosts)
+        over = set(self.chooser.stable_hosts(check.over))
+        chosen = self.chooser.stable_hosts(check.hosts)
         senders = [sender for sender in chosen if self.truth.running(sender) and sender not in over]
         failures = [] if senders else ["none of the senders is up"]
         for sender, path in zip(senders, self.testbed.trace_to_prefix(senders, check.prefix), strict=True):

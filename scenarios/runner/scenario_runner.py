@@ -97,7 +97,8 @@ class ScenarioRunner:
         self._sent_at_start = testbed.sent()
         self._report(0.0, "all is at rest")
         self._check_always()
-        check_at, progress_at = CHECK_INTERVAL, PROGRESS_INTERVAL
+        check_at = CHECK_INTERVAL
+        progress_at = PROGRESS_INTERVAL
         while not self._is_over():
             testbed.run(STEP)
             self._truth.expire_certificates(testbed.now)
@@ -156,7 +157,8 @@ class ScenarioRunner:
 
     def _begin_event(self, index: int, event: Event) -> None:
         self._waits_since = self._condition_met_at = None
-        now, action = self._testbed.now, event.action
+        now = self._testbed.now
+        action = event.action
         hosts = self._checks.chooser.hosts(action.selection) if action.selection is not None else ()
         self._report(now, f"{event.name}: {_describe(event, hosts)}")
         self._checks.chooser.subjects[index] = hosts
@@ -174,7 +176,8 @@ class ScenarioRunner:
 
     def _why_impossible(self, index: int, event: Event, hosts: tuple[str, ...], act: ResolvedAction) -> str:
         """The reason why an event cannot be executed. Empty if it can."""
-        now, action = self._testbed.now, event.action
+        now = self._testbed.now
+        action = event.action
         by_founder = isinstance(action, a.Rules) and action.hosts == FOUNDER
         if not hosts and action.selection is not None and not by_founder:
             return NO_MATCHING_HOST
@@ -238,7 +241,8 @@ class ScenarioRunner:
     def _apply(self, act: ResolvedAction, event: int) -> None:
         self._last_act_at = self._testbed.now
         if isinstance(act.action, LastingFault):
-            kind, network_wide = type(act.action), ("",)
+            kind = type(act.action)
+            network_wide = ("",)
             if act.undo:
                 # Do not undo a newer fault of the same type.
                 owned = [host for host in act.hosts or network_wide if self._newest_fault[kind, host] == event]
@@ -359,10 +363,12 @@ class ScenarioRunner:
 
 def _link_changes(flap: a.Flap) -> Iterator[tuple[float, bool]]:
     """Yield the offset in seconds of each link change, and whether the link comes up. It starts down, and ends up."""
-    after, is_up = float(flap.down), True
+    after = float(flap.down)
+    is_up = True
     while after < flap.lasts:
         yield after, is_up
-        after, is_up = after + (flap.up if is_up else flap.down), not is_up
+        after = after + (flap.up if is_up else flap.down)
+        is_up = not is_up
     yield flap.lasts, True
 
 

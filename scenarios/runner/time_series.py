@@ -105,13 +105,16 @@ class TimeSeries:
         }
 
     def _take_sample(self, now: float) -> None:
-        sent, seconds = self._testbed.sent(), now - self._sampled_at
+        sent = self._testbed.sent()
+        seconds = now - self._sampled_at
         messages = sum(max(0, count - self._sent[host][0]) for host, (count, _) in sent.items())
         volumes = [max(0, volume - self._sent[host][1]) for host, (_, volume) in sent.items()]
         busiest = round(max(volumes) / seconds) if seconds else 0
         meshes = [self._mesh_sample(mesh) for mesh in self.meshes]
         self.samples.append(Sample(round(now, 3), messages, sum(volumes), busiest, meshes))
-        self._sent, self._sampled_at, self._skipped = sent, now, 0
+        self._sent = sent
+        self._sampled_at = now
+        self._skipped = 0
         if len(self.samples) > MAX_SAMPLES:
             self._downsample()
 
@@ -125,7 +128,8 @@ class TimeSeries:
         self._seconds_per_sample *= 2
 
     def _mesh_sample(self, mesh: str) -> MeshSample:
-        running, members = self._truth.running_members(mesh), self._truth.members[mesh]
+        running = self._truth.running_members(mesh)
+        members = self._truth.members[mesh]
         views = [view for view in (self._testbed.daemon_view(host, mesh) for host in running) if view is not None]
         dead_sets = Counter(view.silent for view in views)
         alive = [len(members) - len(members & silent) for silent, count in dead_sets.items() for _ in range(count)]

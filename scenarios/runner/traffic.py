@@ -124,7 +124,8 @@ class Traffic:
             return
         if sent_at > stream.silent_since() + stream.interval / 2:
             self._record_outage(stream, sent_at)
-        stream.last_answered_at, stream.awaits_first_reply = sent_at, False
+        stream.last_answered_at = sent_at
+        stream.awaits_first_reply = False
 
     def _record_ongoing_outage(self, stream: _Stream) -> None:
         """Record an ongoing outage. Pings that may still be answered do not count as lost."""

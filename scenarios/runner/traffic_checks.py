@@ -63,7 +63,8 @@ class TrafficChecks:
             return Measurement(seconds <= check.longest * self._patience, what)
         if isinstance(check, e.RelayChanges):
             return self._relay_changes(check)
-        senders, receivers = set(self._chooser.stable_hosts(check.hosts)), set(self._chooser.stable_hosts(check.to))
+        senders = set(self._chooser.stable_hosts(check.hosts))
+        receivers = set(self._chooser.stable_hosts(check.to))
         windows = self._testbed.traffic.windows(check.during, since)
         chosen = [window for window in windows if window.sender in senders and window.receiver in receivers]
         if not chosen or not all(window.sent for window in chosen):

@@ -115,7 +115,9 @@ class ScriptChecker:
             self._check_observable(line, check, self.script.index_of(check.event) if check.event else len(earlier) - 1)
 
     def _check_expectation(self, expectation: Expectation) -> None:
-        script, check, is_eventual = self.script, expectation.check, expectation.when is When.EVENTUALLY
+        script = self.script
+        check = expectation.check
+        is_eventual = expectation.when is When.EVENTUALLY
         report = partial(self.add_mistake, expectation.line, e.WORDS[type(check)])
         events = [event.name for event in script.timeline]
         self._check_names(check, events, report)
@@ -148,12 +150,14 @@ class ScriptChecker:
         """Report a `known-by-all` whose event changes nothing that the members of its mesh could observe."""
         if index < 0:
             return
-        report, event = partial(self.add_mistake, line, "known-by-all"), self.script.timeline[index]
+        report = partial(self.add_mistake, line, "known-by-all")
+        event = self.script.timeline[index]
         match event.action:
             case a.Isolate(receiving=True):
                 report("hosts that receive nothing may be thought dead or alive", GONE_OR_BACK)
             case a.Join(mesh=mesh) | a.Leave(mesh=mesh) | a.Evict(mesh=mesh):
-                checked, changed = self.script.mesh(check.mesh), self.script.mesh(mesh)
+                checked = self.script.mesh(check.mesh)
+                changed = self.script.mesh(mesh)
                 if checked != changed:
                     report(f"is about {checked}, and {event.name} about {changed}", f"`mesh: {changed}`")
             case action if action.visible_change is VisibleChange.NONE:

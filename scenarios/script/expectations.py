@@ -28,7 +28,9 @@ ALL = Share(1.0)
 LAST_EVENT = EventName("")
 RATE_WINDOW = 10.0
 """In seconds. The message rate of a host is measured over at least this time."""
-QUEUE, MEMORY, ANY_RATE = Count(10_000), Mebibytes(100), Count(0)
+QUEUE = Count(10_000)
+MEMORY = Mebibytes(100)
+ANY_RATE = Count(0)
 TRAFFIC_WINDOW = Seconds(10.0)
 _During = Annotated[
     Seconds, "how much of the latest traffic counts; under `eventually`, it all has to follow the event"

@@ -51,7 +51,8 @@ def _references(item: Action | Check) -> Iterator[tuple[NameKind, str]]:
 
 def check_hosts(script: Script, nodes: int) -> None:
     """Raise `LocalError` if the script names a host that does not exist in a run with `nodes` hosts."""
-    counts, errors = script.counts(nodes), set()
+    counts = script.counts(nodes)
+    errors = set()
     for line, item in script.actions_and_checks():
         for name in references(item, "group or host", "client") - counts.keys():
             group, _, number = name.rpartition("-")

@@ -158,11 +158,13 @@ class ScriptReader(YamlReader):
         return tuple(event for node in nodes for event in self._event(node))
 
     def _event(self, node: Node) -> Iterator[Event]:
-        line, errors_before = line_of(node), len(self.mistakes)
+        line = line_of(node)
+        errors_before = len(self.mistakes)
         expected = "a mapping with one verb, like `kill: leader`"
         entries = self._known_entries(node, "timeline", [*EVENT_KEYS, *VERBS], expected)
         found = [(verb, *entries[verb]) for verb in VERBS if verb in entries]
-        verb, action = "", None
+        verb = ""
+        action = None
         if len(found) == 1:
             ((verb, at, value_node),) = found
             action = self._build(VERBS[verb], value_node, verb, at)
@@ -286,7 +288,8 @@ class ScriptReader(YamlReader):
 
     def _build(self, cls: type, node: Node, location: str, line: int, /, **fixed: Any) -> Any | None:
         """Build a verb, check or group from a mapping, or from its first field's value. None after an error."""
-        errors_before, table = len(self.mistakes), specs(cls)
+        errors_before = len(self.mistakes)
+        table = specs(cls)
         arguments = dict(fixed)
         if isinstance(node, MappingNode):
             entries = self._known_entries(node, location, [spec.key for spec in table])

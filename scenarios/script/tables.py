@@ -41,7 +41,8 @@ class FieldSpec:
 @cache
 def specs(cls: type) -> tuple[FieldSpec, ...]:
     """The keys of a verb, a check or a group: the fields of its class that are `Annotated` with a description."""
-    hints, found = get_type_hints(cls, include_extras=True), []
+    hints = get_type_hints(cls, include_extras=True)
+    found = []
     for item in fields(cls):
         if get_origin(hints[item.name]) is Annotated:
             hint, meaning = get_args(hints[item.name])

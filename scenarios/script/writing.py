@@ -67,7 +67,8 @@ def _expectation(one: Expectation) -> Any:
 
 
 def _check(check: e.Check) -> Any:
-    word, mapping = e.WORDS[type(check)], _fields(check)
+    word = e.WORDS[type(check)]
+    mapping = _fields(check)
     return word if mapping is None else {word: mapping}
 
 

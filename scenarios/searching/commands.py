@@ -124,7 +124,8 @@ def _soak(seed: int, limits: SoakLimits, keep: Path | None) -> int:
     state = load(keep, seed) if keep is not None else SoakState(seed, seed)
     if keep is not None:
         check_writable(keep / STATE_FILE)
-    began, before = time.monotonic(), state.scripts
+    began = time.monotonic()
+    before = state.scripts
     if before:
         print_stderr(f"continues with seed {state.following}: {state.hours:.1f} virtual hours so far")
     interrupted = False

@@ -90,7 +90,8 @@ class FaultGenerator:
         return round(max([self._now, *self._busy_until.values()]) + 1.0, 3)
 
     def _add(self, fault: RandomFault, mesh: str, hosts: str, busy: list[str]) -> None:
-        is_only_fault, lasts = self._has_no_active_fault(), self._rng.choice(fault.lasts)
+        is_only_fault = self._has_no_active_fault()
+        lasts = self._rng.choice(fault.lasts)
         verb = fault.events[0].partition(":")[0]
         name = f"{verb}-{len(self.events) + 1}"
         if fault.target in ("outsider", "member"):

@@ -117,7 +117,8 @@ def _flat(rng: Random) -> Script:
     if rng.random() < 0.6:
         groups.append(_clients(rng, rng.randint(1, 4)))
     if rng.random() < 0.3:
-        latency, loss = Seconds(rng.randint(5, 30) / 100), Share(rng.randint(0, 3) / 100)
+        latency = Seconds(rng.randint(5, 30) / 100)
+        loss = Share(rng.randint(0, 3) / 100)
         groups.append(Group("far", rng.randint(1, 2), latency=latency, loss=loss))
     if rng.random() < 0.2:
         groups.append(Group("sleepers", rng.randint(1, 2), begins=Begins.OFF))

@@ -96,7 +96,8 @@ class Shrinker:
         new = outcome.failures.keys() - self._original_kinds
         if not self._target_kinds & outcome.failures.keys() or any(kind.endswith(IMPOSSIBLE_EVENT) for kind in new):
             return False
-        self._best, self._outcome = run, outcome
+        self._best = run
+        self._outcome = outcome
         self._progress(
             f"{self._runs} runs: {run.nodes} hosts, {len(parsed.timeline)} events, seed {seed}: "
             f"{next(iter(outcome.failures))}"

@@ -20,7 +20,8 @@ class SimulatedActions:
 
     def do(self, act: ResolvedAction) -> None:
         """Raises `LocalError` if the action is impossible."""
-        network, internet = self._network, self._tracer.internet
+        network = self._network
+        internet = self._tracer.internet
         match act.action:
             case a.Partition():
                 # The sides contain all hosts. They are set by name, because two hosts may have the same key.

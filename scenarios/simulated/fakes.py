@@ -77,7 +77,8 @@ class MemoryDisk:
     def load_mesh(self, mesh: str) -> StoredMesh:
         if mesh not in self._meshes:
             raise LocalError("mesh-unknown", f"no mesh {mesh} on this disk")
-        documents, manifest = tuple(self._documents[mesh].values()), self._manifests.get(mesh, Manifest())
+        documents = tuple(self._documents[mesh].values())
+        manifest = self._manifests.get(mesh, Manifest())
         return replace(self._meshes[mesh], documents=documents, manifest=manifest)
 
     def check_damage(self) -> list[str]:
@@ -117,7 +118,9 @@ class MemoryDisk:
         self._manifests.pop(mesh, None)
 
     def set_aside(self) -> Path:
-        self._meshes, self._documents, self._manifests = {}, {}, {}
+        self._meshes = {}
+        self._documents = {}
+        self._manifests = {}
         return Path("copy-1")
 
     def take_backup(self) -> Path:
@@ -151,7 +154,8 @@ class MemoryDisk:
 
     def copy(self) -> MemoryDisk:
         clone = MemoryDisk(self._identity, self._curve)
-        clone._meshes, clone._manifests = dict(self._meshes), dict(self._manifests)
+        clone._meshes = dict(self._meshes)
+        clone._manifests = dict(self._manifests)
         clone._documents = {mesh: dict(documents) for mesh, documents in self._documents.items()}
         return clone
 

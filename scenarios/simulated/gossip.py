@@ -138,7 +138,9 @@ class _TunnelProxies:
     dropped = 0
 
     def __init__(self, machine: Machine, address_book: AddressBook) -> None:
-        self._machine, self._network, self._host = machine, machine.network, machine.station.name
+        self._machine = machine
+        self._network = machine.network
+        self._host = machine.station.name
         self._address_book = address_book
         self._initiated: dict[str, dict[NodeKey, str]] = {}
         """By mesh: the members to which this host has opened a tunnel, with their host names."""

@@ -103,7 +103,8 @@ def make_sites(groups: Mapping[str, Group]) -> dict[str, Site]:
     sites: dict[str, Site] = {}
     shared: dict[str, Nat] = {}
     for number, (name, group) in enumerate(groups.items(), 1):
-        ipv4, ipv6 = str(IPv4Address("10.0.0.0") + number), f"2001:db8:1::{number:x}"
+        ipv4 = str(IPv4Address("10.0.0.0") + number)
+        ipv6 = f"2001:db8:1::{number:x}"
         nat = None
         if group.nat:
             nat = shared.get(group.name) or Nat(outside=ipv4, keeps_ports=group.ports == "kept")
@@ -152,11 +153,13 @@ class Internet:
         if to.host == LOCALHOST:
             found = self._tcp.deliver(name, to.port)
             return found if found is not None and self._passes(name, found[0]) else None
-        now, site = self._clock(), self.sites[name]
+        now = self._clock()
+        site = self.sites[name]
         own = site.address(to.host)
         if own is None or not site.udp:
             return None
-        source, nat = Endpoint(own, port), site.nat if ":" not in own else None
+        source = Endpoint(own, port)
+        nat = site.nat if ":" not in own else None
         if nat is not None and to.host in nat.inside:
             return self._deliver(site, nat.inside[to.host], to.port, source)
         if nat is not None:

@@ -45,7 +45,8 @@ class MeshDocuments:
         trusted: bool = False,
     ) -> None:
         self._founder = identity
-        self._since, self._expires = wall - AGE, wall + LIFETIME
+        self._since = wall - AGE
+        self._expires = wall + LIFETIME
         wireguard = new_secret(entropy)
         self.mesh = create_mesh(name, identity, curve, wireguard, name, WIREGUARD_PORT, entropy, self._since)
         assert self.mesh.admin_seed is not None

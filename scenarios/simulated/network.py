@@ -276,7 +276,8 @@ class Network:
 
     def connects(self, name: str, other: str) -> bool:
         """Whether packets between two hosts pass in both directions, even if nothing listens there."""
-        source, target = self._by_name[name], self._by_name[other]
+        source = self._by_name[name]
+        target = self._by_name[other]
         if State.OFF in (source.state, target.state):
             return False
         if (source.link and source.link.loss >= 1) or (target.link and target.link.loss >= 1):
@@ -304,7 +305,8 @@ class Network:
             target.last_sender[source.curve] = source
         if self._is_lost(source, target):
             return
-        time, delay = self.runtime.time, self._delay(source, target)
+        time = self.runtime.time
+        delay = self._delay(source, target)
         if not source.is_connected(target):
             if self.is_blocked(target, source):
                 return
@@ -321,13 +323,15 @@ class Network:
 
     def packet_delay(self, sender: str, receiver: str) -> float | None:
         """Sample the one-way latency of a packet between two daemons. None if it is lost."""
-        source, target = self._by_name[sender], self._by_name[receiver]
+        source = self._by_name[sender]
+        target = self._by_name[receiver]
         return None if self._is_lost(source, target) else self._delay(source, target)
 
     def tunnel_arrival(self, sender: str, receiver: str, by_tcp: bool) -> float | None:
         """When a WireGuard packet arrives that is sent now. None if it is lost. Packets keep their order, and need no
         daemon at the other end."""
-        source, target = self._by_name[sender], self._by_name[receiver]
+        source = self._by_name[sender]
+        target = self._by_name[receiver]
         delay = self._latencies[int(self._tunnel_random() * _QUANTILES)] + _link_delay(source, target)
         shares = [self.loss, *(link.loss for link in (source.link, target.link) if link is not None)]
         at = self.runtime.time + delay
@@ -364,7 +368,8 @@ class Network:
 def _link_delay(one: Station, other: Station) -> float:
     if one.link is None and other.link is None:
         return 0.0
-    near, far = one.link or Link(), other.link or Link()
+    near = one.link or Link()
+    far = other.link or Link()
     return near.delay + far.delay + (near.distance + far.distance if near.region != far.region else 0.0)
 
 

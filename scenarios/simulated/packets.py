@@ -123,7 +123,8 @@ class Packets:
     def find_loop(self, at: str, to: IPv6Address) -> tuple[str, ...]:
         """The path of a packet from the host `at` if it runs into a routing loop, otherwise empty. This ignores
         WireGuard's source check, which would break some loops."""
-        hosts, target = [at], int(to)
+        hosts = [at]
+        target = int(to)
         while len(hosts) <= MAX_HOPS:
             devices = self._interfaces(hosts[-1])
             if any(target in device.addresses for device in devices.values()):
@@ -140,7 +141,10 @@ class Packets:
 
     def walk(self, sender: str, source: IPv6Address, to: IPv6Address) -> Walk:
         """The path of a packet that a host sends from one of its addresses."""
-        at, hosts, origin, target = sender, [sender], int(source), int(to)
+        at = sender
+        hosts = [sender]
+        origin = int(source)
+        target = int(to)
         keys: list[bytes] = []
 
         def finish(end: End) -> Walk:
@@ -153,7 +157,8 @@ class Packets:
             mesh = _route(devices, origin, target)
             if mesh is None:
                 return finish(End.NO_ROUTE)
-            own, found = devices[mesh].state, devices[mesh].allowed.find(target)
+            own = devices[mesh].state
+            found = devices[mesh].allowed.find(target)
             if found is None:
                 return finish(End.NO_TUNNEL)
             peer = own.peers[found[1]]

@@ -225,8 +225,10 @@ class SimulatedHost(Host):
         if self.console is not None and not (self._stopping and self.ended):
             raise LocalError("daemon-up", f"the daemon of {self.name} is up: stop it before its state is replaced")
         self.kill_daemon()
-        self.disk, self.has_documents = other.disk.copy(), other.has_documents
-        self.configured_name, self.arguments = other.configured_name, other.arguments
+        self.disk = other.disk.copy()
+        self.has_documents = other.has_documents
+        self.configured_name = other.configured_name
+        self.arguments = other.arguments
         self.world.network.share_key(self.station, other.station.curve)
 
     def move(self) -> None:

@@ -72,7 +72,8 @@ class Host:
         self._last_request_id = 0
         self._runtime: VirtualHost = world.runtime.host(self.name)
         entropy = self._runtime.entropy
-        self.identity, self.curve = new_secret(entropy), new_secret(entropy)
+        self.identity = new_secret(entropy)
+        self.curve = new_secret(entropy)
         self.key: NodeKey = node_key(self.identity)
         self.disk = MemoryDisk(self.identity, self.curve)
         self.station: Station = world.network.station(x25519_public(self.curve), self.name, self.address)
@@ -118,7 +119,8 @@ class Host:
     def _console(self, keys: Keys) -> Actor:
         console = Console(self._runtime, self)
         self.console = console.address
-        own, config = node_key(keys.identity), self._config
+        own = node_key(keys.identity)
+        config = self._config
         self.dashboard = StatusCache(
             own, self.configured_name, self._runtime.now(), config.routes, config.keep_alive_wg
         )

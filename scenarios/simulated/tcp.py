@@ -52,7 +52,8 @@ class Socket:
         self._owner = owner
         self._network = owner.network
         self._address = address
-        self._starts, self._rebinds = self.station.starts, self.station.rebinds
+        self._starts = self.station.starts
+        self._rebinds = self.station.rebinds
         self.is_closed = False
         self._user_timeout = limits.first_user_timeout
         self._max_unsent = limits.send_queue
@@ -69,7 +70,8 @@ class Socket:
 
     def connect(self, target: Station, accept: Callable[[], Socket | Reason]) -> None:
         """`accept` returns the target's end, or why there is none."""
-        network, runtime = self._network, self._network.runtime
+        network = self._network
+        runtime = self._network.runtime
         if not self.is_open:
             return
         if not network.connects(self.station.name, target.name):
@@ -79,7 +81,8 @@ class Socket:
         if isinstance(result := accept(), Reason):
             runtime.call(at, self.fail, result)
         else:
-            self.remote, result.remote = result, self
+            self.remote = result
+            result.remote = self
             runtime.call(at, self._owner.socket_ready, self)
 
     def advance(self, messages: list[list[bytes]]) -> None:
@@ -119,7 +122,9 @@ class Socket:
         return remote is not None and remote.is_open and not self._network.is_blocked(self.station, remote.station)
 
     def _transmit(self, parts: Sequence[bytes]) -> None:
-        network, remote, (mesh, channel, payload) = self._network, self.remote, parts
+        network = self._network
+        remote = self.remote
+        (mesh, channel, payload) = parts
         assert remote is not None, "the path is up"
         if not remote.is_open:
             network.runtime.call(network.runtime.time + self.round_trip().smoothed, self.fail, Reason.CLOSED)
@@ -155,7 +160,8 @@ class Socket:
         if self.is_open and (remote := self.remote) is not None and self._is_path_up():
             at = self._network.next_arrival(self.station, remote.station)
             self._network.runtime.call(at, remote.fail, Reason.CLOSED)
-        self.is_closed, self.remote = True, None
+        self.is_closed = True
+        self.remote = None
 
     def set_keepalive(self, idle: float, interval: float, user_timeout: float) -> None:
         self._user_timeout = user_timeout

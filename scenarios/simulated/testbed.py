@@ -90,9 +90,11 @@ class SimulatedTestbed:
         self._peers_behind_nat = [name for name, group in running.items() if group.nat and group.role == "peer"]
         self._checks_loops = script.uses(e.NoLoop)
         self.world = World(seed, 0, handshake_interval=HANDSHAKE_INTERVAL if with_nats else 0.0)
-        runtime, network = self.world.runtime, self.world.network
+        runtime = self.world.runtime
+        network = self.world.network
         runtime.max_events_at_once = min(runtime.max_events_at_once, _EVENTS_AT_ONCE_PER_HOST * nodes)
-        runtime.tracing, network.recorder = False, self._on_sent
+        runtime.tracing = False
+        network.recorder = self._on_sent
         self.hosts = {
             name: SimulatedHost(self.world, number, name, self._observe, self._interface if with_interfaces else None)
             for number, name in enumerate(self._groups, 1)
@@ -115,7 +117,9 @@ class SimulatedTestbed:
         self._names_cache: tuple[frozenset[NodeKey], frozenset[str]] = (frozenset(), frozenset())
 
     def _build_networks(self) -> WireGuard:
-        runtime, network, sites = self.world.runtime, self.world.network, make_sites(self._groups)
+        runtime = self.world.runtime
+        network = self.world.network
+        sites = make_sites(self._groups)
         internet = Internet(lambda: runtime.time, network.connects, sites, network.tcp)
         network.passes_udp = internet.passes_udp
         wireguard = WireGuard(runtime, internet, lambda name: runtime.time + self.hosts[name].runtime.wall_error)
@@ -286,7 +290,8 @@ class SimulatedTestbed:
         return self.hosts[host].mesh_views.get(self.ids[mesh]) or MeshReports()
 
     def daemon_view(self, host: str, mesh: str) -> DaemonView | None:
-        reports, store = self.hosts[host].mesh_views.get(self.ids[mesh]), self.store(host, mesh)
+        reports = self.hosts[host].mesh_views.get(self.ids[mesh])
+        store = self.store(host, mesh)
         if reports is None or store is None:
             return None
         leader = self._names.get(reports.leader) if reports.leader is not None else None

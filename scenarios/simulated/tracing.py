@@ -104,7 +104,8 @@ class Tracer:
     def _addresses(self, sender: str, to: str) -> tuple[IPv6Address, IPv6Address] | None:
         """The addresses by which two hosts reach each other."""
         shared = self.shared_meshes(sender, to)
-        source, target = self._address(sender, shared), self._address(to, shared)
+        source = self._address(sender, shared)
+        target = self._address(to, shared)
         return (source, target) if source is not None and target is not None else None
 
     def _address(self, name: str, meshes: list[str]) -> IPv6Address | None:
@@ -128,7 +129,8 @@ class Tracer:
         self._relays.clear()
         with self.tunnels.instantly() if isinstance(self.tunnels, WireGuard) else nullcontext():
             walk = self.packets.walk(sender, source, target)
-        hosts, is_dropped = walk.hosts, walk.end in (End.DEAD, End.NOT_ACCEPTED)
+        hosts = walk.hosts
+        is_dropped = walk.end in (End.DEAD, End.NOT_ACCEPTED)
         if self.internet is not None:
             for host in hosts[:-1] if is_dropped else hosts:
                 self._hosts[host].packet_passed(source, target)

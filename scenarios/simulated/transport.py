@@ -64,8 +64,11 @@ class SimulatedTransport(BaseTransport):
     def __init__(self, machine: Machine, limits: Limits, rng: Random, clock: Callable[[], float]) -> None:
         events: list[Event] = []
         super().__init__(GOSSIP_PORT, Dialler(self, limits, rng, events), events)
-        self.network, self.station = machine.network, machine.station
-        self._machine, self._limits, self._clock = machine, limits, clock
+        self.network = machine.network
+        self.station = machine.station
+        self._machine = machine
+        self._limits = limits
+        self._clock = clock
         self._descriptors = count()
         self._outbound: dict[bytes, Socket] = {}
         """The last attempt for each key."""
@@ -172,7 +175,8 @@ class SimulatedTransport(BaseTransport):
         return curve in self._inbound or self._dialler.link(curve) is not None
 
     def send_to_many(self, curves: Iterable[bytes], mesh: str, channel: bytes, payload: bytes) -> int:
-        parts, sent = (mesh.encode(), channel, payload), 0
+        parts = (mesh.encode(), channel, payload)
+        sent = 0
         for curve in curves:
             if (link := self._dialler.link(curve)) is not None:
                 self._dialler.mark_used(curve, self._clock())

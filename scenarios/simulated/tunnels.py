@@ -87,7 +87,8 @@ class KeepaliveInterface(SimulatedInterface):
     def _keep_alive(self, keepalive: tuple[bytes, int]) -> None:
         key, generation = keepalive
         if self.up and self._keepalives.get(key) == generation:
-            state, runtime = self.read(), self._tunnels.network.runtime
+            state = self.read()
+            runtime = self._tunnels.network.runtime
             arrived = self._send(state.public_key, state.peers[key])
             wait = state.peers[key].keepalive if arrived else REKEY_TIMEOUT
             runtime.call(runtime.time + wait, self._keep_alive, keepalive)

@@ -63,7 +63,9 @@ class RelayPort(NullPort):
 
     def __init__(self, host: VirtualHost, wireguard: WireGuard, port: int) -> None:
         super().__init__()
-        self._host, self._wireguard, self._port = host, wireguard, port
+        self._host = host
+        self._wireguard = wireguard
+        self._port = port
         self._actors = [actor for actor in host.actors if actor.kind is ActorKind.RELAY]
         self._sessions: Collection[int] = ()
         self._unread: list[tuple[Endpoint, bytes]] = []
@@ -178,5 +180,6 @@ class InternetUnderlay(LiteralUnderlay):
         own = site.unread_addresses.setdefault(interface, set())
         for unread in site.unread_addresses.values():
             unread |= site.recent_addresses
-        site.recent_addresses, site.unread_addresses[interface] = set(), set()
+        site.recent_addresses = set()
+        site.unread_addresses[interface] = set()
         return frozenset(own)

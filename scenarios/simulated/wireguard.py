@@ -256,7 +256,8 @@ class HandshakingInterface(SimulatedInterface):
         super().open(spec)
         self.name = spec.name
         state = self.read()
-        self.key, self._port = state.public_key, state.listen_port
+        self.key = state.public_key
+        self._port = state.listen_port
         self._wireguard.devices[self.host][self._port] = self
 
     def close(self) -> None:
@@ -299,7 +300,8 @@ class HandshakingInterface(SimulatedInterface):
 
     def send(self, key: bytes, size: int, payload: Payload | None = None) -> str | None:
         """Send one packet to a peer. Returns the host that gets it at once."""
-        tunnel, now = self.tunnels[key], self._runtime.time
+        tunnel = self.tunnels[key]
+        now = self._runtime.time
         if tunnel.needs_handshake(now):
             self._initiate(key, tunnel)
         if tunnel.session is None or not tunnel.can_send(now):
@@ -359,7 +361,8 @@ class HandshakingInterface(SimulatedInterface):
         tunnel.endpoint, tunnel.newest_stamp = source, stamp
         tunnel.received += INITIATION
         tunnel.sent += RESPONSE
-        tunnel.initiation_index, tunnel.responded_at = b"", self._runtime.time
+        tunnel.initiation_index = b""
+        tunnel.responded_at = self._runtime.time
         tunnel.next_session = Session(self._new_index(), index, self._runtime.time, is_initiator=False)
         tunnel.previous_session = None
         fields = _RESPONSE.pack(table.RESPONSE, tunnel.next_session.own_index, index, self.key)
@@ -371,15 +374,20 @@ class HandshakingInterface(SimulatedInterface):
             return
         tunnel.received += RESPONSE
         tunnel.endpoint, tunnel.initiation_index = source, b""
-        tunnel.previous_session, tunnel.next_session = tunnel.next_session or tunnel.session, None
-        tunnel.session, tunnel.handshake_at = Session(own_index, remote_index, self._runtime.time), self._runtime.time
-        tunnel.unanswered, tunnel.gives_up_at = inf, -inf
+        tunnel.previous_session = tunnel.next_session or tunnel.session
+        tunnel.next_session = None
+        tunnel.session = Session(own_index, remote_index, self._runtime.time)
+        tunnel.handshake_at = self._runtime.time
+        tunnel.unanswered = inf
+        tunnel.gives_up_at = -inf
         self._release_staged(key, tunnel)
         # The responder needs a packet before it uses the session. If no data waits, that is a keepalive.
         self._runtime.call(self._runtime.time, self._passive_keepalive, (key, tunnel, self._runtime.time))
 
     def _receive_data(self, packet: bytes, source: Endpoint) -> bool:
-        index, key, now = packet[4:8], self._keys_by_prefix.get(packet[8:][:_KEY_PREFIX_BYTES], b""), self._runtime.time
+        index = packet[4:8]
+        key = self._keys_by_prefix.get(packet[8:][:_KEY_PREFIX_BYTES], b"")
+        now = self._runtime.time
         if (tunnel := self.tunnels.get(key)) is None:
             return False
         if tunnel.next_session is not None and tunnel.next_session.own_index == index:

@@ -162,7 +162,8 @@ class Sender:
             )
 
     def row(self) -> WebhookRow:
-        mesh, subscription = self._mesh, self.subscription
+        mesh = self._mesh
+        subscription = self.subscription
         watched = map(self._watched_member, self._watched)
         failed = self._failed()
         services = [

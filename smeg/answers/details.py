@@ -39,15 +39,18 @@ def describe_host_or_record(cache: StatusCache, text: str | None, mesh: str | No
 
 
 def _host_details(cache: StatusCache, host: Host, now: float, wall: int) -> Details:
-    view, address = host.view, str(host.address)
+    view = host.view
+    address = str(host.address)
     result: Details = {**_empty_details(view), "address": address}
-    key, dns_names = view.table.at(host.address), cache.dns_names()
+    key = view.table.at(host.address)
+    dns_names = cache.dns_names()
     if key is None:
         devices = device_rows(view, cache.node, wall, cache.zone, dns_names)
         (device,) = (row for row in devices if row["address"] == address)
         return {**result, "ipv4": device["ipv4"], "device": device}
     (member,) = member_rows(view, cache.node, (view.state_of(key),), now, wall, only=key, names=dns_names)
-    report, records = cache.names(view), view.facts.settings.dns_records.by_key.values()
+    report = cache.names(view)
+    records = view.facts.settings.dns_records.by_key.values()
     names = [report.row(each)["name"] for each in records if each.target == key and not each.is_forwarded]
     return {**result, "ipv4": member.get("ipv4"), "member": member, "names": names}
 

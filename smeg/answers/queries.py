@@ -103,7 +103,8 @@ def _show(query: Query, arguments: ShowRequest) -> Details:
 
 @handles(devices.LIST_DEVICES)
 def _list_devices(query: Query, arguments: InMesh) -> devices.DeviceList:
-    cache, view = query.cache, query.cache.find(arguments["mesh"])
+    cache = query.cache
+    view = query.cache.find(arguments["mesh"])
     rows = device_rows(view, cache.node, query.wall, cache.zone, cache.dns_names())
     return {"mesh": view.reference, "devices": rows}
 
@@ -169,7 +170,9 @@ def _preview_rules(query: Query, arguments: rules.PreviewRulesRequest) -> rules.
 
 
 def _open_connection(arguments: rules.OpenConnection) -> Incoming | None:
-    client, server, port = arguments.get("client"), arguments.get("server"), arguments.get("port")
+    client = arguments.get("client")
+    server = arguments.get("server")
+    port = arguments.get("port")
     if not (client and server and port):
         return None
     try:
@@ -180,7 +183,8 @@ def _open_connection(arguments: rules.OpenConnection) -> Incoming | None:
 
 @handles(rules.ALLOWED)
 def _is_allowed(query: Query, arguments: rules.Connection) -> rules.Allowed:
-    cache, source = query.cache, arguments.get("source") or node_id(query.cache.node)
+    cache = query.cache
+    source = arguments.get("source") or node_id(query.cache.node)
     views = sorted(cache.meshes.values(), key=lambda view: view.name)
     reports = {view.id: cache.rules(view.id, query.wall) for view in views}
     resolve = cache.lookup(query.wall).resolve_record

@@ -158,7 +158,8 @@ class StatusCache:
         if "metrics" in ended:
             self._metrics_served = None
         if "prober" in ended:
-            self._uplink, self._unrouted = None, frozenset()
+            self._uplink = None
+            self._unrouted = frozenset()
         for actor in ended:
             self._journal.problems.forget_actor(actor)
 
@@ -178,7 +179,8 @@ class StatusCache:
 
     def members(self, text: str, states: Collection[MemberState] = (), wall: int = 0, now: float = 0.0) -> MemberList:
         """All members and devices (JSON field `statics`), or those in one of these states. Raises `LocalError`."""
-        view, names = self.find(text), self.dns_names()
+        view = self.find(text)
+        names = self.dns_names()
         devices = device_rows(view, self.node, wall, self.zone, names)
         device_list = [row for row in devices if not states or row["state"] in states]
         members = member_rows(view, self.node, states or STATES, now=now, wall=wall, names=names)
@@ -263,7 +265,8 @@ class StatusCache:
             "service_addresses": [report.status_row() for report in service_reports(views, self.node)],
         }
         if (server := self._dns.server) is not None:
-            served, zones = list(server.endpoints), list(server.zones)
+            served = list(server.endpoints)
+            zones = list(server.zones)
             status["names"] = DnsStatus(served=served, zones=zones, queries=server.asked, dropped=server.dropped)
         if self._uplink is not None:
             status["uplink"] = {"reached": self._uplink.reached}
@@ -309,7 +312,8 @@ class StatusCache:
         return problems_and_notes(with_dialled_endpoints(found))
 
     def metrics(self, now: float, queues: Mapping[str, QueueStats], process: ProcessUsage) -> str:
-        status, views = self.status(None, now), self.meshes.values()
+        status = self.status(None, now)
+        views = self.meshes.values()
         return metrics_page(Scrape(self.node, status, views, self._counters, self._gossip_counters, queues, process))
 
 

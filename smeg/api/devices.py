@@ -56,7 +56,9 @@ class CreatedDevice(NewDeviceFields, Configuration, QrField):
 @operation(router, Http("POST /meshes/{mesh}/devices", name="add_device", status=201, query=("qr",)))
 def add_static_device(daemon: Daemon, arguments: NewDevice) -> CreatedDevice:
     """Add a device as `export --static` does, without names. The answer has the only copy of its private key."""
-    mesh, name, expires = arguments["mesh"], arguments["name"], arguments.get("expires")
+    mesh = arguments["mesh"]
+    name = arguments["name"]
+    expires = arguments.get("expires")
     with new_static_device(daemon.ask, mesh, name, expires, arguments.get("dns", ())) as (client, text):
         return {**client, "configuration": text, **qr_field(arguments, text)}
 
@@ -157,8 +159,10 @@ def _create_files(
     daemon: Daemon, arguments: CreateFilesRequest, *, renew: bool, reach: Iterable[str] = ()
 ) -> FilesWithQr:
     options = CreateFilesRequest(**arguments)
-    wants_qr, public_key = options.pop("qr", False), options.pop("public_key", None)
-    lasts, is_android = options.pop("lasts", None), options.pop("android", False)
+    wants_qr = options.pop("qr", False)
+    public_key = options.pop("public_key", None)
+    lasts = options.pop("lasts", None)
+    is_android = options.pop("android", False)
     with new_device(
         daemon.ask, options, public_key, renew, lasts=lasts, is_android=is_android, guest_subnets=subnets_in(reach)
     ) as files:

@@ -32,7 +32,8 @@ def use(daemon: Daemon, arguments: UseExitArguments) -> UsedExits:
 
     The answer comes when the exit works, or after about 20 seconds.
     """
-    no_kill_switch, use_lan_dns = arguments.get("or_direct", False), arguments.get("local_names", False)
+    no_kill_switch = arguments.get("or_direct", False)
+    use_lan_dns = arguments.get("local_names", False)
     exceptions = arguments.get("exceptions", ())
     return use_exit(daemon.ask, arguments.get("node"), no_kill_switch, use_lan_dns, exceptions=exceptions)
 

@@ -156,7 +156,8 @@ class Guard:
             await response(scope, receive, send)
 
     async def _check_and_serve(self, scope: Scope, receive: Receive, send: Send) -> Rejection | None:
-        method, headers = scope["method"], Headers(scope=scope)
+        method = scope["method"]
+        headers = Headers(scope=scope)
         rejection = await self._check_access(scope, headers) or check_body(method, headers, _content_length(headers))
         address = scope["client"][0] if scope.get("client") else None
         scope[AUTHENTICATED] = SIGN_IN in scope or _has_token(self._policy.token, headers)
@@ -191,7 +192,8 @@ class Guard:
 
     async def _check_access(self, scope: Scope, headers: Headers) -> Rejection | None:
         """Like `check_request`, but also allows this node's mesh addresses as `Host`, and browser sessions."""
-        policy, access = self._policy, self._mesh_access
+        policy = self._policy
+        access = self._mesh_access
         if access is not None and access.listeners.mesh_at(scope) is not None:
             policy = replace(policy, hosts=policy.hosts | {access.listeners.host(scope["server"][0])})
         rejection = check_request(policy, scope["path"], headers)

@@ -53,7 +53,9 @@ class TargetsRequest(InMesh):
 @operation(router, Http("GET /meshes/{mesh}/targets"))
 def targets(daemon: Daemon, arguments: TargetsRequest) -> list[inventories.TargetGroup]:
     """The members as targets for `http_sd` of Prometheus, including the offline ones."""
-    port, service, tags = arguments.get("port"), arguments.get("service"), arguments.get("tag", ())
+    port = arguments.get("port")
+    service = arguments.get("service")
+    tags = arguments.get("tag", ())
     return inventories.targets(daemon.ask, arguments["mesh"], port, service, tags)
 
 

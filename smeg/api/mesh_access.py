@@ -123,7 +123,8 @@ class MeshAccess:
 
     async def refetch_machines(self) -> dict[str, Problem]:
         """Refetch the machines of all sign-ins, and revoke those of removed ones. Returns the errors by mesh id."""
-        problems, deadline = {}, asyncio.get_running_loop().time() + REFRESH_TIMEOUT_SECONDS
+        problems = {}
+        deadline = asyncio.get_running_loop().time() + REFRESH_TIMEOUT_SECONDS
         for mesh in {each.mesh for each in self.sign_ins.current()}:
             try:
                 async with asyncio.timeout_at(deadline):
@@ -144,13 +145,15 @@ class MeshAccess:
 
         A machine chooses its own name, so renaming itself must not protect any of its sign-ins from revocation.
         """
-        text, machines = text.lower(), {each: self.machine_of(each) for each in sign_ins}
+        text = text.lower()
+        machines = {each: self.machine_of(each) for each in sign_ins}
         ids = {machine.id for each, machine in machines.items() if text in (each.name.lower(), machine.name.lower())}
         return [each for each, machine in machines.items() if each.id == text or machine.id in ids]
 
     def sender(self, scope: Scope) -> Sender | None:
         """The sender of a request from a mesh, else None. Proxied requests get None, because they share an address."""
-        mesh, client = self.listeners.mesh_at(scope), scope.get("client")
+        mesh = self.listeners.mesh_at(scope)
+        client = scope.get("client")
         if mesh is None or client is None or any(name in Headers(scope=scope) for name in _PROXY_HEADERS):
             return None
         return Sender(mesh, client[0])

@@ -49,5 +49,6 @@ def join_mesh(daemon: Daemon, arguments: JoinRequest) -> JoinedMesh:
 @operation(router, Http("GET /meshes/{mesh}/losses"))
 def losses(daemon: Daemon, arguments: LossesRequest) -> Losses:
     """Whether a mesh would lose its last admin, its root key or devices if a member is evicted or leaves."""
-    node, with_guests = arguments.get("node"), arguments.get("with_guests", False)
+    node = arguments.get("node")
+    with_guests = arguments.get("with_guests", False)
     return {"losses": removal_warnings(daemon.ask, arguments["mesh"], node, with_guests, arguments.get("undo"))}

@@ -28,7 +28,8 @@ def declared_operations() -> APIRouter:
     router = APIRouter()
     for command in COMMANDS:
         if command.http is not None:
-            name, hints = command.name.replace("-", "_"), {"arguments": command.arguments, "return": command.answer}
+            name = command.name.replace("-", "_")
+            hints = {"arguments": command.arguments, "return": command.answer}
             _add_route(router, command.http, _forwarder(command), hints, name=name, summary=command.summary)
     return router
 
@@ -42,7 +43,8 @@ def operation(router: APIRouter, http: Http) -> Callable[[F], F]:
     The function takes `daemon` and `arguments`, and optionally `request`."""
 
     def add(function: F) -> F:
-        name, summary = function.__name__, getdoc(function) or ""
+        name = function.__name__
+        summary = getdoc(function) or ""
         _add_route(router, http, function, get_type_hints(function), name=name, summary=summary)
         return function
 

@@ -20,6 +20,7 @@ class ServiceRequest(InMesh, OwnService):
 @operation(router, Http("PUT /meshes/{mesh}/services/{name}"))
 def set_service(daemon: Daemon, arguments: ServiceRequest) -> ChangedProfile:
     """Announce a service of this node. An earlier announcement of it is replaced."""
-    protocol, text = arguments.get("protocol", "tcp"), arguments.get("text", [])
+    protocol = arguments.get("protocol", "tcp")
+    text = arguments.get("text", [])
     service = OwnService(name=arguments["name"].lower(), port=arguments["port"], protocol=protocol, text=text)
     return daemon.ask(SET_SERVICE({"mesh": arguments["mesh"], "service": service}))

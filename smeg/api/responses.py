@@ -33,7 +33,8 @@ def error_response(status: int, problem: Problem) -> Response:
 def install_error_handlers(app: FastAPI) -> None:
     @app.exception_handler(SmegError)
     def smeg_error(request: Request, error: SmegError) -> Response:
-        problem, status = error.problem, http_status(error.problem)
+        problem = error.problem
+        status = http_status(error.problem)
         if request.url.path.startswith(f"{V1_PREFIX}/"):  # The errors of this older API are plain strings.
             text = str(Problem(**problem_fields(problem)))
             return json_response({"error": text}, 400 if problem.code == "no-token" else status)

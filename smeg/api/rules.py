@@ -106,8 +106,11 @@ class Draft(TypedDict):
 @operation(router, Http("POST /rule-drafts"))
 def draft_rules(daemon: Daemon, arguments: DraftRequest) -> Draft:
     """Add a rule to a text, and keep its comments and layout. Nothing is applied."""
-    text, line = arguments["text"], None
-    source, destination, ports = arguments.get("source"), arguments.get("destination"), arguments.get("ports")
+    text = arguments["text"]
+    line = None
+    source = arguments.get("source")
+    destination = arguments.get("destination")
+    ports = arguments.get("ports")
     if source and destination:
         text, line = with_rule(text, source, destination, ports or ())
     elif source or destination or ports:

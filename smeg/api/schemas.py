@@ -72,7 +72,8 @@ def response_model(cls: type) -> type[BaseModel]:
 
 def response_type(hint: Any) -> Any:
     """`hint` with a model in place of each `TypedDict`."""
-    origin, inner = get_origin(hint), get_args(hint)
+    origin = get_origin(hint)
+    inner = get_args(hint)
     if is_typeddict(hint):
         return response_model(hint)
     if origin in (Union, UnionType):
@@ -89,7 +90,8 @@ def _field(cls: type, name: str) -> Any:
 
 def field_documentation(cls: type, name: str) -> dict[str, Any]:
     """The description and the example of a field, as keywords for pydantic and FastAPI."""
-    constraints, text = constraints_of(fields_of(cls)[name].type), _field_docstrings(cls).get(name, "")
+    constraints = constraints_of(fields_of(cls)[name].type)
+    text = _field_docstrings(cls).get(name, "")
     if constraints.format == "duration":
         text += " In seconds, or a duration like `24h`."
     examples = None if constraints.example is None else [constraints.example]

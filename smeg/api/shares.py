@@ -50,8 +50,11 @@ def shares(daemon: Daemon, arguments: NoArguments) -> ShareList:
 @operation(router, Http("PUT /shares"))
 def share(daemon: Daemon, arguments: ShareSubnetRequest) -> Shared:
     """Make this host a subnet router. `as` adds a mapped subnet (1:1 NAT), for subnets that overlap."""
-    translate, both_ways = arguments.get("translate", True), arguments.get("both_ways", False)
-    network, site, mapped = arguments["network"], arguments.get("site"), arguments.get("as") or ""
+    translate = arguments.get("translate", True)
+    both_ways = arguments.get("both_ways", False)
+    network = arguments["network"]
+    site = arguments.get("site")
+    mapped = arguments.get("as") or ""
     result = share_network(daemon.ask, network, site, translate=translate, mapped_subnet=mapped, both_ways=both_ways)
     return {**result, **daemon.ask(SHARES({}))}
 

@@ -125,7 +125,8 @@ class SignIns:
         if len(self.current()) >= MAX_SIGN_INS:
             message = f"{MAX_SIGN_INS} browsers are already signed in"
             raise LocalError("too-many-sign-ins", message, "end a sign-in with `smeg-cli web remove`")
-        token, now = secrets.token_urlsafe(32), int(self._clock())
+        token = secrets.token_urlsafe(32)
+        now = int(self._clock())
         sign_in = SignIn(self._digest(token), mesh, address, name, now, now + SIGN_IN_SECONDS)
         self._commit(replace(self._state, sign_ins=(*self.current(), sign_in)))
         del self._links[self._digest(secret)]

@@ -41,7 +41,8 @@ AccessParam = Annotated[MeshAccess, Depends(_access_of)]
 async def create_web_link(daemon: DaemonParam, access: AccessParam, mesh: MeshInPath) -> Response:
     """Serve the web UI at this node's address in a mesh, and create a link that signs in one browser."""
     members = await anyio.to_thread.run_sync(daemon.ask, MEMBERS({"mesh": mesh}))
-    mesh_id, name = members["mesh"]["id"], members["mesh"]["name"]
+    mesh_id = members["mesh"]["id"]
+    name = members["mesh"]["name"]
     address = next((row["address"] for row in members["members"] if row["self"]), None)
     if address is None or not has_mesh_address(address):
         message = f"this machine has no interface with its address in {name}"
@@ -85,7 +86,8 @@ async def web_list(access: AccessParam) -> Response:
 @router.delete("/web", response_model=response_model(EndedSignIns))
 async def web_off(access: AccessParam) -> Response:
     """Stop serving the web UI in meshes, and end all links and sign-ins."""
-    ended, changed = access.sign_ins.current(), bool(access.sign_ins.meshes)
+    ended = access.sign_ins.current()
+    changed = bool(access.sign_ins.meshes)
     try:
         access.sign_ins.end_all()
     finally:

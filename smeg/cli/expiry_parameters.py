@@ -42,7 +42,8 @@ class Expiry(Duration):
                 raise LocalError("bad-argument", f"{text} is too far away", hint)
             value = f"{seconds}s"
         elif text and (match := _YEARS_AND_MONTHS.fullmatch(text)):
-            months, most_years = 12 * int(match[1] or 0) + int(match[2] or 0), self._longest_seconds // _YEAR
+            months = 12 * int(match[1] or 0) + int(match[2] or 0)
+            most_years = self._longest_seconds // _YEAR
             if not 0 < months <= 12 * most_years:
                 self.fail(f"{text!r} is not between one month and {most_years} years", param, ctx)
             return min(

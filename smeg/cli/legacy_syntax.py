@@ -65,7 +65,8 @@ def translate_legacy_syntax(words: Sequence[str]) -> list[str]:
 
 def _extract_positional(command: str, words: Sequence[str]) -> tuple[dict[str, str], list[str]]:
     """Split the words after a command into the values of its old options, in their new order, and the other words."""
-    removed, arguments = REMOVED_OPTIONS.get(command, {}), NOW_POSITIONAL.get(command, {})
+    removed = REMOVED_OPTIONS.get(command, {})
+    arguments = NOW_POSITIONAL.get(command, {})
     remaining = list(words)
     values: dict[str, str] = {}
     others: list[str] = []

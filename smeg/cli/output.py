@@ -222,7 +222,8 @@ def show_truncated_table(
     `(column, min_width)` truncates that column, or drops it if `min_width` is 0. Cells of the first column keep their
     last characters, which often tell names apart."""
     cells = [[sanitise(cell) for cell in row] for row in rows]
-    widths, limit = dict(zip(columns, _widths(columns, cells), strict=True)), terminal_width()
+    widths = dict(zip(columns, _widths(columns, cells), strict=True))
+    limit = terminal_width()
     for column, min_width in truncations:
         excess = _total_width(list(widths.values())) - limit
         if excess > 0 and min_width == 0:
@@ -267,7 +268,8 @@ def _total_width(widths: Sequence[int]) -> int:
 
 
 def _print_aligned(columns: Sequence[str], cells: list[list[str]]) -> None:
-    widths, has_colour = _widths(columns, cells), uses_colour()
+    widths = _widths(columns, cells)
+    has_colour = uses_colour()
 
     def line(row: Sequence[str]) -> str:
         padded = (

@@ -263,5 +263,6 @@ def only_mesh(daemon: DaemonClient) -> str:
 
 def eviction_message(daemon: DaemonClient) -> str | None:
     """The message of `status` if this node was evicted or replaced by another machine, and has not joined again."""
-    problems, codes = daemon.ask(STATUS({})).get("problems", []), (EVICTED.code, REPLACED_BY_RESTORE.code)
+    problems = daemon.ask(STATUS({})).get("problems", [])
+    codes = (EVICTED.code, REPLACED_BY_RESTORE.code)
     return next((str(each.get("message")) for each in problems if each.get("code") in codes), None)

@@ -42,7 +42,8 @@ def reach_in_force(
     if not reach:
         yield
         return
-    mesh, owner = machine["mesh"], machine.get("owner") or ""
+    mesh = machine["mesh"]
+    owner = machine.get("owner") or ""
     plan = plan_guest(settings.ask, GuestRequest(mesh=mesh, owner=owner, reach=[*reach], tags=machine.get("tags", [])))
     is_for_person = settings.machine_format is None
     can_ask = is_for_person and sys.stdin.isatty() and sys.stderr.isatty()

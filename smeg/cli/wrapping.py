@@ -34,7 +34,8 @@ def wrap(text: str, width: int, prefix: str = "") -> str:
 def _wrap_line(text: str, width: int, prefix: str) -> str:
     if text.startswith(" "):
         return prefix + text
-    lines, indent = [prefix], width_on_terminal(prefix)
+    lines = [prefix]
+    indent = width_on_terminal(prefix)
     for gap, word in _WORD.findall(text):
         fits = width_on_terminal(lines[-1] + gap + word) <= width
         # Only the first word has no gap. A break before it is useless if it is too long for any line.

@@ -135,7 +135,8 @@ class Config(FileConfig):
     @property
     def routes(self) -> RoutePolicy:
         """The routes that this node advertises and accepts, and how it uses or acts as an exit node."""
-        exit_settings, shared = self.exit_in_force, self.shared_in_force
+        exit_settings = self.exit_in_force
+        shared = self.shared_in_force
         is_exit = self.advertise_defaults if exit_settings.offer is None else exit_settings.offer
         advertised = {*self.advertise, *shared.ipv6, *([DEFAULT_ROUTE] if is_exit else [])}
         both_ways = shared.both_ways  # The subnets whose hosts may open connections into the mesh.

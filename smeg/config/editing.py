@@ -29,7 +29,8 @@ def with_keys(text: str, values: Mapping[str, Any]) -> str:
 
 def with_mesh_key(text: str, mesh: str, name: str, value: Any) -> str:
     """Like `with_keys`, for a key of one entry of `meshes`. The result is valid only if that is in block style."""
-    lines, parsed = text.splitlines(), ParsedFile(text)
+    lines = text.splitlines()
+    parsed = ParsedFile(text)
     line = f"{name}: {value_text(value)}"
     keys = parsed.lines_in_mesh.get(mesh, {})
     outer = _indent(lines, parsed.mesh_lines, "  ")

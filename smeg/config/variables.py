@@ -42,7 +42,8 @@ def with_variables(config: Config, environ: Mapping[str, str]) -> Config:
     """Apply the variables to a configuration. Raises `LocalError` (`bad-configuration`) with a line for each error."""
     mistakes = []
     for variable in given_variables(environ):
-        key, text = _KEYS_BY_VARIABLE.get(variable), environ[variable].strip()
+        key = _KEYS_BY_VARIABLE.get(variable)
+        text = environ[variable].strip()
         parsed, errors = _parse_value(key, text) if key is not None else _parse_yaml(MESHES, text)
         mistakes += [f"{variable}: {error}" for error in errors]
         meshes = {mesh: {**config.meshes.get(mesh, {}), **values} for mesh, values in parsed.meshes.items()}
@@ -96,7 +97,8 @@ def misspelt_variable_warnings(environ: Mapping[str, str]) -> list[str]:
 
 def _closest_variable(variable: str, value: str, known: list[str]) -> str:
     """The known variable that an unknown one resembles, by its name or its value. Empty if there is none."""
-    normalised, by_normalised = _normalised(variable), {_normalised(name): name for name in known}
+    normalised = _normalised(variable)
+    by_normalised = {_normalised(name): name for name in known}
     if near := get_close_matches(normalised, by_normalised, 1, 0.85):
         return by_normalised[near[0]]
     # In a short name, one wrong letter or a transposition already falls below the cutoff above.

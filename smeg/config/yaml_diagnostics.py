@@ -66,7 +66,8 @@ def _diagnose_line(line: str) -> Diagnosis | None:
         return None
     if "\t" in found["indent"]:
         return Diagnosis("the line begins with a tab", "spaces: YAML does not allow tabs there")
-    key, value = found["key"], found["value"]
+    key = found["key"]
+    value = found["value"]
     if key is None:
         is_list_item = line.lstrip().startswith("- ")
         return _quoting_mistake("", value) if is_list_item else _separator_mistake(value)

@@ -111,7 +111,8 @@ def seal_permanent_eviction(
     mesh: str, eviction: NodeEviction, by: Document, seed: Secret, staying: frozenset[bytes], closed: bool, at: int = 0
 ) -> Document:
     """Sign a copy of an eviction that no later eviction of the same node replaces. See `seal_evict`."""
-    subject, invite = eviction.subject, eviction.invite
+    subject = eviction.subject
+    invite = eviction.invite
     fields = per_admin_fields(subject, by, seed, serial=eviction.serial, at=at, listed=staying, invite=invite)
     return seal(Kind.REMOVE, mesh, fields | invite_fields(invite, closed), seed)
 

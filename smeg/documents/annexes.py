@@ -63,7 +63,8 @@ def read_annex(document: Document, fields: Fields | None = None) -> Annex:
     label = fields.text("label", MAX_LABEL_BYTES)
     if not label:
         raise RemoteError("malformed", "the annex has no label")
-    node, counter = fields.signer("node"), fields.integer("counter", 1, MAX_COUNTER)
+    node = fields.signer("node")
+    counter = fields.integer("counter", 1, MAX_COUNTER)
     return Annex(document.mesh, document.hash, document.raw, node, label, counter, fields.blob("body", MAX_DOCUMENT))
 
 

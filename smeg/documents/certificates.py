@@ -80,7 +80,8 @@ def _read_grant(fields: Fields) -> Grant:
         role = Role(fields.text("role", 10))
     except ValueError as error:
         raise RemoteError("malformed", "the role in the certificate is neither peer nor client") from error
-    expires, ephemeral = fields.integer("expires", 0, MAX_TIME), fields.unchecked("ephemeral") is True
+    expires = fields.integer("expires", 0, MAX_TIME)
+    ephemeral = fields.unchecked("ephemeral") is True
     return Grant(role, fields.prefixes("prefixes"), fields.flag("exit"), expires, ephemeral)
 
 
@@ -288,7 +289,8 @@ def read_certificate(document: Document, fields: Fields | None = None) -> Certif
     fields = fields or document.fields()
     match document.kind:
         case Kind.ADMIN:
-            root, key = bytes(fields.signer("root")), fields.signer("key")
+            root = bytes(fields.signer("root"))
+            key = fields.signer("key")
             serial = fields.integer("serial", 0, MAX_SERIAL)
             return AdminCertificate(document, root, key, serial, _read_grant(fields))
         case Kind.INVITE:
@@ -317,7 +319,8 @@ def read_certificate(document: Document, fields: Fields | None = None) -> Certif
                 renewal=_read_renewal(fields),
             )
         case Kind.COUNTERSIGNATURE:
-            certificate, by = fields.digest("certificate"), fields.digest("by")
+            certificate = fields.digest("certificate")
+            by = fields.digest("by")
             return Countersignature(document, certificate, by, at=fields.integer("at", 0, MAX_TIME))
         case _:
             raise RemoteError("malformed", f"a {document.kind.value} where a certificate belongs")

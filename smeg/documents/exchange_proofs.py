@@ -35,7 +35,9 @@ def prove_keys(mesh: str, node: NodeKey, wireguard: Secret, curve: Secret) -> by
 
 def is_valid_proof(proof: bytes, mesh: str, node: NodeKey, wireguard: bytes, curve: bytes) -> bool:
     """Whether the proof shows that the node with this identity holds both keys. Never raises."""
-    message, first, second = _message(mesh, node), proof[:SIGNATURE_BYTES], proof[SIGNATURE_BYTES:]
+    message = _message(mesh, node)
+    first = proof[:SIGNATURE_BYTES]
+    second = proof[SIGNATURE_BYTES:]
     return verify(_edwards_point(wireguard), first, message) and verify(_edwards_point(curve), second, message)
 
 

@@ -52,7 +52,8 @@ def _words(text: str) -> list[str]:
 
 def _complete_tokens(words: list[str]) -> list[str]:
     """The distinct tokens in these words. A token may span several words, but counts only if it ends where one does."""
-    joined, word_ends = "".join(words), set(accumulate(map(len, words)))
+    joined = "".join(words)
+    word_ends = set(accumulate(map(len, words)))
     tokens = []
     for candidate in re.finditer(re.escape(TOKEN_PREFIX), joined):
         start = candidate.start()

@@ -148,7 +148,8 @@ def read_profile(fields: Mapping[str, object]) -> NodeProfile:
     """Read the profile in the fields of a record. Other fields are ignored. Raises `ValueError`."""
     if not any(name in fields for name in FIELDS):
         return EMPTY_PROFILE
-    alias, description = fields.get("alias", ""), fields.get("description", "")
+    alias = fields.get("alias", "")
+    description = fields.get("description", "")
     if not isinstance(alias, str):
         raise ValueError("the alias is not text")
     if not isinstance(description, str):
@@ -169,7 +170,8 @@ def read_service(value: object, *, skip_unassigned: bool = False) -> Service:
     characters that this Python's Unicode lacks: a record's author may have a newer one, and has to stay a member."""
     match value:
         case {"name": str(name), "port": int(port), **rest} if not isinstance(port, bool):
-            protocol, text = rest.get("protocol", "tcp"), rest.get("text", [])
+            protocol = rest.get("protocol", "tcp")
+            text = rest.get("text", [])
             if isinstance(protocol, str) and isinstance(text, list) and all(isinstance(each, str) for each in text):
                 if skip_unassigned:
                     text = [each for each in text if "Cn" not in map(category, each)]

@@ -278,7 +278,8 @@ def seal_record(mesh: str, own: OwnRecord, counter: int, credential: bytes, seed
         "protocol": own.protocol,
     }
     # On the wire, `earlier_holders` is "namesakes", `lease_end` is "ends", and `presence_report` is "attendance".
-    via, earlier_holders = [encode(key) for key in own.via], [encode(key) for key in own.earlier_holders]
+    via = [encode(key) for key in own.via]
+    earlier_holders = [encode(key) for key in own.earlier_holders]
     omitted_if_empty = {"via": via, "floor": own.floor, "client": own.client, "namesakes": earlier_holders}
     fields |= {name: value for name, value in omitted_if_empty.items() if value}
     if not own.relays:

@@ -282,7 +282,8 @@ def _admin_attributes(document: AdminDocument) -> dict[str, Any]:
 
 def _with_real_type(eviction: NodeEviction, fields: Fields) -> AdminDocument:
     """Convert a document that was parsed as an eviction to its actual type, by the fields that later releases added."""
-    common, listed = _admin_attributes(eviction), eviction.staying
+    common = _admin_attributes(eviction)
+    listed = eviction.staying
     admin = fields.blob("admin", MAX_DOCUMENT)
     appoints = fields.flag("appoints")
     part = fields.integer("part", 0, MAX_PARTS - 1, default=0)
@@ -299,7 +300,9 @@ def _with_real_type(eviction: NodeEviction, fields: Fields) -> AdminDocument:
 
 def _typed_by_subject(eviction: PermanentEviction, fields: Fields, part: int, parts: int) -> AdminDocument:
     """Recognise the types whose `subject` is derived from their contents. If none matches, it really is an eviction."""
-    subject, invite, listed = eviction.subject, eviction.invite, eviction.staying
+    subject = eviction.subject
+    invite = eviction.invite
+    listed = eviction.staying
     with_token = _admin_attributes(eviction)
     with_token["token"] = read_token_summary(fields.unchecked("token"))
     if invite:

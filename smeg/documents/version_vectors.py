@@ -105,8 +105,10 @@ def read_causal_context(content: object, version: int) -> CausalContext | None:
 
 def _read_original(fields: Fields, number_limit: int) -> SettingChange:
     by, number = _read_id(fields, number_limit)
-    at, seen = fields.integer("at", 0, MAX_TIME), _read_vector(fields, number)
-    hash_, is_legacy = fields.octets("hash", PREFIX_BYTES), fields.flag("old")
+    at = fields.integer("at", 0, MAX_TIME)
+    seen = _read_vector(fields, number)
+    hash_ = fields.octets("hash", PREFIX_BYTES)
+    is_legacy = fields.flag("old")
     return SettingChange(by, number, at, seen, hash_, is_legacy, admin=fields.optional_digest("admin"))
 
 

@@ -20,10 +20,12 @@ class DryRunRulesTable:
 
     def enforce(self, targets: Targets | None) -> None:
         """Allow only `targets`, the destinations with their permitted sources. None allows everything."""
-        self._exists, self._targets = True, targets
+        self._exists = True
+        self._targets = targets
 
     def remove(self) -> None:
-        self._exists, self._targets = False, None
+        self._exists = False
+        self._targets = None
 
     def allows(self, source: Network, service: Service) -> bool:
         """Whether a source may open a connection to this host itself."""

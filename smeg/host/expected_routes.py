@@ -27,7 +27,8 @@ _INTERNET_SAMPLES = (ip_address("198.51.100.254"), ip_address("2001:db8:ffff::1"
 """Documentation addresses (RFC 5737, RFC 3849), which stand for any host on the internet. Nothing is sent to them."""
 _LOOPBACK = ip_address("127.0.0.1")
 ALWAYS_CHECKED = tuple(map(ip_network, (*_INTERNET_SAMPLES, _LOOPBACK)))
-_DNS_PORT, SAMPLE_PORT = 53, 443
+_DNS_PORT = 53
+SAMPLE_PORT = 443
 
 
 class Goal(Enum):

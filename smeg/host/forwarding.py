@@ -23,7 +23,8 @@ from smeg.model.host_setup.kernel_routing import Network
 from smeg.model.tunnels.path_state import LOOPBACK_SYSCTLS
 
 _ON = "1"
-_RP_FILTER_STRICT, _RP_FILTER_LOOSE = 1, 2
+_RP_FILTER_STRICT = 1
+_RP_FILTER_LOOSE = 2
 _ACCEPT_RA_AS_ROUTER = "2"
 
 

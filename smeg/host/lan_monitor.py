@@ -119,7 +119,8 @@ class _Subnet:
             self.silent = None if self._health.reached else probed
 
     def reset(self) -> None:
-        self._health, self.silent = _healthy(), None
+        self._health = _healthy()
+        self.silent = None
 
     def remember_hosts(self, hosts: Iterable[Address]) -> None:
         self._known_hosts = list(dict.fromkeys((*hosts, *self._known_hosts)))[:MAX_TARGETS]
@@ -157,7 +158,8 @@ class LanMonitor:
                 own_addresses[_as_offer(network)] = on_lan[0]
         self.own_addresses = own_addresses
         if not self._subnets:
-            self._rounds, self._verdict_at = {}, None
+            self._rounds = {}
+            self._verdict_at = None
             self._lan.close()
 
     def act(self, schedule: Schedule) -> None:
@@ -214,7 +216,8 @@ class LanMonitor:
 
     def _plan_round(self, network: Network, destinations: Iterable[Address]) -> _Round:
         """The neighbours to probe. None at all if a destination cannot be probed, because that one may well work."""
-        hosts, gateways = [], []
+        hosts = []
+        gateways = []
         for destination in destinations:
             next_hop = self._lan.next_hop(destination)
             if next_hop is None:
@@ -244,7 +247,8 @@ class LanMonitor:
         for network, probed in self._rounds.items():
             if network in self._subnets:
                 self._subnets[network].record(probed, answers, now)
-        self._rounds, self._verdict_at = {}, None
+        self._rounds = {}
+        self._verdict_at = None
 
 
 def _healthy() -> HealthCheck:

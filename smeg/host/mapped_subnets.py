@@ -32,7 +32,8 @@ def mapped_subnet_chains(layout: Layout) -> Chains:
     translating = [f"ct original ip daddr {mapped} dnat ip to ip daddr" for mapped in networks]
     if pairs and not layout.facts.can_rewrite_packets:
         # Fall back to plain DNAT. Published container ports still work at this host's mapped address, which is local.
-        rewriting, translating = [], [f"dnat ip prefix to ip daddr map {{ {pairs} }}"]
+        rewriting = []
+        translating = [f"dnat ip prefix to ip daddr map {{ {pairs} }}"]
     yield from _nat_chains("ranges", _SENDERS, rewriting, translating)
 
 

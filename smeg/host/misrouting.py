@@ -147,7 +147,9 @@ def _matches_other_rules(packet: Packet, facts: HostFacts) -> bool:
 
 
 def _source_problem(culprit: _Culprit, result: str, samples: Sequence[ExpectedRoute]) -> Problem:
-    rule, route, packet = culprit.rule, culprit.route, samples[0].packet
+    rule = culprit.rule
+    route = culprit.route
+    packet = samples[0].packet
     matched_source = None if rule.is_inverted else rule.source
     sender = matched_source or packet.iif or packet.source
     subjects = {each.network: each.subject for each in samples}
@@ -233,7 +235,8 @@ def _blame(kind: ProblemKind, symptom: str, packet: Packet, culprit: _Culprit | 
     ip = f"ip -{packet.destination.version}"
     if culprit is None or culprit.is_normal_default_route:
         return kind.problem(symptom, "unknown", ip=ip)
-    rule, route = culprit.rule, culprit.route
+    rule = culprit.rule
+    route = culprit.route
     # Blame the rule if it refuses the packet, or diverts it to a default route. Otherwise blame the route.
     if route is None or (route.is_default_like and not culprit.is_main_rule):
         sender = f"from {rule.source} " if rule.source and not rule.is_inverted else ""

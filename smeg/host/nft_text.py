@@ -15,7 +15,8 @@ from smeg.model.host_setup.kernel_routing import Network
 
 MESHES = '"smeg-*"'
 """The interfaces of all meshes, as a pattern in a rule."""
-REQUEST, REPLY = "ct direction original", "ct direction reply"
+REQUEST = "ct direction original"
+REPLY = "ct direction reply"
 MIDSTREAM = "tcp flags & (syn | rst) == 0"
 """Matches TCP packets that neither open nor reset a connection."""
 FAMILIES = {4: "ip", 6: "ip6"}

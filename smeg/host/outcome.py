@@ -86,7 +86,8 @@ class Outcome(Struct, frozen=True, dict=True):
 
     def exit_problems(self) -> Iterator[Problem]:
         """The problems that make `smeg-cli exit use` fail."""
-        applied, error = self.applied, self.applied.table_error
+        applied = self.applied
+        error = self.applied.table_error
         if applied.kill_switch_remains:
             message = f"the kill switch could not be removed: {error}"
             yield kinds.KILL_SWITCH_NOT_REMOVED.problem(message, nft_remedy(error))
@@ -108,7 +109,8 @@ class Outcome(Struct, frozen=True, dict=True):
             yield RESOLVER_LINK_LOCAL.problem(message)
 
     def _table_problems(self) -> Iterator[Problem]:
-        layout, error = self.layout, self.applied.table_error
+        layout = self.layout
+        error = self.applied.table_error
         needs_guard = self.plan.packet_path is not None  # Only this nftables table guards the mesh addresses.
         if error and needs_guard:
             message = f"hosts on the LAN can reach services on this host's mesh addresses: {error}"
@@ -135,7 +137,8 @@ class Outcome(Struct, frozen=True, dict=True):
 
     @cached_property
     def for_devices(self) -> list[m.DeviceServices]:
-        layout, error = self.layout, self.applied.table_error
+        layout = self.layout
+        error = self.applied.table_error
         # The DNS actor runs only for an exit node or devices. Otherwise its last problem is stale.
         dns_problem = self.dns_problem if layout.is_exit or layout.devices else None
         problem = device_dns_problem(error) if error else dns_problem

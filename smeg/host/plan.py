@@ -87,7 +87,8 @@ def without_clashes(meshes: Iterable[MeshOnHost], facts: HostFacts) -> tuple[lis
     problems by interface. A wider route is no clash (longest prefix match). A mesh with an exit node has priority."""
     addresses = (IPv4Network(each.ip) for link in facts.links for each in link.addresses if each.version == 4)
     taken = [*facts.ipv4_routes, *addresses]
-    result, clashes = [], {}
+    result = []
+    clashes = {}
     for mesh in sorted(meshes, key=lambda mesh: (not mesh.has_ipv4_exit, mesh.id)):
         if mesh.address is None:
             result.append(_without_ipv4(mesh))

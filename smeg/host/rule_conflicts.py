@@ -37,9 +37,11 @@ class RulePreemption:
         it. After giving up, the rules stay where they are, and `rule_problems` reports the conflict."""
         has_moved_too_often = len(self._moved_at) == MAX_MOVES and now < self._moved_at[0] + MOVES_SECONDS
         if diversion is None or diversion.priority - PREEMPTING_PRIORITIES < LOWEST_PRIORITY:
-            self._priority, self._has_given_up = None, False
+            self._priority = None
+            self._has_given_up = False
         elif self._priority is None or diversion.priority >= self._priority:  # It has not jumped ahead of smegmesh.
-            self._priority, self._has_given_up = diversion.priority, False
+            self._priority = diversion.priority
+            self._has_given_up = False
         elif self._has_given_up or has_moved_too_often:
             self._has_given_up = True
         else:
@@ -70,7 +72,8 @@ def rule_problems(layout: Layout) -> Iterator[Problem]:
     if problem := conflicting_vpn_problem(facts, layout.exit_families):
         yield problem
     for family, rules in facts.foreign_rules.items():
-        diversion, has_shares = rules.diversion, any(each.version == family for each in layout.remote_subnets)
+        diversion = rules.diversion
+        has_shares = any(each.version == family for each in layout.remote_subnets)
         if diversion and has_shares and diversion.priority != facts.preempted_priority.get(family):
             message = f"this host cannot reach shared subnets, because {_describe(diversion, family)}"
             yield SHARES_DIVERTED.problem(message, interface=diversion.interface)

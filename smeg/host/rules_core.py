@@ -81,7 +81,8 @@ class _CompiledAccess(Struct):
         networks = overlay_prefix(mesh_id), facts.network, exported_device_network(mesh_id)
         if self.inputs != (signed, entities, networks):
             self.inputs = signed, entities, networks
-            access, self.networks = signed.access(entities), networks
+            access = signed.access(entities)
+            self.networks = networks
             self.targets, self.senders = targets(access, own, networks), senders(access, own, networks)
 
 
@@ -115,7 +116,8 @@ class _Mesh(Struct):
     def update_facts(self, facts: MeshFacts) -> None:
         before, self.facts, self.has_facts = self.facts, facts, True
         if facts.settings is not before.settings:
-            self.is_outdated, self.paused_until = True, 0.0
+            self.is_outdated = True
+            self.paused_until = 0.0
         same_members = facts.members is before.members and before.is_valid_at(facts.wall)  # Nothing has expired.
         if not self.is_outdated:  # The members' reports (step 5) do not affect the table.
             self.is_outdated = not (same_members and differ_only_in_reports(before.annexes, facts.annexes))
@@ -217,8 +219,10 @@ class Rules(Scheduled):
     def _set_interface(self, mesh: _Mesh, interface: str, former_interface: str, now: float) -> list[Message]:
         """Record the mesh's interface. If it is new, deny all connections on it until the rules are known."""
         is_new = mesh.interface != interface
-        mesh.interface, mesh.former_interface = interface, former_interface
-        mesh.is_outdated, mesh.paused_until = True, 0.0
+        mesh.interface = interface
+        mesh.former_interface = former_interface
+        mesh.is_outdated = True
+        mesh.paused_until = 0.0
         if not is_new or not mesh.may_have_rules:
             return []
         if self._dry_run is None:
@@ -229,7 +233,9 @@ class Rules(Scheduled):
 
     def _update(self, mesh: _Mesh, interface: str, now: float) -> Iterator[Message]:
         mesh.is_outdated = False
-        signed, version, access = mesh.rules, mesh.version, mesh.access
+        signed = mesh.rules
+        version = mesh.version
+        access = mesh.access
         has_rules = signed.text is not None
         if has_rules:
             access.update(mesh.id, mesh.facts, signed, self._own)
@@ -249,7 +255,8 @@ class Rules(Scheduled):
         else:
             wanted = rules_filter(interface, allowed, self._gossip_port, former, access.networks, access.senders)
         number = next(self._sequence_numbers)
-        mesh.last_sent, mesh.loading = inputs, (number, now)
+        mesh.last_sent = inputs
+        mesh.loading = (number, now)
         mesh.expect_reply(now)
         yield m.FilterWanted(mesh.id, interface, wanted, number=number, version=version, former_interface=former)
 

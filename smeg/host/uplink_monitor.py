@@ -89,7 +89,9 @@ class UplinkMonitor:
 
     def reset(self) -> None:
         """Discard the unanswered requests so far, and consider the uplink up."""
-        self.is_down, self._unanswered_buckets, self._expires_after = False, set(), EXPIRY_SECONDS
+        self.is_down = False
+        self._unanswered_buckets = set()
+        self._expires_after = EXPIRY_SECONDS
 
     def _relevant_buckets(self, increments: Counter[str], now: float) -> set[str]:
         """The buckets with new requests. Unknown destinations count only if none is known, or the uplink is down."""

@@ -60,7 +60,8 @@ class UserspaceRoutes:
 
     def by_name(self, host: str) -> Destinations | None:
         """None unless the meshes define this name. A single label that two meshes have leads nowhere."""
-        zone, name = self._zone, tuple(host.lower().removesuffix(".").split("."))
+        zone = self._zone
+        name = tuple(host.lower().removesuffix(".").split("."))
         if "." not in host:
             meshes = [mesh for mesh in zone.started.values() if mesh.label_addresses(name[0])]
             if len(meshes) != 1:

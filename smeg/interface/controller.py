@@ -65,7 +65,8 @@ class _PlanWaits:
 
     def note_members_known(self, now: float) -> None:
         if self._is_adopting:
-            self._is_adopting, self._keep_adopted_until = False, now + KEEP_ADOPTED
+            self._is_adopting = False
+            self._keep_adopted_until = now + KEEP_ADOPTED
 
     @property
     def has_routes(self) -> bool:
@@ -221,7 +222,8 @@ class InterfaceController:
         self._interface.detach()
 
     def _apply_plan(self, now: float) -> list[Message]:
-        interface, planner = self._interface, self._planner
+        interface = self._interface
+        planner = self._planner
         self._waits.paused_until = now + min(LONGEST_PAUSE, PAUSE_PER_MEMBER * len(planner.view.members))
         interface.needs_apply = False
         relays_before = planner.relayed

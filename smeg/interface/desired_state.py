@@ -70,7 +70,8 @@ def member_peers(
     keepalive = view.keepalive if view.needs_keepalives else 0
     peers = {}
     for member, candidate in zip(neighbours, endpoints, strict=True):
-        key, wireguard = member.key, member.certified.wireguard
+        key = member.key
+        wireguard = member.certified.wireguard
         allowed = [prefix for by_neighbour in prefixes for prefix in by_neighbour.get(key, ())]
         if key in view.ipv4_addresses and _gets_ipv4_directly(view, hops, key):
             allowed.append(view.ipv4_addresses[key])
@@ -184,7 +185,8 @@ def _allowed_ips(view: View, hops: Hops, live: Sequence[_LiveRoute]) -> Iterator
             yield route.via, route.prefix
     claimed = _reserved_addresses(view) if live else set()
     for route, hop, _ in live:
-        prefix, is_in_overlay = route.prefix, route.prefix.subnet_of(overlay)
+        prefix = route.prefix
+        is_in_overlay = route.prefix.subnet_of(overlay)
         is_device = is_in_overlay and prefix.prefixlen == IPV6LENGTH and not _is_member_address(prefix, view)
         if prefix not in claimed and (is_device or not is_in_overlay):  # Within the overlay, only devices have routes.
             claimed.add(prefix)

@@ -65,7 +65,8 @@ class DeviceTunnels:
         if stale or has_new_packets:
             self._handshake_until = now + HANDSHAKE_SECONDS
         self._end_sessions({key: stats[key] for key in sorted(stale)}, now)
-        self._ended_in_epoch, self._received_bytes = self._served.standby, received
+        self._ended_in_epoch = self._served.standby
+        self._received_bytes = received
 
         before = self._last_report
         self._last_report = m.DevicesSeen(before.mesh, self._handshake_times(stats), switched)
@@ -77,7 +78,9 @@ class DeviceTunnels:
         self._interface.reset_peers(tunnels.keys() - to_handshake.keys())  # Over the rate limit: no handshake.
 
     def _handshake_times(self, stats: Mapping[bytes, PeerStats]) -> dict[bytes, int]:
-        unix_time, known, times = self._unix_time(), self._last_report.handshakes, {}
+        unix_time = self._unix_time()
+        known = self._last_report.handshakes
+        times = {}
         for key in (device.wireguard for device in self._served.clients):  # The message calls the devices `clients`.
             age = stats[key].age if key in stats else None
             if age is not None and abs(unix_time - age - known.get(key, 0)) > JITTER_SECONDS:

@@ -79,7 +79,8 @@ class Diagnoser:
 
     def _troubled(self, polled: m.TunnelsPolled) -> dict[NodeKey, bool]:
         """The troubled members that can take part in a test, each with whether it is stuck."""
-        view, relayed = self._planner.view, self._planner.relayed
+        view = self._planner.view
+        relayed = self._planner.relayed
         # If both ends have agreed on TCP because UDP's MTU is too low, the cause is known.
         by_tcp = (key for key in view.by_tcp if not view.state_of(key).agreement.is_udp_mtu_low)
         hole_punched = view.direct_candidates  # Such a path is given up when it fails, and not tested.
@@ -113,7 +114,8 @@ class Diagnoser:
                 self.initiator.receive_step(key, step, now)
 
     def _send_handshake(self, test: HandshakeTest, stats: Stats, now: float) -> None:
-        planner, wireguard = self._planner, self._wireguard_key(test.member)
+        planner = self._planner
+        wireguard = self._wireguard_key(test.member)
         try:
             # The clock gives whole seconds, and WireGuard's own handshake may have had a later time within this second.
             packet = initiation(self._interface.private_key, wireguard, self._wall() + 1, test.entropy)
@@ -130,7 +132,8 @@ class Diagnoser:
 
     def _conclude(self, test: HandshakeTest, now: float) -> None:
         key = test.member
-        is_peer, is_stuck = self._planner.view.members.is_peer(key), self.initiator.is_stuck(key)
+        is_peer = self._planner.view.members.is_peer(key)
+        is_stuck = self.initiator.is_stuck(key)
         udp_works_elsewhere = is_peer and self._udp.has_worked_since(test.troubled_since)
         observation = Observation(
             test.was_sent, test.was_answered, test.is_relayed, is_stuck, udp_works_elsewhere, self._wall()

@@ -58,7 +58,8 @@ class DirectProber:
 
     def use_answers(self) -> set[NodeKey]:
         """Use the endpoints at which members have answered a probe. Returns these members."""
-        view, answered = self._planner.view, self._probes.answered
+        view = self._planner.view
+        answered = self._probes.answered
         keys = self._planner.wireguard_keys(self.awaiting_direct_path())
         proven = {key for key, wireguard in keys.items() if wireguard in answered}
         for key in proven:
@@ -71,7 +72,8 @@ class DirectProber:
         Older versions need a handshake to prove that path. But the idle tunnel may have lost its session unnoticed, and
         the relay cannot start a new one through the client's NAT.
         """
-        planner, planned = self._planner, self._interface.planned
+        planner = self._planner
+        planned = self._interface.planned
         new = planner.wireguard_keys(planner.view.direct_candidates.keys() - self._with_candidates).values()
         self._with_candidates = set(planner.view.direct_candidates)
         if planner.view.is_client:

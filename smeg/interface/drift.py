@@ -59,7 +59,8 @@ def drifted_to_relay(view: View, relayed: Iterable[NodeKey], stats: Stats, plann
     relayed_keys = {members[key].certified.wireguard for key in relayed if key in members}
     moved = {}
     for key, tunnel in stats.items():
-        current, peer = tunnel.endpoint, planned.get(key)
+        current = tunnel.endpoint
+        peer = planned.get(key)
         # A client sends keepalives on its direct tunnels only.
         if peer is None or not peer.keepalive or key in relayed_keys:
             continue
@@ -82,7 +83,8 @@ def former_keys_at_stale_relays(view: View, stats: Stats, planned: Planned) -> C
         former = member.certified.former
         if former is None or former.wireguard not in in_use or former.wireguard not in planned:
             continue
-        current, wanted = in_use[former.wireguard], planned[former.wireguard].endpoint
+        current = in_use[former.wireguard]
+        wanted = planned[former.wireguard].endpoint
         is_stale = current not in (wanted, in_use.get(member.certified.wireguard))
         member_endpoints = (at for key, at in in_use.items() if view.members.with_wireguard(key))
         if wanted is not None and is_stale and current in member_endpoints:
@@ -116,7 +118,8 @@ def stuck_on_closed_tcp(view: View, closed: Mapping[NodeKey, int], stats: Stats,
         member = view.members.get(key)
         if member is None or view.awaits_dial_from(member):
             continue
-        tunnel, peer = stats.get(member.certified.wireguard), planned.get(member.certified.wireguard)
+        tunnel = stats.get(member.certified.wireguard)
+        peer = planned.get(member.certified.wireguard)
         if tunnel and tunnel.endpoint == Endpoint(LOCALHOST, port) and peer and peer.endpoint:
             corrections[member.certified.wireguard] = peer.endpoint
     return corrections

@@ -87,7 +87,8 @@ class FormerInterface:
             self._is_preferred = False
             self._apply(schedule.now)
         if self._to_handshake and self._interface is not None and schedule.is_due(self._handshake_at):
-            keys, self._to_handshake = self._to_handshake[:BATCH_SIZE], self._to_handshake[BATCH_SIZE:]
+            keys = self._to_handshake[:BATCH_SIZE]
+            self._to_handshake = self._to_handshake[BATCH_SIZE:]
             self._interface.send_keepalives({key: None for key in keys if self._interface.can_dial(key)})
             self._handshake_at = schedule.now + BATCH_INTERVAL
 
@@ -101,7 +102,8 @@ class FormerInterface:
 
     def close(self) -> None:
         """Remove the interface, even if only the previous daemon has opened it."""
-        self._to_remove, self._interface = self._interface or self._to_remove, None
+        self._to_remove = self._interface or self._to_remove
+        self._interface = None
         if (interface := self._to_remove) is None:
             return
         self._apply_at = inf
@@ -116,7 +118,8 @@ class FormerInterface:
             if error.problem.code not in _NOTHING_TO_REMOVE:
                 self._note_failure(error.problem, "cannot be removed")
                 return
-        self._to_remove, self.problems = None, ()
+        self._to_remove = None
+        self.problems = ()
 
     def detach(self) -> None:
         """Close the sockets to the interface, but leave it on the host."""
@@ -130,7 +133,8 @@ class FormerInterface:
     def _apply(self, now: float) -> None:
         if self._expires_at_unix <= self._wall():
             self.close()
-        interface, present = self._interface, self._present_state
+        interface = self._interface
+        present = self._present_state
         if interface is None or present is None:
             return
         try:

@@ -39,13 +39,15 @@ def former_peers(
         return changed.get(wireguard) or peers.get(wireguard)
 
     for member in filter(None, map(members.get, sorted(rekeyed))):
-        key, former = member.key, member.certified.former
+        key = member.key
+        former = member.certified.former
         if former is None or peer(former.wireguard) is not None:
             continue
         address = overlay_address(mesh, former.wireguard)
         if members.at(address) is not None:
             continue  # A member has that address now.
-        former_prefix, current_prefix = host_prefix(address), host_prefix(member.address)
+        former_prefix = host_prefix(address)
+        current_prefix = host_prefix(member.address)
         # A client's relay has the whole overlay prefix, which includes the relay's own address.
         covering_prefixes = {current_prefix, overlay_prefix(mesh)}
         current = peer(member.certified.wireguard)

@@ -125,7 +125,8 @@ class HandshakeStarter:
     def plan_applied(self, added: Iterable[bytes], wait: float, now: float) -> list[bytes]:
         """Schedule handshakes with the peers that a plan has added. `wait`: seconds that the higher key waits. Returns
         the peers with which WireGuard has started a handshake by itself."""
-        planned, relayed = self._interface.planned, self._planner.relayed_keys()
+        planned = self._interface.planned
+        relayed = self._planner.relayed_keys()
         # Idle tunnels through relays make their handshake when they are needed.
         needed = [key for key in added if key not in relayed or key in self._moved]
         for key in needed:
@@ -155,7 +156,8 @@ class HandshakeStarter:
         return keepalives + restarts
 
     def _start(self, keepalives: list[bytes], restarts: list[bytes]) -> None:
-        interface, may_have_roamed = self._interface, self._planner.view.needs_keepalives
+        interface = self._interface
+        may_have_roamed = self._planner.view.needs_keepalives
         stats = interface.read_stats() if may_have_roamed or restarts else {}
         # If WireGuard is given the endpoint that it already uses, it chooses its source address again. Otherwise
         # wireguard-go would use an address that the host has lost for another 15 s.

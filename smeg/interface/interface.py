@@ -220,7 +220,8 @@ class Interface:
         except LocalError as error:
             if error.problem.code == "device-gone":
                 # The next `apply` reads the interface, fails in the same way, and closes it.
-                self._cached, self.needs_apply = None, True
+                self._cached = None
+                self.needs_apply = True
             return None
 
     def without_peers(self) -> InterfaceState | None:
@@ -248,7 +249,8 @@ class Interface:
     def send_keepalives(self, endpoints: Mapping[bytes, Endpoint | None], restart: bool = False) -> None:
         """Make WireGuard send a keepalive to these peers, and set these endpoints. None leaves an endpoint as it is.
         `restart`: remove the peers first, so that a handshake starts at once. Then each needs an endpoint."""
-        backend, cached = self.backend, self.peers
+        backend = self.backend
+        cached = self.peers
         peers = [replace(cached[key], endpoint=endpoint) for key, endpoint in endpoints.items() if key in cached]
         if backend is None or not peers:
             return

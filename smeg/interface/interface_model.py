@@ -82,7 +82,8 @@ class InterfaceModel:
             del self._owners[prefix]
 
     def _set_peer(self, peer: WgPeer) -> None:
-        peers, owners = self._peers, self._owners
+        peers = self._peers
+        owners = self._owners
         before = peers.get(peer.public_key)
         self._release_prefixes(before)
         for prefix in peer.allowed_ips:

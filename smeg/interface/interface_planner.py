@@ -38,7 +38,8 @@ class _PeersWithKeys:
 
     def update(self, peers: Mapping[bytes, WgPeer], keys: Mapping[bytes, Secret]) -> Mapping[bytes, WgPeer]:
         changed = changed_keys(self._peers, peers) | changed_keys(self._keys, keys)
-        self._peers, self._keys = peers, keys
+        self._peers = peers
+        self._keys = keys
         # `TrackedMap.change` deletes the entries whose new value is None.
         with_keys = {key: replace(peers[key], preshared=keys[key]) for key in changed if key in peers and key in keys}
         self._with_keys = self._with_keys.change({key: with_keys.get(key) or peers.get(key) for key in changed})
@@ -82,7 +83,8 @@ class InterfacePlanner:
             case m.LivenessChanged():  # A member is `down` if its host is up without its daemon.
                 self._replan_with(replace(view, pruned=message.pruned, down=message.down))
             case m.PathsChanged():
-                self._paths, self.is_outdated = message, True
+                self._paths = message
+                self.is_outdated = True
                 self._update_states()
             case m.TunnelsPolled():
                 self._last_poll = message
@@ -108,7 +110,8 @@ class InterfacePlanner:
                 self._preshared = message
                 self.is_outdated = True
             case m.DevicesServed():
-                self._devices, self._standby = message.clients, message.standby
+                self._devices = message.clients
+                self._standby = message.standby
                 self.drop_expired()
 
     def _replan_with(self, view: View) -> None:
@@ -123,7 +126,8 @@ class InterfacePlanner:
             self._hops = replace(self._hops, relayed=TrackedMap.of(self.relayed).change(dict.fromkeys(gone)))
 
     def _update_states(self) -> None:
-        before, after = self.view, replace(self.view, states=path_states(self._paths, self.tcp, self._last_poll))
+        before = self.view
+        after = replace(self.view, states=path_states(self._paths, self.tcp, self._last_poll))
         self.view = after
         self.endpoints.keep_direct_choices(after.direct_candidates)
         # The plan depends on the peers that do not answer, on TCP, and on relays that have roamed to a new endpoint.
@@ -132,7 +136,8 @@ class InterfacePlanner:
 
     def drop_expired(self) -> None:
         """Drop what has expired: devices (`static_clients`), and the keys that members had before a key rotation."""
-        valid, view = still_valid(self._devices, self._wall()), self.view
+        valid = still_valid(self._devices, self._wall())
+        view = self.view
         served_devices = tuple(device for device in valid if device.wireguard not in self._standby)
         standby = tuple(device.wireguard for device in valid if device.wireguard in self._standby)
         rekeyed = with_valid_former_key(view.members, self._wall())
@@ -173,7 +178,8 @@ class InterfacePlanner:
     def update_plan(self, now: float) -> InterfaceState | None:
         """Compute the desired state of the interface. None while this node is not a member."""
         self.is_outdated = False
-        view, endpoints = self.view, self.endpoints
+        view = self.view
+        endpoints = self.endpoints
         moved = endpoints.take_moved(view)
         state = self._planned.update(view, moved, lambda members: endpoints.choose(members, view, now))
         if state is None:

@@ -24,14 +24,18 @@ class LatencyProber:
     def __init__(
         self, probes: PathProbes, planner: InterfacePlanner, port: SharedPort, clock: Callable[[], float]
     ) -> None:
-        self._probes, self._planner, self._port, self._clock = probes, planner, port, clock
+        self._probes = probes
+        self._planner = planner
+        self._port = port
+        self._clock = clock
         self.latencies = PeerLatencies(self._send_probe, clock)
         self._peers: set[NodeKey] = set()
         probes.take_timed_reply = self.latencies.take_reply
 
     def update(self, down: frozenset[NodeKey]) -> None:
         """Probes to a peer on TCP could keep a stale NAT mapping alive. With a single peer there is no choice."""
-        view, members = self._planner.view, self._planner.view.members
+        view = self._planner.view
+        members = self._planner.view.members
         peers: set[NodeKey] = set()
         if view.is_client and len(members.peers) > 1 and self._port.is_usable:
             peers = set(members.peers).difference(Relays(members, view.pruned, down).avoided, view.by_tcp)

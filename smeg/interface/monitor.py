@@ -232,7 +232,8 @@ class TunnelMonitor:
             self._poll_by(now + FAST_POLL)
         self._poll_fast_while_connecting(now)
         # After a move between UDP and TCP, the other end learns from a packet where to answer.
-        before, after = self._tcp_in_last_plan, planner.view.by_tcp
+        before = self._tcp_in_last_plan
+        after = planner.view.by_tcp
         moved = [key for key in {**before, **after} if before.get(key) != after.get(key)]
         self.handshakes.schedule_keepalives(planner.wireguard_keys(moved).values(), now)
         self._tcp_in_last_plan = after
@@ -264,7 +265,8 @@ class TunnelMonitor:
 
     def _poll_fast_while_connecting(self, now: float) -> None:
         """Both ends wait for the handshake of a new path, which takes only a round trip."""
-        report, by_tcp = self._reports.last_report, self._planner.view.by_tcp
+        report = self._reports.last_report
+        by_tcp = self._planner.view.by_tcp
         has_left_relay = self.handshakes.former_relays.is_monitored
         is_moving = self._prober.may_prove_direct_path(report.direct_works) or (has_left_relay and not self._is_idle)
         expects_handshake = now < self._restarted_member_until or self._devices.is_connecting(now)
@@ -311,7 +313,8 @@ class TunnelMonitor:
         return members[first].certified.wireguard, members[last].certified.wireguard
 
     def _poll(self, now: float) -> list[Message]:
-        interface, view = self._interface, self._planner.view
+        interface = self._interface
+        view = self._planner.view
         self._poll_at = now + self._interval * (IDLE_FACTOR if self._is_idle else 1)
         stats = interface.try_read_stats()
         if stats is None:
@@ -338,7 +341,8 @@ class TunnelMonitor:
             self._udp_tests.handshake_completed(now)
         polled = self._reports.evaluate(stats, interface.planned, proven, now)
         test_steps = self._diagnoser.poll(stats, polled, in_use, now)
-        udp_blocked, diagnoses = self._udp_tests.udp_blocked, self._diagnoses()
+        udp_blocked = self._udp_tests.udp_blocked
+        diagnoses = self._diagnoses()
         polled = replace(polled, udp_restored=self._udp_restored, udp_blocked=udp_blocked, diagnoses=diagnoses)
         out = [m.PeerStatsRead(self._mesh, stats), *self._reports.publish(polled), *test_steps, *devices]
         out += self._reports.publish_traffic(active)
@@ -351,7 +355,8 @@ class TunnelMonitor:
         self, stats: Stats, active: frozenset[NodeKey], in_use: frozenset[NodeKey], now: float, *, has_traffic: bool
     ) -> list[bytes]:
         """Returns the peers that have answered. `in_use`: the `active` members, and the next hops to other hosts."""
-        planner, searches = self._planner, self._searches
+        planner = self._planner
+        searches = self._searches
         is_quiet = not has_traffic and self._underlay.traffic_descriptor() is not None
         keepalives = self._interface.take_keepalive_counts()
         answered = searches.update(stats, now, planner.tunnels_to(active), keepalives, is_quiet)
@@ -367,7 +372,8 @@ class TunnelMonitor:
         return answered
 
     def _correct_drift(self, stats: Stats, now: float) -> None:
-        view, planned = self._planner.view, self._interface.planned
+        view = self._planner.view
+        planned = self._interface.planned
         corrections = self.handshakes.former_relays.poll_drifted(stats, planned, now)
         # A new relay forwards only sessions whose handshake it has seen.
         relayed = corrections.keys() & self._planner.relayed_keys() if corrections else ()
@@ -388,7 +394,8 @@ class TunnelMonitor:
             self._meter.ping_host(relay, now)
 
     def _paths_changed(self, now: float) -> None:
-        planner, by_tcp = self._planner, self._planner.view.by_tcp
+        planner = self._planner
+        by_tcp = self._planner.view.by_tcp
         self._meter.paths_changed()
         self._udp_tests.set_tcp_members(by_tcp, now)
         self._udp_restored &= by_tcp.keys()
@@ -405,11 +412,13 @@ class TunnelMonitor:
 
     def _leave_closed_ports(self, tcp: m.TcpTunnels) -> None:
         """Move the tunnels back to UDP that still send to the local port of a closed tunnel over TCP."""
-        interface, still_open = self._interface, tcp.all()
+        interface = self._interface
+        still_open = tcp.all()
         closed = {key: port for key, port in self._accepted_tcp_ports.items() if key not in still_open}
         self._accepted_tcp_ports = tcp.accepted
         if closed:
-            view, stats = self._planner.view, interface.read_stats()
+            view = self._planner.view
+            stats = interface.read_stats()
             interface.send_keepalives(drift.stuck_on_closed_tcp(view, closed, stats, interface.planned))
 
     def _decrypted_by_relays(self, keys: Iterable[NodeKey]) -> set[NodeKey]:

@@ -117,7 +117,8 @@ def _releases_first(changes: Mapping[bytes, SetPeer], present: InterfaceModel) -
     """Order the changes so that a peer gives up a prefix before another one gets it."""
     owners = ((key, present.owner(prefix)) for key, change in changes.items() for prefix in change.peer.allowed_ips)
     losing = {owner for key, owner in owners if owner != key}
-    releases, remaining = [], dict(changes)
+    releases = []
+    remaining = dict(changes)
     for key in (key for key in changes if key in losing):
         peer = changes[key].peer
         kept = tuple(prefix for prefix in peer.allowed_ips if present.owner(prefix) == key)

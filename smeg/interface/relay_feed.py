@@ -40,7 +40,8 @@ class RelayFeed:
 
     def report(self, stats: Stats, now: float) -> list[Message]:
         """`stats` were read after `now`."""
-        view, is_requested = self._planner.view, self._read_at != inf
+        view = self._planner.view
+        is_requested = self._read_at != inf
         if view.is_client and not is_requested:
             return []
         endpoints = {key: tunnel.endpoint for key, tunnel in stats.items()}

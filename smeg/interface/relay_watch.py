@@ -67,7 +67,8 @@ class RelayWatch:
         return relays.relay, relays.standby
 
     def _compare(self, relay: NodeKey, standby: NodeKey, schedule: Schedule) -> list[Message]:
-        comparer, view = self._comparer, self._planner.view
+        comparer = self._comparer
+        view = self._planner.view
         if comparer is None or (comparer.relay, comparer.standby) != (relay, standby):
             comparer = self._comparer = RelayComparer(relay, standby, self._numbers)
         if self.wanted.trial == standby:

@@ -51,7 +51,9 @@ class TunnelReports:
         now: float,
     ) -> m.TunnelsPolled:
         """Build the report, and pin new TCP endpoints. `proven` are the members that answered a hole-punching probe."""
-        planner, view, last = self._planner, self._planner.view, self.last_report
+        planner = self._planner
+        view = self._planner.view
+        last = self.last_report
         silent = planner.endpoints.silences(self._searches.silent, planner.relayed, view)
         # A tunnel that uses a relay answers. Only the probes show whether it would without the relay.
         unproven_relayed = ({*view.agreed_hops, *view.silent_peers} - proven) & planner.relayed.keys()
@@ -74,7 +76,8 @@ class TunnelReports:
 
     def _was_tested_beside_detour(self, key: NodeKey) -> bool:
         """Whether the member has a detour, and this poll can tell if the direct path works."""
-        planner, relay = self._planner, self._planner.view.agreed_hops[key]
+        planner = self._planner
+        relay = self._planner.view.agreed_hops[key]
         # Until the plan has the detour, a handshake through the relay looks like one on the direct path.
         if relay == key or key not in planner.view.members or planner.first_hop(key) != relay:
             return False
@@ -85,7 +88,8 @@ class TunnelReports:
 
     def _try_pin_tcp(self, member: Member, stats: Mapping[bytes, PeerStats]) -> bool:
         """If the member has begun to send over TCP, which needs no relay, keep that endpoint and return True."""
-        tunnel, port = stats.get(member.certified.wireguard), self._planner.tcp.accepted.get(member.key)
+        tunnel = stats.get(member.certified.wireguard)
+        port = self._planner.tcp.accepted.get(member.key)
         if tunnel is None or port is None or tunnel.endpoint != Endpoint(LOCALHOST, port):
             return False
         self._planner.endpoints.pin(member, Endpoint(LOCALHOST, port))
@@ -113,7 +117,8 @@ class TunnelReports:
 
 
 def _differs_enough(report: m.TunnelsPolled, last: m.TunnelsPolled) -> bool:
-    silent, before = report.silent, last.silent
+    silent = report.silent
+    before = last.silent
     if replace(report, silent=before) != last or silent.keys() != before.keys():
         return True
     return len(silent) <= MAX_DETAILED and any(silent[key].tried != before[key].tried for key in silent)

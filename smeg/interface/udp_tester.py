@@ -77,7 +77,8 @@ class UdpTester:
 
     def evaluate(self, stats: Mapping[bytes, PeerStats], answers: list[tuple[Endpoint, bytes]], now: float) -> None:
         """Make each member use (`pin`) the endpoint that has answered. If UDP is blocked, all tunnels are silent."""
-        view, was_blocked = self._planner.view, self._tests.udp_blocked
+        view = self._planner.view
+        was_blocked = self._tests.udp_blocked
         self._note_handshakes(stats, {source for source, _ in answers if not is_by_tcp(source)}, now)
         for endpoint, packet in answers:
             key = self._tests.receive(packet, now)

@@ -46,7 +46,9 @@ def single_peer_config(
 ) -> str:
     """The file of `export --static`. `added` is the response to `add-static`, and `plan` describes the interface of
     the device's only peer. With a DNS server, the mesh's domain in `zone` becomes the search domain."""
-    name, mesh_name, prefix = str(added.get("name")), plan["mesh"].get("name"), added.get("prefix")
+    name = str(added.get("name"))
+    mesh_name = plan["mesh"].get("name")
+    prefix = added.get("prefix")
     addresses = [f"{added.get('address')}/128"]
     networks = [str(prefix)]
     if plan.get("ipv4"):

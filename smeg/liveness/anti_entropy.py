@@ -80,7 +80,8 @@ class AntiEntropy:
     def compare(self, sender: NodeKey, beat: HeartbeatMessage, own_lag: float, now: float) -> list[Message]:
         """Compare the digests in a heartbeat. Call this before the heartbeat is recorded as a sign of life."""
         wait = repair_delay(own_lag, beat.lag)
-        same_replica, same_states = beat.root == self.replica_digest, beat.states == self._states.digest
+        same_replica = beat.root == self.replica_digest
+        same_states = beat.states == self._states.digest
         if sender in self._probes.monitored:
             repair_replica = self._replica_mismatches.record_comparison(sender, same_replica, wait, now)
             states_wait = 0.0 if self._is_new_client(sender, beat) else wait

@@ -199,7 +199,8 @@ class Heartbeat(Scheduled):
     def _receive_beats(self, senders: Sequence[NodeKey], data: bytes, arrived_at: float, now: float) -> list[Message]:
         beat = HeartbeatMessage.unpack(data)
         self._roll_call.validate_epoch(beat.epoch)
-        lag, out = self._lag_monitor.lag(now), list[Message]()
+        lag = self._lag_monitor.lag(now)
+        out = list[Message]()
         if lag and self._recipients.own_clients:
             # A heartbeat also proves that this node's link works. Unlike a pong, it never queues behind others.
             self._local_health.link_confirmed(self._lag_monitor.working_time(now))
@@ -213,7 +214,8 @@ class Heartbeat(Scheduled):
 
     def _reply_to_beat(self, sender: NodeKey, beat: HeartbeatMessage, now: float) -> list[Message]:
         out = self._dissemination.ask_to_refute(sender, now) if sender in self._states.offline else []
-        is_metered, is_outdated = self._recipients.is_metered_client(sender), beat.states != self._states.digest
+        is_metered = self._recipients.is_metered_client(sender)
+        is_outdated = beat.states != self._states.digest
         if is_metered and is_outdated and self._recipients.try_spend_on(sender, Cost.HISTORY, now):
             # A client on a metered link gets no roll call, so only these answers tell it that a member is back.
             out.append(self._epochs.send_recent_answers(sender))
@@ -228,9 +230,11 @@ class Heartbeat(Scheduled):
         return out
 
     def _set_members(self, message: m.MembersChanged, now: float) -> None:
-        before, members = self._recipients.members, message.with_hidden
+        before = self._recipients.members
+        members = message.with_hidden
         ranks = members.ranks
-        old, new = before.get(self._own), members.get(self._own)
+        old = before.get(self._own)
+        new = members.get(self._own)
         self._reports.own_endpoints = new.record.gossip if new is not None else ()
         has_moved = old is not None and new is not None and old.record.gossip != new.record.gossip
         if has_moved or members.rings is not before.rings:
@@ -279,7 +283,8 @@ class Heartbeat(Scheduled):
 
     def _recompute_recipients(self, silent_peers: frozenset[NodeKey], now: float) -> list[Message]:
         detection_times = self._reports.detection_times(self._probes.monitored, now)
-        neighbours, observers = self._recipients.neighbours, self._recipients.observers
+        neighbours = self._recipients.neighbours
+        observers = self._recipients.observers
         self._detector.update(now)
         self._recipients.update()
         if self._recipients.is_metered and self._recipients.observers != observers:
@@ -331,7 +336,9 @@ class Heartbeat(Scheduled):
         return out
 
     def _reachability(self) -> Reachability:
-        members, is_peer, monitored = self._recipients.members, self._recipients.is_peer, self._probes.monitored
+        members = self._recipients.members
+        is_peer = self._recipients.is_peer
+        monitored = self._probes.monitored
         expected_senders = members.ranks.keys if is_peer else members.peers
         if len(members) < 2 or not expected_senders:
             return Reachability.ALONE
@@ -361,7 +368,8 @@ class Heartbeat(Scheduled):
 
     def _run_heartbeat_timer(self, schedule: Schedule) -> list[Message]:
         """Send a due heartbeat to half of the observers and some clients, and half a second later to the other half."""
-        now, lag = schedule.now, self._lag_monitor.lag(schedule.now)
+        now = schedule.now
+        lag = self._lag_monitor.lag(schedule.now)
         self._beats.note_epoch(self._roll_call.epoch, now)
         if not self._beats.is_due(schedule):
             second_half = self._beats.take_second_half(schedule)
@@ -385,7 +393,8 @@ class Heartbeat(Scheduled):
 
     def _search_for_contacts(self, schedule: Schedule) -> list[Message]:
         """While half of the monitored members are silent, ping random peers to find reachable ones (contacts)."""
-        is_client, peers = not self._recipients.is_peer, self._recipients.members.peers
+        is_client = not self._recipients.is_peer
+        peers = self._recipients.members.peers
         pinged = self._isolation.take_due_pings(peers, schedule, self._hiding.hidden, is_client=is_client)
         # A client's own peers get its pings anyway if they are silent, and may be silent because they are overloaded.
         own_peers = self._probes.monitored if is_client else ()

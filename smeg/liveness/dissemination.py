@@ -201,7 +201,8 @@ class Dissemination:
         """Send the queued updates to the neighbours, unless the last flood was just now."""
         if not self._queue or now < self._flooded_at + FLOOD_EVERY:
             return []
-        queued, self._queue = self._queue.values(), {}
+        queued = self._queue.values()
+        self._queue = {}
         self._flooded_at = now
         sources = {source for _, source in queued}
         self._client_queue.update((update.member, update) for update, _ in queued)
@@ -212,7 +213,8 @@ class Dissemination:
     def _flood_clients(self, now: float) -> list[Message]:
         if now < self._clients_paused_until:
             return []
-        updates, self._client_queue = list(self._client_queue.values()), {}
+        updates = list(self._client_queue.values())
+        self._client_queue = {}
         self._clients_paused_until = now + self._recipients.flood_pause
         return self._send(self._recipients.own_clients, updates)
 

@@ -122,7 +122,8 @@ class Epochs:
 
     def enter(self, epoch: int, source: NodeKey, now: float) -> list[Message]:
         """Answer a new epoch that came from the member `source`, flood it (step 1), and set its timers."""
-        recipients, interval = self._recipients, self._roll_call.interval
+        recipients = self._recipients
+        interval = self._roll_call.interval
         self._leadership.epoch_began(epoch, now)
         self._roll_call.enter(epoch, now, on_behalf_of=self._presumed_alive(now))
         self._states.apply_answer(self._own, epoch)
@@ -133,7 +134,8 @@ class Epochs:
         until_next_epoch = self._leadership.epoch_interval(now + 2 * interval)
         if self._has_heartbeats:
             self._announce_epoch_at = now + until_next_epoch + interval
-        self._request_missing_at, self._has_requested_answers = now + REQUEST_AFTER * self._roll_call.window, False
+        self._request_missing_at = now + REQUEST_AFTER * self._roll_call.window
+        self._has_requested_answers = False
         if self._forwards(source):
             self._forward_soon(epoch, now)
             out += self._send(recipients.flood_targets(), {epoch}) + self._send_to_clients()
@@ -200,7 +202,8 @@ class Epochs:
 
     def _prune_absent(self, now: float) -> None:
         epoch = self._roll_call.take_epoch_to_check(now)
-        silent, epochs = self._roll_call.silent(epoch), range(epoch - SILENT_EPOCHS + 1, epoch + 1)
+        silent = self._roll_call.silent(epoch)
+        epochs = range(epoch - SILENT_EPOCHS + 1, epoch + 1)
         if not self._recipients.is_peer and not self._roll_call.were_answered(epochs):
             # This client reached no peer in that time, and only peers could send it the answers of other clients.
             silent = [key for key in silent if self._recipients.members.is_peer(key)]
@@ -245,7 +248,8 @@ class Epochs:
     def _reconnect(self, schedule: Schedule, hidden: frozenset[NodeKey]) -> list[Message]:
         """Send a random offline peer the newest epoch. When each half of a mesh has pruned the other, nothing else
         would bring them together. `hiding.py` dials the long-dead ephemeral peers (`hidden`), less often."""
-        offline, members = self._states.offline, self._recipients.members
+        offline = self._states.offline
+        members = self._recipients.members
         if len(offline) <= len(hidden):
             self._reconnect_at = None
         elif self._reconnect_at is None:
@@ -269,7 +273,8 @@ class Epochs:
     def _send_to_clients(self) -> list[Message]:
         """Send clients the answers to the last three epochs. A busy peer may need longer than an epoch for that, so
         the next such message replaces this one in the send queue."""
-        recipients, epoch = self._recipients, self._roll_call.epoch
+        recipients = self._recipients
+        epoch = self._roll_call.epoch
         payload = self._roll_call.message(range(epoch - SILENT_EPOCHS + 1, epoch + 1))
         return recipients.send_all(recipients.roll_call_clients(), payload, is_replaceable=True)
 

@@ -220,7 +220,8 @@ class FailureDetector:
             if key not in self._host_probes and self._own in self._observers(key):
                 self._monitored_hosts.add(key)
                 self._host_probes.start(key, now)
-        mesh, due = self._recipients.mesh, self._host_probes.take_due(now)
+        mesh = self._recipients.mesh
+        due = self._host_probes.take_due(now)
         out: list[Message] = [m.HostProbeNeeded(mesh, key) for key in due.to_probe if key in self._monitored_hosts]
         for key in due.gone:
             self._suspicions.own.pop(Suspicion(key, MemberState.DAEMON_DOWN), None)

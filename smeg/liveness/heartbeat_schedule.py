@@ -63,7 +63,8 @@ class HeartbeatSchedule:
 
     def note_epoch(self, epoch: int, now: float) -> None:
         if epoch != self._epoch:
-            self._epoch, self._epoch_began = epoch, now
+            self._epoch = epoch
+            self._epoch_began = now
 
     def is_due(self, schedule: Schedule) -> bool:
         """Whether it is time for `take_first_half`."""

@@ -74,7 +74,8 @@ class HiddenMembers:
 
     def update(self, now: float) -> None:
         """Recompute `hidden`, after the members or their states have changed."""
-        members, before = self._recipients.members.table, self._pruned_since
+        members = self._recipients.members.table
+        before = self._pruned_since
         pruned = (key for key in self._states.offline if self._states.is_pruned(key) and key in members)
         since = {key: before.get(key, now) for key in pruned if members[key].is_ephemeral and key != self._own}
         hide_times = {key: at + self._hide_after for key, at in since.items()}
@@ -139,7 +140,8 @@ class HiddenMembers:
         return [self._recipients.send(sender, payload) for payload in chunks(PayloadKind.PRUNED_EPHEMERALS, entries)]
 
     def _prune_listed(self, dead_for: Mapping[bytes, float], now: float) -> None:
-        members, last_missed = self._recipients.members, self._roll_call.epoch - 1
+        members = self._recipients.members
+        last_missed = self._roll_call.epoch - 1
         listed = [key for key in members if key[:PREFIX_BYTES] in dead_for] if dead_for else []
         for key in listed:
             if key != self._own and members[key].is_ephemeral and not self._roll_call.answered_after(key, last_missed):

@@ -54,7 +54,8 @@ class LagMonitor:
     def send_barrier(self, now: float) -> list[Message]:
         if self.awaits_barrier:
             return []
-        self._barrier_sent_at, self._paused_seconds = now, 0.0
+        self._barrier_sent_at = now
+        self._paused_seconds = 0.0
         return [m.CatchUp(self._mesh, now)]
 
     def try_finish_barrier(self, answer: m.CaughtUp, now: float) -> bool:

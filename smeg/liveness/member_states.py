@@ -236,7 +236,8 @@ class MemberStates:
     def _record_failure(self, update: StateUpdate, now: float) -> None:
         key = update.member
         before = self.failure_reports.get(key)
-        was_offline, was_down = key in self.offline, self.is_down(key)
+        was_offline = key in self.offline
+        was_down = self.is_down(key)
         self.failure_reports[key] = update
         self.digest ^= update.digest() ^ (before.digest() if before is not None else 0)
         was_reported_dead = before is not None and before.state is MemberState.DEAD

@@ -66,7 +66,8 @@ class MonitoredMember(Struct, eq=False):
             if self.waiting_since is None:
                 self.waiting_since = self.last_seen
         elif self.is_primary and not is_primary and now < self.ping_at:
-            self.waiting_since, self.pings = None, 0
+            self.waiting_since = None
+            self.pings = 0
         self.is_primary = is_primary
 
     def reset(self, now: float) -> None:
@@ -84,7 +85,8 @@ class MonitoredMember(Struct, eq=False):
 
     def is_fresh(self, arrived_at: float, now: float) -> bool:
         """Whether a message is a new sign of life. One that has waited in a queue may be older than the last one."""
-        has_not_waited, is_in_grace_period = arrived_at == now, self.last_seen > now
+        has_not_waited = arrived_at == now
+        is_in_grace_period = self.last_seen > now
         return has_not_waited or is_in_grace_period or arrived_at > self.last_seen + ARRIVAL_PRECISION
 
     def count_ping(self, sent_until: float) -> None:

@@ -90,7 +90,8 @@ class Probes:
 
     def _is_orphan(self, key: NodeKey, members: Members, now: float) -> bool:
         """Whether this is a client that has just lost all its peers, in a mesh with many clients."""
-        rings, offline = members.rings, self._states.offline
+        rings = members.rings
+        offline = self._states.offline
         if not offline or len(rings.clients) <= FEW_MONITORED or rings.is_peer(key):
             return False
         return all(peer in offline for peer in rings.observers(key, self._states.long_offline(now)))

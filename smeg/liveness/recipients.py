@@ -64,7 +64,9 @@ class Recipients:
         self._replied_at.pop(key, None)
 
     def update(self) -> None:
-        rings, offline, own = self.members.rings, self._states.offline, self._own
+        rings = self.members.rings
+        offline = self._states.offline
+        own = self._own
         self.own_clients = tuple(rings.clients_of(own, offline)) if self.is_peer else ()
         self._metered_clients = self.members.metered.intersection(self.own_clients)
         self.observers = tuple(rings.observers(own, offline))

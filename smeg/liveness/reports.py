@@ -70,7 +70,8 @@ class LivenessReports:
 
     def woke_up(self, now: float = -inf) -> None:
         self._backlog_until = now + BACKLOG_AFTER_WAKE_UP
-        self._epoch_at_wakeup, self._down = self._roll_call.epoch, frozenset()
+        self._epoch_at_wakeup = self._roll_call.epoch
+        self._down = frozenset()
 
     def report_isolation(self, others: Reachability, schedule: Schedule) -> list[Message]:
         """Report when this node stops hearing any member, and when it hears a member again."""
@@ -96,7 +97,8 @@ class LivenessReports:
         self, leader: NodeKey | None, silent_peers: frozenset[NodeKey], hidden: frozenset[NodeKey]
     ) -> list[Message]:
         """`silent_peers`: on a client, its own peers that have timed out. `hidden`: long-dead ephemeral members."""
-        pruned, down = self._states.pruned, interned(self._states.down)
+        pruned = self._states.pruned
+        down = interned(self._states.down)
         timed_out = interned(silent_peers - pruned - down)
         if pruned != self._pruned:
             still_unseen = self._unseen & pruned
@@ -104,7 +106,8 @@ class LivenessReports:
             newly_lost = pruned - self._pruned - self._down
             newly_unseen = {key for key in newly_lost if not self._roll_call.answered_after(key, self._epoch_at_wakeup)}
             self._unseen = interned(still_unseen | newly_unseen)
-        self._pruned, self._down = pruned, down
+        self._pruned = pruned
+        self._down = down
         return [m.LivenessChanged(self._mesh, leader, pruned, down, timed_out, hidden=hidden, unseen=self._unseen)]
 
     def detection_times(self, monitored: Mapping[NodeKey, MonitoredMember], now: float) -> list[Message]:

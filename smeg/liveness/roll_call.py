@@ -201,7 +201,8 @@ class RollCall:
 
     def add_answer(self, sender: NodeKey, epoch: int) -> list[tuple[int, int]]:
         """Count a member as having answered the epoch that it is in, whatever its list. Returns the same as `merge`."""
-        rank, known = self.ranks.rank(sender), self._epochs.get(epoch)
+        rank = self.ranks.rank(sender)
+        known = self._epochs.get(epoch)
         if rank is None or known is None or known.answered >> rank & 1:
             return []
         known.answered |= 1 << rank

@@ -130,7 +130,8 @@ class OwnAnnexes:
         assert self._writer is not None and advertised is not None
         self.has_changes = False
         bodies = {label: body for label, body in self._bodies.items() if body} | non_route_bodies(advertised)
-        routes, certificates_of_bridges = advertised.advertisements, advertised.foreign_proofs
+        routes = advertised.advertisements
+        certificates_of_bridges = advertised.foreign_proofs
         chosen = select_advertisements(self._mesh, routes, certificates_of_bridges, MAX_LIVE_ANNEXES - len(bodies))
         self._routes_left_out = chosen.left_out
         bodies |= bodies_of_advertisements(self._mesh, chosen.advertisements, chosen.foreign_proofs, self._identity)
@@ -197,7 +198,8 @@ class AnnexWriter:
         return tuple(documents)
 
     def _sign(self, label: str, body: bytes) -> bytes:
-        node, counter = self._record.certified.node, self._record.next_counter()
+        node = self._record.certified.node
+        counter = self._record.next_counter()
         document = seal_annex(self._mesh, node, label, counter, body, self._identity)
         self._newest[label] = read_annex(document)
         return document.raw

@@ -197,7 +197,8 @@ class Committer:
     def _postpone(self, pending: _PendingChange, problem: Problem) -> list[Message]:
         """Keep a failed change for `act` to retry, and report the error to the waiting users now."""
         waiting = [*pending.replies, *self._take_replies_after_annexes()]
-        pending.replies, pending.failure = [], problem
+        pending.replies = []
+        pending.failure = problem
         error = replace(problem, hint=f"{problem.hint}; smeg-node then completes this by itself")
         saved = self._saved_requests
         return [reply if reply.request_id in saved else m.Reply(reply.request_id, problem=error) for reply in waiting]

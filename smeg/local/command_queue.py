@@ -66,7 +66,9 @@ class CommandQueue:
             return [m.Reply(request.request_id, problem=error.problem)]
 
     def _run(self, request: m.Request, now: float) -> list[Message]:
-        behaviours, lifecycle, committer = self._behaviours, self._context.lifecycle, self._context.committer
+        behaviours = self._behaviours
+        lifecycle = self._context.lifecycle
+        committer = self._context.committer
         if not lifecycle.active:
             raise LocalError("mesh-not-ready", f"{committer.stored.name} is {lifecycle.state.value}", "try again soon")
         command = find(request.command, request.arguments)

@@ -61,7 +61,8 @@ class ContactAttempts:
         self._discovered.add(contact.curve)
         self._contacts.insert(self._index + 1 if has_to_wait else self._index, contact)
         if not has_to_wait:
-            self._send_at, self._next_contact_at = now, now + CONTACT_TIMEOUT
+            self._send_at = now
+            self._next_contact_at = now + CONTACT_TIMEOUT
             self._give_up_at = min(self._give_up_limit, max(self._give_up_at, self._next_contact_at))
 
     def poll_send(self, schedule: Schedule) -> bool:

@@ -272,7 +272,8 @@ class Mesh(Scheduled):
 
     def _final_leave(self, result: JoinResult) -> tuple[bytes, ...]:
         """Repeat the leave from an earlier membership with a higher serial, so that no backup can revive that one."""
-        leave, context = result.earlier_leave, self._context
+        leave = result.earlier_leave
+        context = self._context
         if leave is None or result.certified.serial <= leave.serial + 1 or result.certified.grant.ephemeral:
             return ()
         serial = result.certified.serial - 1
@@ -288,7 +289,8 @@ class Mesh(Scheduled):
         self._lifecycle.enter(State.SAVING)
         self._behaviours.presence.begin(now)  # Puts into the record when this node last saw other members.
         self._behaviours.role.update_record()
-        writer, stored = self._publisher.writer, self._committer.stored
+        writer = self._publisher.writer
+        stored = self._committer.stored
         # After a restore from a backup, signing is paused until this node has learned its newest record from others.
         may_sign = writer.record is None or not self._publisher.is_recovering
         is_record_new = may_sign and writer.sign_if_changed() is not None
@@ -327,7 +329,8 @@ class Mesh(Scheduled):
         self._behaviours.key_rotation.publish_request()
         stored = self._committer.stored
         ephemeral = self._publisher.certified.grant.ephemeral
-        address, known_at = str(self._publisher.address), self._behaviours.known_endpoints.endpoints
+        address = str(self._publisher.address)
+        known_at = self._behaviours.known_endpoints.endpoints
         joined_at = now if self._origin is Origin.JOINED else None
         started = m.MeshStarted(stored.id, stored.name, address, stored.interface, ephemeral, known_at, joined_at)
         return [started, m.OwnCertificates(stored.id, stored.admission), *self._behaviours.devices.announce()]

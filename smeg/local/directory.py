@@ -72,12 +72,16 @@ class MemberDirectory:
         match message:
             case m.MembersChanged():
                 self.former_members.remember(self.members, message.gone)
-                self.members, self.with_hidden = message.members, message.with_hidden
-                self._membership, self.quarantined = message, message.quarantined
-                self.forgotten, self.past_end = message.forgotten, message.past_end
+                self.members = message.members
+                self.with_hidden = message.with_hidden
+                self._membership = message
+                self.quarantined = message.quarantined
+                self.forgotten = message.forgotten
+                self.past_end = message.past_end
                 self.is_catching_up = message.initial_sync.is_awaited
             case m.AuthorityChanged():
-                self.issuers, self.void_invites = message.issuers, message.void_invites
+                self.issuers = message.issuers
+                self.void_invites = message.void_invites
                 self.admins = message.admins
                 self._authority = message
             case m.FactsChanged():

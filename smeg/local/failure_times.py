@@ -82,7 +82,8 @@ class FailureTimes(Behaviour):
         return [m.DeadSinceChanged(self._context.mesh, directory.dead_since, frozenset(self._observed))]
 
     def _save(self, now: float) -> None:
-        directory, committer = self._directory, self._context.committer
+        directory = self._directory
+        committer = self._context.committer
         times = directory.dead_before_start | {node[:PREFIX_BYTES]: at for node, at in directory.dead_since.items()}
         oldest_first = sorted(times, key=lambda prefix: (times[prefix], prefix))[:MAX_SAVED]
         saved = tuple((prefix, times[prefix]) for prefix in oldest_first)

@@ -106,10 +106,13 @@ class JoinHandshake:
         self._earlier_leave: Leave | None = None
 
     def _new_certificate(self) -> Document:
-        keys, token = self._keys, self._token
+        keys = self._keys
+        token = self._token
         proof = prove_keys(token.mesh, keys.node, keys.wireguard, keys.curve)
-        wireguard, curve = x25519_public(keys.wireguard), x25519_public(keys.curve)
-        serial, grant = self._serials.current, self._grant
+        wireguard = x25519_public(keys.wireguard)
+        curve = x25519_public(keys.curve)
+        serial = self._serials.current
+        grant = self._grant
         return certify_node(token.invite.document, token.seed, keys.node, wireguard, curve, serial, grant, proof)
 
     def poll(self, schedule: Schedule) -> list[Message]:
@@ -126,7 +129,8 @@ class JoinHandshake:
             self._attempts.add_discovered(found, now)
 
     def _send_request(self, contact: Contact, now: float) -> list[Message]:
-        token, certificate = self._token, self.certificate.raw
+        token = self._token
+        certificate = self.certificate.raw
         try:
             proof = possession_proof(self._keys.wireguard, contact.curve, certificate)
         except RemoteError:

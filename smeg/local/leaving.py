@@ -79,13 +79,17 @@ class LeaveCommands:
     @method_handles(REMOVAL_LOSSES)
     def list_losses(self, arguments: LossesRequest) -> Change[Losses]:
         """List what the mesh would lose with the member `node`, or else with this node."""
-        directory, authority, name = self._context.directory, self._context.authority, arguments.get("node")
+        directory = self._context.directory
+        authority = self._context.authority
+        name = arguments.get("node")
         if name is None:
             own = directory.all_members().get(directory.own)
-            losses, removed = [*_losses(directory, authority, own), *self._lost_offers()], [own] if own else []
+            losses = [*_losses(directory, authority, own), *self._lost_offers()]
+            removed = [own] if own else []
             losses += name_handovers(directory, {directory.own: None})
         elif undo := arguments.get("undo"):
-            losses, removed = [], removed_by_undo(self._context, name, undo) if authority.is_admin() else []
+            losses = []
+            removed = removed_by_undo(self._context, name, undo) if authority.is_admin() else []
         else:
             target = _removal_target(directory, authority, name)
             losses = _losses(directory, authority, target)
@@ -115,7 +119,8 @@ def _losses(directory: MemberDirectory, authority: Authority, target: Member | N
     """The warnings if the mesh would lose its last admin or its root key with `target`."""
     if target is None or all(key == target.key for key in directory.all_members()):
         return []
-    name, mesh = target.record.name, directory.mesh_name
+    name = target.record.name
+    mesh = directory.mesh_name
     losses = []
     if directory.admin_nodes() == [target.key]:
         message = f"{name} is the only admin of {mesh}: nobody could invite or evict any more"

@@ -67,7 +67,8 @@ def find_node(directory: MemberDirectory, text: str) -> NodeKey:
 
 def find_node_or_device(context: MeshContext, text: str) -> NodeKey | FoundDevice:
     """Like `find_node`, but the text may also name a device. Raises `LocalError`."""
-    directory, inventory = context.directory, context.inventory
+    directory = context.directory
+    inventory = context.inventory
     devices = list(inventory.device_candidates())
     candidates: list[Candidate[_Match]] = [*_named_nodes(directory, inventory), *devices]
     found = NameResolver(candidates).meanings(text)
@@ -82,7 +83,9 @@ def find_node_or_device(context: MeshContext, text: str) -> NodeKey | FoundDevic
 @handles(IDENTIFY)
 def identify(context: MeshContext, arguments: IdentifyRequest) -> Change[IdPrefixMatch]:
     """Say which other node a text matches by id prefix, for the user to confirm. None if a name or device matches."""
-    directory, inventory, text = context.directory, context.inventory, arguments["node"]
+    directory = context.directory
+    inventory = context.inventory
+    text = arguments["node"]
     node = find_node_or_device(context, text) if arguments.get("devices") else find_node(directory, text)
     if isinstance(node, FoundDevice) or node == directory.own or _has_name(inventory, node, text):
         return Change(response={"by_prefix": None})
@@ -182,7 +185,8 @@ def resolved_tags(context: MeshContext, arguments: Mapping[str, Any]) -> frozens
     found = requested_tags(arguments)
     if not (text := arguments.get("owner")):
         return found
-    id_, known = owners.owner_tag(text), dict(sorted(context.inventory.owners(context.wall())))
+    id_ = owners.owner_tag(text)
+    known = dict(sorted(context.inventory.owners(context.wall())))
     namesakes = [each for each, name in known.items() if owners.NAMED + name == id_]
     if arguments.get("revoke"):
         return found if owners.is_owner_id(text) else found.union(namesakes)

@@ -123,7 +123,8 @@ class Publisher:
 
     def _check_name(self, schedule: Schedule) -> None:
         """List in the record the members that had this node's name first."""
-        directory, name = self._directory, self.writer.wanted.name
+        directory = self._directory
+        name = self.writer.wanted.name
         holders = self._name_check.poll(name, directory.members, schedule, directory.is_catching_up, directory.absent)
         if holders is not None:
             self.writer.set_earlier_holders(holders)
@@ -185,7 +186,8 @@ class ConflictBackoff:
         self.paused_until = now + self._backoff.failed(now)
 
     def clear(self) -> None:
-        self._last_conflict_at, self.paused_until = None, 0.0
+        self._last_conflict_at = None
+        self.paused_until = 0.0
 
     def act(self, schedule: Schedule) -> None:
         if self._last_conflict_at is not None and schedule.is_due(self._last_conflict_at + ALARM_DURATION):

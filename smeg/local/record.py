@@ -116,7 +116,8 @@ class OwnRecordWriter:
     def sign_if_changed(self) -> Document | None:
         if not self.has_changes():
             return None
-        credential, node = self.certified.credential, self.certified.node
+        credential = self.certified.credential
+        node = self.certified.node
         self._written = (self.wanted, credential)
         document = seal_record(self._mesh, self.wanted, self.next_counter(), credential, self._identity, node)
         self.record = read_record(document)

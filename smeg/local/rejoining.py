@@ -25,9 +25,12 @@ def join_again(
     """Handle a token for a mesh that this node is already in. Its contacts reconnect a node that has lost all members.
     A short code was redeemed at a working endpoint (`given_at`, `Contact.found`), so that contact is saved."""
     alarms.check_member()  # Raises `LocalError` if the membership is no longer valid, as after its expiry.
-    stored, publisher, arguments = context.committer.stored, context.publisher, request.arguments
+    stored = context.committer.stored
+    publisher = context.publisher
+    arguments = request.arguments
     token = read_token(str(arguments.get("token", "")), str(arguments.get("given_at", "")))
-    held, grant = publisher.certified.grant, token.invite.grant
+    held = publisher.certified.grant
+    grant = token.invite.grant
     requested = grant if grant.role is held.role else role.wanted_grant(grant)  # A client does not ask to be a peer.
     _check_same_permissions(stored.name, held, requested)
     out = introduce(stored, publisher.record, token.contacts)  # Sends them this node's record, and requests all others.
@@ -84,7 +87,8 @@ class RejoinIfForgotten(Behaviour):
     def act(self, schedule: Schedule) -> list[Message]:
         if not self._was_forgotten:
             return []
-        directory, publisher = self._context.directory, self._context.publisher
+        directory = self._context.directory
+        publisher = self._context.publisher
         if (forgotten := directory.forgotten.get(directory.own)) is not None:
             # Sign a new record first. It can be presented only once the directory lists this node again.
             publisher.writer.supersede(forgotten.record)

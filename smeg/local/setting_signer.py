@@ -80,7 +80,9 @@ class SettingSigner:
     def sign_for_token(self, name: str, value: bytes, token: TokenSummary) -> tuple[bytes, ...]:
         """Sign the only version of a setting for a new invitation token. Both are garbage-collected together."""
         admin, secret = self._authority.admin()
-        mesh, by, at = self._mesh, admin.document, self.mesh_time()
+        mesh = self._mesh
+        by = admin.document
+        at = self.mesh_time()
         signed = seal_setting(mesh, name, 1, value, by, secret, at=at, causal_context=CausalContext(), token=token)
         return tuple(document.raw for document in signed)
 

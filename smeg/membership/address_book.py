@@ -191,7 +191,8 @@ class AddressBook:
 
     def authorise(self, curve: bytes, mesh: str, channel_id: bytes, payload: bytes) -> m.Received:
         """Authorise and wrap a payload from the connection with the key `curve`. Raises `RemoteError`."""
-        sender, channel = self.holder(mesh, curve), _CHANNELS.get(channel_id)
+        sender = self.holder(mesh, curve)
+        channel = _CHANNELS.get(channel_id)
         if sender is None and not MESH_ID.match(mesh):
             raise RemoteError("malformed", "the gossip message names no mesh")
         if channel is None:

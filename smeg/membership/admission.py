@@ -109,7 +109,8 @@ class Admission:
         revoked: its holder needs the chain to authenticate the refusal.
         """
         raw_admin, raw_invite, proof = expect(request, None, None, None)  # Three items of any size.
-        admin, invite = self._verifier.read(raw_admin), self._verifier.read(raw_invite)
+        admin = self._verifier.read(raw_admin)
+        invite = self._verifier.read(raw_invite)
         if not isinstance(admin, AdminCertificate) or not isinstance(invite, InviteCertificate):
             raise RemoteError("malformed", "the request has no invitation")
         if not verify(invite.key, proof, token_proof_message(curve, x25519_public(self._own_curve_secret))):
@@ -181,7 +182,8 @@ class Admission:
             raise RemoteError("key-taken", "another member has this WireGuard or CURVE key")
 
     def _check_token(self, certificate: NodeCertificate, invite: InviteCertificate) -> None:
-        wall, created_at = self._wall(), invite.serial
+        wall = self._wall()
+        created_at = invite.serial
         if wall < created_at - MAX_CLOCK_LAG:
             message = "the clock of the node that was asked is behind, so it cannot tell whether this token has expired"
             raise RemoteError("no-authority", message, "ask another member, or set that clock")

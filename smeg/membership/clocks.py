@@ -85,7 +85,8 @@ class Clocks:
             return
         if self._was_clock_set(wall, now):
             self._wall_at_zero = wall - now
-            self._samples, self.problem = {}, None
+            self._samples = {}
+            self.problem = None
         self._samples.pop(sender, None)
         self._samples[sender] = _Sample(now, wall - theirs)
         newest = list(self._samples.items())[-MAX_SAMPLES:]
@@ -97,7 +98,8 @@ class Clocks:
         if not self._samples or self._was_clock_set(wall, now):
             return ClockOffset()
         offsets = [0, *(each.ahead if abs(each.ahead) > IGNORED_ERROR else 0 for each in self._samples.values())]
-        low, high = median_low(offsets), median_high(offsets)
+        low = median_low(offsets)
+        high = median_high(offsets)
         is_checked = high - low <= TOLERATED_SKEW_SECONDS or len(self._samples) >= min(other_members, MAX_SAMPLES)
         return ClockOffset(_median_nearest_zero(offsets), high, is_checked)
 

@@ -131,7 +131,8 @@ class Membership(Scheduled):
                 self._admission.credential = credential  # The hash of the certificate that admitted this node.
                 self._recovery.request_manifest_save()
             case m.LivenessChanged():
-                self._offline, self._snapshots.hidden = message.offline, message.hidden
+                self._offline = message.offline
+                self._snapshots.hidden = message.hidden
                 self._rounds.changed_at = now
             case m.OverloadChanged():
                 self._is_overloaded = message.is_overloaded
@@ -190,7 +191,8 @@ class Membership(Scheduled):
             out.append(m.DateChanged(self._mesh))
         if not self._transfer.initial_sync.is_awaited:
             out += self._gc.poll(self._offline, now)
-        members, hidden = self._snapshots.members, self._snapshots.hidden
+        members = self._snapshots.members
+        hidden = self._snapshots.hidden
         return out + self._rounds.begin_round(members, self._offline, self._wall(), now, hidden)
 
     def _publish(self, message: m.Publish, now: float) -> list[Message]:
@@ -248,7 +250,8 @@ class Membership(Scheduled):
         self, message: m.Received, part: PartHeader | None, items: list[bytes], now: float
     ) -> list[Message]:
         """Accept a part of a state transfer. It is not gossiped, because the neighbours already have it."""
-        transfer, curve_key = self._transfer, message.curve
+        transfer = self._transfer
+        curve_key = message.curve
         self._bursts.expedite()
         out: list[Message] = []
         if transfer.may_contain_former_members(part) and not transfer.may_lack_removals:
@@ -303,7 +306,8 @@ class Membership(Scheduled):
 
     def _send_rumours(self, schedule: Schedule) -> list[Message]:
         out: list[Message] = []
-        members, own = self._snapshots.members, self._own
+        members = self._snapshots.members
+        own = self._own
         if schedule.is_due(self._peer_rumours.due_at):
             out += self._peer_rumours.send(members.rings.neighbouring_peers(own, self._offline), schedule.now)
         if schedule.is_due(self._client_rumours.due_at):
@@ -331,7 +335,8 @@ class Membership(Scheduled):
     def _receive_introduction(self, message: m.Received, items: list[bytes], now: float) -> list[Message]:
         """A node presents its replica's digest, its certificates and, last, its record. Send it what it lacks."""
         digest, *documents = items[: introductions.MAX_INTRODUCTION_ITEMS]
-        sender, store = message.sender, self.store
+        sender = message.sender
+        store = self.store
         known = store.roster.members.get(sender) if sender is not None else None
         if known is not None and digest != EMPTY and documents[-1:] == [known.record.raw]:
             # The member has opened a repair in the same round, unless it takes one of the two nodes for expired.

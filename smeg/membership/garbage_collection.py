@@ -83,7 +83,8 @@ class GarbageCollector:
     def _is_trusted_signer(self, node: NodeKey, time: int) -> bool:
         """Whether a node's tally is trusted: it is or was a peer, was not evicted, and its admission is not void,
         whether by a revocation ("orphaned") or by the overuse of its token ("quarantined")."""
-        certified, roster = self._roster.certified(node), self._roster
+        certified = self._roster.certified(node)
+        roster = self._roster
         if certified is None or certified.role is not Role.PEER or roster.removals.is_orphaned(certified):
             return False
         return not roster.is_evicted(certified) and roster.verdict(node, time) is not Verdict.QUARANTINED

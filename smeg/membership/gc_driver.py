@@ -75,7 +75,8 @@ class GcDriver:
 
     def follow_horizon(self, now: float, force: bool) -> StoreChanges | None:
         """Update the horizon if tallies have changed or `force` is set. Returns what was dropped if it has moved."""
-        store, gc = self._store, self._gc
+        store = self._store
+        gc = self._gc
         inputs = gc.published, store.roster.members.has_member_without_gc
         if not (gc.published or gc.tallies) or (inputs == self._last_horizon_inputs and not force):
             return None
@@ -139,7 +140,8 @@ class GcDriver:
 
     def _poll_tally(self, own: Member, offline: frozenset[NodeKey], now: float) -> bytes | None:
         """The new value for the `tally` field of this node's record, or None if it needs no change now."""
-        members, offset = self._store.roster.members, self._clock_offset(now)
+        members = self._store.roster.members
+        offset = self._clock_offset(now)
         is_member_peer = own.role is Role.PEER and self._own in members
         if not is_member_peer or members.has_member_without_gc or not offset.is_checked:
             return None

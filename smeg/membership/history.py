@@ -83,7 +83,8 @@ def _admin_entry(store: DocumentStore, document: AdminDocument) -> HistoryEntry 
         case InviteRevocation():
             invite = store.chain.invitation(document.invite)
             detail = "it had expired" if invite is not None and is_expiry(document, invite) else ""
-            token, is_dropped_with_token = document.invite[:PREFIX_BYTES], document.token is not None
+            token = document.invite[:PREFIX_BYTES]
+            is_dropped_with_token = document.token is not None
             return entry(what=HistoryEvent.TOKEN_CANCELLED, about=token, detail=detail, ephemeral=is_dropped_with_token)
         case NodeEviction() if type(document) is NodeEviction:  # Its subclass is for copies of evictions.
             return entry(what=HistoryEvent.EVICTED, about=document.node, detail=document.reason)

@@ -23,7 +23,8 @@ _ONE_COMMAND_SECONDS = 5
 class Subjects:
     def __init__(self, store: DocumentStore, history: Sequence[HistoryEntry], names: Mapping[bytes, str]) -> None:
         """`history` has the oldest entry first. `names` are those of nodes and admins."""
-        self._store, self._names = store, names
+        self._store = store
+        self._names = names
         self._devices = {each.device: each.device_name for each in history if each.device_name}
         if any(each.device for each in history):
             listed = (device for annexes in store.replica.annexes.values() for device in published_devices(annexes))
@@ -48,7 +49,8 @@ class Subjects:
 
     def _invitation_of(self, node: NodeKey) -> str:
         """The signer of an admission may be a peer, or the admin that has renewed the certificate since."""
-        chain, certified = self._store.chain, self._store.roster.certified(node)
+        chain = self._store.chain
+        certified = self._store.roster.certified(node)
         invitation = chain.invitation(certified.joined_with) if certified and certified.joined_with else None
         if invitation is None or (admin := chain.issuer(invitation.issuer)) is None:
             return ""

@@ -53,7 +53,8 @@ class IntroductionResponder:
         self, curve: bytes, digest: bytes, documents: list[bytes], changes: StoreChanges, now: float, *, is_new: bool
     ) -> list[bytes]:
         """Call this after the store has accepted `documents`. `is_new` is whether their sender was unknown before."""
-        store, limits = self._store, self._limits
+        store = self._store
+        limits = self._limits
         records = current_records(store, documents)
         payloads = proof_of_removal(store, records, curve, self._wall())
         if changes.has_refused_collected_record:  # The sender has been garbage-collected.
@@ -66,7 +67,8 @@ class IntroductionResponder:
         return payloads
 
     def _full_state_for(self, member: Member, now: float) -> list[bytes]:
-        curve, limits = member.certified.curve, self._limits
+        curve = member.certified.curve
+        limits = self._limits
         if state := limits.answer(curve, lambda: self._transfer.payloads_for(member), now):
             return state
         # The full state is over the limit. Send the IPv4 addresses in use, so that the member can choose its own.

@@ -58,5 +58,6 @@ class BurstDetector:
         if schedule.now < waits_until and not self._is_announcement_urgent:
             schedule.wake_at(waits_until)
             return False
-        self._announced_at, self._is_announcement_urgent = schedule.now, False
+        self._announced_at = schedule.now
+        self._is_announcement_urgent = False
         return True

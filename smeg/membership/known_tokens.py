@@ -68,7 +68,8 @@ def use_counts(authority: m.AuthorityChanged) -> dict[bytes, int]:
 
 
 def known_tokens(authority: m.AuthorityChanged, settings: SettingsInForce) -> dict[bytes, KnownToken]:
-    found, counts = {}, use_counts(authority)
+    found = {}
+    counts = use_counts(authority)
     for key, each in authority.issuers.items():
         if isinstance(each, InviteCertificate):
             its_tags = tags.tags_of_token(each, settings.merged_states)

@@ -28,7 +28,9 @@ class MemberLimits:
 
     def copy_from(self, other: MemberLimits) -> None:
         """Start from the state of another object: see `DocumentStore.fork`."""
-        self._holders, self._documents, self._limits = other._holders, other._documents, other._limits
+        self._holders = other._holders
+        self._documents = other._documents
+        self._limits = other._limits
 
     def update(self, changed: Iterable[_StorageKey]) -> set[NodeKey]:
         """Process the documents under these storage keys. Returns the nodes whose limits may have changed."""
@@ -45,7 +47,8 @@ class MemberLimits:
             return None
         documents = tuple(each for each in self._documents.get(holder, ()) if each.node != key)
         if isinstance(document, SettingPart):
-            documents, self._holders = (*documents, document), self._holders.set(key, holder)
+            documents = (*documents, document)
+            self._holders = self._holders.set(key, holder)
         else:
             self._holders = self._holders.delete(key)
         if documents:

@@ -86,7 +86,8 @@ class NameConflictCheck:
         """Run a check if one is due, and return the earlier holders for this node's record; otherwise None.
         `is_catching_up` is true during the initial sync. `absent` gives the former members that may come back."""
         if self._name != name:
-            self._name, self._nodes_before_name = name, None
+            self._name = name
+            self._nodes_before_name = None
             self._check_times = [schedule.now + delay for delay in CHECK_DELAYS]
         last_check_must_wait = is_catching_up and len(self._check_times) == 1
         if not self._check_times or last_check_must_wait:

@@ -90,7 +90,8 @@ class Recovery:
 
     def request_manifest_save(self) -> None:
         """Make the next `update` save the manifest. Until the first request, the mesh may have no folder to save in."""
-        self._may_save, self._saved = True, None
+        self._may_save = True
+        self._saved = None
 
     def _recompute(self) -> None:
         """If the admin documents have changed, recompute the loss, and tell anti-entropy whether there is one."""
@@ -132,7 +133,8 @@ class Recovery:
         return Loss(tuple(each for each in Topic if each in lost), denies_all, self._manifest.was_lost and not lost)
 
     def _is_missing(self, entry: ManifestEntry) -> bool:
-        replica, key = self._store.replica, NodeKey(entry.key)
+        replica = self._store.replica
+        key = NodeKey(entry.key)
         # A fallback is stored but inactive, because it was replaced or its admin was removed. So it is not lost.
         found = (documents[key] for documents in (replica.admin_documents, replica.fallbacks) if key in documents)
         is_of_expired_unused_token = entry.token in self._store.roster.removals.retired
@@ -187,7 +189,8 @@ class Recovery:
         return m.SaveManifest(self._store.mesh, self._manifest, m.Reply(request_id, result))
 
     def _set_manifest(self, manifest: Manifest) -> None:
-        self._manifest, self._computed_for = manifest, None
+        self._manifest = manifest
+        self._computed_for = None
         self._recompute()
 
 

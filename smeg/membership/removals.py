@@ -95,7 +95,8 @@ class Removals:
     def _unindex(self, document: AdminDocument) -> None:
         self._applied = self._applied.delete(document.node)
         if isinstance(document, Revocation) and document.closed:
-            by_invite, invite = self._revocations, document.invite
+            by_invite = self._revocations
+            invite = document.invite
             others = by_invite[invite].delete(document.node)
             self._revocations = by_invite.set(invite, others) if others else by_invite.delete(invite)
 

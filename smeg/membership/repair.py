@@ -118,7 +118,8 @@ class Repair:
     def documents(self, nodes: Iterable[NodeKey]) -> list[bytes]:
         """Payloads with all documents of some nodes: those of admins, then records, then annexes. So no record arrives
         before the document that has ended its membership."""
-        keys, sent = list(nodes), set[bytes]()
+        keys = list(nodes)
+        sent = set[bytes]()
         admin_documents = (self._replica.admin_documents[key] for key in keys if key in self._replica.admin_documents)
         bundles = [*self._admin_bundles(admin_documents, sent), *self._record_bundles(keys, sent)]
         return _pack_bundles(PayloadKind.DOCUMENTS, [*bundles, *self._annex_bundles(keys)])
@@ -167,7 +168,8 @@ class Repair:
     def _record_bundles(self, nodes: Iterable[NodeKey], sent: set[bytes]) -> Iterator[list[bytes]]:
         """Each record directly follows its certificates, so that a joining node knows members before it has verified
         thousands. A leave is accepted only for a known node, so it comes with the record."""
-        records, leaves = self._replica.records, self._replica.leaves
+        records = self._replica.records
+        leaves = self._replica.leaves
         by_credential = {
             records[node].credential: [records[node].raw, *([leaves[node].raw] if node in leaves else [])]
             for node in nodes
@@ -279,7 +281,8 @@ def _pack_bundles(
         bundle_size = sum(len(item) + _LENGTH_PREFIX_BYTES for item in bundle)
         if items and (size + bundle_size > max_bytes or len(items) + len(bundle) > max_items):
             payloads.append(pack(kind, items))
-            items, size = [], _KIND_BYTES
+            items = []
+            size = _KIND_BYTES
         items += bundle
         size += bundle_size
     return [*payloads, pack(kind, items)] if items else payloads

@@ -86,7 +86,8 @@ class RepairRounds:
         if not peers:
             return []
         peer = self._random.choice(peers)
-        mesh, curve = self._store.mesh, peer.certified.curve
+        mesh = self._store.mesh
+        curve = peer.certified.curve
         introduction = m.SendNonMember(mesh, m.Channel.JOIN, curve, self._introduction(own))
         return [m.Dial(mesh, curve, peer.record.gossip), introduction]
 

@@ -215,7 +215,8 @@ class Roster:
 
     def _reindex_keys(self, node: NodeKey, before: CertifiedNode | None, after: CertifiedNode | None) -> set[NodeKey]:
         """Returns the nodes that claim an old or a new key of this node."""
-        old, new = _exchange_keys(before), _exchange_keys(after)
+        old = _exchange_keys(before)
+        new = _exchange_keys(after)
         for key in old - new:
             others = tuple(other for other in self._key_claims[key] if other != node)
             self._key_claims = self._key_claims.set(key, others) if others else self._key_claims.delete(key)
@@ -246,7 +247,8 @@ class Roster:
     def _count_use(self, invite_hash: bytes | None, delta: int) -> set[NodeKey]:
         if invite_hash is None:
             return set()
-        was_over_limit, counts = self._is_over_use_limit(invite_hash), self._invite_uses
+        was_over_limit = self._is_over_use_limit(invite_hash)
+        counts = self._invite_uses
         uses = counts.get(invite_hash, 0) + delta
         self._invite_uses = counts.set(invite_hash, uses) if uses else counts.delete(invite_hash)
         if self._is_over_use_limit(invite_hash) == was_over_limit:
@@ -362,7 +364,8 @@ class Roster:
         return tuple((node, self._departure_reason(node, wall)) for node in nodes)
 
     def _departure_reason(self, node: NodeKey, wall: int) -> str:
-        verdict, certified = self.verdict(node, wall), self.certified(node)
+        verdict = self.verdict(node, wall)
+        certified = self.certified(node)
         if certified is None or verdict is not Verdict.REMOVED:
             return str(verdict.value)
         return Action.EVICT.value if self.is_evicted(certified) else Action.LEAVE.value

@@ -96,7 +96,8 @@ class ClientRumours(Rumours):
 
     def receivers(self, rings: Rings, own: NodeKey, offline: Container[NodeKey]) -> list[NodeKey]:
         """A batch that reassigns clients also goes to the former ones, which have no other way to learn of it soon."""
-        clients, before = rings.clients_of(own, offline), self._rings_before
+        clients = rings.clients_of(own, offline)
+        before = self._rings_before
         if before is not None and (reassigned := rings.reassigned_since(before)):
             return sorted(reassigned.intersection(before.clients_of(own, offline)).union(clients))
         return clients
@@ -109,6 +110,8 @@ class ClientRumours(Rumours):
             self.lagging_digest = self._sent_digest
 
     def send(self, neighbours: Sequence[NodeKey], now: float) -> list[Message]:
-        self._last_client_count, self._rings_before = len(neighbours), None
-        self._sent_digest, self.lagging_digest = self._store.replica.digest.of(), None
+        self._last_client_count = len(neighbours)
+        self._rings_before = None
+        self._sent_digest = self._store.replica.digest.of()
+        self.lagging_digest = None
         return super().send(neighbours, now)

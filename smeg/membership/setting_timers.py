@@ -65,8 +65,10 @@ class SettingTimers:
                 each.has_timed_out = schedule.is_due(min(by_clock, by_duration))
 
     def _track_changes(self, documents: Mapping[NodeKey, AdminDocument], wall: int, now: float) -> None:
-        is_from_disk, known = self._documents is None, self._changes
-        self._documents, self._changes = documents, {}
+        is_from_disk = self._documents is None
+        known = self._changes
+        self._documents = documents
+        self._changes = {}
         for name in LATEST_WINS_SETTINGS:
             for id_, version in merged_state_of(name, documents.values()).changes.items():
                 at = version.change.at

@@ -29,6 +29,7 @@ class ShownMembers:
             self.members = before.change(changed, part_of=all_members)  # Keeps the roles of the full table.
         else:
             self.members = all_members
-        self._all_members, self._hidden = all_members, hidden
+        self._all_members = all_members
+        self._hidden = hidden
         self.members.prepare()  # Builds the hash rings before other threads share the table.
         return [(key, HIDDEN) for key in sorted(toggled & hidden) if key in before and key in all_members]

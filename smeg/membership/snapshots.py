@@ -78,7 +78,9 @@ class SnapshotPublisher:
 
     def _announce_facts(self, schedule: Schedule) -> list[Message]:
         """`MembersChanged` and `FactsChanged`, each only if it has changed. Unchanged parts keep their identity."""
-        last, wall, annexes = self._last, self._wall(), self._store.replica.annexes
+        last = self._last
+        wall = self._wall()
+        annexes = self._store.replica.annexes
         settings = self._poll_settings(schedule)
         authority = self._authority(settings)
         members_message = self._poll_members()
@@ -98,29 +100,35 @@ class SnapshotPublisher:
 
     def _poll_settings(self, schedule: Schedule) -> SettingsInForce:
         """The snapshot of the settings. Its `clock` holds the state of their timers, such as rollback deadlines."""
-        documents, last = self._store.replica.admin_documents, self._last.facts.settings
+        documents = self._store.replica.admin_documents
+        last = self._last.facts.settings
         timer_state = self._setting_timers.poll(documents, len(self.members), schedule)
         is_same = documents is last.documents and (timer_state, self._recovery.loss) == (last.clock, last.loss)
         return last if is_same else SettingsInForce(self._mesh, documents, timer_state, self._recovery.loss)
 
     def _authority(self, settings: SettingsInForce) -> m.AuthorityChanged:
-        chain, tallies, last = self._store.chain, self._store.gc.tallies, self._last.authority
+        chain = self._store.chain
+        tallies = self._store.gc.tallies
+        last = self._last.authority
         is_same = chain.credentials is last.credentials and tallies == last.tallies
         if is_same and settings is self._last.facts.settings and not self.have_admin_documents_changed():
             return last
-        admins, records = self._store.roster.admins.current(), self._store.replica.records
+        admins = self._store.roster.admins.current()
+        records = self._store.replica.records
         void_invites = self._store.roster.admins.void_invites()
         return m.AuthorityChanged(self._mesh, chain.issuers, admins, chain.credentials, tallies, records, void_invites)
 
     def have_admin_documents_changed(self) -> bool:
         """Whether the certificates or other documents of admins have changed since the last announcement."""
-        issuers, documents = self._last.authority.issuers, self._last.facts.settings.documents
+        issuers = self._last.authority.issuers
+        documents = self._last.facts.settings.documents
         return self._store.chain.issuers is not issuers or self._store.replica.admin_documents is not documents
 
     def certain_members(self) -> Members:
         """The members that are safe to announce. Nodes whose evictions or limits were lost are left out. While a
         state transfer may still bring evictions, only this node and the senders are added to the announced ones."""
-        members, announced = self._recovery.without_evicted(self._store.roster.members), self.members
+        members = self._recovery.without_evicted(self._store.roster.members)
+        announced = self.members
         members = self._recovery.without_lost_limits(members, self._own)
         if not self._transfer.may_lack_removals:
             return members
@@ -129,7 +137,8 @@ class SnapshotPublisher:
         return announced.change(changed) if changed else announced
 
     def _poll_members(self) -> m.MembersChanged:
-        roster, transfer = self._store.roster, self._transfer
+        roster = self._store.roster
+        transfer = self._transfer
         # During the initial sync, a member may list the numbers (host parts) of the IPv4 addresses that are taken.
         has_taken_numbers = transfer.taken_host_numbers is not None
         sync_state = transfer.initial_sync, transfer.may_lack_removals, has_taken_numbers

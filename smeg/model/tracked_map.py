@@ -91,7 +91,8 @@ def changed_keys(before: Mapping[K, V], after: Mapping[K, V]) -> set[K]:
     touched: Collection[K] | None = None
     if isinstance(before, TrackedMap) and isinstance(after, TrackedMap):
         touched = after.keys_touched_since(before)
-        before, after = before.table, after.table
+        before = before.table
+        after = after.table
     if touched is None:
         touched = {*before, *after}
     return {key for key in touched if (old := before.get(key)) is not (new := after.get(key)) and old != new}

@@ -34,7 +34,8 @@ class ContainerZone(Zone):
         found = self.find(name)
         if found is None:
             return False
-        is_in_mesh_zone, is_short_name = found.apex != self.apex, found.cname is not None
+        is_in_mesh_zone = found.apex != self.apex
+        is_short_name = found.cname is not None
         # `SHORT_LABEL` below the apex, such as `_short.smeg`, is the search domain that completes single-label names.
         is_in_search_domain = name[1:] == (SHORT_LABEL, *self.apex)
         return is_in_mesh_zone or is_short_name or is_in_search_domain

@@ -111,7 +111,8 @@ class NamesForDevices:
         own = self._latest_of(mesh, m.MeshStarted)
         if own is None:
             return None
-        meshes, visible = (own, *self._bridged_to(mesh)), self._visible.get(mesh)
+        meshes = (own, *self._bridged_to(mesh))
+        visible = self._visible.get(mesh)
         if visible is None or visible.meshes != meshes:
             visible = self._visible[mesh] = VisibleNames(meshes, self._apex)
         accepted = {domain: its_mesh for domain, its_mesh in self._accepted.domains.items() if its_mesh == mesh}
@@ -121,11 +122,13 @@ class NamesForDevices:
 
     def _bridged_to(self, mesh: str) -> Iterator[m.MeshStarted]:
         """The other meshes of this node that the members of `mesh` reach through this node or another bridge."""
-        own, selected = self._latest_of(mesh, m.AdvertisementsChanged), self._latest_of(mesh, m.RoutesChanged)
+        own = self._latest_of(mesh, m.AdvertisementsChanged)
+        selected = self._latest_of(mesh, m.RoutesChanged)
         routes = (*selected.routes, *selected.own_routes) if selected else ()
         reached = [*(own.advertisements if own else ()), *(route.prefix for route in routes)]
         for other in sorted(self._latest.keys() - {mesh}):
-            started, prefix = self._latest_of(other, m.MeshStarted), overlay_prefix(other)
+            started = self._latest_of(other, m.MeshStarted)
+            prefix = overlay_prefix(other)
             if started is not None and any(each.subnet_of(prefix) for each in reached):
                 yield started
 

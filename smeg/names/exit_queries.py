@@ -133,7 +133,8 @@ def read_query(
 
 
 def _localhost_response(query: dns.message.Message, node: str | None) -> dns.message.Message:
-    question, response = query.question[0], empty_response(query, dns.rcode.NOERROR)
+    question = query.question[0]
+    response = empty_response(query, dns.rcode.NOERROR)
     if address := _LOOPBACK.get(question.rdtype):
         response.answer = [dns.rrset.from_text(question.name, TTL, RdataClass.IN, question.rdtype, address)]
     if node is not None and any(isinstance(option, dns.edns.NSIDOption) for option in query.options):

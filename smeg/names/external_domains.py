@@ -33,7 +33,8 @@ class ExternalDomains:
                 return True
             case m.FactsChanged(mesh, facts):
                 self._members[mesh], self._endpoints = message.members.members, None
-                before, self.dns_records[mesh] = self.dns_records.get(mesh), facts.settings.dns_records
+                before = self.dns_records.get(mesh)
+                self.dns_records[mesh] = facts.settings.dns_records
                 return before is None or before.by_key != self.dns_records[mesh].by_key
             case m.MeshStopped(mesh):
                 self._members.pop(mesh, None)

@@ -68,7 +68,8 @@ def with_names(
     this node is or was. `written` is `own_pairs` of the last result. `long_names` are FQDNs without a single-label
     form. They are omitted if a foreign line has them.
     """
-    lines, long_names = BytesIO(file).readlines(), list(long_names)
+    lines = BytesIO(file).readlines()
+    long_names = list(long_names)
     own = _OwnNames(meshes or {}, {name.encode() for name, _ in long_names}, rewritten=written - own_pairs(file))
     foreign_parts = _foreign_parts(lines, own)
     foreign_names = (name.decode("latin-1") for line in foreign_parts for name in line.partition(b"#")[0].split()[1:])

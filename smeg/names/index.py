@@ -51,7 +51,8 @@ class DeviceIndex:
         tenures = tenures or dict.fromkeys(devices, Tenure.PERMANENT)
         if (devices, tenures) == (self._devices, self._tenures):
             return False
-        self._devices, self._tenures = devices, tenures
+        self._devices = devices
+        self._tenures = tenures
         self._by_name = {}
         for address, (peer, device) in devices.items():
             # A peer never gives one name to two devices.
@@ -205,7 +206,8 @@ class MeshNames:
     def chosen_labels(self) -> list[str]:
         """The labels that users have chosen: aliases, names, DNS records that override an alias, then the other
         records. The order matters, because a reverse lookup in the hosts file finds the first label of an address."""
-        aliases, records = self._aliases.keys(), self.dns_records.keys()
+        aliases = self._aliases.keys()
+        records = self.dns_records.keys()
         groups = aliases - records, self._names.keys() - aliases - records, records & aliases, records - aliases
         return [label for group in groups for label in sorted(group)]
 

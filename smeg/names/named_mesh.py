@@ -51,7 +51,8 @@ class NamedMesh:
 
     @property
     def own_addresses(self) -> tuple[IPv4Address | IPv6Address, ...]:
-        ipv6, ipv4 = IPv6Address(self.own_address), self.routing.address
+        ipv6 = IPv6Address(self.own_address)
+        ipv4 = self.routing.address
         return (ipv6,) if ipv4 is None else (ipv6, ipv4.ip)
 
     def member_addresses(self, keys: tuple[NodeKey, ...]) -> tuple[IPv4Address | IPv6Address, ...]:

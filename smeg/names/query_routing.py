@@ -149,7 +149,8 @@ def _for_container(raw: bytes, container: Container) -> Choice:
 
 
 def _for_device(raw: bytes, device: Device) -> Choice:
-    hidden, host = device.hidden, device.host
+    hidden = device.hidden
+    host = device.host
     query = read_query(raw, hidden, device.peer_id, device.names.has)
     if not isinstance(query, dns.message.Message):
         return Reply(query)
@@ -176,7 +177,8 @@ def _in_accepted_domain(query: dns.message.Message, zone: Zone) -> Reply | ToSpl
     """Fail or forward a query in an accepted domain. None if the requester's usual lookup in its zone applies."""
     question = query.question[0]
     labels = labels_of(question.name)
-    name, mesh_id = dotted(labels), zone.mesh_of_external_name(labels)
+    name = dotted(labels)
+    mesh_id = zone.mesh_of_external_name(labels)
     if mesh_id is None:
         return None
     if question.rdclass != RdataClass.IN or question.rdtype in (RdataType.AXFR, RdataType.IXFR):

@@ -112,7 +112,8 @@ class Responder:
         if len(query.question) != 1 or query.question[0].rdtype in (RdataType.OPT, RdataType.TSIG, RdataType.TKEY):
             raise dns.exception.FormError
         (question,) = query.question
-        kind, found = question.rdtype, self._zone.find(labels_of(question.name))
+        kind = question.rdtype
+        found = self._zone.find(labels_of(question.name))
         is_transfer = kind in (RdataType.AXFR, RdataType.IXFR, RdataType.MAILA, RdataType.MAILB)
         if found is None or is_transfer or question.rdclass not in (_IN, RdataClass.ANY):
             response.set_rcode(dns.rcode.REFUSED)
@@ -167,7 +168,8 @@ class Responder:
     def _soa(self, apex: Name) -> dns.rrset.RRset:
         serial = self._zone.version & 0xFFFFFFFF
         # Nobody transfers the zone. So only the minimum matters: for how long negative answers may be cached.
-        server, contact = _name(self._zone.nameserver_name), _name(CONTACT)
+        server = _name(self._zone.nameserver_name)
+        contact = _name(CONTACT)
         soa = SOA(_IN, RdataType.SOA, server, contact, serial, refresh=3600, retry=600, expire=86400, minimum=TTL)
         return dns.rrset.from_rdata(_name(apex), TTL, soa)
 

@@ -33,7 +33,9 @@ class UpstreamHealth:
         self._failed_names: set[str] = set()
 
     def reset(self) -> None:
-        self.is_down, self._failures, self._failed_names = False, 0, set()
+        self.is_down = False
+        self._failures = 0
+        self._failed_names = set()
 
     def record(
         self, query: dns.message.Message, is_resolved: bool, asked_at: float, now: float, is_refused: bool = False

@@ -103,11 +103,13 @@ class Zone(ZoneMeshes):
     def reverse_zones(self, mesh: str) -> tuple[str, ...]:
         """The zones with the names of a mesh's addresses. Other networks may have the same private IPv4 addresses, so
         the zone for IPv4 belongs to the mesh only while this host routes these addresses into the mesh."""
-        ipv6, network = dotted(reverse_zone(overlay_prefix(mesh))), self._routed_ipv4.get(mesh)
+        ipv6 = dotted(reverse_zone(overlay_prefix(mesh)))
+        network = self._routed_ipv4.get(mesh)
         return (ipv6,) if network is None else (ipv6, dotted(_reverse_ipv4_zone(network)))
 
     def _find_external(self, mesh_id: str, name: Name) -> LookupResult | None:
-        mesh, record = self.started.get(mesh_id), self.external.find(dotted(name))
+        mesh = self.started.get(mesh_id)
+        record = self.external.find(dotted(name))
         if mesh is not None and is_check_name(name):
             return replace(self._with_addresses(mesh.own_addresses), apex=name[1:])
         if mesh is None or record is None or record.is_forwarded:
@@ -124,7 +126,8 @@ class Zone(ZoneMeshes):
                 return LookupResult(self.apex)
             case (label, last) if last == SHORT_LABEL:
                 return self._short_name(label)
-        in_mesh, mesh_label = name[:-1], name[-1]
+        in_mesh = name[:-1]
+        mesh_label = name[-1]
         if (mesh := self._mesh_named(mesh_label)) is None:
             return LookupResult(self.apex, exists=False)
         return replace(self._find_in_mesh(mesh, in_mesh), apex=(mesh_label, *self.apex))
@@ -137,7 +140,8 @@ class Zone(ZoneMeshes):
 
     def _find_in_mesh(self, mesh: NamedMesh, name: Name) -> LookupResult:
         """The order of precedence is: an admin's exact record, then members' names, then a wildcard record."""
-        key, found = dotted(name), self._automatic_records(mesh, name)
+        key = dotted(name)
+        found = self._automatic_records(mesh, name)
         # `_automatic_records` has already resolved the admin's single-label records, through `label_addresses`.
         record = mesh.dns_records.covering(key) if len(name) > 1 else None
         if record is not None and (record.is_exact or not found.exists):

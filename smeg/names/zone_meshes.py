@@ -51,7 +51,8 @@ class ZoneMeshes:
             case m.RoutesChanged(mesh_id):
                 mesh = self._mesh(mesh_id)
                 changed = mesh.routing.shares != message.shares  # The subnets that this node shares.
-                mesh.routing, mesh.has_routing = message, True
+                mesh.routing = message
+                mesh.has_routing = True
             case m.LivenessChanged(mesh_id, pruned=pruned):
                 changed = self._mesh(mesh_id).index.set_pruned(pruned)
             case m.Ipv4Routed(networks):
@@ -102,7 +103,8 @@ class ZoneMeshes:
         """The names of the members, their services and the devices, and the reverse names of their IPv6 addresses."""
         found: list[Name] = []
         for mesh in self.started.values():
-            index, mesh_label = mesh.index, self._mesh_label(mesh)
+            index = mesh.index
+            mesh_label = self._mesh_label(mesh)
             for label in index.labels():
                 member_name = (label, mesh_label, *self.apex)
                 found.append(member_name)
@@ -138,7 +140,8 @@ class ZoneMeshes:
     def host_entries(self) -> Iterator[tuple[str, str, tuple[IPv4Address | IPv6Address, ...]]]:
         """For the hosts file, each label that a user has chosen: the label, its mesh's label, and the addresses."""
         for mesh in self.started.values():
-            index, mesh_label = mesh.index, self._mesh_label(mesh)
+            index = mesh.index
+            mesh_label = self._mesh_label(mesh)
             chosen = index.chosen_labels()
             for label in chosen:
                 if addresses := mesh.label_addresses(label):

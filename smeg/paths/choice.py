@@ -82,7 +82,8 @@ def choose_path(
     hop_state = view.state_of(hops.relayed.get(member, member))
     relay_roamed_to = hop_state.roamed_to if member in hops.relayed else None
     endpoint = hop_state.chosen_tcp or relay_roamed_to or candidate
-    next_hop, observed_at = _next_hop(member, view, hops, observed), observed(member)
+    next_hop = _next_hop(member, view, hops, observed)
+    observed_at = observed(member)
     if next_hop is None or member in view.pruned:
         why_none = Reason.DEAD if member in view.pruned else Reason.NO_RELAY
         return ChosenPath(PathType.NONE, why_none, endpoint=endpoint, observed=observed_at)
@@ -96,7 +97,8 @@ def choose_path(
 
 def _next_hop(member: NodeKey, view: View, hops: Hops, observed: ObservedEndpoint) -> NodeKey | None:
     """The planned next hop (the member or its relay), unless WireGuard has roamed to another one."""
-    planned, observed_at = hops.first_hop(member), observed(member)
+    planned = hops.first_hop(member)
+    observed_at = observed(member)
     has_own_tunnel = hops.via(member) == member  # Otherwise a relay decrypts the packets.
     if observed_at is None or planned is None or not has_own_tunnel:
         return planned

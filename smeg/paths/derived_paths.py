@@ -62,7 +62,8 @@ class DerivedPaths:
         return key != self._own.key and key in self._members.table and (key not in self._pruned or key in self._direct)
 
     def hops(self) -> Hops:
-        hops, decrypted = self.hops_to(self._members.table), self.relays.decrypted_members()
+        hops = self.hops_to(self._members.table)
+        decrypted = self.relays.decrypted_members()
         if not decrypted:
             return hops
         direct_clients, _ = self._paths_to_clients(self._members.clients)
@@ -80,7 +81,8 @@ class DerivedPaths:
             relayed = {key: own_relays.relay for key in next_hops if key not in without_relay}
         else:
             # No peer is alive, so this client has only its direct paths.
-            next_hops, relayed = {key: key for key in keys if key in self._direct}, {}
+            next_hops = {key: key for key in keys if key in self._direct}
+            relayed = {}
         return Hops(frozenset({*next_hops, *self._hole_punched.intersection(keys)}), to=next_hops, relayed=relayed)
 
     def _hops_from_peer(self, keys: Collection[NodeKey]) -> Hops:
@@ -94,7 +96,9 @@ class DerivedPaths:
         """On a peer: the clients among these nodes that it reaches directly, and the relay to each other client."""
         if self._own.role is Role.CLIENT:
             return set(), {}
-        own, direct_clients, relayed = self._own.key, set(), {}
+        own = self._own.key
+        direct_clients = set()
+        relayed = {}
         for client in map(self._members.table.get, keys):
             if client is None or client.role is not Role.CLIENT or (relays := self.relays.of(client)) is None:
                 continue

@@ -19,17 +19,20 @@ from smeg.replacing import replace
 
 def inherited_paths(view: View, peers: Collection[WgPeer]) -> dict[NodeKey, NodeKey]:
     """Member → its agreed next hop, which is the member itself for a direct path. `peers` are WireGuard peers."""
-    own, is_peer = view.members.get(view.own), view.members.is_peer
+    own = view.members.get(view.own)
+    is_peer = view.members.is_peer
     if own is None or not any(peer.allowed_ips for peer in peers):
         return {}
     # A client's record lists (in `via`) its relay, and then the peers with which it has agreed on a direct tunnel.
     # These agreements have to be recovered, too, or the next record would drop the peers.
-    relay, direct_peers = own.record.via[:1], own.record.via[1:]
+    relay = own.record.via[:1]
+    direct_peers = own.record.via[1:]
     with_relay_only = replace(own, record=replace(own.record, via=relay))
     default = DerivedPaths(with_relay_only, view.members, view.pruned, agreed={}, hole_punched=()).hops()
     agreed = {}
     for key, hop in _actual_hops(view, peers, default):
-        is_direct, is_default_hop = hop == key, hop == default.first_hop(key)
+        is_direct = hop == key
+        is_default_hop = hop == default.first_hop(key)
         is_agreed_direct = is_direct and (not is_default_hop or key in direct_peers)
         # A client may change its relay without an agreement. Two peers use a relay only by agreement.
         if is_agreed_direct or (not is_default_hop and is_peer(key) and is_peer(view.own)):

@@ -138,7 +138,8 @@ class MemberEndpoints:
         """Remember where these WireGuard peers have answered. Returns the new list, or () if it is unchanged."""
         before = self._last_working
         for wireguard in answered:
-            endpoint, member = stats[wireguard].endpoint, view.members.with_wireguard(wireguard)
+            endpoint = stats[wireguard].endpoint
+            member = view.members.with_wireguard(wireguard)
             endpoints = self._resolver.candidates(self._known_endpoints(member), now) if member is not None else ()
             if endpoint in endpoints and self._by_preference(endpoints)[0] != endpoint:
                 self._last_working = tuple(dict.fromkeys((endpoint, *self._last_working)))[:MAX_LAST_WORKING]
@@ -184,7 +185,8 @@ class MemberEndpoints:
                 chosen[key] = choice
         has_new_endpoint = False
         for key in changed_keys(self._choices, chosen):
-            before, choice = self._choices.get(key), chosen.get(key)
+            before = self._choices.get(key)
+            choice = chosen.get(key)
             has_new_endpoint |= choice is not None and (before is None or before.endpoint != choice.endpoint)
             if before is None:
                 self._store_choice(key, choice)

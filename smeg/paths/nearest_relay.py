@@ -8,7 +8,8 @@ from hashlib import blake2b
 
 from smeg.documents.keys import NodeKey
 
-MIN_GAIN_SECONDS, MIN_GAIN_FRACTION = 0.02, 1 / 3
+MIN_GAIN_SECONDS = 0.02
+MIN_GAIN_FRACTION = 1 / 3
 
 
 def nearest_relay(client: NodeKey, by_hash: NodeKey, rtts: Mapping[NodeKey, float]) -> NodeKey:

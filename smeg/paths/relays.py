@@ -94,7 +94,8 @@ class Relays:
     def relays_decrypt(self, key: NodeKey) -> bool:
         """Whether relays decrypt the packets of this member: it runs an older version, or is a client whose relay
         cannot forward encrypted packets."""
-        decrypting, member = self._members.decrypting_relays, self._members.get(key)
+        decrypting = self._members.decrypting_relays
+        member = self._members.get(key)
         if not decrypting or member is None:
             return False
         if member.record.protocol < Since.END_TO_END:

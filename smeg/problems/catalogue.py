@@ -49,7 +49,8 @@ def problems_and_notes(found: Iterable[Problem]) -> tuple[list[Problem], list[Pr
     kinds = {problem: KINDS.get(problem.code, _UNDECLARED) for problem in in_order}
     present = set(kinds.values())
     explained = {code for kind in present for code in kind.explains}
-    problems, notes = [], []
+    problems = []
+    notes = []
     for problem, kind in kinds.items():
         if kind.code in explained:
             continue

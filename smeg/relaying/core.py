@@ -154,7 +154,8 @@ class Relay:
             self._update_filter(port, now)
         port.send_all(out)
         if (changes := (self._table.flow_changes, addresses.changes)) != self._changes:
-            self._changes, self._offload_at = changes, min(self._offload_at, now)
+            self._changes = changes
+            self._offload_at = min(self._offload_at, now)
         addresses.trim(self._table.knows)
 
     def act(self, schedule: Schedule) -> list[Message]:
@@ -194,7 +195,8 @@ class Relay:
             for flow in due_flows
         )
         if flows != self._flows:
-            self._flows, self._offloaded_at = flows, due_by
+            self._flows = flows
+            self._offloaded_at = due_by
             port.offload(flows)
 
     def _update_filter(self, port: WireGuardPort, now: float) -> None:

@@ -40,14 +40,17 @@ class KnownEndpoints:
 
     def tunnels(self) -> Mapping[bytes, PeerStats]:
         """The peers of the interface, without former members and the peers behind them."""
-        tunnels, departed = self._read.tunnels, self._departed
+        tunnels = self._read.tunnels
+        departed = self._departed
         if not departed:
             return tunnels
         closed = {tunnels[key].endpoint for key in departed - self._read.relayed}
         return {key: each for key, each in tunnels.items() if key not in departed and each.endpoint not in closed}
 
     def update(self, read: m.EndpointsRead, now: float) -> None:
-        self._read, self._received_at, self._is_requested = read, now, False
+        self._read = read
+        self._received_at = now
+        self._is_requested = False
         self._departed &= read.tunnels.keys()
 
     def set_members(self, members: Members) -> bool:

@@ -58,7 +58,8 @@ class OffloadFallbacks:
             pair.failures += 1
             pair.seconds = min(FALLBACK_FACTOR * pair.seconds, LONGEST_FALLBACK)
         pair.seconds = max(pair.seconds, FIRST_FALLBACK)
-        pair.until, pair.trial_ends_at = now + pair.seconds, inf
+        pair.until = now + pair.seconds
+        pair.trial_ends_at = inf
 
     def note_daemon_failed(self, ends: frozenset[bytes], now: float) -> None:
         """The pair has also lost a session that the daemon forwarded. So the cause is not the kernel."""

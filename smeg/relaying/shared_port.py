@@ -72,7 +72,8 @@ class SharedPort:
         handshake or the reply to a probe was among them. Only 1.6.0 needed `now`."""
         if self._port is None:
             return False
-        answered_before, has_own_handshake = len(self._probes.answered), False
+        answered_before = len(self._probes.answered)
+        has_own_handshake = False
         answers: list[Outgoing] = []
         for source, packet in self._port.received():
             kind = packet[:4]

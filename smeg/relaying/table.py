@@ -188,7 +188,8 @@ class RelayTable:
 
     def route(self, packet: bytes, source: Endpoint, now: float) -> Endpoint | None:
         """Track a packet, and return where to forward it. None if it is for this host, or not between members."""
-        sender, kind = self._neighbours.get(source), packet[:4]
+        sender = self._neighbours.get(source)
+        kind = packet[:4]
         if sender is None:
             if kind == DATA or not self.is_for_this_host(packet):
                 self.held.append(HeldPacket(source, packet, now))
@@ -226,7 +227,8 @@ class RelayTable:
                 session.offload_at = min(session.offload_at, now)
 
     def _track_transfer(self, sender: bytes, to: bytes, size: int, now: float) -> None:
-        transfer, run = self._bulk_transfers.get(sender), self._large_packet_runs.get(sender)
+        transfer = self._bulk_transfers.get(sender)
+        run = self._large_packet_runs.get(sender)
         if transfer is not None and transfer.to == to and transfer.packet_bytes == size:
             transfer.last_at = now
             return
@@ -266,7 +268,8 @@ class RelayTable:
         """After `set_endpoints`: the unanswered initiations whose receivers have moved. `route` takes them again."""
         found = []
         for key, each in list(self._initiations.items()):
-            hop, source = self._next_hops.get(each.responder), self._endpoints.get(each.from_neighbour)
+            hop = self._next_hops.get(each.responder)
+            source = self._endpoints.get(each.from_neighbour)
             if hop is not None and source is not None and self._endpoints[hop] != each.sent_to:
                 each.sent_to = self._endpoints[hop]
                 if hop == key[0]:  # Otherwise the response may still come from the former next hop.
@@ -277,7 +280,8 @@ class RelayTable:
     def _find_receiver(self, packet: bytes) -> bytes | None:
         """The member to which an initiation or a response is addressed. This takes one hash for each member that is
         tried, so recent ones come first: retries, renewals and popular hosts then cost few hashes."""
-        signed, mac = packet[:-32], packet[-32:-16]
+        signed = packet[:-32]
+        mac = packet[-32:-16]
         member = next((member for member, key in reversed(self._mac1_keys.items()) if mac1(signed, key) == mac), None)
         if member is not None:
             self._mark_recent(member)
@@ -298,7 +302,8 @@ class RelayTable:
 
     def _route_response(self, packet: bytes, sender: bytes, now: float) -> Endpoint | None:
         # A response has the responder's new index, followed by the index from the initiation.
-        index, key = packet[4:8], (sender, packet[8:12])
+        index = packet[4:8]
+        key = (sender, packet[8:12])
         initiation = self._initiations.get(key)
         if initiation is None and self.is_for_this_host(packet):
             self._reconnected_at[sender] = now
@@ -328,7 +333,8 @@ class RelayTable:
             self._fallbacks.begin(ends, now, is_failure=is_failure)
             self.flow_changes += 1
             for session in replaced:
-                session.offload_at, session.began_at = inf, -inf
+                session.offload_at = inf
+                session.began_at = -inf
             return
         for session in replaced:
             is_early = SILENCE_NOTICED_AFTER <= now - session.began_at < FIRST_FALLBACK
@@ -350,7 +356,8 @@ class RelayTable:
         """Adopt the sessions that the previous daemon has offloaded to the kernel."""
         until = now + RELAYED_SESSION_LIFETIME
         for flow in flows:
-            sender, to = self._neighbours.get(flow.source), self._neighbours.get(flow.to)
+            sender = self._neighbours.get(flow.source)
+            to = self._neighbours.get(flow.to)
             if sender is not None and to is not None:
                 index = flow.session.to_bytes(4, "little")
                 self._sessions[sender, index] = _Session(to, frozenset({sender, to}), until, offload_at=-inf)
@@ -383,7 +390,8 @@ class RelayTable:
         """The sessions to offload by `now` (by default all), between neighbours whose endpoints are known."""
         flows = []
         for (sender, index), session in self._sessions.items():
-            source, to = self._endpoints.get(sender), self._endpoints.get(session.to)
+            source = self._endpoints.get(sender)
+            to = self._endpoints.get(session.to)
             transfer = self._bulk_transfers.get(sender)
             size = transfer.packet_bytes if transfer is not None and transfer.to == session.to else 0
             if source is not None and to is not None and session.offload_at <= now:

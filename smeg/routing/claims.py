@@ -105,7 +105,8 @@ class OwnClaims:
         self._claims = {claim: self._claims.get(claim) or _Claim(since=None) for claim in claims}
         for claim, state in self._claims.items():
             if state.since is None and is_synced:
-                state.since, state.earlier_members = now, members
+                state.since = now
+                state.earlier_members = members
             elif not self.is_tentative(claim, now):
                 state.earlier_members = None
 
@@ -119,7 +120,8 @@ class OwnClaims:
         """Apply the table above, and update the claim's published age. Returns whether this node keeps the claim."""
         state = self._claims[conflict.claim]
         if not conflict.competitors:
-            state.published_age, state.outranked_since = 0, None
+            state.published_age = 0
+            state.outranked_since = None
             return True
         contenders = prefer_permanent([self._own, *conflict.competitors], lambda key: tenure_of(members[key]))
         is_first = contenders == [self._own] and state.predates(conflict.competitors)
@@ -132,7 +134,8 @@ class OwnClaims:
             return not any(ages.values()) and state.wait_for_yield(now)
         if not ages:
             # Up to 1.7.0, members compare only ages. The greatest one makes them choose this node too.
-            state.published_age, state.outranked_since = seniority.MAX_SECONDS, None
+            state.published_age = seniority.MAX_SECONDS
+            state.outranked_since = None
             return True
         senior = max(sorted(ages), key=ages.__getitem__)  # The lowest key wins a tie.
         state.refresh_published_age(int(now - state.since), ages[senior])

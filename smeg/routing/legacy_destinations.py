@@ -31,7 +31,9 @@ class LegacyDestinations:
         Returns whether `networks` has changed."""
         changed = members.changed_since(self._members) | changed_keys(self._addresses, addresses)
         is_stale = routes != self._routes
-        self._members, self._addresses, self._routes = members, addresses, routes
+        self._members = members
+        self._addresses = addresses
+        self._routes = routes
         for key in changed:
             is_stale |= self._update_member(key)
         if not is_stale:

@@ -129,7 +129,8 @@ class MemberAdvertisements:
             self.foreign_proofs = ForeignMembers(published, self._verifier)
             cost += sum(map(len, published)) // CERTIFICATE_COST_DIVISOR
         for label in sorted(changed):
-            prefix, annex = advertised_prefix(label), annexes.get(label)
+            prefix = advertised_prefix(label)
+            annex = annexes.get(label)
             if prefix is None or annex is None or not annex.body:
                 self._parsed.pop(label, None)
             else:

@@ -104,11 +104,13 @@ class MeshIpv4:
         """When `update` has to be called again, even if nothing changes."""
 
     def set_members(self, members: m.MembersChanged) -> None:
-        self.initial_sync, self.taken_numbers = members.initial_sync, members.taken_numbers
+        self.initial_sync = members.initial_sync
+        self.taken_numbers = members.taken_numbers
         self.configured.membership = members
 
     def set_policy(self, policy: MeshPolicy) -> None:
-        self.imports, self.configured.address = policy.imports, policy.ipv4_address
+        self.imports = policy.imports
+        self.configured.address = policy.ipv4_address
 
     def inherit_routers(self, routers: Mapping[IPv4Network, bytes]) -> None:
         """Prefer the routers with these WireGuard keys. Connections are NATed there, and would end at another one."""
@@ -242,7 +244,8 @@ class MeshIpv4:
         return kept, in_agreed_order | subnets.range_holders(others) | kept
 
     def _try_keep_range(self, share: Share, facts: MeshFacts, now: float) -> bool:
-        members, by_node = facts.members, facts.shares
+        members = facts.members
+        by_node = facts.shares
         others = ((node, each) for node, listed in by_node.items() if node != self._own for each in listed)
         same_range = ((node, each.location) for node, each in others if each.range == share.range)
         competitors = {node: location for node, location in same_range if location != share.location}

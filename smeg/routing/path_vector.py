@@ -120,7 +120,8 @@ class PathVector:
         is_new = mesh not in self._meshes
         own_mesh = self._meshes.setdefault(mesh, _OwnMesh(position, bridged))
         if is_new or (own_mesh.position, own_mesh.bridged) != (position, bridged):
-            own_mesh.position, own_mesh.bridged = position, bridged
+            own_mesh.position = position
+            own_mesh.bridged = bridged
             self._update_mesh_prefixes()
 
     def leave(self, mesh: str) -> None:
@@ -288,7 +289,8 @@ class PathVector:
         costs = [self._costs(candidate) for candidate in candidates]
         masks: dict[int, int] = {}  # By index in `candidates`: the parts for which that one is the cheapest.
         for part, costs_of_part in enumerate(zip(*costs, strict=True)):
-            best, bit = costs_of_part.index(min(costs_of_part)), 1 << part
+            best = costs_of_part.index(min(costs_of_part))
+            bit = 1 << part
             if candidates[best].route.mask & bit:
                 masks[best] = masks.get(best, 0) | bit
         return tuple(replace(candidates[best], mask=mask) for best, mask in masks.items())
@@ -300,7 +302,8 @@ class PathVector:
         It is the sum of the links in each mesh that the route crosses, and of the bridges between them. Only the link
         in the destination's mesh differs from part to part. So of two bridges, each is the cheaper one for some parts.
         """
-        hops, mask = candidate.route.hops, candidate.route.mask
+        hops = candidate.route.hops
+        mask = candidate.route.mask
         last_link_by_part = link_costs(hops[0].mesh, hops[0].near) if candidate.leads_into_mesh else _NO_COSTS
         transit_links = sum(link_costs(hop.mesh, before.far)[hop.near] for before, hop in pairwise(hops))
         own_link = link_costs(candidate.mesh, hops[-1].far)[self._meshes[candidate.mesh].position]

@@ -97,7 +97,8 @@ class ReceivedAdvertisements:
             for node in (annexes_with_label(self.annexes, exit_chains.LABEL) if is_chained_exit else ())
             if node != self._own and node in self.members and self.members[node].certified.grant.exit
         }
-        own_id, uses_any = node_id(self._own), not policy.exit
+        own_id = node_id(self._own)
+        uses_any = not policy.exit
         accepted = (node for node in self.chains if policy.accepts_exit(node_id(node)))
         self.looping = frozenset(node for node in accepted if not self.chains[node].may_be_used_by(own_id, uses_any))
 

@@ -134,7 +134,9 @@ class RoutedMesh:
 
     def update_device_routes(self) -> None:
         """An expired device gets no route. If its peer is too old to enforce that, it is also blocked."""
-        facts, peers, blocked = self.facts, {}, frozenset[IPv6Network]()
+        facts = self.facts
+        peers = {}
+        blocked = frozenset[IPv6Network]()
         for address, (via, device) in facts.devices.items():
             if facts.settings.limit_of_device(device).has_ended(facts.wall):
                 spare = facts.members.get(NodeKey(device.details.spare)) if device.details is not None else None
@@ -146,7 +148,9 @@ class RoutedMesh:
         addresses = self.facts.device_ipv4
         device_ipv4 = {host_prefix(device): mapped_host(int(address)) for device, address in addresses.items()}
         if (routes, device_ipv4, blocked) != (self._device_routes, self._device_ipv4, self._blocked):
-            self._device_routes, self._device_ipv4, self._blocked = routes, device_ipv4, blocked
+            self._device_routes = routes
+            self._device_ipv4 = device_ipv4
+            self._blocked = blocked
             self._must_send_routes = True
 
     def update_impaired_routers(self) -> None:

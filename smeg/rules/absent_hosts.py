@@ -21,11 +21,13 @@ def expired_hosts(inventory: Inventory) -> list[Entity]:
 def with_absent_hosts(present: Sequence[Entity], inventory: Inventory, text: str, current: SignedRules) -> list[Entity]:
     """The entities against which `text` is checked. An expired member counts like a present one. Another absent
     machine counts only if the text has a name that nothing of a lower rank has, so it shadows nobody."""
-    found, names = [*expired_hosts(inventory), *present], read(text).rules.lines
+    found = [*expired_hosts(inventory), *present]
+    names = read(text).rules.lines
     absent = [each for each in inventory.machines if each.state not in (State.PRESENT, State.EXPIRED, State.REMOVED)]
     for rank in sorted({each.state.rank for each in absent}):
         hosts = [_entity(inventory, each) for each in absent if each.state.rank == rank]
-        taken, resolver = host_name_resolver(found), host_name_resolver(hosts)
+        taken = host_name_resolver(found)
+        resolver = host_name_resolver(hosts)
         unknown = [name for name in names if not taken.meanings(name)]
         named = {host.id for name in unknown for host in resolver.meanings(name) if host}
         named.update(each for name in unknown for each in current.names.get(name, ()))  # It may have been renamed.
@@ -43,9 +45,15 @@ def with_absent_hosts(present: Sequence[Entity], inventory: Inventory, text: str
 def _entity(inventory: Inventory, entry: Entry) -> Entity:
     if isinstance(entry, NodeEntry):
         member = entry.member
-        kind, id_, alias = Kind.MEMBER, entry.id[:ID_LENGTH], member.record.profile.alias
-        address, via = member.address, member.key
+        kind = Kind.MEMBER
+        id_ = entry.id[:ID_LENGTH]
+        alias = member.record.profile.alias
+        address = member.address
+        via = member.key
     else:
-        kind, id_, alias = Kind.DEVICE, wireguard_text(entry.device.wireguard), f"{entry.name}.{entry.peer_names[0]}"
-        address, via = entry.address, entry.peer
+        kind = Kind.DEVICE
+        id_ = wireguard_text(entry.device.wireguard)
+        alias = f"{entry.name}.{entry.peer_names[0]}"
+        address = entry.address
+        via = entry.peer
     return Entity(kind, id_, entry.name, (IPv6Network(address),), frozenset([via]), alias, inventory.tags_of(entry))

@@ -87,7 +87,8 @@ def _changes(before: Access, after: Access) -> Iterator[Change]:
 
 def _changed_access(before: Access, after: Access) -> list[tuple[_Difference, Bitmap]]:
     """Each difference in access, with all destinations to which it applies. Raises `_TooManyStepsError`."""
-    changed_rules, budget = _rule_keys(before) ^ _rule_keys(after), _Budget(MAX_STEPS)
+    changed_rules = _rule_keys(before) ^ _rule_keys(after)
+    budget = _Budget(MAX_STEPS)
     # Rules apply only to destinations that are reached via a member: not to other meshes, for example.
     enforced = after.where(lambda entity: bool(entity.via))
     # Only the sources and destinations of added and removed rules can be affected.
@@ -111,7 +112,8 @@ def _differences_at(
     found: defaultdict[tuple[Services, Services], Bitmap] = defaultdict(int)
     for group in _partition(sources, (rule.sources for rule in (*old_rules, *new_rules)), budget):
         budget.take(len(old_rules) + len(new_rules))
-        old, new = _services(old_rules, group), _services(new_rules, group)
+        old = _services(old_rules, group)
+        new = _services(new_rules, group)
         is_loopback = group == destinations and group.bit_count() == 1
         if old != new and not is_loopback:
             found[old, new] |= group
@@ -120,7 +122,8 @@ def _differences_at(
 
 def _changed_rules(before: Access, after: Access) -> list[tuple[_Difference, Bitmap]]:
     """Like `_changed_access`, but judges each added and removed rule alone, although others may allow the same."""
-    old, new = _rule_keys(before), _rule_keys(after)
+    old = _rule_keys(before)
+    new = _rule_keys(after)
     added = [((sources, (), services), to) for sources, to, services in new - old if sources and to]
     removed = [((sources, services, ()), to) for sources, to, services in old - new if sources and to]
     return [*added, *removed]

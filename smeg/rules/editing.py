@@ -30,7 +30,8 @@ def with_rule(text: str, source: str, destination: str, ports: Sequence[str]) ->
     text += "\n" if text and not text.endswith("\n") else ""
     if (changed := _insert_entry(text, entry)) is not None:
         # YAML has more layouts than `_insert_entry` knows, so the result is read again.
-        expected, found = (*read(text).rules.allow, *parsed_entry.rules.allow), read(changed).rules.allow
+        expected = (*read(text).rules.allow, *parsed_entry.rules.allow)
+        found = read(changed).rules.allow
         if list(map(_without_position, found)) == list(map(_without_position, expected)):
             return changed, found[-1].line
     hint = f"add `- {entry}` under `allow:` yourself"
@@ -118,7 +119,8 @@ def _insert_entry(text: str, entry: str) -> str | None:
     key, rules = next((pair for pair in pairs if pair[0].value == "allow"), (None, None))
     if key is None or rules is None:
         return f"{text}{_HEADER}  - {entry}\n"
-    start, end = rules.start_mark.index, rules.end_mark.index
+    start = rules.start_mark.index
+    end = rules.end_mark.index
     if isinstance(rules, SequenceNode) and not rules.flow_style:  # A block list, with `- entry` lines.
         offset = _after_last_value(text, end)
         return f"{text[:offset]}{' ' * rules.start_mark.column}- {entry}\n{text[offset:]}"
@@ -130,7 +132,8 @@ def _insert_entry(text: str, entry: str) -> str | None:
     if is_empty_list and not re.fullmatch(r"allow: *\[ *\]", text[key.start_mark.index : end]):
         # The brackets may hold a comment or a line break, so they stay, and the entry follows the opening one.
         return f"{text[: start + 1]}{entry}{text[start + 1 :]}"
-    before, after = text[:start].rstrip(" "), text[end:]
+    before = text[:start].rstrip(" ")
+    after = text[end:]
     if isinstance(root, MappingNode) and root.flow_style:  # `{allow: []}` cannot hold a block list.
         return f"{before} [{entry}]{after}"
     if is_empty_list or is_empty(rules):  # `allow: []` and `allow:` become a block list.

@@ -129,7 +129,9 @@ class KnownEntities:
 
     def update(self, facts: MeshFacts) -> None:
         before, self._facts = self._facts, facts
-        members, annexes, host_numbers = facts.members, facts.annexes, facts.numbers.kept
+        members = facts.members
+        annexes = facts.annexes
+        host_numbers = facts.numbers.kept
         with_new_ipv4 = changed_keys(before.numbers.kept, host_numbers)
         # The old address of a member that has rotated its key expires with time.
         changed = members.changed_since(before.members).union(with_new_ipv4, members.rekeyed)
@@ -164,11 +166,14 @@ def _member(facts: MeshFacts, key: NodeKey, mesh_networks: tuple[Network, ...]) 
 
 
 def _devices(facts: MeshFacts) -> Iterable[Entity]:
-    mesh, members, ipv4_by_device = facts.mesh, facts.members, facts.device_ipv4
+    mesh = facts.mesh
+    members = facts.members
+    ipv4_by_device = facts.device_ipv4
     taken = set(ipv4_by_device.values())
     owners: dict[tuple[NodeKey, IPv4Address], IPv6Address] = {}
     for address, (peer, device) in facts.devices.items():
-        ipv4_address, primary = ipv4_by_device.get(address), device.primary_peer or peer
+        ipv4_address = ipv4_by_device.get(address)
+        primary = device.primary_peer or peer
         # `export --static` publishes no `details`, such as an IPv4 address. The peer derives one from the key.
         is_masqueraded = device.details is None
         if is_masqueraded and (hashed := ipv4.exported_device_address(mesh, device.wireguard)) not in taken:
@@ -191,7 +196,8 @@ def _devices(facts: MeshFacts) -> Iterable[Entity]:
 
 def _networks(facts: MeshFacts, advertisers: Annexes) -> Iterable[Entity]:
     """The shared subnets. Members that share the same subnet at the same site are redundant routers of one entity."""
-    shared, first_site = facts.shares, facts.sites.first_sites
+    shared = facts.shares
+    first_site = facts.sites.first_sites
     both_ways = {share.location for shares in shared.values() for share in shares if share.both_ways}
     routers: dict[tuple[str, tuple[Network, ...]], set[NodeKey]] = {}
     for node, shares in shared.items():

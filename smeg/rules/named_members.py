@@ -46,7 +46,8 @@ class NamedMembers:
         return (*(members[key] for key in sorted(kept) if key in members), *others)
 
     def _update_named(self, members: Mapping[NodeKey, Entity]) -> None:
-        changed, self._members = changed_keys(self._members, members), members
+        changed = changed_keys(self._members, members)
+        self._members = members
         self._named -= changed
         self._named.update(key for key in changed if key in members and self._is_named(members[key]))
 

@@ -83,7 +83,8 @@ def _entities_inside(access: Access, ip_versions: Container[int]) -> Callable[[B
 
     @cache
     def inside_one(network_index: int) -> Bitmap:
-        supernet, found = access.entities[network_index], 0
+        supernet = access.entities[network_index]
+        found = 0
         for network in supernet.routed_networks:
             for i, prefix in index.inside(network):
                 is_host = access.entities[i].kind in (Kind.MEMBER, Kind.DEVICE)

@@ -44,7 +44,8 @@ class Ownership:
         """The networks to subtract from this network of `entity`. If it is shadowed, that is the network itself."""
         if entity.kind not in (Kind.NETWORK, Kind.OUTSIDE):
             return
-        is_real_prefix, is_remote = network == entity.real_prefix, entity.via.isdisjoint(seen_from)
+        is_real_prefix = network == entity.real_prefix
+        is_remote = entity.via.isdisjoint(seen_from)
         if is_real_prefix and entity.is_shadowed and is_remote:
             yield network
         supernets = self._subnets.around(network)
@@ -113,7 +114,8 @@ def _parts(
         has_same_router = any(other.via & subnet.via for other, _ in narrower)  # Then both fail together.
         if not (is_mesh_address or is_mapped_address or (is_fallback and has_same_router)):
             networks = _prefixes_of_part(subnet, network)
-            text, both_ways = str(networks[0]), subnet.both_ways and not is_fallback
+            text = str(networks[0])
+            both_ways = subnet.both_ways and not is_fallback
             yield replace(subnet, id=text, name=text, networks=networks, is_part=True, both_ways=both_ways)
 
 

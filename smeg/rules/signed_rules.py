@@ -80,7 +80,8 @@ class SignedRules(Struct, frozen=True, dict=True):
         comment keeps its place, so that all lines keep their numbers."""
         if self.text is None:
             return self
-        comment, lines = f"# version: {version}", LINE_BREAK.split(self.text)
+        comment = f"# version: {version}"
+        lines = LINE_BREAK.split(self.text)
         positions = [i for i, line in enumerate(lines) if VERSION.fullmatch(line)]
         for i in positions:
             lines[i] = comment if i == positions[0] else ""

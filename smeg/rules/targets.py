@@ -117,7 +117,8 @@ class _TargetBuilder:
             # The mesh's networks replace the addresses of the single members and devices.
             not_replaced = ~self._hosts | self._devices_outside
             return self._host_networks.union(*map(self._owned_addresses, indexes(bitmap & not_replaced)))
-        entities, member_indexes = self._access.entities, self._access.member_indexes
+        entities = self._access.entities
+        member_indexes = self._access.member_indexes
         peer_keys = (key for i in indexes(bitmap & masqueraded) for key in entities[i].via)
         peers = (entities[member_indexes[key]] for key in peer_keys if key in member_indexes)
         peer_addresses = frozenset(address for peer in peers for address in peer.networks if address.version == 4)

@@ -160,7 +160,8 @@ class _SideResolver:
         """The entities that a source's addresses match in the filter of the destination's member."""
         owns = partial(self._real_access.ownership.owns, seen_from=destination.via)
         if source.address is not None and not self.is_placeholder(source):
-            found, addresses = 0, [source.address]
+            found = 0
+            addresses = [source.address]
         else:
             found = 0 if source.index is None else 1 << source.index
             addresses = [each for each in source.entity.networks if owns(source.entity, each)]
@@ -198,7 +199,8 @@ class Evaluator(_SideResolver):
         self, sources: Iterable[Side], destinations: Iterable[Side], services: Services, allowed: bool
     ) -> Iterator[tuple[Side, Side, Verdict]]:
         """The pairs that are allowed, or those that are refused. Most members are evaluated together, as a bitmap."""
-        batched, others = 0, []
+        batched = 0
+        others = []
         for source in sources:
             if source.index is not None and self._batchable & (1 << source.index):
                 batched |= 1 << source.index

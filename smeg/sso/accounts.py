@@ -45,14 +45,18 @@ class Accounts:
         self._wall = wall
 
     def sign_in(self, code: str, attempt: Attempt) -> Person:
-        policy, tokens = self.policy(), self.provider.exchange(code, attempt)
+        policy = self.policy()
+        tokens = self.provider.exchange(code, attempt)
         id_token = self.provider.id_claims(tokens, nonce=attempt.nonce)
-        issuer, subject = self.provider.issuer, id_token["sub"]
+        issuer = self.provider.issuer
+        subject = id_token["sub"]
         person = Person(issuer, subject, "", int(self._wall()), {}, {}, tokens.refresh_token)
         person = self._with_claims(replace(person, has_older_token=not tokens.refresh_token), tokens, id_token, policy)
-        claims, id_ = person.claims, person.id
+        claims = person.claims
+        id_ = person.id
         with self.people.lock(id_):
-            before, names = None, self.leases.owner_names()
+            before = None
+            names = self.leases.owner_names()
             with suppress_codes("person-damaged"):  # This sign-in replaces the file.
                 before = self.people.get(id_)
             name = names.get(id_) or _free_name(claims.get("name") or "user", id_, names)
@@ -174,7 +178,8 @@ class Accounts:
     @contextmanager
     def _accepted(self, id_: str) -> Iterator[tuple[Person, Policy]]:
         with self.people.lock(id_):
-            person, policy = self.people.get(id_), self.policy()
+            person = self.people.get(id_)
+            policy = self.policy()
             if person is None or not is_accepted(person, policy):
                 raise _signed_out()
             yield person, policy

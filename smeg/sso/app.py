@@ -23,11 +23,14 @@ from smeg.sso.sessions import LIFETIME, Expiring, PendingSignIn, Session, Sessio
 from smeg.sso.settings import CALLBACK_PATH, Settings
 
 # No other host can set a cookie with this prefix, not even one in the same domain.
-_SESSION, _PENDING, _FAILURE = "__Host-session", "__Host-sign-in", "__Host-failure"
+_SESSION = "__Host-session"
+_PENDING = "__Host-sign-in"
+_FAILURE = "__Host-failure"
 
 
 def make_app(settings: Settings, accounts: Accounts, clock: Callable[[], float] = time.monotonic) -> Starlette:
-    site, guard = _Site(settings, accounts, clock), Guard(settings)
+    site = _Site(settings, accounts, clock)
+    guard = Guard(settings)
     style = (resources.files("smeg.sso") / "page" / "style.css").read_text()
     routes = [
         guard.route("GET", "/", site.home),
@@ -88,7 +91,8 @@ class _Site:
 
     def _sign_in(self, visit: Visit) -> tuple[Session, bool]:
         """The new session, and whether to repeat the sign-in, to get a refresh token."""
-        query, issuer = visit.request.query_params, self._accounts.provider.issuer
+        query = visit.request.query_params
+        issuer = self._accounts.provider.issuer
         pending = self._pending.get(visit.request.cookies.get(_PENDING, ""), remove=True)
         if pending is None or not _is_equal(query.get("state", ""), pending.attempt.state):
             reason = "this sign-in has expired, or did not begin in this browser"
@@ -141,7 +145,8 @@ class _Site:
 
     def _form(self, visit: Visit) -> tuple[str, dict[str, str]]:
         """The id of the person, and the fields."""
-        session, form = self._session(visit), dict(parse_qsl(visit.body.decode(errors="replace")))
+        session = self._session(visit)
+        form = dict(parse_qsl(visit.body.decode(errors="replace")))
         if not _is_equal(form.get("csrf", ""), session.csrf):
             raise LocalError("other-site", "this form does not belong to your sign-in", "reload the page")
         return session.person, form

@@ -82,7 +82,8 @@ class Checks:
         return report
 
     def _check_people(self, policy: Policy, report: Report) -> None:
-        accounts, machines = self._accounts, self._accounts.leases.by_owner()
+        accounts = self._accounts
+        machines = self._accounts.leases.by_owner()
         answers: list[Answer] = []
         people: dict[str, Person] = {}
 
@@ -108,10 +109,8 @@ class Checks:
                 ):
                     people[id_] = person
         errors = {each.person.id: each.error for each in answers if each.error}
-        known, failed = (
-            (people.get(each.person.id, each.person) for each in answers),
-            errors.keys() | (verdicts.keys() - people),
-        )
+        known = (people.get(each.person.id, each.person) for each in answers)
+        failed = errors.keys() | (verdicts.keys() - people)
         if any(people.get(each.person.id, each.person).is_shortened != each.person.is_shortened for each in answers):
             machines = accounts.leases.by_owner()
         rows = person_rows(known, machines, failed, policy, time.time())

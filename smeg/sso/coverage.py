@@ -49,9 +49,11 @@ def person_rows(
     now: float,
 ) -> list[PersonRow]:
     """`machines` are by owner. `failed` has the ids of the people whose last check got no usable answer."""
-    known, rows = {person.id: person for person in people}, []
+    known = {person.id: person for person in people}
+    rows = []
     for id_ in sorted({*known, *(each for each in machines if each.startswith(owners.SIGNED_IN))}):
-        person, owned = known.get(id_), machines.get(id_, ())
+        person = known.get(id_)
+        owned = machines.get(id_, ())
         state = _state(person, policy, id_ in failed) if person else _UNKNOWN
         is_out = person is not None and person.is_shortened and not is_accepted(person, policy)
         if is_out and any((each["ends"] or inf) > now + policy.grace for each in owned):
@@ -93,7 +95,8 @@ def _excuse(owned: Sequence[OwnedMachine], policy: Policy, now: float, state: st
 
 def _other_service(machine: OwnedMachine, policy: Policy, now: float) -> str:
     """The online admin that has given a machine a whole lease, unless the next extension is overdue."""
-    grant, ends = machine.get("granted"), machine["ends"]
+    grant = machine.get("granted")
+    ends = machine["ends"]
     if grant is None or ends is None or grant["self"] or not grant["online"] or owners.NEEDS_SIGN_IN in machine["tags"]:
         return ""
     is_lease = abs(ends - grant["at"] - policy.lease) <= policy.check_interval

@@ -29,7 +29,8 @@ class DevicePool:
             mesh=mesh, name="", exit=policy.exit, networks=[*policy.networks], dns=[*policy.dns]
         )
         pool = ask(PEER_POOL({"mesh": mesh, "preferred": list(policy.peers)}))
-        self._peers, self._unusable = pool["peers"], pool["unusable"]
+        self._peers = pool["peers"]
+        self._unusable = pool["unusable"]
         self._exits = _exit_nodes(ask(EXITS({})), self._peers) if policy.exit else None
         self._preferred = [peer for peer in self._peers if peer["preferred"]]
         self._usual = self._preferred or self._peers

@@ -42,7 +42,8 @@ def unmet_conditions(ask: Ask, mesh: str) -> list[LocalError]:
     """Why this node must not admit people to a mesh."""
     found = []
     for row in ask(LIST_MESHES({}))["meshes"]:
-        name, admins = row["name"], ask(ADMIN_LIST({"mesh": row["id"]}))
+        name = row["name"]
+        admins = ask(ADMIN_LIST({"mesh": row["id"]}))
         if admins["root"]:
             message = f"this node has the root key of {name}, which a compromised service could use"
             hint = f"move it away with `smeg-cli root export {name} FILE` and `smeg-cli root forget {name}`"
@@ -96,7 +97,8 @@ class Leases:
 
     def invite(self, person: Person, policy: Policy) -> NewToken:
         self._check_may_add(person, policy)
-        tags, lease = _first_tags(person, policy), policy.lease
+        tags = _first_tags(person, policy)
+        lease = policy.lease
         return create_token(
             self._ask,
             {"mesh": self.mesh, "role": "client", "tags": tags, "lasts": lease, "uses": 1, "expires": CODE_SECONDS},
@@ -105,7 +107,8 @@ class Leases:
     def add_device(self, person: Person, policy: Policy, label: str, is_android: bool = False) -> NewFiles:
         """The file is returned only after the device has its lease."""
         self._check_may_add(person, policy)
-        name, tags = f"{person.name}-{label}", _first_tags(person, policy)
+        name = f"{person.name}-{label}"
+        tags = _first_tags(person, policy)
         listed = self._ask(MEMBERS({"mesh": self.mesh}))
         if any(row["name"] == name for row in listed["statics"]):
             raise LocalError("name-taken", f"there is a device called {name}", "remove it, or choose another name")
@@ -117,7 +120,8 @@ class Leases:
         return files
 
     def _place_device(self, name: str, tags: list[str], policy: Policy, is_android: bool) -> NewFiles:
-        pool, reason = self.device_pool(policy), "no suitable one is online"
+        pool = self.device_pool(policy)
+        reason = "no suitable one is online"
         for peer in pool.primaries():
             for spare in pool.spares_for(peer):
                 try:

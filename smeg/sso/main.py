@@ -85,7 +85,8 @@ def setup(
 
     if (certificate is None) != (key is None):
         raise click.UsageError("give both --certificate and --key, or neither")
-    cli, url = CliSettings(socket), service_url(url)
+    cli = CliSettings(socket)
+    url = service_url(url)
     settings = Settings(
         url=url,
         mesh=cli.ask(CONVERGE({"mesh": mesh or only_mesh(cli)}))["mesh"]["id"],

@@ -105,16 +105,19 @@ def _android_choice() -> Element:
 
 
 def _machine(machine: OwnedMachine, csrf: str) -> Element:
-    name, tags = readable(machine["name"]), readable(", ".join(ordinary_tags(machine["tags"])))
+    name = readable(machine["name"])
+    tags = readable(", ".join(ordinary_tags(machine["tags"])))
     end = f"until {utc_text(machine['ends'])}" if machine["ends"] else "permanent"
     facts = " · ".join(filter(None, ("WireGuard app" if machine["device"] else "Linux", tags, end)))
-    chosen, button = _h("input", type="hidden", name="id", value=machine["id"]), _h("button", f"Remove {name}")
+    chosen = _h("input", type="hidden", name="id", value=machine["id"])
+    button = _h("button", f"Remove {name}")
     removal = _h("details", _h("summary", "Remove…"), _form("/remove", csrf, chosen, button))
     return _h("li", _h("div", _h("strong", name), _h("small", facts)), removal)
 
 
 def device(files: NewFiles) -> str:
-    main, texts = files["file_name"].removesuffix(".conf"), {files["file_name"]: files["configuration"]}
+    main = files["file_name"].removesuffix(".conf")
+    texts = {files["file_name"]: files["configuration"]}
     both = []
     if "spare_configuration" in files:
         texts[files["spare_file_name"]] = files["spare_configuration"]

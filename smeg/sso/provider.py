@@ -97,7 +97,8 @@ class Provider:
         if attempt.asks_consent:
             extra["prompt"] = "consent"
         with self._session("starting a sign-in") as session:
-            endpoint, scope = self._metadata().authorization_endpoint, self.scope()
+            endpoint = self._metadata().authorization_endpoint
+            scope = self.scope()
             url, _ = session.create_authorization_url(
                 endpoint, attempt.state, attempt.verifier, nonce=attempt.nonce, scope=scope, **extra
             )
@@ -181,12 +182,14 @@ class _TokenError(Struct):
 
 def _checked(action: str, response: requests.Response, is_refresh: bool) -> requests.Response:
     """Classify an error of the token endpoint. Authlib would lose either its HTTP status or its body."""
-    status, body = response.status_code, _TokenError()
+    status = response.status_code
+    body = _TokenError()
     with suppress(ValueError):  # A reverse proxy answers with HTML.
         body = msgspec.json.decode(response.content, type=_TokenError)
     if status < 400 and not body.error:
         return response
-    code, hint = "provider-failed", _RETRY_HINT
+    code = "provider-failed"
+    hint = _RETRY_HINT
     if status in (404, 405, 408, 429) or status > 500 or body.error in _TRANSIENT:
         pass
     elif body.error == "invalid_grant":

@@ -27,7 +27,8 @@ DAEMON_TIMEOUT = 60.0
 
 def open_accounts(settings: Settings, folders: Folders, wall: Callable[[], float] = time.time) -> Accounts:
     leases = Leases(Daemon(Path(settings.socket), DAEMON_TIMEOUT).ask, settings.mesh, wall)
-    people, policy = People(folders.people), partial(read_policy, folders.policy)
+    people = People(folders.people)
+    policy = partial(read_policy, folders.policy)
     return Accounts(Provider(settings), people, leases, policy, wall)
 
 

@@ -69,7 +69,8 @@ class Session:
 class Sessions(Expiring[Session]):
     def redeem(self, challenge: str, typed: str) -> str:
         """Use up a code, and return the id of its person. Raises `LocalError`."""
-        code, sessions = re.sub("[^A-Z]", "", typed.upper()), self.values()
+        code = re.sub("[^A-Z]", "", typed.upper())
+        sessions = self.values()
         with self._lock:
             for session in (each for each in sessions if each.challenge == challenge):
                 session.attempts_left -= 1

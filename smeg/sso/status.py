@@ -22,7 +22,8 @@ from smeg.sso.setup import find_problems, find_warnings
 
 
 def show_status(ask: Ask, settings: Settings, folders: Folders) -> list[Problem]:
-    found, last = Report(0, problems=list(find_problems(ask, settings))), Report(0)
+    found = Report(0, problems=list(find_problems(ask, settings)))
+    last = Report(0)
     with found.collecting():
         last = read_report(folders.state)
         click.echo(f"last check: {local_time(last.checked)}")

@@ -79,7 +79,8 @@ class Judge:
     def begin(self, now: float, interval: int) -> None:
         """A missed round, as after a suspend or with a broken policy, is an outage too."""
         if now > self._last_round + 2 * max(interval, 60):
-            self._answered, self._last_round = set(), now - interval
+            self._answered = set()
+            self._last_round = now - interval
 
     def judge(self, answers: Sequence[Answer], now: float) -> dict[str, Verdict]:
         has_anybody_passed = any(each.is_confirmed for each in answers)
@@ -95,7 +96,8 @@ class Judge:
         failed_after_outage = [each for each in older if each.error and each.person.id not in self._answered]
         rejected_after_outage = [each for each in failed_after_outage if each.code in rejections]
 
-        frozen, waiting = [], []
+        frozen = []
+        waiting = []
         if self._are_most(rejected, accepted, _MIN_IN_ANY_ROUND):
             frozen = rejected
         elif self._are_most(rejected_after_outage, older, _MIN_AFTER_OUTAGE):
@@ -107,12 +109,15 @@ class Judge:
         verdicts |= {each.person.id: Verdict.UNKNOWN for each in waiting}
         verdicts |= {each.person.id: Verdict.REFUSED for each in _left_while_frozen(answers)}
 
-        self._frozen, self._has_waited, self._last_round = len(frozen), bool(waiting), now
+        self._frozen = len(frozen)
+        self._has_waited = bool(waiting)
+        self._last_round = now
         self._answered = {id_ for id_, verdict in verdicts.items() if verdict is not Verdict.UNKNOWN}
         return verdicts
 
     def _are_most(self, some: Sequence[Answer], everybody: Sequence[Answer], minimum: int) -> bool:
-        count, total = len(some) + self._frozen, len(everybody) + self._frozen
+        count = len(some) + self._frozen
+        total = len(everybody) + self._frozen
         return count >= minimum and 2 * count > total
 
 

@@ -21,7 +21,8 @@ class DevicePeer(NamedTuple):
     def ask(self, call: Call[R], /) -> R:
         if not self.node:
             return self.local(call)
-        mesh, arguments = str(call.arguments["mesh"]), dict(call.arguments)
+        mesh = str(call.arguments["mesh"])
+        arguments = dict(call.arguments)
         response = self.local(ASK_PEER({"mesh": mesh, "node": self.node, "name": call.name, "arguments": arguments}))
         return cast("R", response["result"])
 

@@ -144,7 +144,8 @@ class FilePlan(Struct, frozen=True, dict=True):
 
     def check_routable(self, network: Network) -> None:
         """Raises `LocalError` unless the peer can forward the device's packets to this network."""
-        peer, host_routes = self.peer, parse_networks(self.host["routed"])
+        peer = self.peer
+        host_routes = parse_networks(self.host["routed"])
         on_peer = parse_networks((peer["ipv4_network"], *peer["private_ipv6"], *peer["shared_here"]))
         via_members = parse_networks((*peer["networks"], *peer["shared_elsewhere"]))
         is_reachable = str(network) == ALL_MESHES or is_within(network, collapse_networks([*on_peer, *via_members]))
@@ -166,7 +167,8 @@ class FilePlan(Struct, frozen=True, dict=True):
     def requested_networks(self) -> list[Network]:
         """The networks that the options ask for. The keyword `RANGES` keeps only mapped subnets (1:1 NAT, or "ranges"),
         which cannot clash with the device's LAN, and leaves out real IPv4 subnets."""
-        peer, chosen = self.peer, self.options.networks
+        peer = self.peer
+        chosen = self.options.networks
         if RANGES in chosen:
             defaults = [each for each in peer["networks"] if each not in peer["without_range"]]
         else:
@@ -211,7 +213,8 @@ class FilePlan(Struct, frozen=True, dict=True):
 
         A device that is added remotely needs a second server whenever a peer or spare with 1.7.0 offers no exit.
         """
-        host, public_server = self.host, self._public_dns_server()
+        host = self.host
+        public_server = self._public_dns_server()
         may_bypass = not (host["runs_dns_server"] or host["has_device_dns"] or host["has_outside_domains"])
         if self.must_resolve_offline and not self.resolves_only_mesh:
             return public_server if may_bypass and not (self.options.dns or self.uses_exit) else ""
@@ -231,7 +234,8 @@ class FilePlan(Struct, frozen=True, dict=True):
 
     @property
     def search_domains(self) -> tuple[str, ...]:
-        domain, shared = self.peer["domain"], parse_networks(self.peer["shared_here"])
+        domain = self.peer["domain"]
+        shared = parse_networks(self.peer["shared_here"])
         # The search list of a host may have the domains of its other meshes.
         zone = domain[domain.index(".") :]
         host_domains = [each for each in self.host["search_domains"] if not f".{each}".endswith(zone)]

@@ -113,7 +113,8 @@ def notes(plan: FilePlan) -> Iterator[str]:
 def _port_note(plan: FilePlan) -> str:
     if plan.is_remote:
         return f"the device connects to the peer {plan.peer['name']} at {plan.endpoint}"
-    local_port, public_port = plan.peer["port"], plan.endpoint.port
+    local_port = plan.peer["port"]
+    public_port = plan.endpoint.port
     text = f"the device connects to {plan.endpoint}: open UDP port {local_port} on this host"
     needs_forwarding = plan.is_behind_nat or local_port != public_port
     return f"{text}, and forward the router's UDP port {public_port} to it" if needs_forwarding else text

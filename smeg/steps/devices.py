@@ -323,8 +323,10 @@ def _checked_key(text: str) -> str:
 
 
 def _build_files(plan: FilePlan, added: AddedDevice, private_key: str | None) -> NewFiles:
-    name, peer = added["name"], plan.peer
-    addresses, networks = (f"{added['address']}/128", f"{added['ipv4']}/32"), tuple(map(str, plan.allowed_ips))
+    name = added["name"]
+    peer = plan.peer
+    addresses = (f"{added['address']}/128", f"{added['ipv4']}/32")
+    networks = tuple(map(str, plan.allowed_ips))
     file = DeviceFile(name, addresses, plan.dns_servers, plan.search_domains, networks, plan.mtu, private_key)
     warnings = [*endpoint_warnings(plan), *other_warnings(plan)]
     if warning := added.get("warning"):
@@ -358,7 +360,8 @@ def _build_files(plan: FilePlan, added: AddedDevice, private_key: str | None) ->
 
 def remove_device(ask: Ask, mesh: str, text: str) -> RemovedDevice:
     """Remove a device of this node, or else evict that of another peer. `text`: name, `NAME.PEER`, FQDN or address."""
-    name, rows = _canonical_identifier(ask, mesh, text), ask(LIST_DEVICES({"mesh": mesh}))["devices"]
+    name = _canonical_identifier(ask, mesh, text)
+    rows = ask(LIST_DEVICES({"mesh": mesh}))["devices"]
     _refuse_shared_name(ask, mesh, name, rows)
     if removed := _try_remove_own(ask, mesh, name):
         return removed
@@ -367,7 +370,9 @@ def remove_device(ask: Ask, mesh: str, text: str) -> RemovedDevice:
     row = _find_device(rows, name)
     if row["added_here"] and (removed := _try_remove_own(ask, mesh, row["name"])):
         return removed
-    name, address, peer = row["name"], row["address"], row["first_peer"]
+    name = row["name"]
+    address = row["address"]
+    peer = row["first_peer"]
     with suppress_codes("not-an-admin"):
         evicted = ask(EVICT({"mesh": mesh, "node": address}))
         return RemovedDevice(name=name, evicted=True, address=address, peer=peer, changed=evicted["changed"])
@@ -381,7 +386,8 @@ def locate_device(ask: Ask, mesh: str, text: str, peer: str | None = None) -> tu
     if peer:
         return choose_peer(ask, {"mesh": mesh, "peer": peer}), label_or_text(text.partition(".")[0])
     here = DevicePeer(ask), own_device_name(ask, mesh, text)
-    name, rows = _canonical_identifier(ask, mesh, text), ask(LIST_DEVICES({"mesh": mesh}))["devices"]
+    name = _canonical_identifier(ask, mesh, text)
+    rows = ask(LIST_DEVICES({"mesh": mesh}))["devices"]
     _refuse_shared_name(ask, mesh, name, rows)
     others = [row for row in rows if name in _identifiers(row) and not row["added_here"] and "first_peer_id" in row]
     if not others or not may_be_admin(ask, mesh) or _is_own(ask, mesh, here[1]):
@@ -421,7 +427,8 @@ def own_device_name(ask: Ask, mesh: str, text: str) -> str:
     """The name of this node's device that `text` refers to. An unknown name is left for the daemon to refuse."""
     if "." not in text and ":" not in text:
         return text
-    name, rows = _canonical_identifier(ask, mesh, text), ask(LIST_DEVICES({"mesh": mesh}))["devices"]
+    name = _canonical_identifier(ask, mesh, text)
+    rows = ask(LIST_DEVICES({"mesh": mesh}))["devices"]
     return next((row["name"] for row in rows if row["added_here"] and name in _identifiers(row)), name)
 
 
@@ -465,7 +472,8 @@ def _try_evict_absent(ask: Ask, mesh: str, name: str) -> RemovedDevice | None:
     if len(found) > 1:
         hint = f"choose one of {', '.join(row['id'] for row in found)}"
         raise LocalError("ambiguous-node", f"several absent devices are called {name}", hint)
-    row, evicted = found[0], ask(EVICT({"mesh": mesh, "node": found[0]["id"]}))
+    row = found[0]
+    evicted = ask(EVICT({"mesh": mesh, "node": found[0]["id"]}))
     return RemovedDevice(
         name=row["name"], evicted=True, address=row["id"], peer=row["peer"], changed=evicted["changed"]
     )

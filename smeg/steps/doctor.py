@@ -53,7 +53,8 @@ def run_checks(ask: Ask, config_file: Path | None) -> Checkup:
     try:
         config = load_config(config_file)
     except LocalError as error:
-        config, results = default_config(), [Finding("config", State.WRONG, error.problem.message, error.problem.hint)]
+        config = default_config()
+        results = [Finding("config", State.WRONG, error.problem.message, error.problem.hint)]
     facts = _gather_facts(ask, config)
     facts = replace(facts, tests=_run_port_tests(ask, facts.daemon))
     results += check_host(_with_firewalls(facts, config), config)
@@ -99,7 +100,8 @@ def _with_firewalls(facts: Facts, config: Config) -> Facts:
     interfaces = [interface for interface, _ in daemon.tunnels] if daemon is not None else []
     udp_ports = daemon.member_ports[:_MAX_MEMBER_PORTS] if daemon is not None else ()
     outgoing_ports = peer_ports(DEFAULT_GOSSIP_PORT, udp_ports or (config.wireguard_port,))
-    ports, closed_ports = own_ports(facts, config), ports_found_closed(facts, config)
+    ports = own_ports(facts, config)
+    closed_ports = ports_found_closed(facts, config)
     firewalls, read_errors = active_firewalls(ports, closed_ports, outgoing_ports, interfaces, facts.links)
     return replace(facts, firewalls=firewalls, firewall_errors=read_errors)
 
@@ -119,7 +121,8 @@ def _test_port(ask: Ask, mesh: str, interface: str, port: int) -> MeshPortTest:
         response = ask(TEST_PORTS({"mesh": mesh}))
     except SmegError:  # The daemon is still starting, or is of an older release.
         return MeshPortTest(interface, port)
-    unresponsive, too_old = tuple(response.get("silent", ())), tuple(response.get("too_old", ()))
+    unresponsive = tuple(response.get("silent", ()))
+    too_old = tuple(response.get("too_old", ()))
     return MeshPortTest(interface, port, tuple(response.get("tests", ())), unresponsive, too_old)
 
 

@@ -179,6 +179,7 @@ def check_not_withheld(exit_list: ExitList, node: str | None) -> None:
     is_available = any(not node or row["node"] in named_ids for row in exit_list["exits"])
     others = [row for row in exit_list.get("withheld", ()) if row["state"] != "self"]
     if not is_available and (withheld := [row for row in others if not node or row["node"] in named_ids]):
-        name, reason = withheld[0]["name"], withheld[0]["reason"]
+        name = withheld[0]["name"]
+        reason = withheld[0]["reason"]
         hint = f"run `smeg-cli status` on {name}, and this command again when that is fixed"
         raise LocalError("no-exit", f"{name} is not available as an exit node: {reason}", hint)

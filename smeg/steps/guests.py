@@ -107,7 +107,8 @@ def subnets_in(reach: Iterable[str]) -> list[Network]:
 
 def plan_guest(ask: Ask, request: GuestRequest) -> GuestPlan:
     """The rules that limit a guest. This changes nothing. Raises `LocalError` if they could not take effect."""
-    mesh, owner = request["mesh"], request["owner"]
+    mesh = request["mesh"]
+    owner = request["owner"]
     if not owner or not request["reach"]:
         raise LocalError("bad-argument", "a guest's rule needs --owner and --reach", "add both, as in --owner priya")
     reach = [read_reach(each) for each in request["reach"]]
@@ -238,7 +239,8 @@ def _behind_bridges(ask: Ask, mesh: str) -> tuple[list[str], list[str]]:
     # The path of a route begins with this mesh. The offers are the routes for which this node is the bridge.
     paths = [(row["prefix"], row["path"][1:]) for row in listed["routes"]]
     paths += [(row["prefix"], row["path"]) for row in listed["offers"]]
-    prefixes, meshes = set(), set()
+    prefixes = set()
+    meshes = set()
     for prefix, path in paths:
         meshes.update(path)
         # A source such as ::/0 would contain this mesh's members, which rules do not allow.

@@ -91,7 +91,8 @@ def may_belong_to_code(token: TokenRow) -> bool:
 
 def private_address_note(ask: Ask, code: Code) -> str:
     """If the code has a private address, advice on using the code from another network. Otherwise empty."""
-    host, port = code.endpoint.host, code.endpoint.port
+    host = code.endpoint.host
+    port = code.endpoint.port
     if not is_private(host):
         return ""
     gossip = ask(STATUS({}))["gossip"]["port"]

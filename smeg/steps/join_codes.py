@@ -76,7 +76,8 @@ def _code_at(peer: CodePeer) -> LongCode | None:
 
 def _await_box(code: LongCode, box: bytes, peer: str) -> None:
     """Fetch the box as the new machine will. Raises `LocalError`."""
-    reason, proxy = "", find_proxy(config_or_defaults())
+    reason = ""
+    proxy = find_proxy(config_or_defaults())
     for _ in poll_for(_GOSSIP_SECONDS, interval=0.2):
         try:
             if box in fetch_boxes(code, proxy):

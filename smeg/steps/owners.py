@@ -100,7 +100,8 @@ def remaining_rules(lines: Iterable[RuleLine]) -> Iterator[Problem]:
 
 def end_access(ask: Ask, mesh: str, access: OwnerAccess, reason: str) -> EvictedOwner:
     """Cancel a person's tokens, and then evict her machines, also one that has joined meanwhile."""
-    cancelled, failures = [], []
+    cancelled = []
+    failures = []
     for token in access.tokens:
         try:
             cancelled.append(ask(CANCEL_TOKEN({"mesh": mesh, "token": token["id"]}))["id"])
@@ -165,7 +166,9 @@ def failure_row(subject: str, error: LocalError) -> ProblemRow:
 
 def evict_machines(ask: Ask, mesh: str, machines: Sequence[OwnedMachine], reason: str) -> EvictedMachines:
     """A failure does not spare the other machines. Devices go first, because their peer may be among the members."""
-    evictions, failures, warnings = [], [], []
+    evictions = []
+    failures = []
+    warnings = []
     for machine in sorted(machines, key=lambda each: not each["device"]):
         try:
             with suppress_codes("unknown-node"):  # An earlier eviction has removed it, too.

@@ -48,7 +48,8 @@ class ExtendedOwner(Changed):
 
 
 def list_people(ask: Ask, mesh: str) -> People:
-    listed, now = list_owned(ask, mesh), time.time()
+    listed = list_owned(ask, mesh)
+    now = time.time()
     machines: defaultdict[str, list[OwnedMachine]] = defaultdict(list)
     tokens: defaultdict[str, list[OwnedToken]] = defaultdict(list)
     roles: defaultdict[str, list[OwnedRole]] = defaultdict(list)

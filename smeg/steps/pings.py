@@ -47,7 +47,8 @@ def ping_destination(path: Trace, count: int, ask: Ask | None = None) -> Pinged:
         *errors, output = ping_without_kernel(proxy_socket, path, count)
     else:
         done = subprocess.run(ping_command(path, count), capture_output=True, check=False, env=c_locale_environment())
-        output, errors = done.stdout.decode(errors="replace"), done.stderr.decode(errors="replace").splitlines()
+        output = done.stdout.decode(errors="replace")
+        errors = done.stderr.decode(errors="replace").splitlines()
     result: Pinged = {**path, **parse_ping_summary(output)}
     if not result["received"] and errors:
         result["notes"] = [*result.get("notes", ()), errors[-1]]
@@ -63,7 +64,8 @@ def denial_of_ping(ask: Ask, path: Trace) -> Problem | None:
         verdict = ask(ALLOWED({"destination": path["destination"], "port": "icmp"}))
     if not verdict or verdict.get("allowed", True) or all(step["mesh"] != verdict["mesh"] for step in path["steps"]):
         return None
-    source, mesh = verdict["from"], verdict["mesh"]
+    source = verdict["from"]
+    mesh = verdict["mesh"]
     others = "" if verdict["services"] == "nothing" else f"; they allow only {verdict['services']}"
     message = f"the access rules (ACL) of {mesh} block ping from {source} to {verdict['to']}{others}"
     rule = f"- {{from: {source}, to: {verdict['to']}, ports: icmp}}"
@@ -74,7 +76,9 @@ def denial_of_ping(ask: Ask, path: Trace) -> Problem | None:
 def ping_without_kernel(proxy_socket: str, path: Trace, count: int) -> Iterator[str]:
     """Ping under userspace networking. Yields a line for each request, and then a summary like that of ping."""
     _check_has_path(path)
-    address, times, began = path["destination"], [], time.monotonic()
+    address = path["destination"]
+    times = []
+    began = time.monotonic()
     for number in range(count):
         time.sleep(max(0, began + number - time.monotonic()))
         try:

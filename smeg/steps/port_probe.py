@@ -45,7 +45,8 @@ def probe_port(ask: Ask, connection: Connection, verdict: Allowed) -> PortProbeR
     result: PortProbeResult = {**verdict, "tried": [], "problem": "", "hint": ""}
     if verdict.get("unserved"):
         return {**result, "hint": "an admin can change the service's ports with `smeg-cli name add --replace`"}
-    source, port = connection.get("source"), connection.get("port")
+    source = connection.get("source")
+    port = connection.get("port")
     if not port or (source and not _is_this_node(_trace(ask, source))):
         return result
     trace = _trace(ask, connection["destination"])

@@ -22,7 +22,8 @@ def await_rules_loaded(ask: Ask, mesh: str, version: int) -> Problem | None:
     """Wait until this host enforces `version` or later. Returns None, or why it does not. Raises `LocalError`."""
     start = time.monotonic()
     for _ in poll_for(LOAD_TIMEOUT_SECONDS):
-        rules, status = ask(RULES({"mesh": mesh})), ask(STATUS({"mesh": mesh}))
+        rules = ask(RULES({"mesh": mesh}))
+        status = ask(STATUS({"mesh": mesh}))
         if (rules.get("highest") or rules["version"]) < version:  # The highest signed version may not be in force.
             continue
         state = next((row["state"] for row in rules.get("members", []) if row["node"] == status["node"]), None)

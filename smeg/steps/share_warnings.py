@@ -55,7 +55,8 @@ def _duplicate_warnings(
         return
     winning_site = min(row["site"] for row in duplicates)
     winning_routers = [row for row in duplicates if row["site"] == winning_site]
-    names, mesh = _names(winning_routers), winning_routers[0]["mesh"]
+    names = _names(winning_routers)
+    mesh = winning_routers[0]["mesh"]
     # The warning about the default route has the better hint.
     hint = "" if is_off_link else _duplicate_hint(winning_routers[0])
     if network.version == 6 or winning_site == site:
@@ -82,7 +83,8 @@ def _more_specific_warning(network: Network, rows: Collection[ShareRow]) -> Iter
     is_new = not any(ip_network(row["network"]) == network for row in rows)
     if covering and is_new:
         wider = max(covering, key=lambda each: each.prefixlen)
-        names, mesh = _names(covering[wider]), covering[wider][0]["mesh"]
+        names = _names(covering[wider])
+        mesh = covering[wider][0]["mesh"]
         consequence = f"the members of {mesh} then route it through this machine"
         yield Problem("displaces-share", f"this takes {network} out of {wider} of {names}: {consequence}")
 

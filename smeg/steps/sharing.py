@@ -241,5 +241,6 @@ def shows_real_addresses(share: ShareRow) -> bool:
 
 
 def _contains(outer: str, inner: str) -> bool:
-    wide, narrow = ip_network(outer), ip_network(inner)
+    wide = ip_network(outer)
+    narrow = ip_network(inner)
     return narrow.network_address in wide and narrow.prefixlen >= wide.prefixlen

@@ -75,7 +75,9 @@ class RulesReport:
 
     def show(self) -> RulesInForce:
         """The rules in force, the concurrent versions that lost to them (`lost`), and which members enforce them."""
-        signed, current, entities = rules_of(self._current), self._current, self._entities
+        signed = rules_of(self._current)
+        current = self._current
+        entities = self._entities
         expired = expired_hosts(self._view.inventory(self._wall))
         lost = [self._lost_rules(each) for each in self._merged_state.lost]
         # The rules in force may be a re-signed copy. Show who made the original, and when, if its time is known.
@@ -141,7 +143,8 @@ class RulesReport:
         self, key: NodeKey, over_allowed: Sequence[Entity], needs_owners: bool, needs_guests: bool = False
     ) -> EnforcingMember:
         """Whether a member enforces the newest rules. A bug in its version wrongly allows `over_allowed`."""
-        member, current = self._view.table[key], self._current
+        member = self._view.table[key]
+        current = self._current
         version, problem = read_report(self._view.facts.annexes.get(key, {}))
         if member.record.protocol < Since.RULES:
             problem = "runs an older version of smegmesh"
@@ -239,7 +242,8 @@ class RulesReport:
         """Whether the rules allow a connection, and by which rule. See `ConnectionCheck.answer`."""
         signed = rules_of(self._current)
         meshes = {self._view.id: self._view.name, **self._meshes}
-        sources, destinations = self._machines_of(source), self._machines_of(destination)
+        sources = self._machines_of(source)
+        destinations = self._machines_of(destination)
         if len(sources) * len(destinations) > _MAX_PAIRS:
             raise LocalError("ambiguous-node", f"these are more than {_MAX_PAIRS} connections", "name one machine")
         members, expired = self._expired(*sources, *destinations)
@@ -266,10 +270,12 @@ class RulesReport:
         kind, _, name = text.strip().partition(":")
         if kind.lower() != "user":
             return [text]
-        name, inventory = label_or_text(name), self._view.inventory(self._wall)
+        name = label_or_text(name)
+        inventory = self._view.inventory(self._wall)
         bound = rules_of(self._current).names.get(f"user:{name}") or (name,)
         listed = (each for each in inventory.machines if each.state in (State.PRESENT, State.EXPIRED))
-        owned, ids = [], set()
+        owned = []
+        ids = set()
         for entry in listed:
             meant = {owner.id for owner in inventory.owners_in(inventory.tags_of(entry)) if is_called(owner, bound[0])}
             if meant:
@@ -282,7 +288,8 @@ class RulesReport:
 
     def _expired(self, *names: str) -> tuple[list[Entity], frozenset[str]]:
         """The expired members that these names mean, and the ids of these and of all expired devices."""
-        facts, members = self._view.facts.at(self._wall), []
+        facts = self._view.facts.at(self._wall)
+        members = []
         if self._view.past_end:
             hosts = expired_hosts(self._view.inventory(self._wall))
             unknown = (name for name in dict.fromkeys(names) if not find_hosts(self._entities, name))

@@ -111,9 +111,11 @@ def _no_backend_finding(facts: Facts, config: Config) -> Finding:
     no_module = f"kernel {facts.kernel_release} has no WireGuard"
     if config.backend == "kernel":
         return Finding("wireguard", State.WRONG, no_module, "run `modprobe wireguard`, or set `backend: auto`")
-    missing, hint = [], "install wireguard-go and run `modprobe tun`"
+    missing = []
+    hint = "install wireguard-go and run `modprobe tun`"
     if config.backend == "auto":
-        missing, hint = [no_module], f"run `modprobe wireguard`, or {hint}"
+        missing = [no_module]
+        hint = f"run `modprobe wireguard`, or {hint}"
     if facts.program:
         hint = NO_BACKEND.hint("closed_tun" if facts.tun_error else "tun")
     else:
@@ -246,7 +248,8 @@ def _check_mtu(facts: Facts, config: Config) -> Iterable[Finding]:
         yield Finding("mtu", State.UNKNOWN, "there is no default route to compare the MTU with")
         return
     name, mtu = facts.link
-    needed_link_mtu, max_tunnel_mtu = config.mtu + WIREGUARD_OVERHEAD, mtu - WIREGUARD_OVERHEAD
+    needed_link_mtu = config.mtu + WIREGUARD_OVERHEAD
+    max_tunnel_mtu = mtu - WIREGUARD_OVERHEAD
     if needed_link_mtu > mtu:
         if max_tunnel_mtu >= MIN_MTU:
             yield Finding("mtu", State.GOOD, f"{name} has the MTU {mtu}, so routes through it get a lower tunnel MTU")

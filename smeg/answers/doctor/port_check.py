@@ -99,7 +99,8 @@ def _no_member_responds(facts: Facts) -> bool:
 
 def _only_dials_out(facts: Facts, config: Config) -> bool:
     """Whether this host is behind NAT, has peers to connect to, and is not meant to accept connections."""
-    daemon, ipv4 = facts.daemon, [address for address in facts.addresses if ":" not in address]
+    daemon = facts.daemon
+    ipv4 = [address for address in facts.addresses if ":" not in address]
     if daemon is None or daemon.has_devices or config.role != "auto" or config.public_endpoint or config.port_mapping:
         return False
     return bool(ipv4) and all(map(is_private, ipv4)) and (daemon.is_client or daemon.has_public_peers)

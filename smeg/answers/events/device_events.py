@@ -38,7 +38,8 @@ def device_changes(view: MeshView, new: Annexes) -> Iterator[tuple[str, str, str
         is_unchanged = old.get(peer) is new.get(peer) and has_same_reports
         if is_unchanged or peer not in view.table:
             continue
-        before, after = _devices_by_name(old, peer), _devices_by_name(new, peer)
+        before = _devices_by_name(old, peer)
+        after = _devices_by_name(new, peer)
         where = f"on {view.display_name(peer)}"
         for name in sorted(before.keys() - after.keys()):
             yield "device-removed", name, where

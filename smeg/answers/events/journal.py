@@ -163,7 +163,8 @@ def _problem_event(kind: str, mesh: str, problem: Problem) -> Event:
 
 def _relay_events(decided: m.RelayDecided, view: MeshView) -> Iterator[Event]:
     comparison = decided.comparison
-    relay, standby = view.table.get(comparison.relay.peer), view.table.get(comparison.standby.peer)
+    relay = view.table.get(comparison.relay.peer)
+    standby = view.table.get(comparison.standby.peer)
     if relay is not None and standby is not None:
         text = describe_decision(comparison, decided.decision, relay.record.name, standby.record.name)
         yield _member_event("relay", relay, view, text)
@@ -217,7 +218,8 @@ def _member_event(kind: str, member: Member, view: MeshView, text: str = "") -> 
 
 
 def _route_events(new: tuple[Route, ...], old: tuple[Route, ...], view: MeshView) -> Iterator[Event]:
-    old_routes, new_routes = _next_hops_by_prefix(old), _next_hops_by_prefix(new)
+    old_routes = _next_hops_by_prefix(old)
+    new_routes = _next_hops_by_prefix(new)
     changed = sorted(each for each in {*old_routes, *new_routes} if old_routes.get(each) != new_routes.get(each))
     for prefix in changed[:MAX_PER_CHANGE]:
         if via := new_routes.get(prefix):
@@ -237,7 +239,8 @@ def _next_hops_by_prefix(routes: Iterable[Route]) -> dict[IPv6Network, tuple[Nod
 
 def update_path_history(view: MeshView, report: MemberPaths, wall: int, now: float) -> list[NodeKey]:
     """Store the current paths in the mesh's history, and return the members whose paths have changed."""
-    history, endpoints = view.history, reached_endpoints(view.peer_stats)
+    history = view.history
+    endpoints = reached_endpoints(view.peer_stats)
     changed = None if history.inputs is None else changed_clients(*history.inputs, report.inputs, endpoints)
     if changed is None:  # The change is not confined to clients, so it may affect any path.
         paths = report.all()

@@ -12,7 +12,12 @@ from smeg.answers.graph.topology import EdgeKind, Graph, Node, NodeKind
 
 MAX_LABEL = 100
 
-_GREEN, _ORANGE, _RED, _GREY, _BLUE, _SKY = "#009E73", "#E69F00", "#D55E00", "#999999", "#0072B2", "#56B4E9"
+_GREEN = "#009E73"
+_ORANGE = "#E69F00"
+_RED = "#D55E00"
+_GREY = "#999999"
+_BLUE = "#0072B2"
+_SKY = "#56B4E9"
 _COLOUR_BY_STATE: Mapping[str, str] = {
     "alive": _GREEN, "daemon-down": _ORANGE, "pruned": _RED, "quarantined": _GREY, "unknown": _GREY,
     "online": _GREEN,
@@ -55,7 +60,8 @@ def to_dot(graph: Graph) -> str:
 
 
 def to_mermaid(graph: Graph) -> str:
-    lines, ids = ["flowchart LR"], _node_ids(graph)
+    lines = ["flowchart LR"]
+    ids = _node_ids(graph)
     ids_by_colour: dict[str, list[str]] = {}
     for key, node in graph.nodes.items():
         _, before, after = _SHAPES[node.kind]

@@ -94,7 +94,8 @@ def graph_of(
     mesh_keys: dict[str, str] = {}
     meshes_by_member: dict[str, set[str]] = {}
     for mesh in meshes:
-        mesh_id, name = str(mesh.get("id", "")), str(mesh.get("name", ""))
+        mesh_id = str(mesh.get("id", ""))
+        name = str(mesh.get("name", ""))
         mesh_keys.setdefault(name, graph.add(Node(f"mesh {mesh_id}", NodeKind.MESH, name)))
         for row in members.get(mesh_id, ()):
             key = _add_member(graph, row, f"mesh {mesh_id}")
@@ -103,7 +104,8 @@ def graph_of(
         if len(mesh_ids) > 1:
             graph.mark(key, "bridge")
     for device in devices:
-        key, peer = f"device {device.get('address')}", f"node {device.get('peer')}"
+        key = f"device {device.get('address')}"
+        peer = f"node {device.get('peer')}"
         graph.add(Node(key, NodeKind.DEVICE, device.get("name", ""), device.get("presence", "")))
         if peer in graph.nodes:
             graph.add_edge(key, peer, EdgeKind.RELAYED)
@@ -136,13 +138,16 @@ def _add_member(graph: Graph, row: MemberRow, mesh: str) -> str:
 def _add_route(graph: Graph, route: RouteRow, mesh_keys: Mapping[str, str]) -> None:
     """Add the hops of one route. Hop i is the bridge from mesh i to mesh i + 1 of the path. If the last hop has no
     mesh to lead to, it is the member that advertises the prefix."""
-    mesh_names, hops = _strings(route.get("path")), _strings(route.get("bridges"))
+    mesh_names = _strings(route.get("path"))
+    hops = _strings(route.get("bridges"))
     if not mesh_names or not hops:
         return
     prefix = str(route.get("prefix", ""))
     mesh = _ensure_mesh(graph, mesh_names[0], mesh_keys)
     for index, name in enumerate(hops):
-        is_first, is_last, is_bridge = index == 0, index == len(hops) - 1, index + 1 < len(mesh_names)
+        is_first = index == 0
+        is_last = index == len(hops) - 1
+        is_bridge = index + 1 < len(mesh_names)
         # Only the first hop is known by its id. The others are told apart by name and mesh.
         key = f"node {route.get('node')}" if is_first else f"bridge {name} of {mesh}"
         is_new = key not in graph.nodes

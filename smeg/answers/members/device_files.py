@@ -39,7 +39,8 @@ class DeviceFiles:
 
     def template(self) -> FileTemplate:
         """The parts of a new file that are the same for all devices of this node. Raises `LocalError`."""
-        view, applied = self._view, applied_state(self._view)
+        view = self._view
+        applied = applied_state(self._view)
         subnets_of_others = view.routes.beyond if view.routes is not None else ()
         return {
             "mesh": view.reference,
@@ -96,14 +97,16 @@ class DeviceFiles:
 
     def _missing_routes(self, peer: NodeKey, file: FileInputs) -> list[Network]:
         """The networks that a new file with the same options would have, and that this file lacks."""
-        wanted, endpoint_hosts = self._always_routed(peer), file.endpoint_addresses
+        wanted = self._always_routed(peer)
+        endpoint_hosts = file.endpoint_addresses
         if file.options is None:  # Files of release 1.3 have no options.
             wanted += self._unmapped_subnets
             member = self._view.table.get(peer)  # The snapshot of the devices can lag behind that of the members.
             endpoint_hosts = tuple(each.host for each in member.record.wireguard) if member is not None else ()
         elif RANGES not in file.options.networks:
             wanted += (*self._unmapped_subnets, *self._ipv4_shared_by(peer))
-        routable, allowed_ips = disjoint_from(wanted, parse_networks(endpoint_hosts)), parse_networks(file.networks)
+        routable = disjoint_from(wanted, parse_networks(endpoint_hosts))
+        allowed_ips = parse_networks(file.networks)
         return collapse_networks([each for each in routable if not is_within(each, allowed_ips)])
 
     def _always_routed(self, peer: NodeKey) -> list[Network]:

@@ -59,7 +59,8 @@ _PRESENCE: Mapping[MemberState, Presence] = {"alive": "online", "daemon-down": "
 
 
 def mesh_row(view: MeshView, own: NodeKey, names: DnsNames = NO_NAMES) -> MeshRow:
-    member, leader = view.table.get(own), view.leader
+    member = view.table.get(own)
+    leader = view.leader
     ipv4 = view.facts.shown_ipv4(own) if member is not None else None
     via, _standby = _relays(view, member) if member is not None else ([], None)
     devices = view.facts.devices.values()
@@ -91,7 +92,8 @@ def mesh_row(view: MeshView, own: NodeKey, names: DnsNames = NO_NAMES) -> MeshRo
 
 def own_advertisements(views: Collection[MeshView], own: NodeKey, policy: RoutePolicy) -> list[OwnOffer]:
     """The subnets, and the default route of an exit node, that this node is set to advertise, and whether it does."""
-    ipv4_subnets, ipv6_prefixes = [share.network for share in policy.shares], policy.behind
+    ipv4_subnets = [share.network for share in policy.shares]
+    ipv6_prefixes = policy.behind
     if not ipv4_subnets and not ipv6_prefixes:
         return []
     published = [_advertisement_fields(view, own, view.subnets_of(own)) for view in views]
@@ -111,12 +113,15 @@ def member_rows(
     names: DnsNames = NO_NAMES,
 ) -> list[MemberRow]:
     paths = PathReport(view, own, now=now, wall=wall)
-    facts, admins = view.facts, view.admin_nodes
+    facts = view.facts
+    admins = view.admin_nodes
 
     def row(member: Member, state: MemberState) -> MemberRow:
-        key, certified = member.key, member.certified
+        key = member.key
+        certified = member.certified
         via, standby = _relays(view, member)
-        tags, ports = sorted(facts.settings.tags_of(member)), published_ports(facts.annexes, key)
+        tags = sorted(facts.settings.tags_of(member))
+        ports = published_ports(facts.annexes, key)
         return {
             "node": node_id(key),
             "name": member.record.name,
@@ -171,10 +176,12 @@ def expired_rows(view: MeshView) -> list[ExpiredMember]:
 
 
 def absent_rows(view: MeshView, wall: int) -> list[AbsentMachine]:
-    inventory, rows = view.inventory(wall), []
+    inventory = view.inventory(wall)
+    rows = []
     for entry in inventory.machines:
         if entry.state.rank:
-            tags, ends = sorted(inventory.tags_of(entry)), inventory.limit_of(entry).ends
+            tags = sorted(inventory.tags_of(entry))
+            ends = inventory.limit_of(entry).ends
             row = AbsentMachine(id=entry.id, name=entry.name, state=entry.state.value, tags=tags, ends=ends)
             if owner := owner_of(tags):
                 row["owner"] = owner.name
@@ -188,12 +195,16 @@ def device_rows(view: MeshView, own: NodeKey, wall: int, zone: str, names: DnsNa
     facts = view.facts.at(wall)  # Without the devices that have expired.
     if not facts.devices:
         return []
-    paths, files, ipv4 = MemberPaths(view, own), DeviceFiles(view, own, zone), facts.device_ipv4
+    paths = MemberPaths(view, own)
+    files = DeviceFiles(view, own, zone)
+    ipv4 = facts.device_ipv4
 
     def row(address: IPv6Address, peer: NodeKey, device: Device) -> DeviceRow:
         """`peer` serves the device now. It is the primary peer or the backup peer."""
-        primary, backup = device.primary_peer or peer, backup_peer_of(device, view.table)
-        presence, last_connected = _device_presence(view, peer, device), _last_connected(view, peer, device, wall)
+        primary = device.primary_peer or peer
+        backup = backup_peer_of(device, view.table)
+        presence = _device_presence(view, peer, device)
+        last_connected = _last_connected(view, peer, device, wall)
         state = _device_state(view, own, peer, device.wireguard, presence, last_connected)
         tags = sorted(tags_of_device(primary, device, facts.settings.merged_states))
         return {
@@ -285,7 +296,8 @@ def _device_state(
     view: MeshView, own: NodeKey, peer: NodeKey, wireguard: bytes, presence: Presence, last_connected: int | None
 ) -> Literal[MemberState, "never-connected"]:
     """A device that has disconnected is not `pruned`, because scripts take that for a failure of its peer."""
-    peer_state, stats = view.state_of(peer), view.peer_stats.get(wireguard)
+    peer_state = view.state_of(peer)
+    stats = view.peer_stats.get(wireguard)
     if peer_state != "alive":
         return peer_state
     has_handshake_here = stats is not None and stats.age is not None

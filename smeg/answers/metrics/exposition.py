@@ -59,7 +59,8 @@ def _sample_lines(family: Family, samples: Samples, label_values: tuple[str, ...
         for value in sorted(samples):
             yield from _sample_lines(family, samples[value], (*label_values, value))
     elif samples is not None:
-        name, labels = family.name, list(zip(family.labels, label_values, strict=True))
+        name = family.name
+        labels = list(zip(family.labels, label_values, strict=True))
         if isinstance(samples, Histogram):
             yield from _histogram_lines(name, samples, labels)
         else:

@@ -145,7 +145,8 @@ def _members_by_role_and_state(view: MeshView) -> Samples:
 
 
 def _access_ends(view: MeshView, node: NodeKey) -> Samples:
-    own, facts = view.table.get(node) or view.past_end.get(node), view.facts
+    own = view.table.get(node) or view.past_end.get(node)
+    facts = view.facts
     device_limits = (facts.settings.limit_of_device(device) for _, device in facts.devices.values())
     ends = {
         "self": own.limit.ends if own is not None else None,

@@ -98,7 +98,8 @@ class NamesReport:
         yield from self._shadowed_name_notes()
 
     def _shadowed_name_notes(self) -> Iterator[Problem]:
-        view, records = self._view, self._records.labels
+        view = self._view
+        records = self._records.labels
         if view.own is not None and view.is_member:
             for label in names_of(view.table[view.own]):
                 if label in records and records[label].target != view.own:
@@ -125,9 +126,13 @@ class NamesReport:
 
     def row(self, record: DnsRecord) -> NameRow:
         if isinstance(record.target, SubnetHost):
-            target, node, site = str(record.target.address), None, record.target.site
+            target = str(record.target.address)
+            node = None
+            site = record.target.site
         else:
-            target, node, site = self._view.display_name(record.target), node_id(record.target), record.forwarding.site
+            target = self._view.display_name(record.target)
+            node = node_id(record.target)
+            site = record.forwarding.site
         service = self._view.facts.settings.service_addresses.get(record.key)
         return {
             "name": full_name(record.key, self._zone),

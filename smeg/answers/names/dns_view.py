@@ -43,7 +43,8 @@ class DnsView:
 
     def _forget(self, actor: str) -> None:
         if actor == "dns":
-            self.server, self._avoids_resolved = None, False
+            self.server = None
+            self._avoids_resolved = False
         self._short_names_by_actor.pop(actor, None)
         self._domains_by_actor.pop(actor, None)
         self._records_by_actor.pop(actor, None)
@@ -59,7 +60,8 @@ class DnsView:
         return self._short_names_by_actor.get("hosts") or self._short_names_by_actor.get("dns")
 
     def report(self, view: MeshView, zone: str) -> NamesReport:
-        services, domains = self.services, self.external_domains
+        services = self.services
+        domains = self.external_domains
         is_applied = all(self._domains_by_actor.get(each) == domains.accepted for each in services)
         lacks_upstream = "dns" in services and self.server is not None and self.server.lacks_upstream
         return NamesReport(

@@ -102,7 +102,8 @@ def _old_hosts(view: MeshView, own: Member) -> list[str]:
         published = view.last_contact.endpoints
     else:
         published = view.started.known_at if view.started is not None else ()
-    known, present = {each.host for each in published}, {each.host for each in own.record.gossip}
+    known = {each.host for each in published}
+    present = {each.host for each in own.record.gossip}
     if any(map(is_host_name, known ^ present)):
         # The user has changed `publicEndpoint`, and the name may stand for the same address.
         return []
@@ -134,7 +135,9 @@ def _describe_attempt(dialled: DialledEndpoint) -> str:
 def _hint(view: MeshView, table: Members, dialled: Sequence[DialledEndpoint]) -> str:
     """The hint for the first, most informative result. `NO_PEER` has one named after each result but the timeouts."""
     first = dialled[0]
-    hint_name, endpoint, record = first.result.name.lower(), first.endpoint, table[first.peer].record
+    hint_name = first.result.name.lower()
+    endpoint = first.endpoint
+    record = table[first.peer].record
     if first.result in (DialResult.NO_ANSWER, DialResult.OTHER_NETWORK):
         hint_name, endpoint = _hint_name_for_timeout(record, dialled)
     tunnel_port = record.wireguard[0].port if record.wireguard else DEFAULT_WIREGUARD_PORT

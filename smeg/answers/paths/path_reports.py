@@ -49,7 +49,8 @@ class MemberPaths:
         return {key: self.path(key) for key in self._view.table.table if key != self._own}  # Unsorted, so faster.
 
     def chosen(self, member: NodeKey) -> ChosenPath:
-        view, inputs = self._view, self.inputs
+        view = self._view
+        inputs = self.inputs
         if self._own not in view.table or member not in view.table:
             return ChosenPath(PathType.NONE, Reason.DEAD if member in view.pruned else Reason.NO_RELAY)
         planned = view.plan.peers.get(view.table[member].certified.wireguard) if view.plan is not None else None
@@ -98,7 +99,8 @@ class PathReport(MemberPaths):
 
     def reason(self, member: NodeKey) -> str:
         """Why the path to a member is not direct. Empty if it is."""
-        view, chosen = self._view, self.chosen(member)
+        view = self._view
+        chosen = self.chosen(member)
         if member == self._own or chosen.reason is None:
             return ""
         next_hop = chosen.next_hop or member
@@ -116,7 +118,8 @@ class PathReport(MemberPaths):
             case Reason.NEXT_HOP_SILENT:
                 return self._why_silent(next_hop)
             case Reason.SILENT_THROUGH_RELAY:
-                name, relay = view.display_name(member), view.display_name(next_hop)
+                name = view.display_name(member)
+                relay = view.display_name(next_hop)
                 return f"WireGuard gets no answer from {name} through its relay {relay}{cause_clause(view, member)}"
             case Reason.DEAD:
                 return pruned_reason(view, member)
@@ -125,14 +128,17 @@ class PathReport(MemberPaths):
 
     def describe(self, member: NodeKey) -> str:
         """The path to a member and the reason for it, for the log."""
-        path, reason = self.path(member), self.reason(member)
+        path = self.path(member)
+        reason = self.reason(member)
         relay = path.next_hop if path.kind == "relay" else None
         text = path.kind if relay is None else f"relay {self._view.display_name(relay)}"
         return f"{text}: {reason}" if reason else text
 
     def fields(self, member: NodeKey) -> PathFields:
         """The response fields for a path: its kind, reason and age, and its RTT and loss if it is in use."""
-        view, path, reason = self._view, self.path(member), self.reason(member)
+        view = self._view
+        path = self.path(member)
+        reason = self.reason(member)
         fields: PathFields = {"path": path.kind, "tried": []}
         if path.kind == "relay" and path.next_hop is not None:
             fields["relay"] = view.display_name(path.next_hop)
@@ -169,7 +175,8 @@ class PathReport(MemberPaths):
             fields["preshared_key_age"] = round(max(0.0, self._now - status.since))
 
     def _why_silent(self, key: NodeKey) -> str:
-        view, name = self._view, self._view.display_name(key)
+        view = self._view
+        name = self._view.display_name(key)
         state = view.state_of(key)
         if state == "daemon-down":
             return f"neither smeg-node on {name} nor its tunnel answers"
@@ -187,12 +194,14 @@ class PathReport(MemberPaths):
 
     def _failed_attempt_clause(self, member: NodeKey) -> str:
         history = self._view.history
-        since, tried = history.changed_at.get(member, 0), history.wireguard.get(member, {}).values()
+        since = history.changed_at.get(member, 0)
+        tried = history.wireguard.get(member, {}).values()
         return ", and an attempt at a direct tunnel failed" if any(attempt.at >= since for attempt in tried) else ""
 
     def endpoints(self, key: NodeKey) -> list[AttemptRow]:
         """The endpoints of a member, with the result of the last attempt at each: by WireGuard, and by gossip."""
-        view, member = self._view, self._view.table[key]
+        view = self._view
+        member = self._view.table[key]
         rows: list[AttemptRow] = []
 
         def add(endpoint: Endpoint, protocol: str, result: str, age: float | None) -> None:
@@ -221,7 +230,8 @@ def pruned_reason(view: MeshView, key: NodeKey) -> str:
 
 def gossip_failed_too(view: MeshView, key: NodeKey) -> bool:
     """Whether gossip has also failed at all endpoints of the member since its tunnel stopped responding."""
-    member, since = view.table[key], view.history.changed_at.get(key, 0)
+    member = view.table[key]
+    since = view.history.changed_at.get(key, 0)
     failed = view.history.gossip.get(member.certified.curve, {})
     endpoints = member.record.gossip
     return bool(endpoints) and all(endpoint in failed and failed[endpoint].at >= since for endpoint in endpoints)
@@ -229,7 +239,8 @@ def gossip_failed_too(view: MeshView, key: NodeKey) -> bool:
 
 def describe_relay_choice(view: MeshView, now: float) -> str:
     """The bans and the pause that earlier comparisons have left in force. Empty if there are none."""
-    choice, clauses = view.relay_choice, []
+    choice = view.relay_choice
+    clauses = []
     if choice.avoided:
         names = first_few(map(view.display_name, choice.avoided))
         clauses.append(f"this node avoids {names} as a relay for now, because of lost or late test pings")

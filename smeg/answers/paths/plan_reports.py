@@ -23,7 +23,8 @@ from smeg.paths.view import View
 def describe_interface(view: MeshView, operations: list[OperationRow]) -> InterfacePlan:
     """The interface as `wg showconf` shows it, with the names of the members. `own_routes` are only for packets from
     this node's address, and `unmarked_routes` for those without its firewall mark. Raises `LocalError`."""
-    applied, names = applied_state(view), _names_by_wireguard_key(view)
+    applied = applied_state(view)
+    names = _names_by_wireguard_key(view)
     described: InterfacePlan = {
         "mesh": view.reference,
         "interface": view.interface,
@@ -54,7 +55,8 @@ def pending_operations(
     view: MeshView, own: NodeKey, routes: m.RoutesChanged | None, failed: frozenset[NodeKey], keepalive: int
 ) -> list[OperationRow]:
     """The changes to the interface for these routes, if the nodes in `failed` were down. Raises `LocalError`."""
-    applied, routes = applied_state(view), routes or m.RoutesChanged(view.id, ())
+    applied = applied_state(view)
+    routes = routes or m.RoutesChanged(view.id, ())
     path_view = View(
         view.id, own, view.table, pruned=view.pruned | failed, rekeyed=_rekeyed(view, own, applied),
         routes=routes.routes, own_routes=routes.own_routes, ipv4=routes.ipv4, ipv4_addresses=routes.ipv4_addresses,
@@ -73,7 +75,8 @@ def pending_operations(
     endpoints = {key: peer.endpoint for key, peer in desired.peers.items() if peer.endpoint}
     # `desired` lacks the devices, but their tunnels stay. `listings` is indexed by the devices' WireGuard keys.
     device_removals = set(map(interface.RemovePeer, view.facts.listings))
-    operations, names = difference(applied, desired, endpoints), _names_by_wireguard_key(view)
+    operations = difference(applied, desired, endpoints)
+    names = _names_by_wireguard_key(view)
     return [_operation_row(op, applied, names) for op in operations if op not in device_removals]
 
 

@@ -68,7 +68,8 @@ def is_silent_by_gossip(view: MeshView, member: NodeKey) -> bool:
 
 def cause_clause(view: MeshView, member: NodeKey) -> str:
     """The cause, as a clause to append to a message. Empty until the tunnel has been tested."""
-    name, diagnosis = view.display_name(member), _diagnosis(view, member)
+    name = view.display_name(member)
+    diagnosis = _diagnosis(view, member)
     if diagnosis is not None:
         template, _ = _CAUSES[diagnosis.cause]
         return ": " + template.format(name=name, port=_port(view, member), seconds=diagnosis.seconds_behind)

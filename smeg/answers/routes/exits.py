@@ -60,16 +60,19 @@ def exit_status(views: Collection[MeshView], own: NodeKey, policy: RoutePolicy) 
 
 def forbidden_exit_problem(view: MeshView, own: NodeKey, needs_dns: bool) -> Problem | None:
     """The problem if this node uses an exit node in a mesh whose rules deny it the internet, or DNS there."""
-    facts, rules = view.facts, rules_of(view.facts.settings.rules.setting)
+    facts = view.facts
+    rules = rules_of(view.facts.settings.rules.setting)
     if rules.text is None or facts.settings.are_rules_lost or own not in facts.members or not _exits_in_use(view):
         return None
     access = rules.access([member_entity(facts, own), INTERNET_ENTITY])
     own_bit = 1 << access.member_indexes[own]
     allowed = [services for sources, services in access.grants_to(access.internet_index) if sources & own_bit]
     if not allowed:
-        denied, ports = "internet access", ""
+        denied = "internet access"
+        ports = ""
     elif needs_dns and not any(intersection(services, read_service("53/udp")) for services in allowed):
-        denied, ports = "DNS queries to the internet, so names do not resolve", ", ports: dns"
+        denied = "DNS queries to the internet, so names do not resolve"
+        ports = ", ports: dns"
     else:
         return None
     message = f"the access rules of {view.name} deny this node {denied}"
@@ -101,7 +104,8 @@ def _exit_rows(view: MeshView, chains: Chains, own: NodeKey) -> Iterator[ExitRow
     used = _exits_in_use(view)
     for key in chains:
         if key != own and advertises_exit(view, key):
-            has_ipv4, upstreams = ipv4.LABEL in view.facts.annexes[key], _upstreams_of(key, chains)
+            has_ipv4 = ipv4.LABEL in view.facts.annexes[key]
+            upstreams = _upstreams_of(key, chains)
             yield {**view.advertiser(key, own), "used": key in used, "ipv4": has_ipv4, "uses": upstreams}
 
 
@@ -114,7 +118,8 @@ def _withheld_rows(view: MeshView, chains: Chains, own: NodeKey) -> Iterator[Wit
 
 def _upstreams_of(key: NodeKey, chains: Chains) -> list[str]:
     """The ids of an exit node's upstreams: those that it names or, if it accepts any, all that cause no loop."""
-    chain, user = chains[key], node_id(key)
+    chain = chains[key]
+    user = node_id(key)
     if chain.named or not chain.is_open:  # An open chain accepts any upstream.
         return list(chain.named)
     return [node_id(other) for other, each in chains.items() if each.may_be_used_by(user, uses_any=True)]

@@ -127,7 +127,8 @@ def service_notes(views: Iterable[MeshView], own: NodeKey) -> list[Problem]:
 
 def _address_conflicts(report: ServiceReport) -> list[Problem]:
     """These come from concurrent admins, and from admins and subnet routers that do not know of services."""
-    service, facts = report.service, report.view.facts
+    service = report.service
+    facts = report.view.facts
     subject = f"the address {service.address} of {report.title}"
     causes = []
     if service.address not in facts.network:

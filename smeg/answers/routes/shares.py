@@ -64,7 +64,8 @@ def _mesh_row(view: MeshView, own: NodeKey, policy: RoutePolicy, wanted: list[Ne
 def _rows(view: MeshView, own: NodeKey, policy: RoutePolicy) -> Iterator[ShareRow]:
     """A row for each shared subnet of a mesh. Other members do not publish `both_ways` for their IPv6 subnets."""
     imports = policy.of(view.id, view.name).imports
-    facts, routes = view.facts, view.routes
+    facts = view.facts
+    routes = view.routes
     used = {(ipv4.unmapped(route.prefix), route.via) for route in routes.ipv4} if routes is not None else set()
     used |= {(route.prefix, route.via) for route in view.chosen_routes}
     impairments = last_resort_reasons(view)

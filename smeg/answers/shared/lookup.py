@@ -82,7 +82,9 @@ class Lookup(Struct, frozen=True):
     def target(self, match: RecordMatch) -> NodeKey | IPv4Address:
         """The record's target: a member, or the address of a host in a shared subnet. Equal subnets are told apart by
         their site, the name of their location. Raises `LocalError`."""
-        view, target, name = match.view, match.record.target, self._full_name(match)
+        view = match.view
+        target = match.record.target
+        name = self._full_name(match)
         if match.record.is_forwarded:
             message = f"only the DNS server of {name} knows the addresses in that domain"
             raise LocalError("unknown-node", message, "look the name up with `getent hosts NAME`, and use the address")
@@ -162,7 +164,8 @@ def _names_a_host(views: Views, text: str, wall: int) -> bool:
         host = find_host(views, text, wall)
     except LocalError as error:
         return error.problem.code == "ambiguous-node"
-    key, name = host.view.table.at(host.address), canonical(text)
+    key = host.view.table.at(host.address)
+    name = canonical(text)
     if key is not None and node_id(key).startswith(name):
         return len(name) >= SHORT_ID_LENGTH or name in names_of(host.view.table[key])
     return True
@@ -264,7 +267,8 @@ def check_name_is_free(name: str, view: MeshView, own: NodeKey, wall: int) -> No
 
 
 def _taken_by_member(name: str, holder: Member, view: MeshView) -> LocalError:
-    short_id, hint = node_id(holder.key)[:SHORT_ID_LENGTH], "choose another name"
+    short_id = node_id(holder.key)[:SHORT_ID_LENGTH]
+    hint = "choose another name"
     if holder.key in view.pruned:
         hint += f"; if that node is gone for good, run `smeg-cli evict {view.name} {short_id}` on an admin"
     owner = f"name of {short_id}" if name == holder.record.name else f"alias of {holder.record.name}, {short_id}"

@@ -114,7 +114,8 @@ class MeshView(Struct):
                 # A node that joins is talking to a member.
                 self.has_contact = message.state not in ("starting", "restarting")
             case m.FirstContact():
-                self.has_contact, self.last_contact = True, message
+                self.has_contact = True
+                self.last_contact = message
             case m.PeersDialled():
                 self.dialled = message.endpoints
             case m.IsolationChanged():
@@ -137,7 +138,8 @@ class MeshView(Struct):
             case m.LivenessChanged():
                 self.liveness = message
             case m.DeadSinceChanged():
-                self.dead_since, self.observed_failures = message.since, message.witnessed
+                self.dead_since = message.since
+                self.observed_failures = message.witnessed
             case m.FactsChanged():
                 self.snapshot = message
                 self.admin_count = len({admin.key for admin in message.authority.admins})

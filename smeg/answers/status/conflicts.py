@@ -33,7 +33,8 @@ def name_conflicts(view: MeshView, own: NodeKey) -> list[Problem]:
     """The problems with this node's alias, and with a name that is the alias of another member."""
     if own not in view.table:
         return []
-    names, record = view.refreshed_names(), view.table[own].record
+    names = view.refreshed_names()
+    record = view.table[own].record
     found = list(_alias_conflict(view, names, own, record.profile.alias))
     if record.name != record.profile.alias and (holder := _alias_holder(names, record.name)):
         message = f"the name of this node ({record.name}) is also the alias of {view.display_name(holder)}"
@@ -67,7 +68,8 @@ def _alias_conflict(view: MeshView, names: MeshNames, own: NodeKey, alias: str) 
 
 def duplicate_name_notes(view: MeshView, node: NodeKey) -> list[Problem]:
     """A note if an online member has this node's name too, or if a permanent machine keeps it from this node."""
-    names, name = view.refreshed_names(), view.record_name(node)
+    names = view.refreshed_names()
+    name = view.record_name(node)
     if node not in names.claimants(name) or name in names.dns_records:
         return []
     holders = names.members_named(name)
@@ -100,7 +102,8 @@ def _outranked(view: MeshView, names: MeshNames, kind: str, label: str) -> str:
 
 def conflict_notes(view: MeshView, own: NodeKey) -> list[Problem]:
     """On an admin, a note for each conflict in the mesh. On another peer, one for each name that its devices lose."""
-    names, is_admin = view.refreshed_names(), own in view.admin_nodes
+    names = view.refreshed_names()
+    is_admin = own in view.admin_nodes
     labels = [label for label in names.contested_labels() if _is_reported(view, names, label, own, is_admin)]
     notes = [_name_note(view, names, label) for label in labels[:MAX_NOTES]]
     if more := labels[MAX_NOTES:]:
@@ -125,7 +128,8 @@ def _is_reported(view: MeshView, names: MeshNames, label: str, own: NodeKey, is_
 
 
 def _name_note(view: MeshView, names: MeshNames, label: str) -> Problem:
-    holders, members = _holders(names, label), sorted(names.claimants(label))
+    holders = _holders(names, label)
+    members = sorted(names.claimants(label))
     claimants: list[_Machine] = [*members, *names.devices.addresses_named(label).values()]
     message = f"in {view.name}, {label} resolves to {_describe_all(view, holders)}"
     if losers := [each for each in claimants if each not in holders]:

@@ -77,7 +77,8 @@ def unreachable_member_notes(view: MeshView, node: NodeKey, now: float) -> list[
     silent_via_relay = {key for key, state in view.path_states.items() if state.is_silent_through_relay}
     if view.is_isolated or not (silent | silent_via_relay) - view.pruned:
         return []
-    paths, unreachable = MemberPaths(view, node), []
+    paths = MemberPaths(view, node)
+    unreachable = []
     for key, path in paths.all().items():
         is_cut_off_client = path.next_hop in silent and not view.table.rings.is_peer(key)
         if (key in silent_via_relay or is_cut_off_client) and paths.condition(key) == "unreachable":
@@ -106,7 +107,8 @@ def packet_loss_notes(view: MeshView, node: NodeKey, now: float) -> list[Problem
     message = f"{share} of the last test pings to {_names(view, working)} in {view.name} got no answer"
     if relay_choice := describe_relay_choice(view, now):
         message += f"; {relay_choice}"
-    path, name = paths.path(worst), view.display_name(worst)
+    path = paths.path(worst)
+    name = view.display_name(worst)
     if path.kind == "relay" and path.next_hop is not None:
         return [PACKET_LOSS.problem(message, "relayed", name=name, relay=view.display_name(path.next_hop))]
     return [PACKET_LOSS.problem(message, name=name)]

@@ -90,7 +90,8 @@ def _needed_for(functions: dict[NodeKey, list[str]]) -> str:
 
 def _replaced_note(view: MeshView, old: Member, functions: list[str]) -> Problem:
     """The note about an offline member whose name an online member has, as after a reinstallation."""
-    name, short_id = old.record.name, node_id(old.key)[:SHORT_ID_LENGTH]
+    name = old.record.name
+    short_id = node_id(old.key)[:SHORT_ID_LENGTH]
     is_only_one = sum(view.record_name(key) == name for key in view.pruned) == 1
     message = (
         f"{name} ({short_id}) is offline in {view.name}, and another member has its name; "

@@ -34,7 +34,8 @@ class ReportedProblems:
 
     def update(self, report: m.ProblemsChanged) -> tuple[list[Problem], list[Problem]]:
         """Store an actor's report. Returns the problems that are new, and those that are solved."""
-        before, found = self._reported.get((report.mesh, report.source), ()), report.problems
+        before = self._reported.get((report.mesh, report.source), ())
+        found = report.problems
         self._reported[report.mesh, report.source] = found
         # A problem whose message has changed, for example in a number, is not solved.
         codes = {problem.code for problem in found}
@@ -65,7 +66,8 @@ def _unreachable_peers(view: MeshView, own: NodeKey, now: float) -> list[Problem
     peers = [key for key in overdue if is_confirmed(view, key, now, far_end=paths.failing_tunnel_end(key))]
     if not peers:
         return []
-    names, seconds = first_few(map(view.display_name, peers)), max(outage_seconds[key] for key in peers)
+    names = first_few(map(view.display_name, peers))
+    seconds = max(outage_seconds[key] for key in peers)
     if all(gossip_failed_too(view, key) for key in peers):
         message = f"neither WireGuard nor gossip has reached {names} for {seconds:.0f} s"
         return [PEER_UNREACHABLE.problem(message, "no_gossip")]

@@ -220,7 +220,8 @@ class Tracer:
             note = describe_relay_choice(view, self._now)
             if not note or not steps or self._own not in view.table:
                 continue
-            relays, first = view.relays.of(view.table[self._own]), steps[0]
+            relays = view.relays.of(view.table[self._own])
+            first = steps[0]
             if relays is not None and (first["mesh"], first["to"]) == (view.name, view.display_name(relays.relay)):
                 yield note
 
@@ -292,7 +293,8 @@ class Tracer:
         if key not in view.table:
             # The snapshot of the routes lags slightly behind that of the members.
             raise _Unreachable(f"the route leads to {view.display_name(key)}, which is no longer a member")
-        owner, own_member = self._tunnel_owner(view, to), view.table.get(self._own)
+        owner = self._tunnel_owner(view, to)
+        own_member = view.table.get(self._own)
         first_hop = MemberPaths(view, self._own).chosen(owner).next_hop if owner is not None else None
         if first_hop is None and view.plan is not None and own_member is not None and own_member.role is Role.CLIENT:
             raise _Unreachable(no_relay_reason(view))
@@ -341,11 +343,13 @@ class Tracer:
         """The steps from a route's next hop to the destination. The route lists its hops from its origin onward."""
         steps = []
         *before, last = candidate.route.hops
-        at, mesh_name = self._routes.bridge_name(view, last), self._routes.mesh_name(last)
+        at = self._routes.bridge_name(view, last)
+        mesh_name = self._routes.mesh_name(last)
         for hop in reversed(before):
             next_bridge = self._routes.bridge_name(view, hop)
             steps.append(_step(mesh_name, at, next_bridge, f"{at} has signed and advertised this route"))
-            at, mesh_name = next_bridge, self._routes.mesh_name(hop)
+            at = next_bridge
+            mesh_name = self._routes.mesh_name(hop)
         if candidate.leads_into_mesh:
             steps.append(_step(mesh_name, at, str(to), f"{at} is in the same mesh as this address"))
         else:

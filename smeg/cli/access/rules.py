@@ -215,7 +215,8 @@ def edit(settings: CliSettings, mesh: str, trial: int | None) -> int:
     current = settings.ask(RULES({"mesh": mesh}))
     if not may_be_admin(settings.ask, mesh):
         raise not_an_admin(settings.ask, current["mesh"])
-    before, version = current.get("text") or _EXAMPLE, current["version"]
+    before = current.get("text") or _EXAMPLE
+    version = current["version"]
     name = _save(before)
     while True:
         click.edit(filename=name)

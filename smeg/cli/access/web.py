@@ -101,7 +101,8 @@ def _show_link(response: WebLink) -> None:
     if sys.stdout.isatty():
         print_qr_code(response["link"])
     click.echo(response["link"])
-    mesh, port = response["mesh"]["name"], urlsplit(response["link"]).port or 80
+    mesh = response["mesh"]["name"]
+    port = urlsplit(response["link"]).port or 80
     minutes = response["seconds"] // 60
     report("done", f"open this link on a member or device of {mesh}; it works once, for {minutes} min")
     risk = "a device's peer or spare peer can hijack that device's session"

@@ -107,7 +107,8 @@ def reload(settings: CliSettings) -> None:
 def _show_reloaded(result: Reloaded) -> None:
     for warning in result.get("warnings", ()):
         report("warning", warning)
-    changed, restart = " ".join(result.get("changed", ())), " ".join(result.get("restart", ()))
+    changed = " ".join(result.get("changed", ()))
+    restart = " ".join(result.get("restart", ()))
     report("done", f"changed: {changed}" if changed else "nothing has changed")
     if restart:
         report("hint", f"run `smeg-cli service restart` to apply {restart}")

@@ -47,7 +47,9 @@ def update_config(values: Mapping[str, object], mesh: MeshName | None = None) ->
     exists. A configuration without settings is not created, so a read-only `/etc` is no error then.
     """
     files = trusted_config_files(root=os.geteuid() == 0)
-    default_file, existing, writable = files[0], filter(os.path.exists, files), filter(can_write, files)
+    default_file = files[0]
+    existing = filter(os.path.exists, files)
+    writable = filter(can_write, files)
     path = next(existing, None) or next(writable, default_file)
     text, config = _updated_text(path, values, mesh)
     is_trusted = not belongs_to_daemon(path)  # The daemon's user must not choose where root writes.
@@ -78,7 +80,8 @@ def _updated_text(path: Path, values: Mapping[str, object], mesh: MeshName | Non
     for name, value in values.items():
         updated = _with_key(path, text, name, value) if mesh is None else _with_mesh_key(path, text, mesh, name, value)
         if (config := parse(updated, str(path), default_config())) != current:
-            text, current = updated, config
+            text = updated
+            current = config
     is_unchanged_or_empty = text in (before, _HEADER)
     return None if is_unchanged_or_empty else text, current
 

@@ -130,7 +130,10 @@ def _report_wait(text: str) -> None:
 
 
 def _await_daemon(ask: Ask, manager: Service) -> None:
-    began, waited, idle, has_reported = time.monotonic(), 0.0, 0.0, False
+    began = time.monotonic()
+    waited = 0.0
+    idle = 0.0
+    has_reported = False
     for _ in poll_for(_START_TIMEOUT_SECONDS):
         with suppress_codes(*DAEMON_ABSENT, "timeout"):
             # Port 0 means not bound yet: the daemon may still find that its gossip port is in use, and exit.

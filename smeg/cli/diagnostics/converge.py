@@ -42,7 +42,9 @@ def converge(settings: CliSettings, mesh: str, wait: bool) -> int:
 
 
 def _show_convergence(convergence: Convergence) -> None:
-    checked, alive, agreeing = convergence.get("heard"), convergence.get("alive"), convergence.get("agreeing")
+    checked = convergence.get("heard")
+    alive = convergence.get("alive")
+    agreeing = convergence.get("agreeing")
     checked_all = convergence.get("whole") is True
     unchecked_note = "" if checked_all else f"; {alive} members are online, and the rest were not checked"
     if convergence.get("converged") is True:

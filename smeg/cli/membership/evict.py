@@ -87,7 +87,8 @@ def _await_applied(settings: CliSettings, mesh: str, keys: Iterable[str], start:
 
 
 def _show_eviction(mesh: str, node: str, result: Evicted, progress: EvictionProgress | None, seconds: float) -> None:
-    name, node_id = result.get("evicted") or node, result.get("node") or result.get("peer")
+    name = result.get("evicted") or node
+    node_id = result.get("node") or result.get("peer")
     evicted_text = name_and_id(name, node_id, is_device="peer" in result)
     report("done", f"evicted {evicted_text} from {mesh}")
     for token in result.get("ended_tokens", ()):

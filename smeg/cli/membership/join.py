@@ -166,7 +166,8 @@ def _prompt() -> bytes:
         terminal = os.dup(sys.stdin.fileno())
     with ExitStack() as cleanup:
         cleanup.callback(os.close, terminal)
-        saved, attributes = termios.tcgetattr(terminal), termios.tcgetattr(terminal)
+        saved = termios.tcgetattr(terminal)
+        attributes = termios.tcgetattr(terminal)
         # In canonical mode, the terminal would truncate a long token to 4095 characters.
         attributes[tty.LFLAG] &= ~(termios.ECHO | termios.ICANON)
         termios.tcsetattr(terminal, termios.TCSADRAIN, attributes)

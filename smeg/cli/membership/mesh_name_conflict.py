@@ -32,7 +32,8 @@ def handle_mesh_name_conflict(settings: CliSettings, token: str) -> None:
 
 
 def _warn_and_offer_to_leave(settings: CliSettings, mesh: MeshRow, invitation: Token) -> None:
-    name, short_id = mesh["name"], mesh["id"][:SHORT_ID_LENGTH]
+    name = mesh["name"]
+    short_id = mesh["id"][:SHORT_ID_LENGTH]
     problems = settings.ask(STATUS({"mesh": mesh["id"]})).get("problems", [])
     # An isolated node counts the others as alive for a while, so check its problems too.
     is_isolated = mesh.get("alive", 0) <= 1 or any(problem["code"] == NO_PEER.code for problem in problems)

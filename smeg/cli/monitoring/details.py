@@ -74,7 +74,9 @@ def show(settings: CliSettings, name: str | None, mesh: str | None) -> None:
 
 
 def show_details(details: Details) -> None:
-    dns_record, row, problem = details["given_name"], details["member"] or details["device"], details["problem"]
+    dns_record = details["given_name"]
+    row = details["member"] or details["device"]
+    problem = details["problem"]
     fields = {
         **(_record_fields(dns_record) if dns_record else {}),
         **({"name": row["name"], "dns name": row.get("dns_name"), "state": presence_text(row)} if row else {}),
@@ -176,7 +178,8 @@ def _reason_text(reason: str) -> str:
 
 
 def _preshared_key_text(row: PathFields) -> str:
-    state, age = row.get("preshared_key"), row.get("preshared_key_age")
+    state = row.get("preshared_key")
+    age = row.get("preshared_key_age")
     if state in (None, "none"):
         reason = row.get("preshared_key_reason")
         return f"none: {reason}" if reason else str(state or "")

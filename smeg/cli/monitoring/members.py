@@ -127,7 +127,8 @@ def _show_overview(result: MemberList) -> None:
         if "node" in row:  # Only members have a node id.
             path = _short_path(cast("MemberRow", row))
         else:
-            name, path = f"{name} (device)", f"via {cell_text(row, 'via')}"
+            name = f"{name} (device)"
+            path = f"via {cell_text(row, 'via')}"
         has_path = row.get("presence") not in ("offline", "disabled")
         state_and_path = f"{state:{width}}  {path}".rstrip() if has_path else state
         lines.append([name, cell_text(row, address_field), state_and_path, _tags(row)])
@@ -171,7 +172,8 @@ def _show_footnotes(footnotes: Sequence[str]) -> None:
 
 def presence_text(row: MemberRow | DeviceRow, in_full: bool = True) -> str:
     """Whether a member or device is online or, for an online member that does not work, the reason."""
-    presence, condition = row.get("presence"), row.get("condition")
+    presence = row.get("presence")
+    condition = row.get("condition")
     if presence == "offline" and (last_seen := row.get("last_seen")):
         return f"offline, {'last seen ' if in_full else ''}{rough_duration(time.time() - last_seen)} ago"
     if presence == "disabled" and (ends := row.get("ends")) and ends <= time.time():
@@ -243,7 +245,8 @@ def _path_words(row: PathFields) -> list[str]:
 
 
 def path_with_rtt(row: PathFields) -> str:
-    words, round_trip = _path_words(row), row.get("round_trip_ms")
+    words = _path_words(row)
+    round_trip = row.get("round_trip_ms")
     if words and isinstance(round_trip, int | float):
         words.append(f"{round_trip:.3g} ms")
     return " ".join(words)

@@ -75,7 +75,8 @@ def show_status(result: Status) -> None:
     """A terminal gets the mesh fields first. A pipe keeps the order and the table of earlier releases, for scripts."""
     is_terminal = sys.stdout.isatty()
     head = [("state", "healthy" if result.get("healthy") is True else "not healthy"), *labelled_fields(result, "name")]
-    mesh_fields, daemon_fields = list(_mesh_fields(result, is_terminal)), list(_daemon_fields(result, is_terminal))
+    mesh_fields = list(_mesh_fields(result, is_terminal))
+    daemon_fields = list(_daemon_fields(result, is_terminal))
     show_fields([*head, *mesh_fields, *daemon_fields] if is_terminal else [*head, *daemon_fields, *mesh_fields])
     _show_problems(result.get("problems", []), "problem", "red")
     _show_problems(result.get("notes", []), "note", "yellow")
@@ -103,7 +104,8 @@ def _mesh_fields(result: Status, is_terminal: bool) -> Iterator[tuple[str, str]]
     if not meshes:
         yield "mesh", "none"
     for row in meshes:
-        state, name = cell_text(row, "state"), cell_text(row, "name")
+        state = cell_text(row, "state")
+        name = cell_text(row, "name")
         yield "mesh", name if state == "active" else f"{name} ({state})"
         yield from ((label, cell_text(row, field)) for label, field in _ADDRESS_FIELDS.items() if row.get(field))
         if row.get("members"):

@@ -147,7 +147,8 @@ def _issue_files(
     options = _device_options(values)
     if reach:
         options["tags"] = with_guest_tag(options.get("tags", ()))
-    has_spare, is_text_output = bool(options.get("spare")), settings.machine_format is None
+    has_spare = bool(options.get("spare"))
+    is_text_output = settings.machine_format is None
     prints_files = output is None and is_text_output
     as_qr = _choose_qr(qr=qr, prints_files=prints_files, has_private_key=public_key is None, has_spare=has_spare)
     paths = _output_paths(output, has_spare)

@@ -63,7 +63,8 @@ def upgrade(
         raise click.UsageError("give either --from-source or --package")
     daemon = common.own_node(settings)
     member_list = daemon.ask(MEMBERS({"mesh": mesh or only_mesh(daemon)}))
-    mesh_id, all_rows = member_list["mesh"]["id"], member_list["members"]
+    mesh_id = member_list["mesh"]["id"]
+    all_rows = member_list["members"]
     named = [_split_port(text) for text in members]
     _reject_former_names(daemon, member_list, [name for name, _ in named])
     confirm = partial(confirm_id_prefix, settings, mesh_id, action="Upgrade {}", daemon=daemon)

@@ -68,7 +68,8 @@ def down(settings: CliSettings, direct: bool, keep_block: bool, yes: bool) -> No
         _stop_own_daemon(settings)
         return
     require_root("disconnect this machine")
-    config, was_down = load_config(None), is_down()
+    config = load_config(None)
+    was_down = is_down()
     meshes: list[MeshRow] = []
     with suppress_codes("daemon-not-running", DOWN):
         meshes = settings.ask(LIST_MESHES({}))["meshes"]
@@ -97,7 +98,8 @@ def down(settings: CliSettings, direct: bool, keep_block: bool, yes: bool) -> No
 
 
 def _stop_own_daemon(settings: CliSettings) -> None:
-    changed, config = node_service().remove(), config_or_defaults()
+    changed = node_service().remove()
+    config = config_or_defaults()
     if is_locked(config.state_dir):
         message = f"a process still uses {config.state_dir}, but does not listen at {settings.control_socket}"
         lock = shlex.quote(str(config.state_dir / LOCK_FILE))
@@ -203,7 +205,8 @@ def _confirm_losing_login(settings: CliSettings) -> None:
 def _confirm_lifting_kill_switch(settings: CliSettings) -> None:
     message = "this machine uses an exit node, and its kill switch blocks direct internet traffic"
     if not _is_interactive(settings):
-        lift, keep = "`smeg-cli down --direct`", "`smeg-cli down --keep-block`"
+        lift = "`smeg-cli down --direct`"
+        keep = "`smeg-cli down --keep-block`"
         hint = f"choose: {lift} lifts the kill switch, and {keep} keeps the internet blocked"
         raise LocalError("exit-in-use", message, hint)
     report("warning", message)

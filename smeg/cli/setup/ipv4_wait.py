@@ -27,7 +27,8 @@ class ChosenAddress(TypedDict, total=False):
 
 def await_address(settings: CliSettings, mesh: str, requested: str) -> ChosenAddress:
     """Only the host part of `requested` counts: its last two octets (`number_of`). `auto` accepts any address."""
-    address, refusal = None, ""
+    address = None
+    refusal = ""
     fresh_at = time.monotonic() + _STALE_STATUS_SECONDS
     for _ in poll_for(_TIMEOUT):
         rows = settings.ask(MEMBERS({"mesh": mesh})).get("members", [])

@@ -72,9 +72,11 @@ def _long_name(ask: Ask, mesh: str, host: str) -> str:
 
 
 def _names_in_meshes(ask: Ask, label: str) -> Iterator[str]:
-    meshes, zone = ask(LIST_MESHES({}))["meshes"], config_or_defaults().dns_zone
+    meshes = ask(LIST_MESHES({}))["meshes"]
+    zone = config_or_defaults().dns_zone
     for mesh in meshes:
-        listed, records = ask(MEMBERS({"mesh": mesh["id"]})), ask(LIST_NAMES({"mesh": mesh["id"]}))["names"]
+        listed = ask(MEMBERS({"mesh": mesh["id"]}))
+        records = ask(LIST_NAMES({"mesh": mesh["id"]}))["names"]
         labels = {name for row in listed["members"] for name in (row["name"], row["alias"])}
         labels |= {row["name"] for row in listed["statics"]}
         labels |= {row["name"].removesuffix(f".{mesh['name']}.{zone}") for row in records}
@@ -85,7 +87,8 @@ def _names_in_meshes(ask: Ask, label: str) -> Iterator[str]:
 
 def await_local_ports(settings: CliSettings) -> LocalPorts:
     """Wait until the proxy and the forwards are open, or have failed. Raises `LocalError`."""
-    config, began = config_or_defaults() if settings.socket is None else None, time.monotonic()
+    config = config_or_defaults() if settings.socket is None else None
+    began = time.monotonic()
     for warning in ineffective_keys(config) if config else ():
         report("warning", warning)
     wanted = set(map(str, config.local_forward)) if config else set()

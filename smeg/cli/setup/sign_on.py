@@ -23,7 +23,8 @@ _EXTENSION_SECONDS = 90.0
 
 
 def join_by_sign_in(settings: CliSettings, url: str, deadline: float | None) -> MeshSetup:
-    service, node = SignOnClient(url, find_proxy(config_or_defaults())), settings.ask(STATUS({}))["node"]
+    service = SignOnClient(url, find_proxy(config_or_defaults()))
+    node = settings.ask(STATUS({}))["node"]
     service.check()
     click.echo(f"Sign in with any browser, and type the code that it shows:\n\n    {service.link}\n", err=True)
     answer = _ask_for_code(service, node)

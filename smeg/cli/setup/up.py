@@ -207,7 +207,9 @@ def _collect_result(
     settings: CliSettings, setup: _Setup, reached: dict[str, str], silent: dict[str, str], wants_invite: bool
 ) -> _Result:
     """Wait for the members' DNS names, create a join code if one is wanted, and assemble the command's output."""
-    mesh_id, mesh_name, has_joined = str(setup["mesh"]["id"]), str(setup["mesh"]["name"]), setup.get("did") == "joined"
+    mesh_id = str(setup["mesh"]["id"])
+    mesh_name = str(setup["mesh"]["name"])
+    has_joined = setup.get("did") == "joined"
     name_hints = await_names(settings, list(reached.values()), mesh_name)
     await_own_name(settings, mesh_id)
     dns_name_of = dns_names(settings, mesh_id)

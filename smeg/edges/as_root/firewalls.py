@@ -41,5 +41,6 @@ def handle_request(request: HasLegacyIptables | ChangeIptables | EnsurePolicy, c
 
 
 def _decode_opening(received: PolicyOpening) -> Opening:
-    behind, routed = tuple(map(ip_network, received.behind)), tuple(map(ip_network, received.routed))
+    behind = tuple(map(ip_network, received.behind))
+    routed = tuple(map(ip_network, received.routed))
     return Opening(received.interface, received.family, received.between_members, received.beyond, behind, routed)

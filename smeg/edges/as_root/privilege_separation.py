@@ -49,7 +49,8 @@ def separate_privileges(source: ConfigSource, clean_up: bool) -> Separation:
     if os.geteuid() != 0:
         return NOT_SEPARATED
     config_text = source.read()
-    config, user = source.parse(config_text), daemon_user()
+    config = source.parse(config_text)
+    user = daemon_user()
     folder = state_folder(config.state_dir)
     is_user_owned = belongs_to_daemon(folder)
     if not is_user_owned and (clean_up or os.environ.get(OWN_USER_VARIABLE) != "yes"):

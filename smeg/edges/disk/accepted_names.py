@@ -43,7 +43,8 @@ def write_accepted(folder: Path, accepted: Mapping[str, str], mode: int) -> None
 
 
 def _parse(data: bytes) -> dict[str, str]:
-    text, found = decode(data), {}
+    text = decode(data)
+    found = {}
     if _HEADER[:-1].startswith(text):
         raise ValueError("it is empty or truncated")
     for number, line in enumerate(text.splitlines(), 1):

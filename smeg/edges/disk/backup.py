@@ -149,7 +149,8 @@ def finish_restore(folder: Path) -> None:
 
 
 def _is_archived(path: str) -> bool:
-    file, mesh_folders = state_files.find(path), path.split("/")[1:-1]
+    file = state_files.find(path)
+    mesh_folders = path.split("/")[1:-1]
     return file is not None and file.in_backup and all(map(_MESH_FOLDER.fullmatch, mesh_folders))
 
 

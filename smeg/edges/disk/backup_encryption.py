@@ -36,7 +36,8 @@ _SCRYPT_PARAMETERS = re.compile(rb" scrypt (\d{1,10}) (\d{1,4}) (\d{1,4}) ([0-9a
 
 def seal(content: bytes, passphrase: Secret) -> bytes:
     """`passphrase` is UTF-8."""
-    salt, nonce = os.urandom(_SALT_BYTES), os.urandom(_NONCE_BYTES)
+    salt = os.urandom(_SALT_BYTES)
+    nonce = os.urandom(_NONCE_BYTES)
     header = f"smegmesh backup {VERSION} scrypt {COST} {BLOCKS} {PARALLEL} {salt.hex()}\n".encode()
     key = _derive_key(passphrase, salt, COST, BLOCKS, PARALLEL)
     sealed = header + nonce + ChaCha20Poly1305(key).encrypt(nonce, zlib.compress(content), header)
@@ -50,9 +51,12 @@ def unseal(sealed: bytes, passphrase: Secret) -> bytes:
     parameters = _SCRYPT_PARAMETERS.fullmatch(header[2]) if header is not None else None
     if header is None or parameters is None:
         raise _damaged_error()
-    cost, blocks, parallel = int(parameters[1]), int(parameters[2]), int(parameters[3])
+    cost = int(parameters[1])
+    blocks = int(parameters[2])
+    parallel = int(parameters[3])
     body = sealed[header.end() : -_DIGEST_BYTES]
-    nonce, encrypted = body[:_NONCE_BYTES], body[_NONCE_BYTES:]
+    nonce = body[:_NONCE_BYTES]
+    encrypted = body[_NONCE_BYTES:]
     if not encrypted or not _are_valid_scrypt_parameters(cost, blocks, parallel):
         raise _damaged_error()
     key = _derive_key(passphrase, bytes.fromhex(parameters[4].decode()), cost, blocks, parallel)

@@ -22,7 +22,8 @@ class DamageLog:
 
     def record(self, subject: str, found: Iterable[Damage | None]) -> None:
         """Replace what is known about a subject."""
-        now, since = self._clock(), self._unreadable_since.get(subject, {})
+        now = self._clock()
+        since = self._unreadable_since.get(subject, {})
         damage = self._found[subject] = tuple(filter(None, found))
         unreadable = (each.file for each in damage if each.fault is Fault.UNREADABLE)
         self._unreadable_since[subject] = {file: since.get(file, now) for file in unreadable}

@@ -163,7 +163,8 @@ def parse(data: bytes, mesh: str) -> Description:
         raise ValueError(f"mesh.json is longer than {MAX_DESCRIPTION_BYTES} bytes")
     fields = orjson.loads(data)
     _check_required_fields(fields, mesh)
-    overlap, former = _parse_overlap(fields.get("planned")), _parse_former(fields.get("former"))
+    overlap = _parse_overlap(fields.get("planned"))
+    former = _parse_former(fields.get("former"))
     rotation_keys = {stem: fields[stem]["key"] for stem in ROTATION_KEYS if fields.get(stem) is not None}
     restored_at, stale = _parse_restored(fields.get("restored"))
     witnessed_deaths = _unpack_list(fields.get("witnessedDeaths"), _KEY_PREFIX, "witnessed deaths")

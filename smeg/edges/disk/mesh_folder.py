@@ -256,7 +256,8 @@ class MeshFolder:
         """Rename the `.next` files whose keys `mesh.json` names, and remove the others. Planned and former keys
         that it no longer names are removed, too. An unreadable `.next` file stays for the next attempt."""
         for stem, file in _KEY_FILES.items():
-            path, staged = self.path / file.name, self.path / _staged(file).name
+            path = self.path / file.name
+            staged = self.path / _staged(file).name
             secret, _ = loader.load(self.path, _staged(file), parse_key)
             if secret is not None:
                 if PUBLIC_KEY_OF[stem](secret) == public_keys.get(stem):

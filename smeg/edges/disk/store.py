@@ -134,7 +134,8 @@ class Store:
 
     @property
     def damage(self) -> StateDamage:
-        log, waiting = self._log, self._unloaded - self._readable
+        log = self._log
+        waiting = self._unloaded - self._readable
         stopped = {mesh for mesh in waiting if log.lost(_NODE_KEYS) or log.lost(_DATABASE) or self._is_lost(mesh)}
         key_problem = next((each.problem for each in log.of(_NODE_KEYS)), None)
         return StateDamage(
@@ -370,9 +371,11 @@ class Store:
         try:
             stored, found = folder.load()
         except OSError as error:
-            stored, found = None, [unreadable(folder.path, DESCRIPTION, error)]
+            stored = None
+            found = [unreadable(folder.path, DESCRIPTION, error)]
         except LocalError as error:
-            stored, found = None, [Damage(DESCRIPTION.name, Fault.UNREADABLE, error.problem)]
+            stored = None
+            found = [Damage(DESCRIPTION.name, Fault.UNREADABLE, error.problem)]
         self._log.record(mesh, found)
         awaits_manifest = any(each.file == MANIFEST and each not in self._log.lost(mesh) for each in found)
         return None if awaits_manifest else stored

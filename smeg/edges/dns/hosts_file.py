@@ -195,7 +195,8 @@ def _write_difference(file: int, before: bytes, after: bytes) -> None:
             os.ftruncate(file, len(before))
             raise
     end = min(len(before), len(after))
-    old, new = before[:end], after[:end]
+    old = before[:end]
+    new = after[:end]
     changed_pages = (at for at in range(0, end, _PAGE) if old[at : at + _PAGE] != new[at : at + _PAGE])
     _write(file, new, next(changed_pages, end))
     if len(after) < len(before):

@@ -195,13 +195,15 @@ class ResolvedLinks:
         drifted = drift.take_drifted()
         for link in self._links.values():
             if link.interface in drifted:
-                link.attempted_for, self._check_at = None, schedule.now
+                link.attempted_for = None
+                self._check_at = schedule.now
         if drift.is_reading:
             schedule.wake_at(schedule.now + POLL_EVERY)
 
     def _handle_result(self, attempt: _Attempt, server: str, now: float) -> Problem | None:
         """Finish a registration and return its problem, or restart it without the external domains."""
-        link, error = attempt.link, attempt.commands.error
+        link = attempt.link
+        error = attempt.commands.error
         is_retry = attempt.retry_of is not None
         if error and link.external and not is_retry and not self._is_reverting:
             commands = _start_registration(link.interface, server, link.domains, now)
@@ -212,7 +214,8 @@ class ResolvedLinks:
         message = f"cannot register this node's DNS server with systemd-resolved ({link.interface}): {error}"
         link.problem = RESOLVED_NOT_CONFIGURED.problem(message) if error else None
         link.retry_at = now + RETRY_AFTER
-        self._in_progress, self._drift_check_at = None, now + CHECK_EVERY
+        self._in_progress = None
+        self._drift_check_at = now + CHECK_EVERY
         # Another mesh may need a registration, too.
         self._check_at = now
         return link.problem

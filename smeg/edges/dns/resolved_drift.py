@@ -42,7 +42,8 @@ class DriftMonitor:
         """Start reading, if the settings may have changed. `server` is `ADDRESS:PORT`."""
         change_times = _change_times()
         if expected and not self.is_reading and (change_times != self._change_times or now >= self._read_again_at):
-            self._change_times, self._read_again_at = change_times, now + READ_AGAIN_SECONDS
+            self._change_times = change_times
+            self._read_again_at = now + READ_AGAIN_SECONDS
             self._running = self._executor.submit(_drifted, server, expected)
 
     def take_drifted(self) -> list[str]:
@@ -51,11 +52,13 @@ class DriftMonitor:
             return []
         finished, self._running = self._running, None
         try:
-            drifted, self._error = finished.result(), ""
+            drifted = finished.result()
+            self._error = ""
         except UnknownScopesError as error:
             if str(error) != self._error:
                 self._warn(str(error))
-            drifted, self._error = [], str(error)
+            drifted = []
+            self._error = str(error)
         for interface in drifted:
             self._on_drift(interface)
         return drifted

@@ -71,7 +71,8 @@ class FallbackMonitor:
         """Returns whether `depends_on_fallback` is up to date. Otherwise call this again soon."""
         if self._running is None:
             if not resolved_runs:
-                self.depends_on_fallback, self._last_fingerprint = False, None
+                self.depends_on_fallback = False
+                self._last_fingerprint = None
             elif (fingerprint := _fingerprint()) != self._last_fingerprint or now >= self._recheck_at:
                 self._last_fingerprint, self._running = fingerprint, self._executor.submit(_assess, self._own_servers())
         elif self._running.done():

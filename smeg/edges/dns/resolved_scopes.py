@@ -91,7 +91,8 @@ def read_servers() -> tuple[set[Server], set[Server]]:
 
 def read_link_scopes(names: Collection[str]) -> dict[str, Scope]:
     """The scopes of those of these interfaces that exist. Raises `UnknownScopesError`."""
-    manager, interfaces = _read_properties(_Manager, _PATH), dict(socket.if_nameindex())
+    manager = _read_properties(_Manager, _PATH)
+    interfaces = dict(socket.if_nameindex())
     links = _read_links(index for index, name in interfaces.items() if name in names)
     return {interfaces[index]: _link_scope(manager, index, link, interfaces) for index, link in links.items()}
 

@@ -83,7 +83,8 @@ class LabelLookups:
             return {label: result for label, (result, _) in self._cache.results.items()}
 
     def _queue_lookups(self, labels: Collection[str], now: float) -> None:
-        cache, min_ttl = self._cache, len(labels) / _MAX_LOOKUPS_PER_SECOND
+        cache = self._cache
+        min_ttl = len(labels) / _MAX_LOOKUPS_PER_SECOND
         expiry = {label: when + max(self._ttl(label), min_ttl) for label, (_, when) in cache.results.items()}
         cache.current_until = min(expiry.values(), default=inf)
         expired = [label for label, expires_at in expiry.items() if now >= expires_at]
@@ -111,7 +112,8 @@ class LabelLookups:
     def _look_up_waiting(self) -> None:
         while True:
             with self._lock:
-                cache, mesh_networks = self._cache, self._mesh_networks
+                cache = self._cache
+                mesh_networks = self._mesh_networks
                 if not cache.waiting:
                     self._threads -= 1
                     return

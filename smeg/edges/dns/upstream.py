@@ -117,7 +117,8 @@ class UpstreamReader:
         if not self._running.done():
             schedule.wake_at(schedule.now + POLL_EVERY)
             return
-        self._latest, self._valid_until = self._running.result(), schedule.now + VALID_FOR
+        self._latest = self._running.result()
+        self._valid_until = schedule.now + VALID_FOR
         waiting, self._waiting, self._running = self._waiting, [], None
         for callback in waiting:
             callback(self._latest, schedule.now)

@@ -143,7 +143,8 @@ def _parse_iptables(text: str) -> _Rule:
         if option == "-j":
             rule.verdict = value.lower()
         elif option == "-i":
-            rule.interfaces, rule.negates_interfaces = (value.replace("+", "*"),), bool(negation)
+            rule.interfaces = (value.replace("+", "*"),)
+            rule.negates_interfaces = bool(negation)
         elif option == "-d" and not negation:
             _set_destination(rule, value)
         elif option in ("-p", "--dport"):
@@ -172,12 +173,14 @@ def _parse_nftables(text: str) -> _Rule:
 def _add_match(rule: _Rule, match: Mapping[str, Any]) -> None:
     left = match["left"] if isinstance(match["left"], dict) else {}
     right = match["right"]
-    key, payload = left.get("meta", {}).get("key"), left.get("payload", {})
+    key = left.get("meta", {}).get("key")
+    payload = left.get("payload", {})
     values = right.get("set", [right]) if isinstance(right, dict) else [right]
     names = [each for each in values if isinstance(each, str) and not each.startswith("@")]
     are_all_literal_names = names == values
     if key in ("iif", "iifname") and are_all_literal_names:
-        rule.interfaces, rule.negates_interfaces = tuple(names), match["op"] == "!="
+        rule.interfaces = tuple(names)
+        rule.negates_interfaces = match["op"] == "!="
     elif payload.get("field") == "daddr" and match["op"] == "==":
         prefix = right.get("prefix") if isinstance(right, dict) else None
         _set_destination(rule, f"{prefix['addr']}/{prefix['len']}" if prefix else str(right))

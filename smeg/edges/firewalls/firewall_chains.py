@@ -226,7 +226,8 @@ def _read_nftables(hooks: Collection[str], skipped: Collection[str]) -> tuple[li
             errors.append(error)
             continue
         for chain in filters:
-            name, policy = _chain_name(chain, chain["name"]), chain.get("policy", "accept")
+            name = _chain_name(chain, chain["name"])
+            policy = chain.get("policy", "accept")
             reachable_rules = _reachable_rules(name, rules, partial(_chain_name, chain))
             found.append(FilterChain("nft", name, chain["hook"], policy, tuple(rules.get(name, ())), reachable_rules))
     return found, errors
@@ -281,7 +282,8 @@ def _reachable_rules(
     chain: str, rules: Mapping[str, list[FilterRule]], full_name: Callable[[str], str]
 ) -> tuple[str, ...]:
     """The text of all rules in `chain` and its transitive jump targets. `full_name` qualifies a target's name."""
-    pending, visited = [chain], {chain}
+    pending = [chain]
+    visited = {chain}
     lines: list[str] = []
     while pending:
         for rule in rules.get(pending.pop(), ()):

@@ -141,7 +141,8 @@ def _comment_prefix(opening: Opening) -> str:
 
 
 def _forward_rules(chain: FilterChain, opening: Opening) -> Iterator[AcceptRule]:
-    name, interface = _comment_prefix(opening), opening.interface
+    name = _comment_prefix(opening)
+    interface = opening.interface
     if opening.between_members:
         yield AcceptRule(f"{name} to members", in_interface=interface, out_interface=f"{MESH_PREFIX}*")
         yield AcceptRule(f"{name} from members", in_interface=f"{MESH_PREFIX}*", out_interface=interface)

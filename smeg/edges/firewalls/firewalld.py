@@ -68,7 +68,8 @@ class Policy:
 
     def commands_for_user(self, opening: Opening) -> list[str]:
         """The commands that add permanently what the last `ensure` has left missing for an opening."""
-        missing, interface = self._missing.get(opening), opening.interface
+        missing = self._missing.get(opening)
+        interface = opening.interface
         found = _commands_for_rules(missing) if missing else []
         if interface in self._without_zone:
             found.append(f"firewall-cmd --permanent --zone={zone_of(interface)} --add-interface={interface}")
@@ -90,7 +91,8 @@ class Policy:
             permanent = run(["firewall-cmd", "--permanent", *listing], timeout=_COMMAND_TIMEOUT)
             if permanent.worked:
                 obsolete |= unknown - _parse_rules(permanent.output)
-        to_add, to_keep = wanted - present, self._owned & wanted
+        to_add = wanted - present
+        to_keep = self._owned & wanted
         self._owned = to_add | to_keep | obsolete
         # One command cannot both add and remove rules. Adding comes first, so that no packet is dropped in between.
         if error := _change_rules("--add-rich-rule", to_add):
@@ -116,7 +118,8 @@ class PolicyInHelper:
 
 
 def _for_helper(opening: Opening) -> PolicyOpening:
-    behind, routed = tuple(map(str, opening.behind)), tuple(map(str, opening.routed))
+    behind = tuple(map(str, opening.behind))
+    routed = tuple(map(str, opening.routed))
     return PolicyOpening(opening.interface, opening.family, opening.between_members, opening.beyond, behind, routed)
 
 

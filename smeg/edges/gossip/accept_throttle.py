@@ -30,8 +30,11 @@ MAX_BLOCKED_SOURCES = 4
 _JUMP_IF_ANY_BIT = 0x45
 _IP_HEADER = 2**32 - 0x100000
 """SKF_NET_OFF in linux/filter.h. Other offsets count from the TCP header."""
-_TCP_FLAGS, _SYN = 13, 2
-_IPV4_SOURCE, _IPV6_SOURCE, _FIRST_BYTE_OF_IPV6 = 12, 8, 0x60
+_TCP_FLAGS = 13
+_SYN = 2
+_IPV4_SOURCE = 12
+_IPV6_SOURCE = 8
+_FIRST_BYTE_OF_IPV6 = 0x60
 _ACCEPT: Instruction = (RETURN_LENGTH, 0, 0, 2**32 - 1)
 _DROP: Instruction = (RETURN_LENGTH, 0, 0, 0)
 
@@ -82,7 +85,11 @@ class AcceptThrottle:
         """`has_input` says whether the listener has more to read. If so, this is called again soon."""
         if (has_input and self._unread_chunks) or not schedule.is_due(self._ends_at):
             return
-        self._accepted, self._notices, self._unread_chunks, self._ends_at, self._blocked = 0, Counter(), 0, None, []
+        self._accepted = 0
+        self._notices = Counter()
+        self._unread_chunks = 0
+        self._ends_at = None
+        self._blocked = []
         self._update_filter()
 
     def _update_filter(self) -> None:
@@ -107,7 +114,8 @@ def syn_filter(sources: Iterable[str] | None) -> list[Instruction]:
         return [*program, _DROP]
     for network in map(ip_network, sources):
         packed = network.network_address.packed
-        first, second = int.from_bytes(packed[:4]), int.from_bytes(packed[4:8])
+        first = int.from_bytes(packed[:4])
+        second = int.from_bytes(packed[4:8])
         program.append((LOAD_BYTE, 0, 0, _IP_HEADER))
         if network.version == 4:
             program += [

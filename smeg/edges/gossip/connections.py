@@ -158,12 +158,14 @@ class Connections:
         self._silent.add(descriptor, source)
         self._non_members.add(connection)
         if (oldest := self._silent.oldest_over_limit(source)) is not None:
-            self.flooded_by, self.flooded_at = source, now
+            self.flooded_by = source
+            self.flooded_at = now
             self.cut(self._open[oldest])
         elif len(self._open) > self._limits.max_inbound:
             oldest, busiest = self._silent.oldest_of_busiest()
             if self._silent.count(busiest) > FLOOD_THRESHOLD:
-                self.flooded_by, self.flooded_at = busiest, now
+                self.flooded_by = busiest
+                self.flooded_at = now
             else:
                 self.full_at = now
             self.cut(self._open[oldest])
@@ -178,7 +180,8 @@ class Connections:
             return None
         self._by_routing_id.pop(connection.routing_id, None)
         self.handshakes.discard(connection.source, connection)
-        connection.routing_id, connection.session = routing_id, session
+        connection.routing_id = routing_id
+        connection.session = session
         connection.opening = connection.waiting = b""
         self._by_routing_id[routing_id] = connection
         return connection

@@ -40,10 +40,19 @@ MORE, SEALED_COMMAND = 1, 2
 _ENVELOPE_BYTES = 33
 """The name, the nonce, the authenticator and the flags of a MESSAGE."""
 _MAX_PING_BYTES = 23
-_HELLO, _WELCOME, _INITIATE, _READY = b"\x05HELLO\x01\x00", b"\x07WELCOME", b"\x08INITIATE", b"\x05READY"
-_MESSAGE, _ERROR, _PING, _PONG = b"\x07MESSAGE", b"\x05ERROR", b"\x04PING", b"\x04PONG"
+_HELLO = b"\x05HELLO\x01\x00"
+_WELCOME = b"\x07WELCOME"
+_INITIATE = b"\x08INITIATE"
+_READY = b"\x05READY"
+_MESSAGE = b"\x07MESSAGE"
+_ERROR = b"\x05ERROR"
+_PING = b"\x04PING"
+_PONG = b"\x04PONG"
 _HELLO_PADDING = bytes(72)
-_HELLO_BYTES, _WELCOME_BYTES, _MIN_INITIATE_BYTES, _COOKIE_BYTES = 200, 168, 257, 96
+_HELLO_BYTES = 200
+_WELCOME_BYTES = 168
+_MIN_INITIATE_BYTES = 257
+_COOKIE_BYTES = 96
 
 
 class RejectedError(ProtocolError):
@@ -141,7 +150,8 @@ class CurveSession(ABC):
         plain = self._open(self._REMOTE_PREFIX, _after(_MESSAGE, body), self._key)
         if not plain or plain[0] > SEALED_COMMAND:
             raise ProtocolError("a frame with invalid flags", is_authenticated=True)
-        flags, data = plain[0], plain[1:]
+        flags = plain[0]
+        data = plain[1:]
         if flags == SEALED_COMMAND:
             if data.startswith(_PING):  # Early releases hang up if their pings get no answer.
                 self._pong = _PONG + data[len(_PING) + 2 : _MAX_PING_BYTES]
@@ -152,7 +162,8 @@ class CurveSession(ABC):
             raise ProtocolError("a message that is too long", is_authenticated=True)
         if flags != MORE:
             messages.append(self._parts)
-            self._parts, self._room = [], MAX_MESSAGE_BYTES
+            self._parts = []
+            self._room = MAX_MESSAGE_BYTES
 
     def _send_command(self, *fields: bytes) -> None:
         self._output += encode_frame(COMMAND, b"".join(fields))
@@ -175,11 +186,13 @@ class CurveSession(ABC):
 class CurveClient(CurveSession):
     """Its first output is the greeting and HELLO. Raises `ProtocolError` if `server` is not a usable public key."""
 
-    _OWN_PREFIX, _REMOTE_PREFIX = b"CurveZMQMESSAGEC", b"CurveZMQMESSAGES"
+    _OWN_PREFIX = b"CurveZMQMESSAGEC"
+    _REMOTE_PREFIX = b"CurveZMQMESSAGES"
 
     def __init__(self, own: Secret, server: bytes) -> None:
         super().__init__()
-        self._own, self._server = own, server
+        self._own = own
+        self._server = server
         self._short_public, self._short_secret = crypto_box_keypair()
         self._hello_key = _shared_key(server, self._short_secret)
         self._output = GREETING
@@ -195,7 +208,8 @@ class CurveClient(CurveSession):
         if len(body) != _WELCOME_BYTES:
             raise ProtocolError("an unexpected command")
         plain = _open_salted(b"WELCOME-", _after(_WELCOME, body), self._hello_key)
-        short_server, cookie = plain[:32], plain[32:]
+        short_server = plain[:32]
+        cookie = plain[32:]
         self._key = _shared_key(short_server, self._short_secret, is_authenticated=True)
         self._short_secret = self._hello_key = b""
         vouch_key = _shared_key(short_server, self._own.reveal(), is_authenticated=True)
@@ -216,19 +230,24 @@ class CurveServer(CurveSession):
     apart (`key_queries.py`).
     """
 
-    _OWN_PREFIX, _REMOTE_PREFIX = b"CurveZMQMESSAGES", b"CurveZMQMESSAGEC"
+    _OWN_PREFIX = b"CurveZMQMESSAGES"
+    _REMOTE_PREFIX = b"CurveZMQMESSAGEC"
 
     def __init__(self, own: Secret, public: bytes, admits: Callable[[bytes], bool]) -> None:
         super().__init__()
-        self._own, self._public, self._admits = own, public, admits
-        self._output, self._rest_of_greeting = SIGNATURE, GREETING[len(SIGNATURE) :]
+        self._own = own
+        self._public = public
+        self._admits = admits
+        self._output = SIGNATURE
+        self._rest_of_greeting = GREETING[len(SIGNATURE) :]
         self._short_client = self._short_secret = self._cookie = b""
         self.client = b""
         """The client's long-term key, once it is proven."""
 
     def _read_greeting(self) -> bool:
         if len(self._reader) >= len(SIGNATURE):
-            self._output, self._rest_of_greeting = self._output + self._rest_of_greeting, b""
+            self._output = self._output + self._rest_of_greeting
+            self._rest_of_greeting = b""
         return super()._read_greeting()
 
     def _read_command(self, body: bytes) -> Stage:
@@ -252,7 +271,9 @@ class CurveServer(CurveSession):
         box = _after(_INITIATE + self._cookie, body)
         self._key = _shared_key(self._short_client, self._short_secret)
         plain = self._open(b"CurveZMQINITIATE", box, self._key)
-        client, vouch, metadata = plain[:32], plain[32:128], plain[128:]
+        client = plain[:32]
+        vouch = plain[32:128]
+        metadata = plain[128:]
         vouched = _open_salted(b"VOUCH---", vouch, _shared_key(client, self._short_secret))
         if vouched != self._short_client + self._public:
             raise ProtocolError("a vouch for another connection")

@@ -122,7 +122,8 @@ class DialBackAttempt:
             self._links.popitem()[1].close()
 
     def _report(self, both_work: bool) -> m.DialledBack:
-        request, result = self.request, None
+        request = self.request
+        result = None
         # A failure proves nothing for a client, which publishes no endpoints, or if an untested endpoint may work.
         has_endpoints = request.member.may_be_peer and request.member.record.gossip
         is_failure_conclusive = has_endpoints and self.gossip.conclusive and self.wireguard.conclusive
@@ -159,7 +160,8 @@ class DialBackAttempt:
 
 def _endpoints_to_test(request: m.DialBack, resolve: Resolve, now: float) -> list[ProvenEndpoints]:
     """The member's gossip endpoints, and then its WireGuard endpoints."""
-    underlay, record = read_underlay_view(), request.member.record
+    underlay = read_underlay_view()
+    record = request.member.record
     published = (record.gossip, record.wireguard) if request.member.may_be_peer else ((), ())
     return [proven_endpoints(request.address, _resolved(each, resolve, now), underlay) for each in published]
 

@@ -118,7 +118,8 @@ class Dialler:
     def connected_from(self, curve: bytes, address: str, now: float) -> None:
         """Handle an inbound connection of `curve` from `address`. If the outbound connection leads to a different,
         private address, the node has probably left that network, so reconnect."""
-        target, source = self._targets.get(curve), parse_address(address)
+        target = self._targets.get(curve)
+        source = parse_address(address)
         attempt = target.attempt if target is not None else None
         if target is None or attempt is None or attempt.answered_at is None or source is None:
             return
@@ -146,7 +147,8 @@ class Dialler:
         if target is not None:
             target.wanted_at = now
             if distinct and distinct != target.endpoints:
-                target.endpoints, target.position = distinct, 0
+                target.endpoints = distinct
+                target.position = 0
                 target.retry_at = min(target.retry_at, now + self._jittered(self._limits.min_backoff))
         elif distinct and len(self._targets) >= self._limits.max_outbound:
             self._events.append(ConnectFailed(curve, distinct[0], Reason.TOO_MANY))
@@ -202,7 +204,8 @@ class Dialler:
                 self._handle_error(target, attempt, error.reason, now)
 
     def _advance(self, target: Target, attempt: Attempt, messages: list[list[bytes]], now: float) -> LinkError | None:
-        link, stage = attempt.link, attempt.link.stage
+        link = attempt.link
+        stage = attempt.link.stage
         try:
             link.advance(messages)
         except LinkError as error:

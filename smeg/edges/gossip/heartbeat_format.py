@@ -49,7 +49,8 @@ def key_id_of(datagram: bytes) -> bytes:
 def unseal(datagram: bytes, key: bytes, previous: bytes = b"") -> tuple[int, bytes, list[tuple[bytes, bytes]]]:
     """Verify a datagram, and return its counter, body and (mesh hash, heartbeat) pairs. `previous` is the body of the
     previous datagram, which a brief one repeats. Raises `RemoteError`."""
-    header, tag = datagram[: _HEADER.size], datagram[_HEADER.size : _HEADER.size + _TAG_BYTES]
+    header = datagram[: _HEADER.size]
+    tag = datagram[_HEADER.size : _HEADER.size + _TAG_BYTES]
     body = datagram[_HEADER.size + _TAG_BYTES :] or previous
     if len(tag) != _TAG_BYTES or not body or len(body) % _ENTRY_BYTES or len(datagram) > MAX_DATAGRAM_BYTES:
         raise RemoteError("datagram", f"a datagram of {len(datagram)} bytes")

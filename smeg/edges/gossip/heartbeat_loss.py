@@ -41,5 +41,6 @@ class LossDetector:
         """Record a ping. Returns whether the datagrams are now considered lost."""
         if self._pinged_at < self._sent_at and now <= self._sent_at + self._ping_delay:
             self._pings = self._pings + 1 if now < self._series_ends_at else 1
-            self._pinged_at, self._series_ends_at = now, now + 2 * self._ping_delay
+            self._pinged_at = now
+            self._series_ends_at = now + 2 * self._ping_delay
         return self._pings >= PINGS_UNTIL_FALLBACK

@@ -86,7 +86,8 @@ class Link:
     is_proxied = False
 
     def __init__(self, own: Secret, server: bytes, endpoint: Endpoint, limits: Limits, poller: select.epoll) -> None:
-        self._own, self._server = own, server
+        self._own = own
+        self._server = server
         self._poller = poller
         self._max_queued = limits.send_queue
         self._read_size = limits.batch * _READ_BYTES_PER_MESSAGE

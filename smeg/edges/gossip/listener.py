@@ -95,10 +95,12 @@ class Listener:
         """
         if (address, port) == (self._address, self.port):
             return
-        old_endpoint, still_bound = self._endpoint, self._previous_endpoint
+        old_endpoint = self._endpoint
+        still_bound = self._previous_endpoint
         only_port_changes = address == self._address and port != 0
         if only_port_changes and still_bound is not None and _port_of(still_bound) == port:
-            self._endpoint, self._previous_endpoint = still_bound, None
+            self._endpoint = still_bound
+            self._previous_endpoint = None
         else:
             self._endpoint = self._bind(address, port)
             self._unbind_previous()

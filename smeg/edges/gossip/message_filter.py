@@ -23,7 +23,8 @@ class MessageFilter:
     def __init__(self, policy: AccessPolicy, dialled: Container[bytes], limits: Limits) -> None:
         self._policy = policy
         self._dialled = dialled
-        rate, burst = limits.non_member_messages_rate, limits.non_member_messages_burst
+        rate = limits.non_member_messages_rate
+        burst = limits.non_member_messages_burst
         shared_bucket = TokenBucket(limits.all_non_members_rate, limits.all_non_members_burst)
         self._non_members = TokenBuckets(rate, burst, shared_bucket, limits.max_non_member_connections)
         self._members = MemberRateLimiter(limits)

@@ -45,7 +45,8 @@ class ProvenEndpoints(Struct, frozen=True):
 
 def proven_endpoints(address: str, published: Iterable[Endpoint], network: UnderlayView) -> ProvenEndpoints:
     """Select from `published` for a member that connects from `address`."""
-    candidates, source = tuple(published), parse_address(address)
+    candidates = tuple(published)
+    source = parse_address(address)
     if source is None or not _is_other_host(source, network):
         return ProvenEndpoints((), conclusive=False, outside=False)
     endpoints = tuple(endpoint for endpoint in candidates if _is_proven_by(endpoint.host, source, network))

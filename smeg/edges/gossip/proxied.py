@@ -138,8 +138,11 @@ class _ProxiedLink(Link):
     def __init__(
         self, routes: ProxyRoutes, own: Secret, server: bytes, endpoint: Endpoint, limits: Limits, poller: select.epoll
     ) -> None:
-        self._routes, self._endpoint, self._limits = routes, endpoint, limits
-        self._began, self._least_rtt = time.monotonic(), 0.0
+        self._routes = routes
+        self._endpoint = endpoint
+        self._limits = limits
+        self._began = time.monotonic()
+        self._least_rtt = 0.0
         super().__init__(own, server, endpoint, limits, poller)
 
     def _open(self, endpoint: Endpoint, limits: Limits) -> None:

@@ -56,7 +56,8 @@ class Sender:
     def send_over_each(self, curve: bytes, mesh: str, channel: bytes, payload: bytes, now: float) -> None:
         """Send a message over every connection with `curve`. Raises `RemoteError` if the message is malformed, which
         would be a bug: callers send payloads of a fixed size."""
-        parts, link = pack(mesh, channel, payload), self._dialler.link(curve)
+        parts = pack(mesh, channel, payload)
+        link = self._dialler.link(curve)
         connections: list[OutboundLink | Connection] = [
             *self._inbound.of_key(curve),
             *([link] if link is not None else []),

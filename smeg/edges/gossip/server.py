@@ -45,8 +45,11 @@ class Server:
         limits: Limits,
         events: list[Event],
     ) -> None:
-        self._curve, self._public_key = curve, x25519_public(curve)
-        self._listener, self._socket, self._connections = listener, listener.socket, listener.connections
+        self._curve = curve
+        self._public_key = x25519_public(curve)
+        self._listener = listener
+        self._socket = listener.socket
+        self._connections = listener.connections
         self._policy = policy
         self._dialled = dialled
         self._limits = limits
@@ -62,7 +65,9 @@ class Server:
 
     def read(self, now: float) -> Iterator[Received]:
         """Read chunks until the socket is empty, or they have cost as much as `Limits.batch` messages."""
-        self._now, self.chunks_read, self.is_drained = now, 0, False
+        self._now = now
+        self.chunks_read = 0
+        self.is_drained = False
         budget = self._limits.batch
         while budget > 0:
             try:
@@ -148,7 +153,8 @@ class Server:
 
     def _feed(self, connection: Connection, session: CurveServer, data: bytes) -> Iterator[Received]:
         messages: list[list[bytes]] = []
-        frames_before, fault = session.frames_read, None
+        frames_before = session.frames_read
+        fault = None
         try:
             session.feed(data, messages)
         except ProtocolError as error:

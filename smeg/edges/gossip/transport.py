@@ -127,7 +127,9 @@ class Transport(BaseTransport):
     def receive(self, now: float) -> Batch:
         self._now = now
         messages: list[Inbound] = []
-        listener, server, turns = self._listener, self._server, self._limits.batch
+        listener = self._listener
+        server = self._server
+        turns = self._limits.batch
         ready = self._poller.ready()
         if listener.monitor in ready:
             listener.read_monitor(now)

@@ -192,7 +192,8 @@ class HeartbeatChannel:
                 continue
             if counter <= inbound.highest_counter:
                 continue
-            inbound.highest_counter, inbound.body = counter, body
+            inbound.highest_counter = counter
+            inbound.body = body
             if origin is not None and _refreshes_return_path(counter):
                 inbound.return_path = origin.without_interface()
             count_traffic(self.counts, "in", Channel.HEARTBEAT.value, len(datagram))
@@ -219,7 +220,9 @@ class HeartbeatChannel:
         (counter,) = expect(items, 4)
         if outbound and outbound.destination is None and (tried := outbound.tried.get(int.from_bytes(counter, "big"))):
             # Skip the counters that are reserved for probing, whose datagrams the member would acknowledge.
-            outbound.destination, outbound.counter, outbound.repeats = tried, MAX_ATTEMPTS, 0
+            outbound.destination = tried
+            outbound.counter = MAX_ATTEMPTS
+            outbound.repeats = 0
 
     def send(
         self, curve: bytes, mesh: str, beat: bytes, candidates: Callable[[], Iterable[Destination]], now: float
@@ -268,7 +271,8 @@ class HeartbeatChannel:
     def _send(self, outbound: _Outbound, destination: Destination, beats: list[tuple[bytes, bytes]]) -> None:
         outbound.counter += 1
         if beats != outbound.last_beats:
-            outbound.last_beats, outbound.repeats = beats, 0
+            outbound.last_beats = beats
+            outbound.repeats = 0
             outbound.lag = max(HeartbeatMessage.unpack(beat).lag for _, beat in beats)
         outbound.repeats += 1
         brief = outbound.brief and outbound.destination is not None and outbound.repeats > FULL_REPEATS

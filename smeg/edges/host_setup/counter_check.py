@@ -21,12 +21,15 @@ from smeg.host.uplink_monitor import UplinkMonitor
 from smeg.problems.exits import EXIT_NO_INTERNET
 from smeg.schedule import Schedule
 
-BUSY_POLL_SECONDS, IDLE_POLL_SECONDS = 2.5, 10.0
+BUSY_POLL_SECONDS = 2.5
+IDLE_POLL_SECONDS = 10.0
 _NO_INTERNET_PROBLEM = EXIT_NO_INTERNET.problem("the users of this exit node get no answer from the internet")
 # From linux/netfilter/nf_tables.h.
 _FAMILY_INET = bytes([1, 0, 0, 0])
 _NFT_MSG_GETOBJ = 10 << 8 | 19
-_NFTA_OBJ_TABLE, _NFTA_OBJ_NAME, _NFTA_OBJ_DATA = 1, 2, 4
+_NFTA_OBJ_TABLE = 1
+_NFTA_OBJ_NAME = 2
+_NFTA_OBJ_DATA = 4
 _NFTA_COUNTER_PACKETS = 2
 
 
@@ -53,7 +56,8 @@ class CounterCheck:
         self._is_monitoring = bool(outcome.layout.meshes) and not has_known_problem
         if not self._is_monitoring:
             self.problems, self._drops, self.uplink = [], DropMonitor(), UplinkMonitor()
-            self._raw_counters, self._next_poll_at = None, 0.0
+            self._raw_counters = None
+            self._next_poll_at = 0.0
 
     def reset(self) -> None:
         """Discard the evidence so far, as after a suspend or a change of network."""

@@ -82,7 +82,9 @@ class RouteCheck:
         if is_settled and layout == self._layout and tunnels == self._tunnels:
             self._layout = layout
         elif schedule.is_due(self._paused_until):
-            self._layout, self._tunnels, self._paused_until = layout, tunnels, schedule.now + CHECK_INTERVAL
+            self._layout = layout
+            self._tunnels = tunnels
+            self._paused_until = schedule.now + CHECK_INTERVAL
             latest = self._check(layout, tunnels)
             self._recent_results.append(latest)
             self.problems = [each for each in latest if all(each in result for result in self._recent_results)]

@@ -185,7 +185,8 @@ class _Store:
         else:
             remove(self._folder, SYSCTLS, _parse)
             self._remove_tmpfs_file()
-        self.saved, self._needs_write = state, False
+        self.saved = state
+        self._needs_write = False
 
     def _write_files(self, data: bytes) -> None:
         try:
@@ -227,5 +228,6 @@ def _container_option(name: str, value: str) -> str:
     if name in LOOPBACK_SYSCTLS:  # With `all`, neighbours could reach the services on 127.0.0.1.
         return f"net.{family}.conf.lo.{setting}={value}"
     if setting.endswith("forwarding"):
-        setting, value = "forwarding", _ON
+        setting = "forwarding"
+        value = _ON
     return f"net.{family}.conf.all.{setting}={value}"

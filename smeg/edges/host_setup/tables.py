@@ -70,7 +70,8 @@ class Tables:
         return self._load_rules(wanted, interface, former_interface) or self._remove_former(interface, former_interface)
 
     def _remove_former(self, interface: str, former_interface: str) -> str:
-        name, former = table_name(interface), table_name(former_interface)
+        name = table_name(interface)
+        former = table_name(former_interface)
         if not former_interface or self._replaced_by.get(former) == name:
             return ""
         error = self.remove_rules(former_interface)
@@ -81,7 +82,8 @@ class Tables:
     def _ensure_interim_rules(self, interface: str, former_interface: str) -> str:
         """While the rules are unknown, keep the last table, even a previous daemon's, or else deny all connections.
         A former interface that still has its own table stays under those rules."""
-        name, former = table_name(interface), table_name(former_interface)
+        name = table_name(interface)
+        former = table_name(former_interface)
         if name not in self._loaded and self._table(name).exists():
             return ""
         has_former_table = bool(former_interface) and self._table(former).exists()
@@ -113,7 +115,8 @@ class Tables:
 
     def _load(self, name: str, wanted: Filter, preamble: str = "") -> str:
         """Load a table and its owned copy. `preamble` is an `nft` script for the same transaction."""
-        before, table = self._loaded.get(name), self._table(name)
+        before = self._loaded.get(name)
+        table = self._table(name)
         if wanted != before or preamble or not table.is_intact():
             update = changed_elements(name, before, wanted) if before is not None else ""
             if error := table.ensure(table_body(wanted), update, preamble):

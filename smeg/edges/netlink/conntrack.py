@@ -12,10 +12,14 @@ from smeg.model.host_setup.kernel_routing import Address
 # From linux/netlink.h and linux/netfilter/nfnetlink_conntrack.h.
 _IPCTNL_MSG_CT_GET = 1 << 8 | 1
 _NLM_F_ACK = 4
-_CTA_TUPLE_ORIG, _CTA_TUPLE_REPLY = 1, 2
-_CTA_TUPLE_IP, _CTA_TUPLE_PROTO = 1, 2
+_CTA_TUPLE_ORIG = 1
+_CTA_TUPLE_REPLY = 2
+_CTA_TUPLE_IP = 1
+_CTA_TUPLE_PROTO = 2
 _CTA_IP_SRC_AND_DST = {4: (1, 2), 6: (3, 4)}
-_CTA_PROTO_NUM, _CTA_PROTO_SRC_PORT, _CTA_PROTO_DST_PORT = 1, 2, 3
+_CTA_PROTO_NUM = 1
+_CTA_PROTO_SRC_PORT = 2
+_CTA_PROTO_DST_PORT = 3
 
 
 def original_destination(protocol: int, local: tuple[Address, int], client: tuple[Address, int]) -> Address:

@@ -108,7 +108,8 @@ def _coverage(network: IPv6Network, route_prefix: IPv6Network, is_own_address: b
     is_other_family = route_prefix == _IPV6_DEFAULT and network.subnet_of(ALL_IPV4)
     if is_other_family or not network.overlaps(route_prefix):
         return Coverage.NONE
-    is_default_route, is_internet = route_prefix in _DEFAULT_PREFIXES, network in _DEFAULT_PREFIXES
+    is_default_route = route_prefix in _DEFAULT_PREFIXES
+    is_internet = network in _DEFAULT_PREFIXES
     is_default_for_subnet = is_default_route and not is_internet
     is_subnet_for_internet = is_internet and not is_default_route
     if is_own_address or is_default_for_subnet or is_subnet_for_internet:

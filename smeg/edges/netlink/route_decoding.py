@@ -22,8 +22,19 @@ FAMILIES = {4: socket.AF_INET, 6: socket.AF_INET6}
 RTM_GETROUTE = 26
 RTMSG = struct.Struct("=BBBxxBxBI")
 """The family, the prefix lengths of destination and source, the protocol, the type, and the flags."""
-RTA_DST, RTA_SRC, RTA_IIF, RTA_OIF, RTA_GATEWAY, RTA_PRIORITY, RTA_PREFSRC, RTA_MULTIPATH = 1, 2, 3, 4, 5, 6, 7, 9
-RTA_TABLE, RTA_MARK, RTA_IP_PROTO, RTA_DPORT, RTA_NH_ID = 15, 16, 27, 29, 30
+RTA_DST = 1
+RTA_SRC = 2
+RTA_IIF = 3
+RTA_OIF = 4
+RTA_GATEWAY = 5
+RTA_PRIORITY = 6
+RTA_PREFSRC = 7
+RTA_MULTIPATH = 9
+RTA_TABLE = 15
+RTA_MARK = 16
+RTA_IP_PROTO = 27
+RTA_DPORT = 29
+RTA_NH_ID = 30
 ROUTE_KINDS: dict[int, Literal["unicast", "local", "throw"] | Refusal] = {
     1: "unicast", 2: "local", 4: "local", 6: "blackhole", 7: "unreachable", 8: "prohibit", 9: "throw",
 }  # fmt: skip
@@ -92,7 +103,8 @@ def decode_route(message: memoryview) -> Iterator[ListedRoute]:
     fields = route_attributes(message)
     first_address = int.from_bytes(fields.get(RTA_DST, b""))
     prefix = IPv4Network((first_address, length)) if family == socket.AF_INET else IPv6Network((first_address, length))
-    table, metric = number_in(fields, RTA_TABLE), number_in(fields, RTA_PRIORITY)
+    table = number_in(fields, RTA_TABLE)
+    metric = number_in(fields, RTA_PRIORITY)
     for index, gateway in _next_hops(fields):
         interface = interface_name(index)
         yield ListedRoute(prefix, interface, table, ROUTE_KINDS[kind], gateway, metric, is_own=protocol == PROTOCOL)

@@ -36,7 +36,8 @@ from smeg.edges.netlink.route_decoding import (
 from smeg.edges.system.interfaces import MESH_PREFIX
 from smeg.model.host_setup.kernel_routing import UDP, Packet, Refusal, RouteLookup
 
-_RTM_F_LOOKUP_TABLE, _RTM_F_FIB_MATCH = 0x1000, 0x2000
+_RTM_F_LOOKUP_TABLE = 0x1000
+_RTM_F_FIB_MATCH = 0x2000
 _REFUSALS: dict[int | None, Refusal] = {
     errno.EINVAL: "blackhole",
     errno.EACCES: "prohibit",
@@ -88,7 +89,8 @@ def matching_routes(packets: Iterable[Packet]) -> Iterator[memoryview]:
 
 
 def _get_route(kernel: Netlink, packet: Packet, flags: int) -> memoryview | Refusal:
-    destination, source = packet.destination, packet.source
+    destination = packet.destination
+    source = packet.source
     source_bits = source.max_prefixlen if source else 0
     protocol = kind = 0  # The kernel fills these in.
     body = RTMSG.pack(FAMILIES[destination.version], destination.max_prefixlen, source_bits, protocol, kind, flags)

@@ -39,7 +39,8 @@ class NetstackBackend(DryRunBackend):
         STACKS.helpers[spec.name] = self._helper
 
     def _set_port(self, port: int) -> None:
-        name, number = self._helper.interface, uapi.parse_status(self._helper.request(uapi.render_port(port)))
+        name = self._helper.interface
+        number = uapi.parse_status(self._helper.request(uapi.render_port(port)))
         if number:
             raise (
                 port_in_use(name, port) if number == errno.EADDRINUSE else error_for_errno(number, "set the port", name)

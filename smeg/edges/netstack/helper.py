@@ -52,7 +52,9 @@ class Helper:
     """Any thread may use it. Methods raise `LocalError`, unless they say otherwise."""
 
     def __init__(self, interface: str, mtu: int, on_request: OnRequest) -> None:
-        self.interface, self.mtu, self.port = interface, mtu, 0
+        self.interface = interface
+        self.mtu = mtu
+        self.port = 0
         self._addressing: dict[int, Addressing] = {}
         self._lock = RLock()
         self._answered_at = -inf

@@ -22,7 +22,8 @@ _ICMP = next(iter(read_service("icmp")))
 
 class Inbound:
     def __init__(self, connections: Connections, published: Mapping[int, int], report: Report) -> None:
-        self._connections, self._lock = connections, connections.lock
+        self._connections = connections
+        self._lock = connections.lock
         self._published = published
         self._report = report
         self._sources: list[Address] = []

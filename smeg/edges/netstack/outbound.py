@@ -25,7 +25,9 @@ _RETRY_SECONDS = 0.25
 
 class Outbound:
     def __init__(self, connections: Connections, grace: JoinGrace, proxy: HttpProxy | None) -> None:
-        self._connections, self._routes, self._lock = connections, connections.routes, connections.lock
+        self._connections = connections
+        self._routes = connections.routes
+        self._lock = connections.lock
         self._grace = grace
         self._proxy = proxy
 
@@ -71,7 +73,8 @@ class Outbound:
 
     def _dial(self, request: ProxyRequest, is_probe: bool) -> tuple[socket.socket, Address | None]:
         """A handle with its destination, or an ordinary connection with None. A probe of `why` is never retried."""
-        to, echo_data = request.to, {PING: b"ping", PING_TEST: SELF_TEST_PREFIX}.get(request.method)
+        to = request.to
+        echo_data = {PING: b"ping", PING_TEST: SELF_TEST_PREFIX}.get(request.method)
         destinations = self._destinations(to.host)
         if destinations is None and echo_data is None:
             if (proxy := self._proxy_for(request)) and request.prefix:

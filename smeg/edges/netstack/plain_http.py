@@ -33,7 +33,9 @@ class Exchange:
     """`server` has got the head of the request already."""
 
     def __init__(self, client: socket.socket, server: socket.socket, request: ProxyRequest) -> None:
-        self._client, self._server, self._request = client, server, request
+        self._client = client
+        self._server = server
+        self._request = request
         self._request_parser = h11.Connection(h11.SERVER)
         self._request_parser.receive_data(request.prefix)
         head = self._request_parser.next_event()

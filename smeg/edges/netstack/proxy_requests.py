@@ -14,7 +14,8 @@ from urllib.parse import quote, urlsplit
 
 from smeg.documents.endpoints import Endpoint
 
-PING, PING_TEST = "PING", "PING-TEST"
+PING = "PING"
+PING_TEST = "PING-TEST"
 REFUSED = "Connection refused"
 WANTS_TCP = "Proxy-Socket: tcp"
 """With this header, a client of the Unix socket is passed a TCP socket to go on with, which can show a reset."""

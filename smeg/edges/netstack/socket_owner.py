@@ -9,7 +9,9 @@ from functools import cache
 
 from smeg.edges.system.sysctls import read_kernel_file
 
-_NETLINK_SOCK_DIAG, _BY_FAMILY, _REQUEST = 4, 20, 1
+_NETLINK_SOCK_DIAG = 4
+_BY_FAMILY = 20
+_REQUEST = 1
 _OPEN_STATES = 1, 4, 5
 """ESTABLISHED, and after a half-close FIN_WAIT1 and FIN_WAIT2."""
 _ANSWER = struct.Struct("=4xH10xxB62xII")

@@ -51,7 +51,8 @@ class _Channel:
     def close(self) -> None:
         if self._socket is not None:
             self._socket.close()
-        self._socket, self.descriptors = None, ()
+        self._socket = None
+        self.descriptors = ()
 
 
 class NetstackPort:
@@ -129,7 +130,8 @@ class NetstackUnderlay(Underlay):
     def send_echo(self, interface: str, to: IPv6Address, number: int, size: int) -> None:
         self._use(interface)
         if self._helper is not None and (own := self._helper.ipv6) is not None:
-            addresses, icmp = own.packed + to.packed, path_echo(number, size)
+            addresses = own.packed + to.packed
+            icmp = path_echo(number, size)
             summed = addresses + struct.pack("!II", len(icmp), socket.IPPROTO_ICMPV6) + icmp + bytes(len(icmp) % 2)
             checksum = (0xFFFF - int.from_bytes(summed) % 0xFFFF).to_bytes(2)
             header = struct.pack("!IHBB", 6 << 28, len(icmp), socket.IPPROTO_ICMPV6, 64)

@@ -122,7 +122,8 @@ def _hash_contents(folder: Path) -> str:
 
 
 def _finalise_own_environment() -> None:
-    folder, python = Path(sys.prefix), Path(os.path.realpath(sys.executable))
+    folder = Path(sys.prefix)
+    python = Path(os.path.realpath(sys.executable))
     # A link to /usr/bin/python3 would follow an upgrade of the system, to a Python that finds none of the packages.
     (folder / "bin/python3").unlink()
     (folder / "bin/python3").symlink_to(python)

@@ -41,7 +41,11 @@ def pack_tar(folder: Path, output: Path, compression: int = 9) -> Path:
     """The manifest and the installer come first, so that they can be read without unpacking the rest."""
 
     def owned_by_root(entry: tarfile.TarInfo) -> tarfile.TarInfo:
-        entry.uid, entry.gid, entry.uname, entry.gname, entry.mtime = 0, 0, "root", "root", int(entry.mtime)
+        entry.uid = 0
+        entry.gid = 0
+        entry.uname = "root"
+        entry.gname = "root"
+        entry.mtime = int(entry.mtime)
         return entry
 
     manifest = read_manifest(folder)
@@ -92,8 +96,10 @@ def _contents(root: Path) -> Iterator[dict[str, str]]:
 
 def _pack_own_environment(output: Path) -> Path:
     """Pack this virtual environment as a .deb. Uses dpkg-deb, so that `make deb` needs only Debian's tools."""
-    folder, minor = Path(sys.prefix), sys.version_info.minor
-    version, architecture = read_manifest(folder).full_version, run("dpkg", "--print-architecture").strip()
+    folder = Path(sys.prefix)
+    minor = sys.version_info.minor
+    version = read_manifest(folder).full_version
+    architecture = run("dpkg", "--print-architecture").strip()
     package = output.resolve() / f"smegmesh_{version}_{architecture}.deb"
     with _package_tree(folder, "deb") as root:
         files = sorted(file for file in root.rglob("*") if file.is_file() and not file.is_symlink())

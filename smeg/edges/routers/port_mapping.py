@@ -125,7 +125,8 @@ class PortMappings:
         self._leases = leases
         now = self._responded_at = clock()
         lifetime = min((each.seconds or self._lifetime) for each in leases.values())
-        self._renew_at, self._expires_at = now + lifetime / 2, now + lifetime
+        self._renew_at = now + lifetime / 2
+        self._expires_at = now + lifetime
         client.take_lost_flag()  # All mappings are new, so an earlier loss no longer matters.
 
     def _map_with(

@@ -173,7 +173,8 @@ class ServiceError(Exception):
     """The router refuses a request. `code` is an error code of UPnP, or else the HTTP status."""
 
     def __init__(self, code: str, reason: str) -> None:
-        code, reason = short_line(code, _MAX_ERROR_CHARACTERS), short_line(reason, _MAX_ERROR_CHARACTERS)
+        code = short_line(code, _MAX_ERROR_CHARACTERS)
+        reason = short_line(reason, _MAX_ERROR_CHARACTERS)
         super().__init__(f"{reason or 'no reason given'} (UPnP error {code})")
         self.code = code
 

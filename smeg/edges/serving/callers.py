@@ -91,7 +91,8 @@ def is_authorised(descriptor: int, group: int | None, user: int | None = None) -
 
 def _other_groups(connection: socket.socket) -> frozenset[int] | None:
     """Python's `getsockopt` has room for only 256 groups. The first call here gets the size that is needed."""
-    option, size = (connection.fileno(), socket.SOL_SOCKET, _SO_PEERGROUPS), ctypes.c_uint(0)
+    option = (connection.fileno(), socket.SOL_SOCKET, _SO_PEERGROUPS)
+    size = ctypes.c_uint(0)
     if _libc.getsockopt(*option, None, ctypes.byref(size)) == 0 or ctypes.get_errno() != errno.ERANGE:
         return frozenset()
     groups = (ctypes.c_uint * (size.value // ctypes.sizeof(ctypes.c_uint)))()

@@ -34,7 +34,8 @@ def fetch_token(code: Code, proxy: HttpProxy | None = None) -> tuple[str, Endpoi
 
 
 def _connect_or_explain(endpoint: Endpoint, proxy: HttpProxy | None) -> socket.socket:
-    host, port = endpoint.host, endpoint.port
+    host = endpoint.host
+    port = endpoint.port
     forward_hint = f"if {host} belongs to a router or a cloud, it has to forward them to that machine"
     ports = f"{in_words(inviter_ports(wireguard=port))} (with the default gossipPort)"
     firewall_hint = f"that machine's firewall has to allow {ports}, and `smeg-cli doctor` there prints the commands"

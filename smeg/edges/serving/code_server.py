@@ -241,7 +241,8 @@ def listen_on_all_addresses(port: int) -> socket.socket:
 
 def main() -> None:
     """Bind the sockets, drop root privileges, and print `ready` or the error. Then detach from stdio and serve."""
-    port, owner = int(sys.argv[1]), os.geteuid()
+    port = int(sys.argv[1])
+    owner = os.geteuid()
     group = int(sys.argv[2]) if len(sys.argv) > 2 else None
     local = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
     try:

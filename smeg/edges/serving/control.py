@@ -116,7 +116,8 @@ class ControlServer:
             except zmq.Again:
                 self.is_drained = has_read_events
                 return None
-            client, frames = routing_frame.bytes, [frame.bytes for frame in other_frames]
+            client = routing_frame.bytes
+            frames = [frame.bytes for frame in other_frames]
             try:
                 access = self._authorise(routing_frame)
                 match frames:

@@ -77,7 +77,8 @@ def open_to_group(folder: Path, group: int) -> None:
     except OSError as error:
         message = f"cannot create the folder {folder}: {error.strerror}"
         raise LocalError("store-failed", message, "choose another runtimeDir") from error
-    mode, quoted = stat.S_IMODE(status.st_mode), shlex.quote(str(folder))
+    mode = stat.S_IMODE(status.st_mode)
+    quoted = shlex.quote(str(folder))
     if status.st_uid not in (0, os.geteuid()):
         hint = f"chown {os.geteuid()} {quoted}"
         raise LocalError("folder-exposed", f"the folder {folder} belongs to user {status.st_uid}", hint)

@@ -89,7 +89,8 @@ def tcp_queries(server: TcpServer, connection: Connection, now: float) -> list[R
             connection.is_input_closed = True
         server.send(connection, b"" if response is None else len(response).to_bytes(2) + response)
 
-    queries, unread = [], connection.unread
+    queries = []
+    unread = connection.unread
     while len(unread) >= 2:
         size = int.from_bytes(unread[:2])
         if size > MAX_QUERY_BYTES:

@@ -102,5 +102,6 @@ class ExitDnsListener(TcpServer):
         return original_destination(socket.IPPROTO_UDP, (local, self.port), (source_address(source[0]), source[1]))
 
     def _tcp_destination(self, connection: Connection) -> Address:
-        local, client_port = source_address(connection.socket.getsockname()[0]), connection.socket.getpeername()[1]
+        local = source_address(connection.socket.getsockname()[0])
+        client_port = connection.socket.getpeername()[1]
         return original_destination(socket.IPPROTO_TCP, (local, self.port), (connection.client, client_port))

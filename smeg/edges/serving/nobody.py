@@ -43,6 +43,7 @@ def _change_id(change: Callable[[], None], capability: str) -> None:
 def _drop_capabilities() -> None:
     """Clear the effective, permitted and inheritable sets. `no_new_privs` keeps execve(2) from restoring them."""
     libc = ctypes.CDLL(None, use_errno=True)
-    header, empty_sets = (ctypes.c_uint32 * 2)(_CAPABILITY_VERSION, 0), (ctypes.c_uint32 * 6)()
+    header = (ctypes.c_uint32 * 2)(_CAPABILITY_VERSION, 0)
+    empty_sets = (ctypes.c_uint32 * 6)()
     if libc.prctl(_SET_NO_NEW_PRIVS, *map(ctypes.c_ulong, (1, 0, 0, 0))) < 0 or libc.capset(header, empty_sets) < 0:
         raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))

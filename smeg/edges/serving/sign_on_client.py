@@ -56,7 +56,8 @@ class SignOnClient:
 
     def _request(self, body: JoinRequest | None) -> dict[str, object]:
         data = None if body is None else msgspec.json.encode(body)
-        url, headers = urlsplit(self._url), {"Content-Type": "application/json", "User-Agent": "smeg-cli"}
+        url = urlsplit(self._url)
+        headers = {"Content-Type": "application/json", "User-Agent": "smeg-cli"}
         server = Endpoint(url.hostname or "", url.port or 443)
         try:
             tls = ssl.create_default_context(cafile=ca_bundle())

@@ -95,7 +95,8 @@ def save_login(login: Login, node: str, address: IPv6Address) -> None:
             message = f"{_login_file(account, node)} has the login {saved.destination} for this member"
             raise LocalError("other-login", message, "if that is this machine, delete the file and run `add` again")
     settings = login_settings(login.account, Destination.parse(login.destination), login.options)
-    values, old_text = dict(settings), _run_on_file(login.account, node, _READ_SCRIPT)
+    values = dict(settings)
+    old_text = _run_on_file(login.account, node, _READ_SCRIPT)
     port, key = _find_sshd(login, address, int(values["port"]), old_text)
     comments = [f"{login.destination} port {port}", f"user {values['user']}"]
     comments += [f"{keyword} {value}" for keyword, value in non_default_keys(login.account, settings)]

@@ -26,7 +26,8 @@ class Pipes:
         self._process = process
         self._seconds = seconds
         self._deadline = time.monotonic() + seconds
-        self._stdout, self._stderr = process.stdout.fileno(), process.stderr.fileno()
+        self._stdout = process.stdout.fileno()
+        self._stderr = process.stderr.fileno()
         self._open_pipes = {self._stdout, self._stderr}
         self._output = bytearray()
         self._last_errors = b""
@@ -35,7 +36,8 @@ class Pipes:
     def write(self, data: bytes) -> None:
         """Write to standard input. If the command has exited, the rest is dropped; `finish` then reports why."""
         assert self._process.stdin is not None
-        stdin, unsent = self._process.stdin.fileno(), memoryview(data)
+        stdin = self._process.stdin.fileno()
+        unsent = memoryview(data)
         os.set_blocking(stdin, False)
         while unsent:
             if stdin in self._wait(stdin):

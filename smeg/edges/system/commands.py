@@ -40,7 +40,8 @@ def run(command: Sequence[str], stdin: str = "", timeout: float = TIMEOUT) -> Co
     path = find_program(command[0])
     if path is None:
         return CommandResult("", f"{command[0]} is not installed")
-    argv, environment = [path, *command[1:]], c_locale_environment()
+    argv = [path, *command[1:]]
+    environment = c_locale_environment()
     try:
         process = subprocess.run(argv, input=stdin.encode(), capture_output=True, timeout=timeout, env=environment)
     except subprocess.TimeoutExpired:

@@ -83,9 +83,11 @@ def check_trusted(path: Path) -> None:
         status = each.lstat()
         sticky = stat.S_ISDIR(status.st_mode) and status.st_mode & stat.S_ISVTX
         if status.st_uid not in (0, os.geteuid()):
-            reason, hint = f"{each} belongs to another user", f"chown -h root {shlex.quote(str(each))}"
+            reason = f"{each} belongs to another user"
+            hint = f"chown -h root {shlex.quote(str(each))}"
         elif status.st_mode & (stat.S_IWGRP | stat.S_IWOTH) and not sticky and not stat.S_ISLNK(status.st_mode):
-            reason, hint = f"other users can change {each}", f"chmod go-w {shlex.quote(str(each))}"
+            reason = f"other users can change {each}"
+            hint = f"chmod go-w {shlex.quote(str(each))}"
         else:
             continue
         raise LocalError("hooks-exposed", f"the configuration contains commands to run, but {reason}", hint)

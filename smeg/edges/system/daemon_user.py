@@ -29,8 +29,13 @@ CAPABILITIES = {"NET_ADMIN": 12, "NET_RAW": 13, "NET_BIND_SERVICE": 10}
 """The capabilities that the daemon keeps, with their numbers in linux/capability.h."""
 _CAPABILITY_VERSION = 0x20080522
 # From linux/prctl.h.
-_SET_DUMPABLE, _SET_KEEPCAPS, _CAPBSET_READ, _CAPBSET_DROP, _SET_NO_NEW_PRIVS = 4, 8, 23, 24, 38
-_CAP_AMBIENT, _CAP_AMBIENT_RAISE = 47, 2
+_SET_DUMPABLE = 4
+_SET_KEEPCAPS = 8
+_CAPBSET_READ = 23
+_CAPBSET_DROP = 24
+_SET_NO_NEW_PRIVS = 38
+_CAP_AMBIENT = 47
+_CAP_AMBIENT_RAISE = 2
 T = TypeVar("T")
 
 

@@ -51,7 +51,8 @@ def send_batch(sock: socket.socket, datagrams: Sequence[Datagram]) -> dict[int, 
         return {}
     contents = bytearray().join([part for datagram in datagrams for part in datagram])
     headers = _Headers(contents, [(len(to), len(control), len(payload)) for to, control, payload in datagrams])
-    errors, index = {}, 0
+    errors = {}
+    index = 0
     while index < len(datagrams):
         sent = _libc.sendmmsg(sock.fileno(), headers.pointer + index * _MMSGHDR.size, len(datagrams) - index, 0)
         if sent < 0:
@@ -72,14 +73,17 @@ class BatchReceiver:
 
     def receive(self, sock: socket.socket) -> list[Datagram]:
         """Up to `BATCH` waiting datagrams. Empty after an error, which on a datagram socket concerns one packet."""
-        headers, contents, found = self._headers, self._contents, []
+        headers = self._headers
+        contents = self._contents
+        found = []
         headers.raw[:] = self._unused  # The kernel overwrites the lengths.
         for index in range(_libc.recvmmsg(sock.fileno(), headers.pointer, BATCH, socket.MSG_DONTWAIT, None)):
             _, address_bytes, _, _, _, control_bytes, _, size = _MMSGHDR.unpack_from(headers.raw, index * _MMSGHDR.size)
             address = index * self._slot_bytes
             control = address + _ADDRESS_BYTES
             payload = control + _CONTROL_BYTES
-            source, info = contents[address : address + address_bytes], contents[control : control + control_bytes]
+            source = contents[address : address + address_bytes]
+            info = contents[control : control + control_bytes]
             found.append((source, info, contents[payload : payload + size]))
         return found
 

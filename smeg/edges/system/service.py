@@ -216,7 +216,8 @@ class Background:
 
     def start(self) -> None:
         """Raises `LocalError` (`log-failed`, `start-failed`)."""
-        executable, environment = executable_path(), dict(os.environ)
+        executable = executable_path()
+        environment = dict(os.environ)
         if not os.path.isdir(environment.get("XDG_RUNTIME_DIR", "/")):  # A shell in tmux outlasts its login.
             del environment["XDG_RUNTIME_DIR"]
         try:

@@ -38,7 +38,10 @@ def run_job(verb: str, unit: str, on_wait: OnWait) -> None:
 
 def _follow_job(process: subprocess.Popen[str], command: Sequence[str], on_wait: OnWait) -> str:
     """Returns the standard error of the process."""
-    unit, jobs, said, changed_at = command[-1], "", "", time.monotonic()
+    unit = command[-1]
+    jobs = ""
+    said = ""
+    changed_at = time.monotonic()
     while time.monotonic() < changed_at + STALL_TIMEOUT:
         try:
             return process.communicate(timeout=REPORT_AFTER)[1]

@@ -137,7 +137,8 @@ class ExitProbe:
 
 def _mesh_target(address: Address) -> _Target:
     """Raises `LocalError` if the route to `address` does not enter a mesh."""
-    egress, family = egress_for(address, EXIT_MARK), f"IPv{address.version}"
+    egress = egress_for(address, EXIT_MARK)
+    family = f"IPv{address.version}"
     if egress is None:
         raise LocalError(NO_ANSWER, f"this host has no route to the exit node for {family}", _STATUS_HINT)
     if not egress.in_mesh:

@@ -90,7 +90,8 @@ def read_prefixes(advertisement: bytes) -> Iterator[IPv6Network]:
     """The NAT64 prefixes in a router advertisement, without expired ones."""
     options = advertisement[_ADVERTISEMENT_HEADER_BYTES:]
     while len(options) >= 2 and options[1]:
-        kind, size = options[0], options[1] * 8
+        kind = options[0]
+        size = options[1] * 8
         if kind == _PREF64_OPTION and size == 16 and len(options) >= size:
             # 13 bits for the lifetime, in units of 8 seconds, and 3 bits for the prefix length.
             (field,) = struct.unpack_from(">H", options, 2)

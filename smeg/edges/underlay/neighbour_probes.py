@@ -33,12 +33,14 @@ from smeg.model.tunnels.interface import DIRECT_MARK
 _MAX_ANSWERS = 1024
 """The most packets that are read from a socket at once."""
 
-_ETH_P_IP, _ETH_P_ARP = 0x0800, 0x0806
+_ETH_P_IP = 0x0800
+_ETH_P_ARP = 0x0806
 _ARPHRD_ETHER = 1
 _BROADCAST = b"\xff" * 6
 _ARP = struct.Struct("!HHBBH6s4s6s4s")
 """The types and lengths of the addresses, the operation, and the two addresses of the sender and of the target."""
-_ARP_REQUEST, _ARP_REPLY = 1, 2
+_ARP_REQUEST = 1
+_ARP_REPLY = 2
 _ONLY_ARP_REPLIES = (
     (LOAD_TWO_BYTES, 0, 0, 6),  # The operation.
     (JUMP_IF_EQUAL, 0, 1, _ARP_REPLY),
@@ -48,7 +50,8 @@ _ONLY_ARP_REPLIES = (
 
 _NEIGHBOUR_MESSAGE = struct.Struct("!B7x16s")
 """The type and the target address. The kernel fills in the checksum."""
-_SOLICITATION, _ADVERTISEMENT = 135, 136
+_SOLICITATION = 135
+_ADVERTISEMENT = 136
 _SOURCE_LINK_ADDRESS_OPTION = bytes([1, 1])
 _SOLICITED_NODES = IPv6Address("ff02::1:ff00:0").packed[:13]
 _ON_LINK_HOP_LIMIT = 255
@@ -56,13 +59,16 @@ _PKTINFO = struct.Struct("=16xI")
 """`in6_pktinfo`, with the index of the interface."""
 
 # From netdevice(7).
-_SIOCGIFFLAGS, _SIOCGIFHWADDR = 0x8913, 0x8927
+_SIOCGIFFLAGS = 0x8913
+_SIOCGIFHWADDR = 0x8927
 _IFF_NOARP = 0x80
 
 # From linux/netfilter/nf_tables.h.
 _FAMILY_INET = bytes([1, 0, 0, 0])
 _NFT_MSG_GETSETELEM = 10 << 8 | 13
-_NFTA_SET_ELEM_LIST_TABLE, _NFTA_SET_ELEM_LIST_SET, _NFTA_SET_ELEM_LIST_ELEMENTS = 1, 2, 3
+_NFTA_SET_ELEM_LIST_TABLE = 1
+_NFTA_SET_ELEM_LIST_SET = 2
+_NFTA_SET_ELEM_LIST_ELEMENTS = 3
 _NFTA_SET_ELEM_KEY = _NFTA_DATA_VALUE = 1
 
 
@@ -121,7 +127,8 @@ class NeighbourProbes:
         source = _ipv4_source(neighbour)
         if source is None:
             return False
-        sender, target = (own, source.packed), (bytes(6), neighbour.address.packed)
+        sender = (own, source.packed)
+        target = (bytes(6), neighbour.address.packed)
         request = _ARP.pack(_ARPHRD_ETHER, _ETH_P_IP, len(own), len(source.packed), _ARP_REQUEST, *sender, *target)
         self._arp = self._arp or _open_arp()
         self._arp.sendto(request, (neighbour.interface, _ETH_P_ARP, 0, 0, _BROADCAST))

@@ -109,7 +109,8 @@ def resolve_member(host: str, is_unresponsive: bool = False) -> tuple[str, ...]:
     if found and not is_unresponsive:
         return found
     egresses = _exit_egresses()
-    is_exit_in_use, is_exit_blocked = bool(egresses), all(map(is_blocked, egresses))
+    is_exit_in_use = bool(egresses)
+    is_exit_blocked = all(map(is_blocked, egresses))
     if is_exit_in_use and (is_exit_blocked or has_timed_out):
         return tuple(dict.fromkeys((*_resolve_directly(host, bypass_cache=True), *found)))
     return found

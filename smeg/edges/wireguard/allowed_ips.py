@@ -78,7 +78,8 @@ class AllowedIps:
                     key = peer.public_key
                     old = self._by_peer.get(key, ())
                     new = tuple(dict.fromkeys((*old, *peer.allowed_ips))) if appends_allowed_ips else peer.allowed_ips
-                    added, removed = sorted(set(new) - set(old)), sorted(set(old) - set(new))
+                    added = sorted(set(new) - set(old))
+                    removed = sorted(set(old) - set(new))
                     delta = SetPeer(replace(peer, allowed_ips=tuple(added)), appends_allowed_ips=True)
                     deltas.append(delta if key in self._by_peer else operation)
                     self._release(key, removed)

@@ -104,7 +104,8 @@ class HostBackend(ABC):
 
     def detach(self) -> None:
         self._interface = self._watch = None
-        self._allowed_ips, self._was_read = AllowedIps(), False
+        self._allowed_ips = AllowedIps()
+        self._was_read = False
         with self._cleanup:
             self._detach_wireguard()
 
@@ -120,9 +121,11 @@ class HostBackend(ABC):
 
     def read_link(self) -> InterfaceState:
         interface = self._require_open()
-        link, all_routes = interface.link(), interface.ip.routes()
+        link = interface.link()
+        all_routes = interface.ip.routes()
         interface.routes.sync_mtu_routes(link.index, all_routes)
-        addresses, routes = interface.ip.addresses(link.index), prefixes_by_table(link.index, all_routes)
+        addresses = interface.ip.addresses(link.index)
+        routes = prefixes_by_table(link.index, all_routes)
         return InterfaceState(
             public_key=b"",  # `_read_wireguard` fills in the key, the port and the peers.
             listen_port=0,

@@ -58,10 +58,15 @@ _GENERIC_HEADER = struct.Struct("=BBxx")
 """The command, and the version of the family."""
 _CONTROLLER, _GET_FAMILY, _FAMILY_ID, _FAMILY_NAME = 16, 3, 1, 2
 """The generic netlink controller (nlctrl), with its command and attributes for resolving a family name."""
-_GET_DEVICE, _SET_DEVICE = 0, 1
+_GET_DEVICE = 0
+_SET_DEVICE = 1
 _NAME, _PRIVATE_KEY, _PUBLIC_KEY, _LISTEN_PORT, _FWMARK, _PEERS = 2, 3, 4, 6, 7, 8
 """Attributes of a device."""
-_PEER_KEY, _PRESHARED_KEY, _FLAGS, _ENDPOINT, _KEEPALIVE = 1, 2, 3, 4, 5
+_PEER_KEY = 1
+_PRESHARED_KEY = 2
+_FLAGS = 3
+_ENDPOINT = 4
+_KEEPALIVE = 5
 _LAST_HANDSHAKE, _RX_BYTES, _TX_BYTES, _ALLOWED_IPS = 6, 7, 8, 9
 """Attributes of a peer."""
 _FAMILY, _ADDRESS, _PREFIX_LENGTH = 1, 2, 3
@@ -140,7 +145,8 @@ class KernelBackend(HostBackend):
     def _detach_wireguard(self) -> None:
         if self._netlink is not None:
             self._netlink.close()
-        self._netlink, self._family_id = None, 0
+        self._netlink = None
+        self._family_id = 0
 
     def _get_device(self, name: str) -> tuple[Attributes, _PeerParts]:
         with translate_errors("read the WireGuard state", name):
@@ -181,7 +187,8 @@ def _peer_attributes(operations: Iterable[SetPeer | RemovePeer]) -> Iterator[byt
         for peer in _encode_peer_parts(operation):
             if batch and size + len(peer) > MESSAGE_BYTES:
                 yield nested(_PEERS, batch)
-                batch, size = [], 0
+                batch = []
+                size = 0
             batch.append(peer)
             size += len(peer)
     if batch:
@@ -249,14 +256,16 @@ def _decode_endpoint(address: memoryview | None) -> Endpoint | None:
 def _decode_peer(key: bytes, parts: list[Attributes]) -> WgPeer:
     prefixes = [_decode_allowed_ip(each) for part in parts for _, each in attributes(part.get(_ALLOWED_IPS, _EMPTY))]
     first = parts[0]
-    endpoint, keepalive = _decode_endpoint(first.get(_ENDPOINT)), number_in(first, _KEEPALIVE)
+    endpoint = _decode_endpoint(first.get(_ENDPOINT))
+    keepalive = number_in(first, _KEEPALIVE)
     preshared = decode_preshared_key(bytes(first.get(_PRESHARED_KEY, b"")))
     return WgPeer(key, tuple(sorted(prefixes)), endpoint, keepalive, preshared)
 
 
 def _decode_allowed_ip(allowed: memoryview) -> IPv6Network:
     values = dict(attributes(allowed))
-    address, length = bytes(values[_ADDRESS]), values[_PREFIX_LENGTH][0]
+    address = bytes(values[_ADDRESS])
+    length = values[_PREFIX_LENGTH][0]
     if number_in(values, _FAMILY) == AF_INET6:
         return IPv6Network((address, length))
     return mapped(IPv4Network((address, length)))

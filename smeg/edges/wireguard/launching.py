@@ -23,7 +23,10 @@ from smeg.problems.interfaces import NO_BACKEND
 ERROR_OUTPUT_SECONDS = 2.0
 """The timeout of the rerun in `rerun_for_error`."""
 # From linux/if_tun.h.
-_TUNSETIFF, _IFF_TUN, _IFF_NO_PI, _IFF_VNET_HDR = 0x400454CA, 0x0001, 0x1000, 0x4000
+_TUNSETIFF = 0x400454CA
+_IFF_TUN = 0x0001
+_IFF_NO_PI = 0x1000
+_IFF_VNET_HDR = 0x4000
 
 
 def launch(program: str, name: str, output: int = subprocess.DEVNULL) -> subprocess.Popen[bytes]:

@@ -226,7 +226,8 @@ def _checksum(addresses: bytes, datagram: bytes) -> bytes:
 @lru_cache(maxsize=1024)
 def _send_parameters(host: str, local: str) -> tuple[bytes, bytes, bytes]:
     """The socket address, the control message that selects the source `local`, and the `addresses` for `_checksum`."""
-    source, to = ip_address(local).packed, ip_address(host).packed
+    source = ip_address(local).packed
+    to = ip_address(host).packed
     if len(source) == 4:
         info = control_message(socket.IPPROTO_IP, IP_PKTINFO, struct.pack("=I4s4x", 0, source))
     else:
@@ -237,7 +238,8 @@ def _send_parameters(host: str, local: str) -> tuple[bytes, bytes, bytes]:
 @cached_for_a_second
 def _routed_parameters(host: str, port: int) -> tuple[bytes, bytes, bytes]:
     """The same for the source address that the kernel's routes choose."""
-    source, to = _routed_source(host, port), ip_address(host).packed
+    source = _routed_source(host, port)
+    to = ip_address(host).packed
     return socket_address(to), b"", (source.packed if source is not None else bytes(len(to))) + to
 
 

@@ -60,7 +60,8 @@ class RelayOffload:
                 routes, links = _routes(flows, ip)
         except LocalError as error:
             self.problem = SLOW_RELAY.caused_by(error.problem, _SLOW_MESSAGE) if flows else None
-            routes, links = {}, set()
+            routes = {}
+            links = set()
         if not routes:
             self.close()
             return frozenset()

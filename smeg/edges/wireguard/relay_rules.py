@@ -32,7 +32,8 @@ from smeg.relaying.table import MIN_DATA_BYTES, Flow
 SUSPENSION_MILLISECONDS = 500
 """How long a sender's offload stays suspended after it has mixed packets for several receivers."""
 LOOPBACK_INDEX = 1
-_NO_GRO_CHAIN, _GRO_CHAIN = "separate", "joined"
+_NO_GRO_CHAIN = "separate"
+_GRO_CHAIN = "joined"
 _FLOW_MAP, _BULK_FLOW_MAP, _SUSPENDED_SET = "flows", "transfers", "mixed"  # Each name is followed by an IP version.
 _UDP_HEADER_BYTES = 8
 _IP_HEADER_BYTES = {4: 20, 6: 40}
@@ -115,8 +116,10 @@ def _receiver_rules(port: int, to: Endpoint, route: Route, links: Iterable[Link]
 def _bulk_flow_rules(port: int, flows: list[Flow], route: Route) -> tuple[str, ...]:
     """The rules for one sender's bulk `flows`, which share a receiver and a packet size. `accept` skips the offload."""
     first = flows[0]
-    size, version = first.packet_bytes, _ip_version(first.source)
-    sender, suspended = f"{_IP_KEYWORD[version]} saddr . udp sport", f"@{_SUSPENDED_SET}{version}"
+    size = first.packet_bytes
+    version = _ip_version(first.source)
+    sender = f"{_IP_KEYWORD[version]} saddr . udp sport"
+    suspended = f"@{_SUSPENDED_SET}{version}"
     other_receiver = " ".join(sorted(f"@th,96,32 != {_receiver_index(flow)}" for flow in flows))
     multiples = range(_UDP_HEADER_BYTES + size, _LONGEST_DATAGRAM_BYTES + 1, size)
     return (
@@ -142,7 +145,8 @@ def for_old_nft(ruleset: Ruleset) -> Ruleset:
     chains = dict(ruleset.chains)
     elements = {each: chain for each, chain in ruleset.elements.items() if each.map == _BULK_FLOW_MAP}
     for flow in sorted(ruleset.elements.keys() - elements.keys(), key=_Element.key):
-        chain, goto = _chain_name("sender", flow.sender), f"goto {ruleset.elements[flow]}"
+        chain = _chain_name("sender", flow.sender)
+        goto = f"goto {ruleset.elements[flow]}"
         rule = f'@th,96,32 {flow.receiver_index} {goto} comment "for {flow.key()} : {goto}"'
         chains[chain] = (*chains.get(chain, ()), rule)
         elements[_Element(_FLOW_MAP, flow.sender)] = chain
@@ -194,7 +198,8 @@ def _maps_and_entry_chains(port: int, by_sender: bool) -> Iterator[str]:
     no_gro_rules = []
     gro_rules = [f"udp length < {_UDP_HEADER_BYTES + _TWO_PACKETS_BYTES} goto {_NO_GRO_CHAIN}"]
     for version, ip in _IP_KEYWORD.items():
-        sender, sender_type = f"{ip} saddr . udp sport", f"type ipv{version}_addr . inet_service"
+        sender = f"{ip} saddr . udp sport"
+        sender_type = f"type ipv{version}_addr . inet_service"
         flow = sender if by_sender else f"{sender} . @th,96,32"
         flow_type = sender_type if by_sender else f"typeof {flow}"
         yield f"map {_FLOW_MAP}{version} {{ {flow_type} : verdict; }}"

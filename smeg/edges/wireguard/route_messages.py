@@ -49,7 +49,8 @@ def message(message_class: type[nlmsg], **values: object) -> nlmsg:
 def address_message(index: int, address: IPv4Interface | IPv6Interface) -> nlmsg:
     # A WireGuard link cannot answer duplicate address detection. Without it, the address is usable at once.
     flags = IFA_F_NODAD if address.version == 6 else 0
-    family, length = FAMILIES[address.version], address.network.prefixlen
+    family = FAMILIES[address.version]
+    length = address.network.prefixlen
     return message(ifaddrmsg, family=family, prefixlen=length, flags=flags, index=index, IFA_LOCAL=str(address.ip))
 
 

@@ -88,7 +88,8 @@ class RouteSocket:
     def _read_link(self, query: nlmsg) -> Link:
         (link,) = self._request(rtnl.RTM_GETLINK, GET, query)
         # pyroute2 returns bytes for a name that is not UTF-8.
-        name, kind = os.fsdecode(link.get("ifname")), link.get(("linkinfo", "kind"), "")
+        name = os.fsdecode(link.get("ifname"))
+        kind = link.get(("linkinfo", "kind"), "")
         return Link(link["index"], name, kind, link.get("mtu"), up=bool(link["flags"] & IFF_UP))
 
     def create_link(self, name: str, kind: str) -> Link:

@@ -195,7 +195,8 @@ class UapiSocket:
 
     def _request(self, request: bytes) -> tuple[bytes, int]:
         """Returns the response, and the PID of the listening process."""
-        deadline, extensions = monotonic() + self._timeout, 0
+        deadline = monotonic() + self._timeout
+        extensions = 0
         check_interval = READ_TIMEOUT if request == _GET else inf
         with self._translate_socket_errors(), self._connect() as connection:
             listener = listener_of(connection)
@@ -212,7 +213,8 @@ class UapiSocket:
                         if _is_seen_idle(listener.pid):
                             raise
                     elif extensions < MAX_EXTENSIONS and is_busy(listener.pid):
-                        deadline, extensions = monotonic() + self._timeout, extensions + 1
+                        deadline = monotonic() + self._timeout
+                        extensions = extensions + 1
                     else:
                         raise
                     continue
@@ -299,7 +301,9 @@ def _split_lines(lines: Iterable[str]) -> Iterator[tuple[str, str]]:
 
 def _parse_device_lines(text: str) -> tuple[bytes, int, int]:
     """The public key, the port and the firewall mark in the lines before the first peer."""
-    public_key, listen_port, fwmark = b"", 0, 0
+    public_key = b""
+    listen_port = 0
+    fwmark = 0
     for key, value in _split_lines(text.split("\n")[1:]):
         match key:
             case "private_key":

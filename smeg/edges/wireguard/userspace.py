@@ -83,7 +83,8 @@ class UserspaceBackend(HostBackend):
         socket = uapi_socket(spec.name)
         if not socket.is_listening():
             raise interface_taken(spec.name, f"no WireGuard process listens on {socket.path}")
-        pid, is_root = socket.listener_pid(), socket.needs_helper()
+        pid = socket.listener_pid()
+        is_root = socket.needs_helper()
         process = None if is_root else OtherProcess.find(pid)
         device = self._read_unless_hung(socket)
         if device is not None:
@@ -94,14 +95,16 @@ class UserspaceBackend(HostBackend):
         # Recheck the PID: if the process exited before `find`, the PID may have been reused.
         if socket.listener_pid() != pid:
             raise interface_gone(spec.name)
-        self._socket, self._adopted = socket, process
+        self._socket = socket
+        self._adopted = process
         if is_root:
             message = f"the {self._program} of {spec.name} runs as root, because an earlier daemon has started it"
             self.notes = (WIREGUARD_IS_ROOT.problem(message),)
 
     def _read_wireguard(self, state: InterfaceState) -> InterfaceState:
         device = self._read_device()
-        key, port = device.public_key, device.listen_port
+        key = device.public_key
+        port = device.listen_port
         return replace(state, public_key=key, listen_port=port, fwmark=device.fwmark, peers=device.peers)
 
     def _set_peers(self, operations: list[SetPeer | RemovePeer]) -> None:
@@ -186,7 +189,8 @@ class UserspaceBackend(HostBackend):
             self._set_port(listen_port, bound)
 
     def _set_port(self, wanted: int, previous: int) -> None:
-        spec, socket = self._require_open().spec, self._uapi()
+        spec = self._require_open().spec
+        socket = self._uapi()
         error_number = socket.set(uapi.render_port(wanted))
         if error_number == 0:
             return

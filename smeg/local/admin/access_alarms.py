@@ -30,7 +30,8 @@ class AccessAlarms(Behaviour):
 
     def act(self, schedule: Schedule) -> list[Message]:
         if not self._context.authority.is_admin():
-            self._checked, self._problems = None, []
+            self._checked = None
+            self._problems = []
         elif (inventory := self._context.directory.inventory) is not self._checked:
             self._checked = inventory
             self._problems = [*self._admins_with_expiry(inventory), *self._owner_conflicts(inventory)]

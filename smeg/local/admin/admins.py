@@ -116,7 +116,8 @@ def _certify(context: MeshContext, key: NodeKey, serial: int, grant: Grant, rene
 @handles(commands.ADMIN_REMOVE)
 def remove_admin(context: MeshContext, arguments: commands.RemoveAdminRequest) -> Change[commands.RemovedAdmin]:
     """Remove an admin, and invalidate what it has signed in the last `undo` seconds."""
-    directory, text = context.directory, arguments["node"]
+    directory = context.directory
+    text = arguments["node"]
     admin = _find_admin(directory, text)
     if all(other.key == admin.key for other in directory.admins):
         hint = "make another member an admin first: `smeg-cli admin add`"
@@ -165,7 +166,8 @@ def remove_if_admin(context: MeshContext, member: Member) -> tuple[bytes, ...]:
 
 def _find_admin(directory: MemberDirectory, text: str) -> AdminCertificate:
     """The newest certificate of an admin, found by its node or by a prefix of its key's id."""
-    newest_first, key = directory.admins[::-1], find_node(directory, text)
+    newest_first = directory.admins[::-1]
+    key = find_node(directory, text)
     matches = [admin for admin in newest_first if admin.key == key]
     if not matches:
         matches = directory.admin_roles(as_known_node(directory, text, key))[::-1]
@@ -190,9 +192,11 @@ class SignedRemoval(NamedTuple):
 def _sign_removal(context: MeshContext, admin: AdminCertificate, undo: int) -> tuple[SignedRemoval, UndoGuard | None]:
     """The admin's documents stay valid, except those of the last `undo` seconds. With 0, their dates do not matter."""
     signer, secret = _signer(context.authority)
-    directory, wall = context.directory, context.wall()
+    directory = context.directory
+    wall = context.wall()
     certificates = directory.certificates_of(admin)
-    safeguards, guard = preserve_evictions(context), None
+    safeguards = preserve_evictions(context)
+    guard = None
     in_use = documents_in_use(directory, certificates, wall - undo if undo else inf)
     retained = frozenset(in_use[:MAX_RETAINED])
     _refuse_self_removal(directory, certificates, retained)
@@ -221,7 +225,8 @@ def _refuse_self_removal(directory: MemberDirectory, revoked: frozenset[bytes], 
 
 @handles(commands.ROOT_USE)
 def use_root_key(context: MeshContext, arguments: commands.UseRootRequest) -> Change[commands.RootKeyMoved]:
-    root, stored = _parse_key(arguments["root"]), context.committer.stored
+    root = _parse_key(arguments["root"])
+    stored = context.committer.stored
     if node_key(root) != stored.root:
         hint = "give the root key file of that mesh"
         raise LocalError("wrong-root", f"this is not the root key of {stored.name}", hint)

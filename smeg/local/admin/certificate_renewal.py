@@ -64,7 +64,8 @@ def _has_wanted_keys(certificate: NodeCertificate, member: Member, request: KeyR
     if request is None:
         return certificate.wireguard == member.certified.wireguard
     former = certificate.renewal.former if certificate.renewal is not None else None
-    keeps_old_key, wants_old_key = former is not None, request.overlap > 0
+    keeps_old_key = former is not None
+    wants_old_key = request.overlap > 0
     return certificate.wireguard == request.wireguard and keeps_old_key == wants_old_key
 
 
@@ -102,7 +103,8 @@ class CertificateRenewer(Behaviour):
                     self._check_at = now
             case m.AuthorityChanged() if message.admins != self._admins:
                 # With a renewed certificate, this admin can renew those of members again.
-                self._admins, self._check_at = message.admins, min(self._check_at, now)
+                self._admins = message.admins
+                self._check_at = min(self._check_at, now)
             case m.DateChanged():
                 # More certificates may be about to expire.
                 self._check_at = min(self._check_at, now)
@@ -127,7 +129,8 @@ class CertificateRenewer(Behaviour):
     def act(self, schedule: Schedule) -> list[Message]:
         if self._authority.has_root() != self._had_root:
             # Renewing the certificates of admins needs the root key, which the owner may remove again soon.
-            self._had_root, self._check_at = self._authority.has_root(), _AT_ONCE
+            self._had_root = self._authority.has_root()
+            self._check_at = _AT_ONCE
         # Before the members are known, the certificates that were resumed would be dropped.
         if self._grace_ends_at is None or not schedule.is_due(self._check_at):
             return []
@@ -165,7 +168,8 @@ class CertificateRenewer(Behaviour):
     def _responsibility_test(self) -> Callable[[NodeKey], bool]:
         """Returns a predicate: whether this admin renews the certificate of a node. It renews its own. The first
         admin that is up also renews those of all nodes that are not admins."""
-        admin_nodes, first = self._directory.admin_nodes(), self._directory.first_admin_up()
+        admin_nodes = self._directory.admin_nodes()
+        first = self._directory.first_admin_up()
         return lambda node: node == self._directory.own or (first == self._directory.own and node not in admin_nodes)
 
     def newest_grant(self, member: Member) -> Grant:
@@ -228,7 +232,8 @@ class CertificateRenewer(Behaviour):
         """Sign a certificate that supersedes the member's current and pending ones, with any requested new WireGuard
         key. The node key and the CURVE key (ZeroMQ's transport key) stay the same."""
         admin, secret = self._authority.admin()
-        certified, wall = member.certified, self._context.wall()
+        certified = member.certified
+        wall = self._context.wall()
         current = self._parse(certified.raw_certificate)
         # The latest renewal wins, so the new date has to be later even within one second.
         last_renewed = max(renewed_at(current), renewed_at(self._pending.get(member.key, current)))
@@ -237,13 +242,18 @@ class CertificateRenewer(Behaviour):
             # Evictions and token use counts still need the invitation, and the peer that admitted the node (`host`).
             renewal = replace(renewal, invite=certified.joined_with, host=certified.countersigner)
             renewal = replace(renewal, joined_as_guest=certified.joined_as_guest)
-        wireguard, proof, former = certified.wireguard, current.proof, certified.former
+        wireguard = certified.wireguard
+        proof = current.proof
+        former = certified.former
         if (request := self._key_request(member)) is not None:
-            wireguard, proof, former = request.wireguard, request.proof, request.former(certified, wall)
+            wireguard = request.wireguard
+            proof = request.proof
+            former = request.former(certified, wall)
         elif former is not None and former.until <= wall:
             former = None
         renewal = replace(renewal, former=former)
-        node, curve = certified.node, certified.curve
+        node = certified.node
+        curve = certified.curve
         document = certify_node(admin.document, secret, node, wireguard, curve, certified.serial, grant, proof, renewal)
         return self._parse(document.raw)
 
@@ -270,7 +280,8 @@ class CertificateRenewer(Behaviour):
             return
         is_responsible_for = self._responsibility_test()
         for node in nodes:
-            member, pending = all_members[node], self._pending.get(node)
+            member = all_members[node]
+            pending = self._pending.get(node)
             request = self._key_request(member)
             is_new_request = pending is None and request is not None and is_responsible_for(node)
             if is_new_request or (pending is not None and not _has_wanted_keys(pending, member, request)):

@@ -68,7 +68,8 @@ class DnsRecordCommands:
     def add_service(self, arguments: commands.AddServiceAddressRequest) -> Change[commands.ChangedServiceAddress]:
         """Repeating the command also grants again what a provider has lost, and resolves a conflict."""
         self._context.authority.require_admin()
-        settings, signer = self._context.facts.settings, ServiceSigner(self._context, self._renewer)
+        settings = self._context.facts.settings
+        signer = ServiceSigner(self._context, self._renewer)
         service = define_service(self._context, self._parse_key(arguments["name"]), arguments)
         current = settings.service_addresses.get(service.name)
         is_redefined = not service.is_defined_like(current)
@@ -121,7 +122,8 @@ class DnsRecordCommands:
     @method_handles(commands.REMOVE_NAME)
     def remove(self, arguments: commands.RecordArguments) -> Change[commands.ChangedName]:
         self._context.authority.require_admin()
-        key, writes = self._parse_key(arguments["name"]), self._directory.facts.settings.merged_names.writes
+        key = self._parse_key(arguments["name"])
+        writes = self._directory.facts.settings.merged_names.writes
         # A split DNS domain may have a single label, such as `lan`.
         candidates = (key,) if "." in key else (key, f"{key}.")
         known = [writes[each] for each in candidates if each in writes]
@@ -142,7 +144,8 @@ class DnsRecordCommands:
         return Change(documents=documents, response=response, waits_for_annexes=ended.waits_for_annexes)
 
     def _finder(self, arguments: commands.TargetArguments) -> TargetFinder:
-        labels, apexes = (self._directory.mesh_name, self._context.mesh), (self._zone, DEFAULT_ZONE)
+        labels = (self._directory.mesh_name, self._context.mesh)
+        apexes = (self._zone, DEFAULT_ZONE)
         zones = [f"{label}.{apex}" for label in labels for apex in apexes]
         return TargetFinder(self._context, zones, arguments.get("site"))
 
@@ -173,7 +176,8 @@ class DnsRecordCommands:
 
     def _check_is_unused(self, record: DnsRecord) -> None:
         """A name in use may only be pinned to a member that has it."""
-        key, members = record.key, self._directory.all_members()
+        key = record.key
+        members = self._directory.all_members()
         target = next((each for node, each in members.items() if node == record.target and key in names_of(each)), None)
         if target is not None:
             if target.is_temporary and any(each.name == key for _, each in self._context.facts.devices.values()):
@@ -218,7 +222,8 @@ class DnsRecordCommands:
         return tuple(dict.fromkeys((*self._sign_dns_options(record, write), *documents)))
 
     def _sign_write(self, key: str, record: DnsRecord | None) -> tuple[ChangeId, tuple[bytes, ...]]:
-        signer, writes = self._context.setting_signer, self._directory.facts.settings.merged_names.writes
+        signer = self._context.setting_signer
+        writes = self._directory.facts.settings.merged_names.writes
         certificate, _ = self._context.authority.admin()
         admin = certificate.document.hash
         # Whatever the clocks say, a write is later than the write that it replaces.
@@ -230,7 +235,8 @@ class DnsRecordCommands:
         return (admin, signed.number), signed.documents
 
     def _sign_dns_options(self, record: DnsRecord, change: ChangeId) -> tuple[bytes, ...]:
-        directory, state = self._directory, self._directory.setting(split_dns_options.SETTING)
+        directory = self._directory
+        state = self._directory.setting(split_dns_options.SETTING)
         merged = directory.facts.settings.merged_names
         others = split_dns_options.still_needed(directory.setting(SETTING), merged, state.concurrent)
         packed = split_dns_options.pack({**others, (record.key, change): record.forwarding})
@@ -241,7 +247,9 @@ class DnsRecordCommands:
 
 def members_denied_access(context: MeshContext, server: dns_records.DnsServer) -> list[str]:
     """The names of the members that the access rules block from a DNS server by UDP or TCP. Empty without rules."""
-    directory, facts, host = context.directory, context.facts, server.host
+    directory = context.directory
+    facts = context.facts
+    host = server.host
     rules = rules_of(facts.settings.rules.setting)
     address = facts.sites.address_of(host) if isinstance(host, SubnetHost) else directory.all_members()[host].address
     if rules.text is None or address is None:

@@ -47,7 +47,8 @@ def evict(context: MeshContext, arguments: EvictRequest) -> Change[Evicted]:
 
     With `with_guests`, `node` may also be the id of a node that was evicted before.
     """
-    directory, name = context.directory, arguments["node"]
+    directory = context.directory
+    name = arguments["node"]
     reason = arguments.get("reason", "").encode()[:MAX_REASON_BYTES].decode("utf-8", "ignore")
     reason = "".join(character if character.isprintable() else "?" for character in reason)
     with_admitted = arguments.get("with_guests") is True
@@ -55,7 +56,8 @@ def evict(context: MeshContext, arguments: EvictRequest) -> Change[Evicted]:
     if isinstance(node, FoundDevice):
         return evict_device(context, node.primary_peer, node.device, reason)
     target = _find_target(directory, name, node, may_be_gone=with_admitted)
-    inventory, targets = context.inventory, [target] if target is not None else []
+    inventory = context.inventory
+    targets = [target] if target is not None else []
     if with_admitted:
         targets += admitted_transitively(_all_nodes(inventory), node, directory.own)
 
@@ -103,7 +105,8 @@ def removed_with(directory: MemberDirectory, target: Member, with_admitted: bool
 def _plan_evictions(directory: MemberDirectory, targets: list[Member]) -> list[EvictionEffects]:
     """The evictions to sign: one for each target, and any further ones that these require."""
     evictions: dict[NodeKey, EvictionEffects] = {}
-    queue, members = deque(targets), {**directory.with_hidden, **directory.past_end}
+    queue = deque(targets)
+    members = {**directory.with_hidden, **directory.past_end}
     while queue:
         member = queue.popleft()
         if member.key not in evictions:
@@ -153,8 +156,10 @@ def _sign_eviction(context: MeshContext, inventory: Inventory, effects: Eviction
     if (count := len(effects.exempt_keys)) > MAX_LIST_ENTRIES:
         message = f"{target.record.name} has admitted {count} members; an eviction can keep {MAX_LIST_ENTRIES}"
         raise LocalError("too-many-admitted", message, "invite these members again first")
-    mesh, wall = context.mesh, context.wall()
-    by, invite = admin.document, target.certified.joined_with
+    mesh = context.mesh
+    wall = context.wall()
+    by = admin.document
+    invite = target.certified.joined_with
     # A backup may have taken the node back to an earlier membership.
     serial = max(each.serial for each in (target.certified, *inventory.memberships(target.key)))
     exempt = key_prefixes(effects.exempt_keys)
@@ -227,8 +232,10 @@ def effects_of_evicting(
 
 def _with_forgotten(effects: EvictionEffects, directory: MemberDirectory) -> EvictionEffects:
     """Add the forgotten nodes that the evicted one has admitted."""
-    target, exempt = effects.target, _exempt_with_forgotten(effects, directory)
-    staying, removed = list(effects.staying), list(effects.removed)
+    target = effects.target
+    exempt = _exempt_with_forgotten(effects, directory)
+    staying = list(effects.staying)
+    removed = list(effects.removed)
     for member in admitted_by(directory.forgotten, target.key):
         is_renewed = member.certified.parent is None  # Then it does not depend on the list.
         if member.key in exempt or (is_renewed and _is_exempt(member.certified, target)):
@@ -240,7 +247,8 @@ def _with_forgotten(effects: EvictionEffects, directory: MemberDirectory) -> Evi
 
 def _exempt_with_forgotten(effects: EvictionEffects, directory: MemberDirectory) -> frozenset[NodeKey]:
     """Forgotten nodes get the room that members leave in the eviction's list, the newest first."""
-    target, exempt = effects.target, set(effects.exempt_keys)
+    target = effects.target
+    exempt = set(effects.exempt_keys)
     listed = exempt | effects.other_invite_users
     if len(listed) > MAX_LIST_ENTRIES:
         listed = set(exempt)  # The invitation stays open, so its users are not listed.

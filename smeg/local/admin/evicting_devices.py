@@ -23,7 +23,8 @@ from smeg.schedule import Schedule
 
 
 def evict_device(context: MeshContext, peer: NodeKey, device: Device, reason: str = "") -> Change[Evicted]:
-    mesh, annexes = context.mesh, context.publisher.annexes
+    mesh = context.mesh
+    annexes = context.publisher.annexes
     response: Evicted = {
         "evicted": device.name,
         "peer": node_id(peer),
@@ -74,7 +75,8 @@ class DeviceEvictionUpgrade(Behaviour):
         self._signed: set[bytes] = set()
 
     def act(self, schedule: Schedule) -> list[Message]:
-        context, directory = self._context, self._context.directory
+        context = self._context
+        directory = self._context.directory
         # While a change is being saved, this actor's view of the mesh (`directory`) may lack a setting signed in it.
         if context.committer.blocks_commands or context.committer.has_failed_changes:
             return []
@@ -88,7 +90,8 @@ class DeviceEvictionUpgrade(Behaviour):
 
 
 def _sign_setting(context: MeshContext, key: bytes, reason: str = "") -> tuple[bytes, ...]:
-    state, value = context.directory.setting(setting_name(key)), setting_value(_device_name(context, key), reason)
+    state = context.directory.setting(setting_name(key))
+    value = setting_value(_device_name(context, key), reason)
     return context.setting_signer.sign_change(state, lambda _: value).documents
 
 

@@ -30,8 +30,10 @@ from smeg.local.lookup import find_member, matching_nodes
 
 @handles(FORGET)
 def forget(context: MeshContext, arguments: ForgetRequest) -> Change[Forgotten]:
-    directory, wall = context.directory, context.wall()
-    name, seconds = arguments.get("node"), arguments.get("dead_for")
+    directory = context.directory
+    wall = context.wall()
+    name = arguments.get("node")
+    seconds = arguments.get("dead_for")
     if (name is None) == (seconds is None):
         raise LocalError("bad-argument", "give either a node, or how long members must have been offline")
     context.authority.require_admin()
@@ -83,7 +85,8 @@ def _find_dead(directory: MemberDirectory, text: str) -> list[Member]:
 
     A replaced machine often has the name of its successor. The name then means the dead one.
     """
-    matches, all_members = matching_nodes(directory, text), directory.all_members()
+    matches = matching_nodes(directory, text)
+    all_members = directory.all_members()
     if len(matches) == 1 and matches[0] in directory.forgotten:
         return []
     dead = [all_members[key] for key in matches if key in all_members and directory.is_pruned(key)]

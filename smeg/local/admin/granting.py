@@ -118,7 +118,8 @@ def _tenure_warnings(context: MeshContext, member: Member, limit: Limit) -> Iter
 
 
 def _warnings(context: MeshContext, member: Member, arguments: GrantRequest) -> Iterator[Problem]:
-    directory, name = context.directory, member.record.name
+    directory = context.directory
+    name = member.record.name
     is_revocation = arguments.get("revoke") and limiting.changes_permissions(arguments)
     if is_revocation:
         yield from limiting.revocation_warnings(directory, member)

@@ -70,7 +70,8 @@ def invite(context: MeshContext, arguments: commands.InviteRequest) -> Change[Ne
         documents += context.setting_signer.sign_for_token(setting, tags.invitation_value(new.tags), summary)
     response = NewToken(token=token.reveal().decode(), id=token_id(invitation.document.hash), warnings=[], changed=True)
     if ends is not None:
-        setting, value = Holder(invitation.document.hash).setting, write_limit(Limit(ends=ends, since=now))
+        setting = Holder(invitation.document.hash).setting
+        value = write_limit(Limit(ends=ends, since=now))
         documents += context.setting_signer.sign_for_token(setting, value, summary)
         response["ends"] = ends
         response["warnings"] = list(map(problem_row, end_warnings(context.directory.members.values())))
@@ -106,7 +107,8 @@ def usable_tokens(context: MeshContext, invites: Collection[bytes | None]) -> li
 
 def _token_rows(context: MeshContext, tokens: Iterable[KnownToken]) -> list[TokenRow]:
     """`used_by` leaves out ephemeral members that have been offline for long (`is_hidden`)."""
-    users, is_hidden = _current_users(context.directory), context.directory.is_hidden
+    users = _current_users(context.directory)
+    is_hidden = context.directory.is_hidden
     rows: list[TokenRow] = [
         {
             "id": token.id,
@@ -171,14 +173,16 @@ class TokenExpiry(Behaviour):
 
     def _close_expired(self, now: float) -> float | None:
         """Close the expired tokens. Returns when to check again."""
-        context, directory = self._context, self._context.directory
+        context = self._context
+        directory = self._context.directory
         if not directory.is_any_other_up():
             # After a restore from a backup, the other members know more than this node. While none of them is up,
             # nobody can join.
             return now + STARTUP_GRACE
         admin, _ = context.authority.admin()
         closed = {revocation.invite for revocation in directory.documents(Revocation)}
-        invites, retired = _invitations(directory), directory.retired_tokens()
+        invites = _invitations(directory)
+        retired = directory.retired_tokens()
         close_times = {
             hash_: self._close_at(invitation, now)
             for hash_, invitation in invites.items()
@@ -194,7 +198,8 @@ class TokenExpiry(Behaviour):
 
     def _close(self, hashes: list[bytes]) -> None:
         """Close these invitations, except those with more current members than a list can hold."""
-        users, tokens = self._context.directory.users_by_invite(), self._context.inventory.tokens
+        users = self._context.directory.users_by_invite()
+        tokens = self._context.inventory.tokens
         for hash_ in hashes:
             staying = users.get(hash_, set())
             if len(staying) > MAX_LIST_ENTRIES:

@@ -28,7 +28,8 @@ def changes_permissions(arguments: GrantRequest) -> bool:
 
 def with_requested_end(context: MeshContext, limit: Limit, arguments: GrantRequest) -> Limit:
     """Raises `LocalError`."""
-    lasts, is_permanent = arguments.get("lasts"), arguments.get("never_expires")
+    lasts = arguments.get("lasts")
+    is_permanent = arguments.get("never_expires")
     if not lasts:
         return replace(limit, ends=None, since=0) if is_permanent else limit
     if is_permanent:

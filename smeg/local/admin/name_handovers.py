@@ -22,7 +22,8 @@ def name_handovers(directory: MemberDirectory, changes: Mapping[NodeKey, Member 
     if not (changes := {key: member for key, member in changes.items() if key in facts.members}):
         return
     after = replace(facts, members=facts.members.change(changes))
-    old, new = _names(directory, facts), _names(directory, after)
+    old = _names(directory, facts)
+    new = _names(directory, after)
     for label in old.contested_labels():
         if heirs := [each for each in _holders(new, label) if each not in _holders(old, label)]:
             described = abridged_list([_describe(after, each) for each in heirs])

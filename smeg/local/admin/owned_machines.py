@@ -23,7 +23,8 @@ from smeg.model.settings.owners import owners_of
 
 @handles(OWNED_MACHINES)
 def owned_machines(context: MeshContext, arguments: OwnedMachinesRequest) -> Change[OwnedMachines]:
-    inventory, wanted = context.inventory, arguments.get("owner")
+    inventory = context.inventory
+    wanted = arguments.get("owner")
     rows = _rows(context, wanted, arguments.get("departed", False))
     machines = sorted(rows, key=lambda row: (row["name"], row["id"]))
     response = OwnedMachines(machines=machines, tokens=[], admin_roles=[])
@@ -53,7 +54,8 @@ def _former_owners_roles(inventory: Inventory) -> Iterator[OwnedRole]:
 
 
 def _rows(context: MeshContext, wanted: str | None, with_departed: bool) -> Iterator[OwnedMachine]:
-    inventory, directory = context.inventory, context.directory
+    inventory = context.inventory
+    directory = context.directory
     holders = ((admin, directory.member_of(admin)) for admin in directory.admins)
     admins = {certificate: member for admin, member in holders for certificate in directory.certificates_of(admin)}
     entries = (entry for entry in inventory.machines if with_departed or not entry.state.is_departed)
@@ -61,7 +63,8 @@ def _rows(context: MeshContext, wanted: str | None, with_departed: bool) -> Iter
     for entry, owner in owned:
         if wanted not in (None, owner.id):
             continue
-        tags, limit = inventory.tags_of(entry), inventory.limit_of(entry)
+        tags = inventory.tags_of(entry)
+        limit = inventory.limit_of(entry)
         row = OwnedMachine(
             id=entry.id, name=entry.name, device=isinstance(entry, DeviceEntry), owner=owner.name,
             owner_id=owner.id, tags=sorted(tags), ends=limit.ends, state=entry.state.value,

@@ -28,7 +28,8 @@ class RulesHistory(Behaviour):
         self._history = context.committer.stored.recent_rules
 
     def act(self, schedule: Schedule) -> list[Message]:
-        directory, committer = self._context.directory, self._context.committer
+        directory = self._context.directory
+        committer = self._context.committer
         settings = directory.facts.settings
         if settings is not self._seen and directory.own in directory.members and not directory.is_catching_up:
             self._seen = settings

@@ -62,7 +62,9 @@ class _Ranker:
     """Lists the rank, the signing time and the hash of each document of the removed admin."""
 
     def __init__(self, directory: MemberDirectory, certificates: frozenset[bytes], until: float) -> None:
-        self._directory, self._certificates, self._until = directory, certificates, until
+        self._directory = directory
+        self._certificates = certificates
+        self._until = until
         self._known_nodes = directory.all_known_nodes()
         used = directory.users_by_invite().keys()
         invites = ((key, each) for key, each in directory.issuers.items() if isinstance(each, InviteCertificate))

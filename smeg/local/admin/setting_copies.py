@@ -54,7 +54,8 @@ class SettingCopies(Behaviour):
         lacks_documents = self._directory.is_catching_up or self._directory.facts.settings.loss is not None
         is_ready = self._due_at is not None and not (committer.has_unpublished_documents or lacks_documents)
         if is_ready and schedule.is_due(self._due_at):
-            self._due_at, self._paused_until = None, schedule.now + SETTLE_SECONDS
+            self._due_at = None
+            self._paused_until = schedule.now + SETTLE_SECONDS
             if self._context.authority.is_admin():
                 for sign in self._due_signatures:
                     committer.commit(Change(documents=sign().documents, retry=True))
@@ -90,7 +91,8 @@ class SettingCopies(Behaviour):
 
     def _future_dated(self, state: MergedState) -> dict[ChangeId, bool]:
         """Whether each concurrent change is future-dated. This node judges only after comparing clocks with members."""
-        clock, verdicts = self._directory.facts.settings.clock, dict(state.future_verdicts)
+        clock = self._directory.facts.settings.clock
+        verdicts = dict(state.future_verdicts)
         if clock.is_checked and len(state.concurrent) > 1:
             for id_ in (each.change.id for each in state.concurrent):
                 verdicts[id_] = verdicts.get(id_, False) or (state.name, id_) in clock.in_future

@@ -48,14 +48,18 @@ class UndoGuard:
         self.documents: list[bytes] = []
         self.kept_out: list[KeptOut] = []
         self.warnings: list[Problem] = []
-        self._context, self._certificates, self._retained = context, certificates, retained
-        self._mesh, self._before = context.directory.mesh_name, context.inventory
+        self._context = context
+        self._certificates = certificates
+        self._retained = retained
+        self._mesh = context.directory.mesh_name
+        self._before = context.inventory
         self._old = self._before.facts.settings
         valid = {key: each for key, each in self._old.documents.items() if self._stays(each.by, each.hash)}
         self._new = replace(self._old, documents=valid | {each.node: each for each in removal})
         facts = self._before.facts
         removed = [(each.key, each.serial) for each in context.directory.admins if each.document.hash in certificates]
-        self._admin_ids, self._since = {node_id(key) for key, _ in removed}, since
+        self._admin_ids = {node_id(key) for key, _ in removed}
+        self._since = since
         facts = replace(facts, settings=self._new, removed_admins=(*facts.removed_admins, *removed))
         self._after = replace(self._before, facts=facts)
         uncertified = uncertified_members(context.directory, certificates, retained)
@@ -71,7 +75,8 @@ class UndoGuard:
 
     def _is_lost(self, setting: str) -> bool:
         """Whether an undone change has replaced one that is neither stored, nor superseded by a valid one."""
-        stored, valid = self._old.merged_state(setting).changes, vector_of(self._new.merged_state(setting).versions)
+        stored = self._old.merged_state(setting).changes
+        valid = vector_of(self._new.merged_state(setting).versions)
         replaced = (id_ for each in stored.values() for id_ in each.change.seen.items())
         return any(id_[0] in self._certificates and id_ not in stored and not has_seen(valid, id_) for id_ in replaced)
 
@@ -119,7 +124,8 @@ class UndoGuard:
         return action is not None and action.admin in self._admin_ids and action.at >= self._since
 
     def _gains(self, entry: Entry) -> list[str]:
-        old, new = self._before.limit_of(entry), self._limit_after(entry)
+        old = self._before.limit_of(entry)
+        new = self._limit_after(entry)
         gains = [f"the tag {tag}" for tag in sorted(self._after.tags_of(entry) - self._before.tags_of(entry))]
         if tags.GUEST in self._before.tags_of(entry) - self._after.tags_of(entry):
             gains.append("the access of a non-guest")
@@ -201,7 +207,8 @@ class UndoGuard:
             else:
                 earlier[entry.peer].append(entry)
         for entries in earlier.values():
-            peer, names = entries[0].peer_names[0], ", ".join(sorted(each.name for each in entries))
+            peer = entries[0].peer_names[0]
+            names = ", ".join(sorted(each.name for each in entries))
             message = f"{peer} has not recorded which admin made the keys of these devices, so they stay: {names}"
             hint = (
                 f"look for `renew-device` in its log, or run `smeg-cli device renew {self._mesh} NAME.{peer}` "
@@ -214,7 +221,8 @@ class UndoGuard:
         undone = (each for each in directory.documents(AdminChange) if not self._stays(each.by, each.hash))
         for admin in map(self._context.verifier.read, sorted({each.admin for each in undone if not each.appoints})):
             if isinstance(admin, AdminCertificate) and admin not in directory.admins:
-                holder, id_ = directory.member_of(admin), node_id(admin.key)
+                holder = directory.member_of(admin)
+                id_ = node_id(admin.key)
                 message = f"its removal of the admin {holder.record.name if holder else id_} is undone"
                 self._warn(message, f"admin remove {self._mesh} {id_}")
 

@@ -28,7 +28,8 @@ def seal_box(token: str, words: str, entropy: Entropy) -> bytes:
 
 def open_box(box: bytes, words: str) -> str | None:
     """The token, or None if the box is not for these words. Raises `LocalError`."""
-    salt, ciphertext = box[: argon2id.SALTBYTES], box[argon2id.SALTBYTES :]
+    salt = box[: argon2id.SALTBYTES]
+    ciphertext = box[argon2id.SALTBYTES :]
     if ciphertext:
         with suppress(CryptoError):
             return _secret_box(words, salt).decrypt(ciphertext, _NONCE).decode("ascii", "replace")

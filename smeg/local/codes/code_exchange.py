@@ -31,7 +31,8 @@ MESSAGE_BYTES = 33
 """The length of a SPAKE2 message over Ed25519, with the letter of its side."""
 PROOF_BYTES = 32
 OPENING_BYTES = len(HELLO) + NUMBER_BYTES + MESSAGE_BYTES
-_JOINER, _INVITER = b"joiner", b"inviter"
+_JOINER = b"joiner"
+_INVITER = b"inviter"
 
 
 class _Keys:

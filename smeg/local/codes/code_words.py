@@ -40,4 +40,5 @@ train trout trumpet tulip tuna turkey turnip turtle umbrella valley violin volca
 wombat yak zebra
 """
 
-FIRST, SECOND = tuple(_FIRST.split()), tuple(_SECOND.split())
+FIRST = tuple(_FIRST.split())
+SECOND = tuple(_SECOND.split())

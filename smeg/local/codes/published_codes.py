@@ -83,10 +83,12 @@ class PublishedCodes(Behaviour):
 
     @method_handles(PUBLISH_CODE)
     def publish(self, arguments: PublishCodeRequest) -> Change[Changed]:
-        context, annexes = self._context, self._context.publisher.annexes
+        context = self._context
+        annexes = self._context.publisher.annexes
         context.authority.require_admin()
         invitation = find_invitation(context.directory, arguments["token"])
-        tokens, box = usable_tokens(context, [invitation]), from_base64_or_empty(arguments["box"])
+        tokens = usable_tokens(context, [invitation])
+        box = from_base64_or_empty(arguments["box"])
         if not tokens or not box:
             raise LocalError("bad-argument", "a code needs a valid token and its box", "use `smeg-cli invite --code`")
         label = next((each for each in _LABELS if each not in self._own), None)
@@ -107,7 +109,9 @@ class PublishedCodes(Behaviour):
     def act(self, schedule: Schedule) -> list[Message]:
         if not self._is_outdated and not schedule.is_due(self._next_expiry):
             return []
-        context, pending, before = self._context, self._pending(), self._served
+        context = self._context
+        pending = self._pending()
+        before = self._served
         self._is_outdated = False
         self._withdraw_ended()
         self._next_expiry = schedule.now + pending[0].expires + 1 - context.wall() if pending else None
@@ -117,7 +121,8 @@ class PublishedCodes(Behaviour):
         return [] if self._served == before else [m.CodeBoxes(context.mesh, self._served)]
 
     def _withdraw_ended(self) -> None:
-        directory, annexes = self._context.directory, self._context.publisher.annexes
+        directory = self._context.directory
+        annexes = self._context.publisher.annexes
         if not directory.issuers:
             return  # The mesh's documents have not been loaded yet.
         for label, invitation in list(self._own.items()):
@@ -128,7 +133,8 @@ class PublishedCodes(Behaviour):
 
     def _pending(self) -> list[PendingCode]:
         """The admins' valid codes, the oldest first."""
-        directory, wall = self._context.directory, self._context.wall()
+        directory = self._context.directory
+        wall = self._context.wall()
         annexes = (each for label in _LABELS for each in annexes_with_label(directory.facts.annexes, label).values())
         valid = [(each.node, code) for each in annexes if (code := read_body(each.body)).expires >= wall]
         admins = directory.admin_nodes() if valid else ()

@@ -189,7 +189,8 @@ class DialBackResponder:
         can_be_dialled = member.may_be_peer and member.record.wireguard
         if not (can_be_dialled or can_be_pinged) or not self._rate_limits.take(member.key, now):
             return []
-        round_number, key = int.from_bytes(number, "big"), Secret(secret)
+        round_number = int.from_bytes(number, "big")
+        key = Secret(secret)
         ping = str(member.address) if can_be_pinged else ""
         return [m.DialBack(self._mesh, member, round_number, message.address, key, rtt=message.rtt, ping_address=ping)]
 

@@ -65,7 +65,8 @@ class Hysteresis:
         if outcome is None and self._retries_left:
             self._retries_left -= 1
             return RETRY_AFTER
-        succeeded, was_diallable = outcome is Outcome.DIALLABLE, self.accepted is Outcome.DIALLABLE
+        succeeded = outcome is Outcome.DIALLABLE
+        was_diallable = self.accepted is Outcome.DIALLABLE
         if outcome is not None and succeeded != was_diallable:
             return self._count_contradiction(outcome, now)
         self._contradictions = self._retries_left = 0

@@ -31,7 +31,8 @@ class KnownEndpoints(Behaviour):
 
     def act(self, schedule: Schedule) -> list[Message]:
         """Have the `committer` save the endpoints to `mesh.json` in the background. Commands do not wait for that."""
-        committer, published = self._context.committer, self._context.publisher.record.gossip
+        committer = self._context.committer
+        published = self._context.publisher.record.gossip
         to_save = () if all(each in published for each in self.endpoints) else self.endpoints
         if to_save != self._saved and not committer.is_writing_files:
             self._saved = to_save

@@ -123,7 +123,8 @@ class OwnRole(Behaviour):
 
     def update_record(self) -> None:
         writer = self._context.publisher.writer
-        contents, before = self.record_contents(writer.certified.role), writer.wanted
+        contents = self.record_contents(writer.certified.role)
+        before = writer.wanted
         are_endpoints_guessed = self._settings.provisional and self._port_mapping is None
         if are_endpoints_guessed and contents.gossip and before.gossip:
             # `provisional` addresses are only a guess until the port mapping is done, so the published ones stay.

@@ -10,7 +10,9 @@ from msgspec import Struct
 from smeg.documents.keys import NodeKey
 from smeg.schedule import Schedule
 
-FIRST_BAN, BAN_FACTOR, LONGEST_BAN = 120.0, 4, 3600.0
+FIRST_BAN = 120.0
+BAN_FACTOR = 4
+LONGEST_BAN = 3600.0
 BAN_JITTER = 0.2
 """A ban is shorter by up to this fraction, so that the clients of one peer do not return together."""
 SILENCE_FORGIVEN_AFTER = 60.0

@@ -78,7 +78,8 @@ class DeviceCommands:
 
     @method_handles(commands.ADD_STATIC)
     def add_static(self, arguments: AddStaticRequest) -> Change[AddedDevice]:
-        publisher, wall = self._context.publisher, self._context.wall()
+        publisher = self._context.publisher
+        wall = self._context.wall()
         # A member may stay after its certificate has expired.
         until = publisher.certified.expires if publisher.certified.expires > wall else wall + CERTIFICATE_LIFETIME
         expires = min(wall + (arguments.get("expires") or device_list.LIFETIME), until)
@@ -108,7 +109,8 @@ class DeviceCommands:
 
     @method_handles(commands.RENEW_DEVICE)
     def renew(self, arguments: commands.RenewDeviceRequest) -> Change[AddedDevice]:
-        context, old = self._context, self._own_device(arguments["name"])
+        context = self._context
+        old = self._own_device(arguments["name"])
         self._check_is_peer()
         if arguments.get("replaces") not in (None, wireguard_text(old.wireguard)):
             message = f"nothing was changed: {old.name} has got a new file meanwhile"
@@ -131,7 +133,8 @@ class DeviceCommands:
         """The details that follow from the arguments, without an IPv4 address. Raises `LocalError`."""
         typed = normalize("NFC", arguments["name"]).strip()
         typed_name = typed if typed != device.name and typed.isprintable() else ""
-        uses_exit, is_remote = arguments.get("exit", False), arguments.get("remote", False)
+        uses_exit = arguments.get("exit", False)
+        is_remote = arguments.get("remote", False)
         details = DeviceDetails(device.wireguard, exit=uses_exit, typed_name=typed_name, remote=is_remote)
         details = replace(details, key_made=admin_action(self._context, arguments))
         details = with_verified_key(self._context, details, arguments.get("proof"))
@@ -161,7 +164,8 @@ class DeviceCommands:
         return others, replace(new, is_listed=fits and len(listed) <= device_list.MAX_LISTED)
 
     def _save_new(self, others: list[Device], new: Device, documents: tuple[bytes, ...] = ()) -> Change[AddedDevice]:
-        mesh, publisher = self._context.mesh, self._context.publisher
+        mesh = self._context.mesh
+        publisher = self._context.publisher
         self._context.expired_devices.pop(new.name, None)
         response: AddedDevice = {
             "name": new.name,
@@ -183,7 +187,8 @@ class DeviceCommands:
     @method_handles(commands.DELETE_DEVICE)
     def delete(self, arguments: commands.DeleteDeviceRequest) -> Change[DeletedDevice]:
         """Unlike `_own_device`, this also finds expired and evicted devices."""
-        before, name = self._committer.stored.statics, label_or_text(arguments["name"])
+        before = self._committer.stored.statics
+        name = label_or_text(arguments["name"])
         if not before:  # A former peer may still remove its devices.
             self._check_is_peer()
         devices = without_device(before, name)
@@ -198,7 +203,8 @@ class DeviceCommands:
 
     @method_handles(commands.ENABLE_DEVICE)
     def enable(self, arguments: commands.EnableDeviceRequest) -> Change[SwitchedDevice]:
-        context, device = self._context, self._own_device(arguments["name"])
+        context = self._context
+        device = self._own_device(arguments["name"])
         if (limit := context.facts.settings.limit_of_device(device)).has_ended(context.wall()):
             message = f"the access of {device.name} expired on {utc_text(limit.ends or 0)}"
             hint = f"ask an admin to run `smeg-cli grant {context.directory.mesh_name} {device.name} --lasts DURATION`"
@@ -223,7 +229,8 @@ class DeviceCommands:
 
     def _own_device(self, text: str) -> Device:
         """The valid device of this node that is called NAME or NAME.PEER. Raises `LocalError`."""
-        context, name = self._context, ".".join(map(label_or_text, text.split(".")))
+        context = self._context
+        name = ".".join(map(label_or_text, text.split(".")))
         for device in still_valid(self._committer.stored.statics, context.wall()):
             is_match = name in (device.name, f"{device.name}.{context.publisher.record.name}")
             if is_match and device.wireguard not in context.facts.evicted_devices:

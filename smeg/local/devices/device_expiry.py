@@ -42,10 +42,12 @@ class DeviceExpiry(Behaviour):
         # A clock change alone triggers no check, because it takes some seconds to learn whether the new time is right.
         annexes = self._context.directory.facts.annexes
         if isinstance(message, m.MembersChanged | m.AuthorityChanged) or annexes is not self._annexes:
-            self._annexes, self._check_at = annexes, now
+            self._annexes = annexes
+            self._check_at = now
 
     def act(self, schedule: Schedule) -> list[Message]:
-        context, stored = self._context, self._context.committer.stored
+        context = self._context
+        stored = self._context.committer.stored
         if context.committer.is_writing_files or not schedule.is_due(self._check_at):
             return []
         # Take the earlier of this host's time and the members' median: a fast clock must not expire a device for good.

@@ -67,7 +67,8 @@ def prepare_config(context: MeshContext, arguments: PrepareDeviceRequest, old: D
 
 
 def _others_with_name(context: MeshContext, name: str) -> list[str]:
-    members, own = context.directory.members, context.directory.own
+    members = context.directory.members
+    own = context.directory.own
     peers = (device.primary_peer or peer for peer, device in context.facts.devices.values() if device.name == name)
     return [
         *(f"the member {member.record.name}" for member in members.values() if name in names_of(member)),
@@ -77,7 +78,8 @@ def _others_with_name(context: MeshContext, name: str) -> list[str]:
 
 def check_takes_no_name(context: MeshContext, new: Device) -> None:
     """Raises `LocalError` if a new device would take its name from a temporary machine."""
-    facts, own = context.facts, context.directory.own
+    facts = context.facts
+    own = context.directory.own
     tenures = [tenure_of(member) for member in facts.members.values() if new.name in names_of(member)]
     tenures += (
         facts.tenure_of_device(peer, device)

@@ -38,7 +38,8 @@ def with_address(context: MeshContext, details: DeviceDetails, is_listed: bool =
     directory = context.directory
     own_saved_devices = context.committer.stored.statics
     others = (*own_saved_devices, *listed_by_anybody(directory.facts.annexes))
-    network, seed = context.facts.network, int.from_bytes(details.wireguard)
+    network = context.facts.network
+    seed = int.from_bytes(details.wireguard)
     address = choose_address(context.mesh, network, directory.own, directory.members, others, seed, is_listed)
     return replace(details, ipv4=str(address), added=context.setting_signer.mesh_time())
 
@@ -71,7 +72,8 @@ def change_tags(
     """Sign the change of the tags of a device that `peer` has added. Returns the documents and the resulting tags.
     Raises `LocalError`, also if this node is not an admin and something changes."""
     state = context.directory.setting(tags.device_setting_name(peer, device))
-    before, checked = tags.merged_device_tags(device, state), tags.parse_tags(requested)
+    before = tags.merged_device_tags(device, state)
+    checked = tags.parse_tags(requested)
     after = tags.apply_change(before.tags, checked, revoke)
     # Equal tags are signed again to resolve a conflict, in which a revocation has overruled a concurrent grant.
     if not checked or (after == before.tags and not before.overruled):

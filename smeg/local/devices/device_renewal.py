@@ -38,7 +38,8 @@ def inherit_details(context: MeshContext, details: DeviceDetails, old: Device) -
 
 def _still_holds_ipv4(context: MeshContext, old: Device) -> bool:
     """Checks `old` only against other peers' devices, because this node's published list may be outdated."""
-    own, old_address = context.directory.own, overlay_address(context.mesh, old.wireguard)
+    own = context.directory.own
+    old_address = overlay_address(context.mesh, old.wireguard)
     listed = context.facts.devices.items()
     others = {address: (peer, device) for address, (peer, device) in listed if (device.primary_peer or peer) != own}
     tenures = {**context.facts.device_tenures, old_address: context.facts.tenure_of_device(own, old)}
@@ -85,12 +86,14 @@ def _rules_with_new_key(context: MeshContext, old: Device, new: Device) -> Signe
     """None if the rules do not name the device. Raises `LocalError` if a user has to change the rules first, or if they
     are on trial (applied but not confirmed yet)."""
     state = context.directory.setting(SETTING)
-    current, after_rollback = rules_of(state.setting), rules_of(state.without_trials().setting)
+    current = rules_of(state.setting)
+    after_rollback = rules_of(state.without_trials().setting)
     address = overlay_address(context.mesh, old.wireguard)
     if any(IPv6Network(address) in rules.networks() for rules in (current, after_rollback)):
         message = f"nothing was changed: the rules name the address {address}, which changes with the key"
         raise LocalError("bad-rules", message, f"write {old.name} instead, with `smeg-cli rules edit`")
-    old_id, new_id = wireguard_text(old.wireguard), wireguard_text(new.wireguard)
+    old_id = wireguard_text(old.wireguard)
+    new_id = wireguard_text(new.wireguard)
     if not any(old_id in ids for rules in (current, after_rollback) for ids in rules.names.values()):
         return None
     if current.until:  # The end of the trial; 0 for confirmed rules.

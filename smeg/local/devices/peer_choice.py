@@ -31,14 +31,16 @@ _OLDER_CAPACITY = 38
 
 @handles(commands.DEVICE_PEERS)
 def choose_peers(context: MeshContext, arguments: commands.DevicePeersRequest) -> Change[commands.DevicePeers]:
-    directory, own = context.directory, context.publisher.record
+    directory = context.directory
+    own = context.publisher.record
     if name := arguments.get("peer"):
         key = find_peer(context, name).key
         return Change(response={"peers": [] if key == directory.own else [node_id(key)]})
     can_serve = context.publisher.certified.role is Role.PEER and bool(own.wireguard)
     if not context.authority.is_admin() or (can_serve and arguments.get("has_endpoint")):
         return Change(response={"peers": []})
-    spare, load = arguments.get("spare"), _Load(context)
+    spare = arguments.get("spare")
+    load = _Load(context)
     eligible = filter(_is_eligible, better_peers(directory, own, can_serve))
     peers = [each for each in eligible if not spare or each.key != find_peer(context, spare).key]
     peers.sort(key=lambda peer: max(-1, load.devices[peer.key] - _capacity(peer)))  # Full peers come last.
@@ -47,14 +49,16 @@ def choose_peers(context: MeshContext, arguments: commands.DevicePeersRequest) -
 
 @handles(commands.PEER_POOL)
 def peer_pool(context: MeshContext, arguments: commands.PeerPoolRequest) -> Change[commands.PeerPool]:
-    directory, load = context.directory, _Load(context)
+    directory = context.directory
+    load = _Load(context)
     members = (directory.members[key] for key in directory.members.peers)
     reachable = (each for each in members if is_diallable_peer(each) or each.key == directory.own)
     peers = [each for each in reachable if each.record.wireguard and _is_eligible(each)]
     if names := arguments.get("preferred"):
         preferred, unusable = _resolve(peers, names)
     else:
-        preferred, unusable = set(directory.admin_nodes()), []
+        preferred = set(directory.admin_nodes())
+        unusable = []
     if any(map(is_public, peers)):
         peers = [each for each in peers if is_public(each) or (names and each.key in preferred)]
     peers.sort(
@@ -99,6 +103,7 @@ def _resolve(peers: Sequence[Member], names: Sequence[str]) -> tuple[set[NodeKey
 
 class _Load:
     def __init__(self, context: MeshContext) -> None:
-        listings, members = context.facts.devices.values(), context.directory.members
+        listings = context.facts.devices.values()
+        members = context.directory.members
         self.devices = Counter(device.primary_peer or peer for peer, device in listings)
         self.backed_up = Counter(backup_peer_of(device, members) for _, device in listings)

@@ -74,7 +74,8 @@ class RemoteCommands(Behaviour):
 
     def begin(self, request: m.Request, now: float) -> None:
         """Start an `ask-peer`. Raises `LocalError`."""
-        context, command = self._context, remote_command(request.arguments["name"])
+        context = self._context
+        command = remote_command(request.arguments["name"])
         _, admin_key = context.authority.admin()
         peer = self._usable_peer(request.arguments["node"])
         arguments = validate_arguments(command, request.arguments["arguments"])
@@ -123,7 +124,8 @@ class RemoteCommands(Behaviour):
                 return []
             # A second nonce would let the peer run the command twice.
             if kind is PayloadKind.DEVICE_CHALLENGE and not call.nonce:
-                call.nonce, call.send_at = body, 0.0
+                call.nonce = body
+                call.send_at = 0.0
             elif kind is PayloadKind.DEVICE_RESPONSE:
                 answer = read_response(call.command, body)
                 if isinstance(answer, Problem):

@@ -52,12 +52,14 @@ class ServedDevices(Behaviour):
         if isinstance(message, m.FactsChanged):
             self._is_outdated = True
         elif isinstance(message, m.DevicesSeen):
-            self._seen, self._update_at = message, now
+            self._seen = message
+            self._update_at = now
 
     def serve(self, own: tuple[Device, ...]) -> m.DevicesServed:
         """Recompute the served devices, and set `context.backup_devices`. `own` are this node's saved devices."""
         context = self._context
-        self._own_devices, self._is_outdated = own, False
+        self._own_devices = own
+        self._is_outdated = False
         backed_up = self._devices_to_back_up()
         context.backup_devices = tuple(backed_up[:MAX_BACKUP_DEVICES])
         keys = {device.wireguard for device in (*own, *context.backup_devices)}
@@ -117,7 +119,8 @@ class ServedDevices(Behaviour):
 
     def _advance(self, key: bytes, last: HandshakeReport, wall: int, now: float) -> HandshakeReport:
         """Take over a device that has connected here, and schedule the next update. Returns the new report."""
-        epoch, active_epoch = last.epoch, self._served.standby.get(key)
+        epoch = last.epoch
+        active_epoch = self._served.standby.get(key)
         # A handshake counts only if the other peer has not taken over again since.
         active_epoch_at_handshake = self._seen.connected_standby.get(key)
         if active_epoch is not None and active_epoch == active_epoch_at_handshake and epoch <= active_epoch:
@@ -138,14 +141,16 @@ class ServedDevices(Behaviour):
         return self._problems
 
     def _role_problems(self) -> Iterator[Problem]:
-        members, own = self._directory.members, self._directory.own
+        members = self._directory.members
+        own = self._directory.own
         if self._own_devices and own in members and not members.is_peer(own):
             names = abridged_list(sorted(device.name for device in self._own_devices))
             yield DEVICES_UNSERVED.problem(f"this node is a client, so its devices have no access: {names}")
 
     def _key_conflicts(self) -> Iterator[Problem]:
         """A problem for each device of this node that another peer has taken or blocked by listing its key."""
-        context, directory = self._context, self._directory
+        context = self._context
+        directory = self._directory
         for device in self._own_devices:
             claims = context.facts.listings.get(device.wireguard, [])  # Each peer that publishes this key.
             competitors = [peer for peer, _ in claims if peer != directory.own]

@@ -109,7 +109,9 @@ class BackupRecovery:
 
     def _catch_up(self) -> None:
         """Copy the newest published profile (alias, services), devices (`statics`) and their evictions."""
-        writer, stored, annexes = self._publisher.writer, self._committer.stored, self._replicated_annexes
+        writer = self._publisher.writer
+        stored = self._committer.stored
+        annexes = self._replicated_annexes
         record = self._publisher.record
         if self._replicated_record is not None and self._replicated_record.counter > record.counter:
             record = self._replicated_record
@@ -136,12 +138,14 @@ class BackupRecovery:
         if self._committer.is_writing_files:
             return False
         self._save_first_contact()
-        stored, annexes = self._committer.stored, self._replicated_annexes
+        stored = self._committer.stored
+        annexes = self._replicated_annexes
         if not stored.copied_devices or annexes is self._compared_annexes or device_list.LABEL not in annexes:
             return False
         digest = _devices_digest(annexes)
         has_changed = digest != self._compared_digest
-        self._compared_annexes, self._compared_digest = annexes, digest
+        self._compared_annexes = annexes
+        self._compared_digest = digest
         if digest != stored.copied_devices:
             files = replace(stored, statics=device_list.published_devices(annexes), copied_devices=digest)
             self._committer.commit(Change(files=files, retry=True))

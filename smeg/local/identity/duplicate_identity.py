@@ -63,7 +63,8 @@ class _MeshState(Struct):
     """The highest record sequence number that a duplicate has reported."""
 
     def reset_backoff(self) -> None:
-        self.interval, self.missing_echoes = MIN_CHALLENGE_INTERVAL, REQUIRED_ECHOES
+        self.interval = MIN_CHALLENGE_INTERVAL
+        self.missing_echoes = REQUIRED_ECHOES
 
 
 class _SentChallenge(Struct):
@@ -132,7 +133,8 @@ class DuplicateDetector:
         return []
 
     def _handle_mirrored(self, message: m.Received, sealed: bytes, now: float) -> list[Message]:
-        state, received = self._meshes[message.mesh], identity_challenges.unseal(sealed, message.mesh, self._identity)
+        state = self._meshes[message.mesh]
+        received = identity_challenges.unseal(sealed, message.mesh, self._identity)
         if received.daemon == self._id:
             self._handle_echo(state, received)
             return []
@@ -160,7 +162,8 @@ class DuplicateDetector:
         return out
 
     def _handle_response(self, state: _MeshState, response: IdentityMessage, now: float) -> list[Message]:
-        inputs, challenge = state.inputs, self._sent.get(response.nonce)
+        inputs = state.inputs
+        challenge = self._sent.get(response.nonce)
         if challenge is None or now - challenge.sent_at > NONCE_LIFETIME:
             return []
         if response.restored != inputs.restored:  # The daemon with the later restore time wins, whatever its uptime.
@@ -177,7 +180,8 @@ class DuplicateDetector:
 
     def _is_younger(self, response: IdentityMessage, sent_at: float, now: float) -> bool:
         """The duplicate read its uptime (`age`) between `sent_at` and now. In case of doubt, the ids decide."""
-        min_own_uptime, max_own_uptime = sent_at - self._started_at, now - self._started_at
+        min_own_uptime = sent_at - self._started_at
+        max_own_uptime = now - self._started_at
         return response.age > max_own_uptime or (response.age >= min_own_uptime and response.daemon < self._id)
 
     def act(self, schedule: Schedule) -> list[Message]:
@@ -209,7 +213,8 @@ class DuplicateDetector:
         return state.last_sent_at + state.interval if state.missing_echoes > 0 else None
 
     def _send_challenge(self, state: _MeshState, now: float) -> list[Message]:
-        state.last_sent_at, state.interval = now, min(2 * state.interval, MAX_CHALLENGE_INTERVAL)
+        state.last_sent_at = now
+        state.interval = min(2 * state.interval, MAX_CHALLENGE_INTERVAL)
         self._sent = {key: each for key, each in self._sent.items() if now - each.sent_at < NONCE_LIFETIME}
         nonce = self._random.randbytes(RANDOM_BYTES)
         self._sent[nonce] = _SentChallenge(now)
@@ -217,7 +222,8 @@ class DuplicateDetector:
         return [self._message(state, reflector, purpose, nonce, now) for reflector in state.inputs.contacts]
 
     def _message(self, state: _MeshState, to: Contact, purpose: MessageKind, nonce: bytes, now: float) -> Message:
-        inputs, uptime = state.inputs, now - self._started_at
+        inputs = state.inputs
+        uptime = now - self._started_at
         message = IdentityMessage(purpose, self._id, nonce, uptime, inputs.restored, inputs.counter)
         # A connection with this node's own key leads straight to the duplicate.
         kind = PayloadKind.DUPLICATE_HELLO_FORWARDED if to.curve == self._curve else PayloadKind.DUPLICATE_HELLO

@@ -69,7 +69,8 @@ class KeyRotation(Behaviour):
 
     def _is_overlap_cut_short(self) -> bool:
         """Whether the user has ended the overlap early, but this node's certificate still lists the old key."""
-        saved, certified = self._committer.stored.former, self._publisher.certified.former
+        saved = self._committer.stored.former
+        certified = self._publisher.certified.former
         return saved is not None and certified is not None and saved.until <= self._wall() < certified.until
 
     @method_handles(ROTATE_KEY)
@@ -116,8 +117,10 @@ class KeyRotation(Behaviour):
             raise LocalError("key-changing", message, hint)
 
     def _end_overlap(self) -> Change[Rotated]:
-        stored, wall = self._committer.stored, self._wall()
-        former, certified_former = stored.former, self._publisher.certified.former
+        stored = self._committer.stored
+        wall = self._wall()
+        former = stored.former
+        certified_former = self._publisher.certified.former
         if former is None or certified_former is None or certified_former.until <= wall:
             message = f"this node has only one key in {stored.name}"
             raise LocalError("no-old-key", message, "`smeg-cli rotate-key` replaces it")
@@ -141,7 +144,8 @@ class KeyRotation(Behaviour):
     def _signer_name(self) -> str:
         """The name of the admin node that will sign the new certificate. Raises `LocalError`."""
         directory = self._directory
-        admin_nodes, all_members = directory.admin_nodes(), directory.all_members()
+        admin_nodes = directory.admin_nodes()
+        all_members = directory.all_members()
         key = directory.own if directory.own in admin_nodes else directory.first_admin_up()
         signer = all_members.get(key) if key is not None else None
         if signer is None:

@@ -118,7 +118,8 @@ class MembershipAlarms(Behaviour):
     def act(self, schedule: Schedule) -> list[Message]:
         """Warn the user while the access or the certificate is about to expire."""
         self._end_problem = self._check_end(schedule)
-        certified, wall = self._context.publisher.certified, self._context.wall()
+        certified = self._context.publisher.certified
+        wall = self._context.wall()
         # A node that is no longer a member has another problem.
         if certified.expires - wall >= WARNING_PERIOD or self._verdict is not Verdict.MEMBER:
             self._warning = None
@@ -136,7 +137,8 @@ class MembershipAlarms(Behaviour):
         own = directory.members.get(directory.own) or directory.past_end.get(directory.own)
         if own is None or (ends := own.limit.ends) is None:
             return None
-        access, node = f"this node's access to {self._name}", node_id(own.key)[:SHORT_ID_LENGTH]
+        access = f"this node's access to {self._name}"
+        node = node_id(own.key)[:SHORT_ID_LENGTH]
         tags = directory.facts.settings.tags_of(own)
         remedy = "sign_in" if any(tag.startswith(owners.SIGNED_IN) for tag in tags) else None
         if own.key in directory.past_end:

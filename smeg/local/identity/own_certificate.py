@@ -83,7 +83,8 @@ class OwnCertificate(Behaviour):
 
     def _on_adopted(self, now: float) -> list[Message]:
         """Tell the other actors about the new certificate, under which this node now admits joining nodes."""
-        stored, certificate_hash = self._committer.stored, self._publisher.certified.credential
+        stored = self._committer.stored
+        certificate_hash = self._publisher.certified.credential
         self._key_rotation.publish_request()
         return [m.MayAdmit(stored.id, certificate_hash), m.OwnCertificates(stored.id, stored.admission)]
 
@@ -106,7 +107,8 @@ class OwnCertificate(Behaviour):
 
     def _adopted_since_backup(self) -> _Offer | None:
         """The certificate in this node's replicated record, if it is another one of the same membership."""
-        own, current = self._directory.members.get(self._directory.own), self._publisher.certified
+        own = self._directory.members.get(self._directory.own)
+        current = self._publisher.certified
         if own is None or own.certified.credential == current.credential or own.certified.serial != current.serial:
             return None
         certificate = self._context.verifier.read(own.certified.raw_certificate)
@@ -119,7 +121,8 @@ class OwnCertificate(Behaviour):
         return _Offer(renewed_at(certificate), admission, certified)
 
     def _has_own_keys(self, offered: CertifiedNode) -> bool:
-        current, planned = self._publisher.certified, self._committer.stored.planned
+        current = self._publisher.certified
+        planned = self._committer.stored.planned
         wireguard_keys = (current.wireguard, x25519_public(planned.secret) if planned is not None else None)
         return (offered.node, offered.curve) == (current.node, current.curve) and offered.wireguard in wireguard_keys
 

@@ -70,14 +70,16 @@ class PresenceReporter(Behaviour):
 
     def _renew_if_old(self, now: float) -> None:
         next_record = self._publisher.writer.wanted  # The fields that this node will sign next.
-        last, today = read_presence_report(next_record.presence_report), self._today()
+        last = read_presence_report(next_record.presence_report)
+        today = self._today()
         if today is None:
             return
         if self._needs_recheck:
             self._needs_recheck = False
             self._write_report(last, today)
         elif last is None or abs(today - last.day) >= MONTH:
-            self._needs_recheck, self._check_at = True, now + STARTUP_GRACE
+            self._needs_recheck = True
+            self._check_at = now + STARTUP_GRACE
             self._seen_in_previous_report = last.seen if last is not None else {}
             self._write_report(last, today)
 

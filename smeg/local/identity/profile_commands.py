@@ -64,7 +64,8 @@ class OwnProfile(Behaviour):
 
     def update(self, message: Message, now: float) -> None:
         if isinstance(message, m.SelfConfigured):
-            self._settings, self._apply_at = message.settings, now
+            self._settings = message.settings
+            self._apply_at = now
 
     def act(self, schedule: Schedule) -> list[Message]:
         context = self._context
@@ -144,7 +145,8 @@ class OwnProfile(Behaviour):
 
     @method_handles(commands.DELETE_SERVICE)
     def delete_service(self, arguments: commands.DeleteServiceRequest) -> Change[ChangedProfile]:
-        name, protocol = arguments["name"], arguments.get("protocol")
+        name = arguments["name"]
+        protocol = arguments.get("protocol")
         self._check_not_configured(name.lower(), protocol)
         return self._change(commands.DELETE_SERVICE.name, lambda profile: _without_service(profile, name, protocol))
 
@@ -153,7 +155,8 @@ class OwnProfile(Behaviour):
             raise set_in_configuration_error("services", f"the service {name}")
 
     def _change(self, command: str, edit: Callable[[NodeProfile], NodeProfile]) -> Change[ChangedProfile]:
-        publisher, stored = self._context.publisher, self._context.committer.stored
+        publisher = self._context.publisher
+        stored = self._context.committer.stored
         try:
             profile = edit(stored.profile)
             published = self._with_configured(profile)
@@ -186,7 +189,8 @@ def _check_alias_is_free(context: MeshContext, alias: str) -> None:
         if not is_taken or may_share_alias(context.publisher.certified, member.certified):
             continue
         kind = "alias" if alias == member.record.profile.alias else "name"
-        node, dead = node_id(member.key)[:12], directory.is_pruned(member.key)
+        node = node_id(member.key)[:12]
+        dead = directory.is_pruned(member.key)
         message = f"{alias} is the {kind} of {name}, {node}{', which is offline' if dead else ''}"
         hint = "choose another alias"
         if dead or (own is not None and name == own.record.name):

@@ -41,7 +41,8 @@ class ReflectorChoice(Behaviour):
 
     def update(self, message: Message, now: float) -> None:
         if isinstance(message, m.MonitoredMembers):
-            self._monitored, self._reflectors = message.members, None
+            self._monitored = message.members
+            self._reflectors = None
         elif isinstance(message, m.MembersChanged):
             self._reflectors = None
             own = message.members.get(self._context.directory.own)
@@ -53,11 +54,13 @@ class ReflectorChoice(Behaviour):
         return record.counter >= written.counter and record.hash not in (written.hash, self._foreign_hash)
 
     def _note_foreign(self, record: Record, now: float) -> None:
-        self._foreign_hash, self._foreign_endpoints = record.hash, record.gossip
+        self._foreign_hash = record.hash
+        self._foreign_endpoints = record.gossip
         self._dial_until = now + DIAL_DIRECTLY_FOR
 
     def act(self, schedule: Schedule) -> list[Message]:
-        stored, publisher = self._context.committer.stored, self._context.publisher
+        stored = self._context.committer.stored
+        publisher = self._context.publisher
         if self._foreign_endpoints and schedule.is_due(self._dial_until):
             self._foreign_endpoints = ()
         if stored.stale:  # The saved state is from a backup and has not caught up, so its restore time is not final.

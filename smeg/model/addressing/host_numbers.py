@@ -47,7 +47,8 @@ class HostNumbers:
     def _update(self, members: Members, annexes: Annexes) -> None:
         authors = changed_keys(self._annexes, annexes)
         changed = authors | members.changed_since(self._members)
-        self._members, self._annexes = members, annexes
+        self._members = members
+        self._annexes = annexes
         if not changed:
             return
         published = ipv4.published_numbers({node: annexes[node] for node in authors if node in annexes})

@@ -72,7 +72,8 @@ class Device(Struct, frozen=True):
     @property
     def display_name(self) -> str:
         """The name in the letter case that the user typed. Any other difference in `typed_name` is not trusted."""
-        name, typed = readable(self.name), self.details.typed_name if self.details is not None else ""
+        name = readable(self.name)
+        typed = self.details.typed_name if self.details is not None else ""
         return typed if typed.lower() == name else name
 
     @property
@@ -131,7 +132,8 @@ def _details_body(device: Device) -> bytes:
 
 def with_unlisted(listed: tuple[Device, ...], unlisted: Iterable[Device]) -> tuple[Device, ...]:
     """A listed device replaces an unlisted one with its name or key, because it was added again during a rollback."""
-    names, keys = {each.name for each in listed}, {each.wireguard for each in listed}
+    names = {each.name for each in listed}
+    keys = {each.wireguard for each in listed}
     return (*listed, *(each for each in unlisted if each.name not in names and each.wireguard not in keys))
 
 
@@ -152,7 +154,8 @@ def by_address(
     """The valid devices, each with the peer that serves it now. A device with a member's address is left out."""
     found: dict[IPv6Address, Listing] = {}
     for wireguard, candidates in listed.items():
-        address, listing = overlay_address(mesh, wireguard), valid_listing(mesh, candidates, members)
+        address = overlay_address(mesh, wireguard)
+        listing = valid_listing(mesh, candidates, members)
         if listing is not None and members.at(address) is None:
             primary, device = listing
             found[address] = _serving_peer(primary, device, members, annexes), device
@@ -202,7 +205,8 @@ def backup_peer_of(device: Device, members: Members) -> NodeKey | None:
 
 def _serving_peer(primary: NodeKey, device: Device, members: Members, annexes: Annexes) -> NodeKey:
     """The peer with the higher `epoch`, a counter that it raises to take the device over. The primary wins a tie."""
-    backup, key = backup_peer_of(device, members), device.wireguard
+    backup = backup_peer_of(device, members)
+    key = device.wireguard
     if backup is None or published_report(annexes, backup, key).epoch <= published_report(annexes, primary, key).epoch:
         return primary
     return backup

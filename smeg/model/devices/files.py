@@ -19,7 +19,9 @@ MAX_NETWORKS = 32
 """AllowedIPs entries beyond the meshes' own networks. With more, the file might not fit into a QR code."""
 MAX_DNS_SERVERS = 3
 """The C library ignores any further servers."""
-RANGES, MESH_DNS, NO_DNS = "ranges", "mesh", "none"
+RANGES = "ranges"
+MESH_DNS = "mesh"
+NO_DNS = "none"
 _Text = Annotated[str, Meta(max_length=320)]
 
 

@@ -30,7 +30,8 @@ def create_proof(seed: Secret, mesh: str, peer_id: str) -> bytes:
 @lru_cache(maxsize=1024)
 def is_proven(claimed_proof: bytes, wireguard: bytes, mesh: str, peer_id: str) -> bool:
     """Whether the holder of the key `wireguard` has made this proof for this peer."""
-    public, signature = claimed_proof[:KEY_BYTES], claimed_proof[KEY_BYTES:]
+    public = claimed_proof[:KEY_BYTES]
+    signature = claimed_proof[KEY_BYTES:]
     if not verify(public, signature, _bytes_to_sign(mesh, peer_id)):
         return False
     try:

@@ -41,7 +41,8 @@ INTERFACE_RULES = range(21245, 21254)
 """The priorities of the IPv6 rules that lead to the routes of the mesh interfaces."""
 ANY = -1
 """An unset selector."""
-TCP, UDP = 6, 17
+TCP = 6
+UDP = 17
 
 
 class KernelRoute(Struct, frozen=True):

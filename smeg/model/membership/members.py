@@ -171,7 +171,8 @@ class Members(Mapping[NodeKey, Member]):
         """In a new table, fill in the members themselves, their indexes, and the sets that depend on their roles."""
         self._tracked = before._tracked.change(changed)
         self._table = self._tracked.table
-        old, new = before._table, self._table
+        old = before._table
+        new = self._table
         added = [key for key, member in changed.items() if member is not None and key not in old]
         removed = [key for key, member in changed.items() if member is None and key in old]
         self.ranks = before.ranks.change(added, removed)
@@ -184,7 +185,8 @@ class Members(Mapping[NodeKey, Member]):
             self.metered = _update_set(before.metered, to_check, _is_metered)
         has_same_roles = self.ranks is before.ranks and self._clients is before._clients
         has_same_roles &= self._unbalanced is before._unbalanced
-        self._rings, self._rings_are_current = before._rings, before._rings_are_current and has_same_roles
+        self._rings = before._rings
+        self._rings_are_current = before._rings_are_current and has_same_roles
 
     def changed_since(self, before: Members) -> set[NodeKey]:
         return changed_keys(before._tracked, self._tracked)
@@ -202,7 +204,8 @@ class Members(Mapping[NodeKey, Member]):
            and the roles decide which nodes monitor each other and which ones relay.
         2. If no peer would be left, all of them count as peers.
         """
-        honours_declarations, keys = self._honours_declared_clients, self._declared_clients
+        honours_declarations = self._honours_declared_clients
+        keys = self._declared_clients
         if honours_declarations == before._honours_declared_clients:
             keys = keys.intersection(changed)
         declared = {key: changed.get(key) or before[key] for key in keys}

@@ -64,7 +64,8 @@ class NameResolver(Generic[T_co]):
     def meanings(self, text: str) -> list[T_co]:
         """The values of the candidates that `text` matches, by the three rules above."""
         text = canonical(text)
-        by_id, by_name = list(self._id_matches(text)), self._by_name.get(text, [])
+        by_id = list(self._id_matches(text))
+        by_name = self._by_name.get(text, [])
         is_long_id_prefix = bool(by_id) and len(text) >= SHORT_ID_LENGTH
         if is_long_id_prefix or _WHOLE_ID.fullmatch(text):
             return [each.value for each in by_id]

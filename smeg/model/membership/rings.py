@@ -169,7 +169,8 @@ class Rings:
         # These caches depend only on the peers. They are reset when they have collected many former clients.
         cached_keys = max(len(similar._index_cache), len(similar._preferred_cache[0])) if similar else 0
         if similar is not None and similar.peers == peers and cached_keys <= 2 * (len(peers) + len(clients)):
-            self._index_cache, self._preferred_cache = similar._index_cache, similar._preferred_cache
+            self._index_cache = similar._index_cache
+            self._preferred_cache = similar._preferred_cache
             self._assignments = similar._assignments
 
     @classmethod
@@ -282,7 +283,8 @@ class Rings:
         for probe in probes(client):
             start = bisect_left(ring.positions, probe)
             for index in range(start, start + size):
-                peer, distance = ring.keys[index % size], (ring.positions[index % size] - probe) % _RING_LENGTH
+                peer = ring.keys[index % size]
+                distance = (ring.positions[index % size] - probe) % _RING_LENGTH
                 if len(distances) == count and distance >= max(distances.values()):
                     break
                 if peer not in skip and distance < distances.get(peer, _RING_LENGTH):
@@ -315,7 +317,8 @@ class Rings:
 
     def _clients_in_arcs(self, peer: NodeKey, skip: Container[NodeKey]) -> set[NodeKey]:
         """The peer's clients by the older rule. Slicing arcs is quicker than testing thousands of clients."""
-        first_ring, second_ring = 0, 1
+        first_ring = 0
+        second_ring = 1
         previous = self._previous_live_peer(second_ring, peer, skip)
         if previous is None or self._previous_live_peer(second_ring, previous, skip) == peer:
             # With at most two live peers, every client connects to all of them.
@@ -332,9 +335,11 @@ class Rings:
         """The clients whose first live peer on a ring is this peer. There has to be another live peer."""
         previous = self._previous_live_peer(ring, peer, skip)
         assert previous is not None
-        low, high = ring_positions(previous)[ring], ring_positions(peer)[ring]
+        low = ring_positions(previous)[ring]
+        high = ring_positions(peer)[ring]
         clients = self._client_rings[ring]
-        start, end = bisect_right(clients.positions, low), bisect_right(clients.positions, high)
+        start = bisect_right(clients.positions, low)
+        end = bisect_right(clients.positions, high)
         wraps_around = (low, previous) > (high, peer)
         return clients.keys[start:] + clients.keys[:end] if wraps_around else clients.keys[start:end]
 

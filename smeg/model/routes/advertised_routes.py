@@ -229,20 +229,23 @@ def _entered_meshes(route: AdvertisedRoute, into: str) -> list[str]:
 
 
 def _check_hops(route: AdvertisedRoute, prefix: IPv6Network, into: str) -> None:
-    first, entered = route.hops[0], _entered_meshes(route, into)
+    first = route.hops[0]
+    entered = _entered_meshes(route, into)
     crossed = [hop.mesh for hop in route.hops if not hop.is_origin] + [into]
     restarts_at_origin = any(hop.is_origin for hop in route.hops[1:])
     if len(set(crossed)) < len(crossed) or restarts_at_origin:
         raise RemoteError("looping-way", "the route crosses a mesh twice")
     if not first.is_origin and prefix != overlay_prefix(first.mesh):
         raise RemoteError("forged-way", f"{prefix} is not the prefix of the mesh where its route ends")
-    before, mask = b"", ALL_PARTS
+    before = b""
+    mask = ALL_PARTS
     for hop, mesh in zip(route.hops, entered, strict=True):
         if hop.mask & ~mask:
             raise RemoteError("forged-way", "the hop takes parts that the one before it does not")
         if not _verify_cached(hop.node, hop.signature, hop.signed_bytes(prefix, mesh, before)):
             raise RemoteError("bad-signature", "the hop is not signed by its bridge")
-        before, mask = hop.signature, hop.mask
+        before = hop.signature
+        mask = hop.mask
 
 
 def _mesh_bytes(mesh: str) -> bytes:

@@ -31,7 +31,9 @@ class LocalShares:
 
     def with_share(self, asked: ShareRequest) -> LocalShares:
         """Return a copy with the subnet of a `share` request added or replaced. Raises `LocalError`."""
-        network, site, masquerades = read_network(asked["network"]), label_or_text(asked["site"]), asked["translated"]
+        network = read_network(asked["network"])
+        site = label_or_text(asked["site"])
+        masquerades = asked["translated"]
         others = self._without(network)
         if len(others.ipv4) + len(others.ipv6) >= MAX_SHARES:
             hint = "end one with `smeg-cli unshare`, or share a wider subnet"

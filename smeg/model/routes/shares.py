@@ -285,7 +285,8 @@ def _routers(
     mesh: IPv4Network, own: NodeKey, shared: Mapping[NodeKey, Collection[Share]]
 ) -> dict[IPv4Network, dict[NodeKey, Share]]:
     """For each prefix that `own` does not share itself: its routers, each with its `Share`."""
-    holders, first_site = range_holders(shared), first_sites(shared)
+    holders = range_holders(shared)
+    first_site = first_sites(shared)
     routers: dict[IPv4Network, dict[NodeKey, Share]] = {}
     for node in sorted(shared.keys() - {own}):
         for share in shared[node]:

@@ -103,7 +103,8 @@ def impaired_subnets(members: Members, annexes: Annexes) -> dict[NodeKey, Withhe
 def _allowed(members: Members, annexes: Annexes, read: Callable[[bytes], Withheld]) -> dict[NodeKey, Withheld]:
     found: dict[NodeKey, Withheld] = {}
     for node in sorted(node for node in annexes_with_label(annexes, LABEL) if node in members):
-        grant, listed = members.table[node].certified.grant, read(annexes[node][LABEL].body)
+        grant = members.table[node].certified.grant
+        listed = read(annexes[node][LABEL].body)
         if allowed := {prefix: reason for prefix, reason in listed.items() if may_advertise(grant, prefix)}:
             found[node] = allowed
     return found

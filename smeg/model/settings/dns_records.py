@@ -25,7 +25,8 @@ MAX_NAMES = 1000
 MAX_INSIDE_LENGTH = 127
 """Characters of a name before the mesh's zone."""
 WILDCARD = "*."
-DNS_PORT, MAX_PORT = 53, 65535
+DNS_PORT = 53
+MAX_PORT = 65535
 _SUBNET_HOST_LABEL = re.compile(r"[0-9]{1,3}(-[0-9]{1,3}){3}")
 """A label like `192-168-1-20`. Such labels are reserved for the hosts in shared subnets."""
 
@@ -67,7 +68,8 @@ class DnsRecord(Struct, frozen=True):
     @property
     def servers(self) -> tuple[DnsServer, ...]:
         """The DNS servers of a split DNS domain, in the order in which they are asked."""
-        first, second = DnsServer(self.target, self.forwarding.port), self.forwarding.second
+        first = DnsServer(self.target, self.forwarding.port)
+        second = self.forwarding.second
         return (first,) if second is None else (first, second)
 
     @property
@@ -166,7 +168,8 @@ def key_of(text: str, mesh_labels: Collection[str], zone: str) -> str:
 
 def checked_key(key: str) -> str:
     """Return `key` if it is in canonical form. Raises `ValueError` otherwise."""
-    base, is_external = key.removeprefix(WILDCARD), key.endswith(".")
+    base = key.removeprefix(WILDCARD)
+    is_external = key.endswith(".")
     if base != (f"{external_domain(base)}." if is_external else domain(base)):
         raise ValueError("is not written in lower case and ASCII")
     if not is_external and len(key) > MAX_INSIDE_LENGTH:

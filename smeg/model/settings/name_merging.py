@@ -98,7 +98,8 @@ def merge(concurrent: Sequence[ChangeVersion], options: OptionsByWrite) -> Merge
 
 
 def _with_options(write: RecordWrite, all_options: OptionsByWrite) -> RecordWrite:
-    record, options = write.record, all_options.get((write.key, write.change))
+    record = write.record
+    options = all_options.get((write.key, write.change))
     if record is None or not record.is_forwarded or options is None:
         return write
     return replace(write, record=replace(record, forwarding=options))

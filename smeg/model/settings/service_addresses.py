@@ -127,7 +127,8 @@ def in_force(names: MergedNames, concurrent: Sequence[ChangeVersion]) -> Mapping
 
 def lost_changes(names: MergedNames, concurrent: Sequence[ChangeVersion]) -> set[str]:
     """The names for which another definition of the service has lost. Both records may be equal."""
-    entries, services = union(concurrent), in_force(names, concurrent)
+    entries = union(concurrent)
+    services = in_force(names, concurrent)
     losers = (entries.get((write.key, write.change)) for write in names.losing_writes)
     return {each.name for each in losers if each is not None and not each.is_defined_like(services.get(each.name))}
 

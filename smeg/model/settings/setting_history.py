@@ -66,7 +66,8 @@ def tag_lines(versions: Sequence[Setting], member_name: MemberName) -> Iterator[
     """A line for each version, with all tags of the member, device or token. A copy gets one only if it merges several
     changes, and so has no single `original`."""
     for each in versions:
-        owner, granted = tags.audit_subject_of(each.name), signed_tags(each.value)
+        owner = tags.audit_subject_of(each.name)
+        granted = signed_tags(each.value)
         if owner and (each.causal_context is None or each.causal_context.original is None):
             detail = f"tags: {', '.join(sorted(granted))}" if granted else "no tags"
             detail = f"for one of its devices, {detail}" if tags.is_device_setting(each.name) else detail
@@ -94,7 +95,8 @@ def dns_record_lines(versions: Sequence[Setting], member_name: MemberName) -> It
 
 
 def _describe(write: RecordWrite, member_name: MemberName) -> str:
-    name, record = write.key.removesuffix("."), write.record
+    name = write.key.removesuffix(".")
+    record = write.record
     if record is None:
         return f"{name} is removed"
     target = record.target

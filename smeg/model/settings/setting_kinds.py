@@ -130,7 +130,8 @@ def _legacy_tag_values(merged_states: MergedStates, mesh: MeshAndSigners) -> Ite
 
 
 def _names_conflict(merged_states: MergedStates, mesh: MeshAndSigners) -> Problem | None:
-    records, options = merged_states.get(name_merging.SETTING), merged_states.get(split_dns_options.SETTING)
+    records = merged_states.get(name_merging.SETTING)
+    options = merged_states.get(split_dns_options.SETTING)
     merged = split_dns_options.merge_with_names(
         records.concurrent if records else (), options.concurrent if options else ()
     )

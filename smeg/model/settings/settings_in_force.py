@@ -69,7 +69,8 @@ class SettingsInForce(Struct, frozen=True, eq=False, dict=True):
 
     @cached_property
     def merged_names(self) -> name_merging.MergedNames:
-        records, options = self.merged_state(name_merging.SETTING), self.merged_state(split_dns_options.SETTING)
+        records = self.merged_state(name_merging.SETTING)
+        options = self.merged_state(split_dns_options.SETTING)
         return split_dns_options.merge_with_names(records.concurrent, options.concurrent)
 
     @cached_property

@@ -251,7 +251,8 @@ def legacy_value(member: Member, state: MergedState) -> bytes | None:
     """The value that an admin has to sign so that release 1.2, which reads only the highest version, sees the merged
     tags. None if it already does. An empty value unsets the setting, so that the invitation's tags apply."""
     admission_id = member.certified.joined_with
-    found, highest_version = merge(state.concurrent, admission_id), state.settings[0]
+    found = merge(state.concurrent, admission_id)
+    highest_version = state.settings[0]
     if read_tags(highest_version.value, admission_id) == (found.tags if found is not None else None):
         return None
     return write_tags(found.tags, admission_id) if found is not None else b""

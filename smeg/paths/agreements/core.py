@@ -194,7 +194,8 @@ class Paths(Scheduled):
 
     def _correct_sequence_number(self, message: PathMessage, now: float) -> list[Message]:
         """If the author's sequence numbers have gone back, tell it where to continue."""
-        context, author = self._context, message.author
+        context = self._context
+        author = message.author
         if message.kind in WITHOUT_OWN_NUMBER:  # Their `number` is not one of the author's sequence numbers.
             return []
         highest = self._router.numbers.note_number(author, message.number, now)
@@ -231,7 +232,8 @@ class Paths(Scheduled):
         return []
 
     def _handle_path_request(self, message: PathMessage, sender: NodeKey, now: float) -> list[Message]:
-        context, author = self._context, message.author
+        context = self._context
+        author = message.author
         between_peers = context.is_live_peer(author) and context.members.is_peer(context.own)
         match message.kind:
             case Kind.AVOID:

@@ -109,7 +109,8 @@ class Detours:
             self._detours.setdefault(key, Detour(State.DETOUR, relay, changed_at=now))
 
     def act(self, schedule: Schedule) -> list[Message]:
-        context, now = self._context, schedule.now
+        context = self._context
+        now = schedule.now
         if not context.members.is_peer(context.own):
             self._detours.clear()
             return []

@@ -54,7 +54,8 @@ class EvictionChecks:
 
     def poll(self, wireguard: bytes, now: float) -> tuple[EvictionProgress, list[Message]]:
         """Track the eviction of this key. Returns its progress, and the requests that are due."""
-        context, eviction = self._context, eviction_id(wireguard)
+        context = self._context
+        eviction = eviction_id(wireguard)
         check = self._track(eviction)
         others = context.members.keys() - check.confirmed
         offline = others & context.offline

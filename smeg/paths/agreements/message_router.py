@@ -49,7 +49,8 @@ class MessageRouter:
         - A peer sends a message for another peer to that peer, or to the relay between the two.
         - A peer sends a message for a client to the client's peers: see `_hops_to_client`.
         """
-        context, addressee = self._context, message.to
+        context = self._context
+        addressee = message.to
         if context.own not in context.members:
             return []
         own_relays = context.client_relays(context.own)
@@ -65,7 +66,8 @@ class MessageRouter:
 
     def _hops_to_client(self, message: PathMessage, relay: NodeKey) -> list[NodeKey]:
         """The first peer that has the message sends a copy to each peer to which the client may be connected."""
-        context, addressee = self._context, message.to
+        context = self._context
+        addressee = message.to
         its_peers = {relay, *context.members.rings.upstream(addressee, context.pruned)}  # By consistent hashing.
         is_own_message = message.author == context.own
         if is_own_message and context.members[context.own].is_undiallable_peer and len(its_peers) > 1:
@@ -80,7 +82,8 @@ class MessageRouter:
 
     def awaits_endpoint(self, message: PathMessage) -> bool:
         """Whether to delay forwarding this message until the next poll of WireGuard shows its author's endpoint."""
-        context, author = self._context, self._context.members[message.author]
+        context = self._context
+        author = self._context.members[message.author]
         if message.kind in NOT_ABOUT_PATHS or message.hops > 0:
             return False
         if author.is_undiallable_peer:

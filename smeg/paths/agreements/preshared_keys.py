@@ -235,7 +235,8 @@ class KeyNegotiator:
 
     def _is_coordinator(self, node: NodeKey) -> bool:
         """Whether this node is the coordinator. A client is preferred, because it sends straight to its relay."""
-        own, other = self._context.members[self._context.own], self._context.members[node]
+        own = self._context.members[self._context.own]
+        other = self._context.members[node]
         return own.role is Role.CLIENT if own.role is not other.role else own.key < node
 
     def _last_handshake(self, state: KeyState) -> float | None:

@@ -67,7 +67,8 @@ class KeyState(Struct):
     last_used_at: float = -inf
 
     def note_traffic(self, now: float) -> None:
-        self.first_used_at, self.last_used_at = min(self.first_used_at, now), now
+        self.first_used_at = min(self.first_used_at, now)
+        self.last_used_at = now
 
     def use_key(self, key: Secret | None, now: float) -> None:
         self.next_key = None

@@ -64,7 +64,8 @@ class SilentMembers:
         if (relays := context.client_relays(context.own)) is not None:
             peers = {relays.relay, message.author} & relays.all()
         else:
-            author, own = context.members[message.author], context.members.get(context.own)
+            author = context.members[message.author]
+            own = context.members.get(context.own)
             peers = {author.key} if own is not None and author.awaits_dial_from(own) else set()
         out: list[Message] = []
         for peer in sorted(peers - context.silent.keys()):

@@ -112,7 +112,8 @@ class TcpFallback:
         return self._send_requests(schedule)
 
     def _check_initiated(self, schedule: Schedule) -> None:
-        context, now = self._context, schedule.now
+        context = self._context
+        now = schedule.now
         needed = self._members_needing_tunnel()
         for key in self._initiated:
             tunnel = self._tunnels[key]

@@ -22,7 +22,8 @@ class TunnelsInUse:
         """The WireGuard keys of the tunnels that are in use. Packets from before the first call do not count."""
         baseline = self._baseline if self._baseline is not None else stats
         if self._baseline is None or now - self._window_began_at >= WINDOW:
-            self._baseline, self._window_began_at = stats, now
+            self._baseline = stats
+            self._window_began_at = now
         alive = {key: tunnel for key, tunnel in stats.items() if has_session(tunnel)}
         return [key for key, tunnel in alive.items() if _bytes_since(tunnel, baseline.get(key)) >= MIN_BYTES]
 

@@ -122,9 +122,11 @@ class Initiator:
         if test is None or test.index != step.index:
             return
         if isinstance(step, AnnouncementAck) and test.challenge is None:
-            test.challenge, test.next_at = step.challenge, now
+            test.challenge = step.challenge
+            test.next_at = now
         elif isinstance(step, Report) and test.has_requested_report:
-            test.report, test.next_at = step, now
+            test.report = step
+            test.next_at = now
 
     def receive_packet(self, packet: bytes) -> None:
         for test in self._tests.values():
@@ -157,7 +159,8 @@ class Initiator:
                 self._paused_until = now + TEST_BURST / TEST_RATE / 4  # Until a quarter of the burst is back.
                 return
             trouble = self._troubles[key]
-            trouble.pause_began_at, trouble.pause = now, min(max(FIRST_PAUSE, 2 * trouble.pause), LONGEST_PAUSE)
+            trouble.pause_began_at = now
+            trouble.pause = min(max(FIRST_PAUSE, 2 * trouble.pause), LONGEST_PAUSE)
             entropy = self._entropy(ENTROPY_BYTES)
             test = self._tests[key] = HandshakeTest(key, entropy, trouble.since, self._timeout(key, now))
             due.steps.append((key, Announcement(test.index, self._own)))

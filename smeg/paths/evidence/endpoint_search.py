@@ -262,7 +262,8 @@ class EndpointSearches:
                 self._track_relayed_handshake(key, tunnel, key in used, now)
                 self._note_forwarding(key, tunnel, now)
         self._unanswered_since = dict.fromkeys(sorted(self.force_ping & stats.keys()), now) | self._unanswered_since
-        self._last_stats, self.force_ping = stats, set()
+        self._last_stats = stats
+        self.force_ping = set()
         self._ping_or_suspect_unanswered(now)
         return answered
 
@@ -303,7 +304,8 @@ class EndpointSearches:
         return unused
 
     def _track_relayed_handshake(self, key: bytes, tunnel: PeerStats, is_used: bool, now: float) -> None:
-        search, last = self.pending.get(key), self._last_stats.get(key)
+        search = self.pending.get(key)
+        last = self._last_stats.get(key)
         if search is not None and last is not None and tunnel.received > last.received:
             # The other end has started a handshake, which a retry would destroy.
             search.next_attempt_at = max(search.next_attempt_at, now + CONFIRM_TIMEOUT)

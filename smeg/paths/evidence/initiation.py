@@ -33,7 +33,8 @@ def initiation(own: Secret, peer: bytes, unix_time: float, entropy: bytes) -> by
     """The 148 bytes that start a handshake between the holder of the private key `own` and that of the public key
     `peer`. The peer accepts only a later `unix_time` than in the last handshake. Raises `RemoteError` if no handshake
     is possible with the key `peer`."""
-    ephemeral, index = Secret(entropy[:32]), entropy[32:ENTROPY_BYTES]
+    ephemeral = Secret(entropy[:32])
+    index = entropy[32:ENTROPY_BYTES]
     public = x25519_public(ephemeral)
     chain = _hash(_CONSTRUCTION)
     digest = _hash(_hash(chain + _IDENTIFIER) + peer)

@@ -75,7 +75,9 @@ class PathMtuSearch:
 
     def restart(self) -> None:
         """Measure again, because the path is used again or has changed. A reduced size counts as a first miss."""
-        self._round, self._next_step_at, self._sent_at = None, -inf, None
+        self._round = None
+        self._next_step_at = -inf
+        self._sent_at = None
         self._misses = 1 if self.size < self._mtu else 0
         self._largest_in_retries = 0
         self._got_no_answer = False

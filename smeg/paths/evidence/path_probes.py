@@ -87,7 +87,8 @@ class PathProbes:
 
     def small_probe(self, member: bytes) -> tuple[bytes, bytes]:
         """A probe without padding, which only measures the RTT, and the reply to it. Raises `RemoteError`."""
-        nonce, (send_key, receive_key) = self._entropy(_NONCE_BYTES), self._mac_keys(member)
+        nonce = self._entropy(_NONCE_BYTES)
+        (send_key, receive_key) = self._mac_keys(member)
         content = nonce + _masked(self._public, member, nonce)
         return _seal(_REQUEST + content, send_key), _seal(_REPLY + content, receive_key)
 
@@ -115,7 +116,8 @@ class PathProbes:
                 continue
             target.next_at = now + min(max(FIRST_INTERVAL, (now - target.since) * INTERVAL_FRACTION), LONGEST_INTERVAL)
             if target.long_pause_at is not None and now >= target.long_pause_at:
-                target.next_at, target.long_pause_at = now + MAPPING_EXPIRY_PAUSE, None
+                target.next_at = now + MAPPING_EXPIRY_PAUSE
+                target.long_pause_at = None
             target.sent_at = now
             nonce = self._entropy(_NONCE_BYTES)
             target.nonces = (*target.nonces, nonce)[-MAX_NONCES:]

@@ -14,7 +14,8 @@ from smeg.documents.keys import NodeKey
 from smeg.schedule import Schedule
 
 PEERS_PER_ROUND = 16
-PROBES_PER_PEER, MIN_REPLIES = 6, 3
+PROBES_PER_PEER = 6
+MIN_REPLIES = 3
 PROBE_INTERVAL = 2.0
 REPEAT_AFTER = 24 * 3600.0
 FIRST_RETRY = 60.0
@@ -29,7 +30,8 @@ BURST, SECONDS_PER_PEER = 4 * PEERS_PER_ROUND, 3600.0
 class PeerLatencies:
     def __init__(self, send_probe: Callable[[NodeKey], bytes], clock: Callable[[], float]) -> None:
         """`send_probe` returns the reply to expect, which is empty if it has sent nothing."""
-        self._send_probe, self._clock = send_probe, clock
+        self._send_probe = send_probe
+        self._clock = clock
         self.rtts: Mapping[NodeKey, float] = {}
         self._peers: Sequence[NodeKey] = ()
         self.restart()
@@ -39,7 +41,8 @@ class PeerLatencies:
         self._due_at: dict[NodeKey, float] = {}
         self._samples: dict[NodeKey, list[float]] = {}
         self._sent: dict[bytes, tuple[NodeKey, float]] = {}
-        self._probes_left, self._retry = 0, FIRST_RETRY
+        self._probes_left = 0
+        self._retry = FIRST_RETRY
         self._bucket_full_at = self._repeat_at = self._next_at = -inf
 
     def set_peers(self, peers: Sequence[NodeKey]) -> None:
@@ -82,7 +85,8 @@ class PeerLatencies:
             self._next_at = allowed_at
         else:
             self._bucket_full_at = max(self._bucket_full_at, now) + len(due) * SECONDS_PER_PEER
-            self._samples, self._probes_left = {peer: [] for peer in due}, PROBES_PER_PEER
+            self._samples = {peer: [] for peer in due}
+            self._probes_left = PROBES_PER_PEER
             self._next_at = now + PROBE_INTERVAL
 
     def _end_round(self, now: float) -> None:
@@ -97,4 +101,5 @@ class PeerLatencies:
         self._due_at |= {peer: now + (REPEAT_AFTER if peer in self.rtts else self._retry) for peer in self._samples}
         if len(measured) < len(self._samples):
             self._retry = min(2 * self._retry, REPEAT_AFTER)
-        self._samples, self._sent = {}, {}
+        self._samples = {}
+        self._sent = {}

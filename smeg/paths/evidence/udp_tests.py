@@ -157,7 +157,8 @@ class UdpTests:
         self._silent &= silent
         if not silent - self._silent or self._unanswered_since is not None:
             return []
-        self._silent, self._unanswered_since = silent, now
+        self._silent = silent
+        self._unanswered_since = now
         # A laptop that comes home reaches its server only at the server's other endpoint.
         members_of_silent = filter(None, map(view.members.with_wireguard, sorted(silent)))
         with_other_endpoints = [each.key for each in members_of_silent if len(each.direct_endpoints) > 1]
@@ -227,7 +228,8 @@ class UdpTests:
         for key in due:
             wireguard = view.members[key].certified.wireguard
             if wireguard in planned and wireguard in stats:
-                wanted, used = planned[wireguard].endpoint, stats[wireguard].endpoint
+                wanted = planned[wireguard].endpoint
+                used = stats[wireguard].endpoint
                 # The other end may have sent a test packet, too. Then `used` has a port where no WireGuard listens.
                 is_same_host = wanted is not None and used is not None and wanted.host == used.host
                 endpoint = wanted if key in self._tcp_members or is_same_host else used

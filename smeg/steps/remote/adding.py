@@ -286,12 +286,14 @@ class AddJob:
         dial_error = None if dialled is None else _dial_error(Endpoint(dialled.host, status.gossip.port))
         is_dialable = dialled is not None and dial_error is None
         stable_for = 0.0 if is_dialable else _STABLE_SECONDS
-        last_failure, reason = time.monotonic(), "the test was interrupted"
+        last_failure = time.monotonic()
+        reason = "the test was interrupted"
         for _ in poll_for(_REPLY_SECONDS + stable_for, _POLL_SECONDS):
             if self._interrupted.is_set():
                 break
             if failure := why_unreachable(self._local, self._mesh, status.node):
-                last_failure, reason = time.monotonic(), failure
+                last_failure = time.monotonic()
+                reason = failure
                 continue
             is_stable = time.monotonic() >= last_failure + stable_for
             if is_stable and (member := find_member(self._local, self._mesh, status.node)):
@@ -343,7 +345,8 @@ def _firewall_advice(up: _UpOutput) -> list[str]:
 
 def _missing_grant_options(wanted: AdmissionArguments, member: MemberRow) -> list[str]:
     """The options of `smeg-cli grant` for the requested tags and permissions that the member lacks."""
-    rights, owner = member["rights"], wanted.get("owner")
+    rights = member["rights"]
+    owner = wanted.get("owner")
     return [
         *(f"--tag {tag}" for tag in wanted.get("tags", ()) if tag not in member["tags"]),
         *(f"--prefix {prefix}" for prefix in wanted.get("prefixes", ()) if prefix not in rights["prefixes"]),

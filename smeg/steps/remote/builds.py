@@ -45,7 +45,9 @@ class Builds:
             if first.path != file:
                 message = f"{first.path} and {file} are both for {manifest.processor}"
                 raise LocalError("bad-package", message, "give one file for each CPU architecture")
-        folder, own, sources = own_folder(), own_manifest(), own_sources()
+        folder = own_folder()
+        own = own_manifest()
+        sources = own_sources()
         if folder is not None and own is not None and own.self_contained:
             self._by_arch.setdefault(own.processor, Build(own, folder))
         self._sources = Build(own, sources, is_sources=True) if own and sources else None

@@ -52,7 +52,8 @@ class MemberLogins:
 
 def unambiguous_names(listing: MemberList, records: Sequence[NameRow], zone: str) -> dict[str, str]:
     """The members' names by id, without names that also match another member, a device ("static") or a DNS record."""
-    rows, devices = listing["members"], listing["statics"]
+    rows = listing["members"]
+    devices = listing["statics"]
     resolver = NameResolver([  # A lookup returns each match's first argument: a node id, or else a placeholder.
         *(Candidate(row["node"], id=row["node"], names=(row["name"], row["alias"])) for row in rows),
         *(Candidate("a device", id="", names=(device["name"],)) for device in devices),

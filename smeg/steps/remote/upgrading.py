@@ -128,7 +128,8 @@ class Upgrader:
     def _preflight(self, machine: RemoteMachine, node: str, progress: Progress) -> BuildStager:
         """Become root, and check that this is the right node and that the new version can be built and installed."""
         machine.become_root(self.ask_password)
-        old, status = machine.info.manifest, machine.status()
+        old = machine.info.manifest
+        status = machine.status()
         assert old is not None
         if status.node != node:
             message = f"ssh has reached a different node, {status.node}"
@@ -163,18 +164,22 @@ class Upgrader:
 
     def _await_stable(self, machine: RemoteMachine, node: str, baseline: Collection[tuple[str, str]]) -> RemoteStatus:
         """Wait until the member has responded for `_STABLE_SECONDS`, without a problem that is not in `baseline`."""
-        last_failure, reason = time.monotonic(), "its smeg-node keeps restarting"
+        last_failure = time.monotonic()
+        reason = "its smeg-node keeps restarting"
         for _ in poll_for(_CHECK_SECONDS, _POLL_SECONDS):
             if failure := why_unreachable(self.own, self.mesh, node):
-                last_failure, reason = time.monotonic(), failure
+                last_failure = time.monotonic()
+                reason = failure
                 continue
             try:
                 status = machine.status()
             except LocalError as error:
-                last_failure, reason = time.monotonic(), error.problem.message
+                last_failure = time.monotonic()
+                reason = error.problem.message
                 continue
             if new := [text for key, text in self._problems(status).items() if key not in baseline]:
-                last_failure, reason = time.monotonic(), "; ".join(new)
+                last_failure = time.monotonic()
+                reason = "; ".join(new)
             elif min(status.uptime, time.monotonic() - last_failure) >= _STABLE_SECONDS:
                 return status
         hint = "on that machine, `journalctl -u smeg-node` shows the log"
