@@ -44,6 +44,8 @@ TunnelPackets = Mapping[str, Collection[Packet]]
 
 
 class _Culprit(Struct, frozen=True):
+    """The foreign rule that has decided a lookup, and the route that it has led to."""
+
     rule: ForeignRule
     route: ListedRoute | None
     """None if the rule itself refuses the packet."""
@@ -71,8 +73,10 @@ def routing_problems(layout: Layout, tunnels: TunnelPackets, look_up: LookUp) ->
         elif _has_own_route(expected, facts):
             found.append(_mismatch_problem(expected, packet, routed, facts))
     found += _source_problems(layout, working, look_up)
+    found += _tunnel_problems(facts, tunnels, look_up)
+
     by_hint: dict[str, Problem] = {}
-    for problem in (*filter(None, found), *_tunnel_problems(facts, tunnels, look_up)):
+    for problem in filter(None, found):
         by_hint.setdefault(problem.hint, problem)
     shown_first = (MISROUTED.code, MISROUTED_BY_SOURCE.code)
     return sorted(by_hint.values(), key=lambda problem: problem.code not in shown_first)[:MAX_PROBLEMS]
@@ -118,6 +122,7 @@ def _mismatch_problem(expected: ExpectedRoute, packet: Packet, routed: RouteLook
     if expected.goal is Goal.THIS_HOST and all(rule.table != LOCAL_TABLE for rule in _matching_rules(packet, facts)):
         message = f"{symptom}, because no routing rule leads to the local table"
         return MISROUTED.problem(message, "local", family=packet.destination.version)
+
     culprit = _find_culprit(packet, routed, facts)
     if expected.goal is Goal.SHARED_SUBNET and _is_own_network(packet, routed, culprit, facts):
         link = next((each for each in facts.links if each.name == routed.interface), None)
@@ -135,7 +140,9 @@ def _source_problems(layout: Layout, working: Collection[ExpectedRoute], look_up
     by_culprit: dict[tuple[_Culprit, str], list[ExpectedRoute]] = {}
     for expected in islice(at_risk, MAX_BY_SOURCE):
         routed = look_up(expected.packet)
-        culprit = None if _is_as_expected(expected, routed, facts) else _find_culprit(expected.packet, routed, facts)
+        if _is_as_expected(expected, routed, facts):
+            continue
+        culprit = _find_culprit(expected.packet, routed, facts)
         if culprit is not None and not culprit.is_normal_default_route:
             by_culprit.setdefault((culprit, _describe_result(routed)), []).append(expected)
     return (_source_problem(culprit, result, samples) for (culprit, result), samples in by_culprit.items())
@@ -153,13 +160,17 @@ def _source_problem(culprit: _Culprit, result: str, samples: Sequence[ExpectedRo
     matched_source = None if rule.is_inverted else rule.source
     sender = matched_source or packet.iif or packet.source
     subjects = {each.network: each.subject for each in samples}
-    symptom = f"packets from {sender} for {' and for '.join(islice(subjects.values(), _MAX_SUBJECTS))} {result}"
+    destinations = " and for ".join(islice(subjects.values(), _MAX_SUBJECTS))
+    symptom = f"packets from {sender} for {destinations} {result}"
+
     is_refused = route is None or route.kind != "unicast"
     is_forwarded = all(each.packet.iif and each.goal is not Goal.OWN_NETWORK for each in samples)
     kind = REFUSED_BY_SOURCE if is_refused and is_forwarded else MISROUTED_BY_SOURCE
+
     leads_to_other_uplink = route is not None and route.is_default_like and route.table != MAIN_TABLE
     if not leads_to_other_uplink or any(each.network is None for each in samples):
         return _blame(kind, symptom, packet, culprit)
+
     # The rule may be needed, as for a second uplink. So suggest `throw` routes, which continue with the next rule.
     commands = (f"ip -{packet.destination.version} route add throw {each} table {rule.table}" for each in subjects)
     return kind.problem(f"{symptom}, because of {_describe(rule)}", "throw", command=" && ".join(commands))
@@ -180,30 +191,44 @@ def _has_own_route(expected: ExpectedRoute, facts: HostFacts) -> bool:
     if expected.goal is Goal.THIS_HOST:
         return any(route.kind == "local" for route in routes)
     own = (route for route in routes if route.is_own and route.kind == "unicast")
-    return any(expected.goal is Goal.EXIT or route.prefix.prefixlen > 0 for route in own)
+    default_route_counts = expected.goal is Goal.EXIT
+    return any(default_route_counts or route.prefix.prefixlen > 0 for route in own)
 
 
 def _is_own_network(packet: Packet, routed: RouteLookup, culprit: _Culprit | None, facts: HostFacts) -> bool:
     addresses = (each for link in facts.links if link.name == routed.interface for each in link.addresses)
-    route = culprit.route if culprit is not None and routed.table == MAIN_TABLE else None
-    is_on_link = any(packet.destination in each.network for each in addresses)
-    return is_on_link or (route is not None and not route.is_default_like)
+    if any(packet.destination in each.network for each in addresses):
+        return True
+    if culprit is None or routed.table != MAIN_TABLE:
+        return False
+    return culprit.route is not None and not culprit.route.is_default_like
 
 
 def _tunnel_problems(facts: HostFacts, tunnels: TunnelPackets, look_up: LookUp) -> Iterator[Problem]:
     """The problems of the peers none of whose endpoints is routed to the underlay. A peer may have addresses only in a
     family that this host lacks, so a missing route to one peer is no fault."""
-    lookups = {name: {packet: look_up(packet) for packet in packets} for name, packets in tunnels.items()}
-    remote = {name: found for name, found in lookups.items() if all(each.kind != "local" for each in found.values())}
     dead_ends = {"", SINK_INTERFACE, *facts.mesh_indexes}
-    blocked = {name: found for name, found in remote.items() if dead_ends >= {to.interface for to in found.values()}}
-    for name, found in blocked.items():
-        for packet, routed in found.items():
-            if (culprit := _find_culprit(packet, routed, facts)) or routed.interface:
+    blocked: dict[str, dict[Packet, RouteLookup]] = {}
+    reaches_a_peer = False
+    for name, packets in tunnels.items():
+        lookups = {packet: look_up(packet) for packet in packets}
+        is_on_this_host = any(routed.kind == "local" for routed in lookups.values())
+        if is_on_this_host:
+            continue
+        if all(routed.interface in dead_ends for routed in lookups.values()):
+            blocked[name] = lookups
+        else:
+            reaches_a_peer = True
+
+    for name, lookups in blocked.items():
+        for packet, routed in lookups.items():
+            culprit = _find_culprit(packet, routed, facts)
+            if culprit or routed.interface:
                 symptom = f"WireGuard's packets for {name} at {packet.destination} {_describe_result(routed)}"
                 yield _blame(TUNNEL_MISROUTED, symptom, packet, culprit)
+
     has_uplink = any(route.is_default_like and route.kind == "unicast" and not route.is_own for route in facts.routes)
-    if blocked and len(blocked) == len(remote) and not has_uplink:
+    if blocked and not reaches_a_peer and not has_uplink:
         yield NO_DEFAULT_ROUTE.problem("this host has no route to the internet")
 
 
@@ -237,16 +262,25 @@ def _blame(kind: ProblemKind, symptom: str, packet: Packet, culprit: _Culprit | 
         return kind.problem(symptom, "unknown", ip=ip)
     rule = culprit.rule
     route = culprit.route
+
     # Blame the rule if it refuses the packet, or diverts it to a default route. Otherwise blame the route.
     if route is None or (route.is_default_like and not culprit.is_main_rule):
-        sender = f"from {rule.source} " if rule.source and not rule.is_inverted else ""
-        to = f"to {rule.destination} " if rule.destination and not rule.is_inverted else ""
-        command = f"{ip} rule delete priority {rule.priority} {sender}{to}{_action(rule)}"
+        command = f"{ip} rule delete priority {rule.priority} {_address_selectors(rule)}{_action(rule)}"
         return kind.problem(f"{symptom}, because of {_describe(rule)}", command=command)
+
     words = str(route.prefix) if route.kind == "unicast" else f"{route.kind} {route.prefix}"
     table = "" if route.table == MAIN_TABLE else f" in table {route.table}, to which routing rule {rule.priority} leads"
     message = f"{symptom}, because of another program's route {words}{table}"
     return kind.problem(message, command=f"{ip} route delete {words} table {route.table} metric {route.metric}")
+
+
+def _address_selectors(rule: ForeignRule) -> str:
+    """The rule's `from` and `to` in the syntax of `ip rule`, each followed by a space."""
+    if rule.is_inverted:
+        return ""
+    source = f"from {rule.source} " if rule.source else ""
+    destination = f"to {rule.destination} " if rule.destination else ""
+    return source + destination
 
 
 def _describe(rule: ForeignRule) -> str:

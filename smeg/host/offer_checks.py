@@ -41,16 +41,20 @@ def _results(layout: Layout, mesh: MeshOnHost, problems: SetupProblems) -> Itera
     for network in layout.settings.routes.behind - {DEFAULT_ROUTE}:  # The IPv6 subnets behind this subnet router.
         lacks_nat = problems.nat is not None and network in layout.own_subnets  # Only `smeg-cli share` needs NAT.
         yield network, (problems.nat if lacks_nat else problems.ipv6)
+
     published = {share.network for share in mesh.local_subnets}  # What the members already know of.
     for share in layout.settings.shared.ipv4:
         if problems.ipv4 is not None or share.network in published:
             yield mapped(share.network), problems.ipv4  # Offers name IPv4 subnets as IPv4-mapped prefixes.
+
     for service in mesh.service_addresses:  # It leads to this host itself, so it needs no forwarding.
         yield mapped(service.network), problems.nat or problems.address
+
     if layout.is_exit:
         # IPv6 is optional. A host with a kill switch has a default route for it, through the exit node that it uses.
         has_ipv6 = layout.has_kill_switch or any(6 in link.default_routes for link in layout.facts.links)
-        problem = problems.ipv4 or (problems.ipv6 if has_ipv6 else None) or problems.dns
+        ipv6_problem = problems.ipv6 if has_ipv6 else None
+        problem = problems.ipv4 or ipv6_problem or problems.dns
         is_ready = mesh.address is not None and mesh.answers_dns
         if problem is not None or is_ready:
             yield DEFAULT_ROUTE, problem

@@ -55,6 +55,7 @@ def desired_state(view: View, choose: ChooseEndpoints) -> InterfaceState | None:
     addresses: dict[NodeKey, list[IPv6Network]] = {}
     for member in _resolve_claims(view, hops.to, claim=attrgetter("address")):
         addresses.setdefault(hops.to[member.key], []).append(host_prefix(member.address))
+
     underlay = sorted_ipv6_ints(endpoint for member in neighbours for endpoint in member.record.wireguard)
     tables, routed = routes_of(view, hops, {member.key for member in neighbours}, underlay)
     peers = member_peers(view, hops, neighbours, (addresses, routed), choose)
@@ -76,7 +77,8 @@ def member_peers(
         if key in view.ipv4_addresses and _gets_ipv4_directly(view, hops, key):
             allowed.append(view.ipv4_addresses[key])
         endpoint = choose_path(key, view, hops, candidate).endpoint
-        peers[wireguard] = WgPeer(wireguard, tuple(sorted(allowed)), endpoint, 0 if key in hops.relayed else keepalive)
+        peer_keepalive = 0 if key in hops.relayed else keepalive
+        peers[wireguard] = WgPeer(wireguard, tuple(sorted(allowed)), endpoint, peer_keepalive)
     return peers
 
 
@@ -89,9 +91,11 @@ def with_other_peers(view: View, hops: Hops, peers: TrackedMap[bytes, WgPeer], t
     """The interface with these peers, plus devices, the keys of reachability tests, and members' rotated keys."""
     own = view.members[view.own]
     hole_punched = view.direct_candidates
-    peers = peers.change(former_peers(view.mesh, view.members, view.rekeyed - {own.key}, hole_punched, hops, peers))
+    with_former_keys = former_peers(view.mesh, view.members, view.rekeyed - {own.key}, hole_punched, hops, peers)
+    peers = peers.change(with_former_keys)
     # During a key rotation, packets from each of this node's addresses leave through the interface with that address.
     rotation_routes = {overlay_prefix(view.mesh)} if own.key in view.rekeyed else set()
+
     # These may only handshake: the keys of reachability tests, and devices for which this node is only the standby.
     without_prefixes = (*view.dial_back_keys, *view.standby_keys)
     wanted = (*(device.wireguard for device in view.static_clients), *without_prefixes)
@@ -100,6 +104,7 @@ def with_other_peers(view: View, hops: Hops, peers: TrackedMap[bytes, WgPeer], t
     if view.blocked and hops.default is not None:  # That tunnel allows the whole overlay.
         blocked = (each for each in view.blocked - _reserved_addresses(view) if not _is_member_address(each, view))
         others[_BLACKHOLE_KEY] = WgPeer(_BLACKHOLE_KEY, tuple(sorted(blocked)))
+
     return InterfaceState(
         public_key=own.certified.wireguard,
         listen_port=view.listen_port,
@@ -166,7 +171,9 @@ def routes_of(
     tables: Tables = {Table.MAIN: {overlay}, Table.UNMARKED: set(), Table.OWN: set()}
     for route, _, is_own in live:
         if not route.prefix.subnet_of(overlay):
-            tables[Table.OWN if is_own else table_for(route, underlay)].add(route.prefix)
+            table = Table.OWN if is_own else table_for(route, underlay)
+            tables[table].add(route.prefix)
+
     routed: dict[NodeKey, list[IPv6Network]] = {}
     for hop, prefix in _allowed_ips(view, hops, live):
         if hop in neighbours:
@@ -179,20 +186,26 @@ def _allowed_ips(view: View, hops: Hops, live: Sequence[_LiveRoute]) -> Iterator
     overlay = overlay_prefix(view.mesh)
     if hops.default is not None:
         yield hops.default, overlay
+
     device_addresses = set(view.device_ipv4.values())
     for route in view.ipv4:  # The routes to IPv4 networks get allowed IPs here, but no kernel routes.
         if _gets_ipv4_directly(view, hops, route.via) and route.prefix not in device_addresses:
             yield route.via, route.prefix
+
     claimed = _reserved_addresses(view) if live else set()
     for route, hop, _ in live:
         prefix = route.prefix
         is_in_overlay = route.prefix.subnet_of(overlay)
         is_device = is_in_overlay and prefix.prefixlen == IPV6LENGTH and not _is_member_address(prefix, view)
-        if prefix not in claimed and (is_device or not is_in_overlay):  # Within the overlay, only devices have routes.
-            claimed.add(prefix)
-            yield hop, prefix
-            if is_device and _gets_ipv4_directly(view, hops, route.via):
-                yield from ((hop, address) for address in _ipv4_of_device(view, prefix))
+        if is_in_overlay and not is_device:  # Within the overlay, only devices have routes.
+            continue
+        if prefix in claimed:
+            continue
+        claimed.add(prefix)
+        yield hop, prefix
+        if is_device and _gets_ipv4_directly(view, hops, route.via):
+            for address in _ipv4_of_device(view, prefix):
+                yield hop, address
 
 
 def _live_routes(view: View, hops: Hops, neighbours: Container[NodeKey]) -> Iterator[_LiveRoute]:
@@ -216,10 +229,13 @@ def aggregate(prefixes: set[IPv6Network]) -> set[IPv6Network]:
             by_length.setdefault(prefix.prefixlen, set()).add(int(prefix.network_address))
     if not by_length:
         return prefixes
+
     result = set(prefixes)
     for length in range(max(by_length), OVERLAY_BITS, -1):
-        half = 1 << (IPV6LENGTH - length)
-        parents = {low for low in by_length.get(length, ()) if not low & half and low | half in by_length[length]}
+        half = 1 << (IPV6LENGTH - length)  # The bit in which two siblings differ.
+        starts = by_length.get(length, set())
+        lower_halves = (start for start in starts if not start & half)
+        parents = {low for low in lower_halves if low | half in starts}
         for low in parents:
             result -= {prefix_of(low, length), prefix_of(low | half, length)}
             result.add(prefix_of(low, length - 1))

@@ -29,6 +29,8 @@ JITTER_SECONDS = 2
 
 
 class DeviceTunnels:
+    """Turns WireGuard's counters into `DevicesSeen`: the last handshakes, and which devices have switched to here."""
+
     def __init__(self, mesh: str, interface: Interface, wall: Callable[[], int]) -> None:
         self._interface = interface
         self._unix_time = wall
@@ -81,7 +83,8 @@ class DeviceTunnels:
         unix_time = self._unix_time()
         known = self._last_report.handshakes
         times = {}
-        for key in (device.wireguard for device in self._served.clients):  # The message calls the devices `clients`.
+        for device in self._served.clients:  # The message calls the devices `clients`.
+            key = device.wireguard
             age = stats[key].age if key in stats else None
             if age is not None and abs(unix_time - age - known.get(key, 0)) > JITTER_SECONDS:
                 times[key] = round(unix_time - age)

@@ -35,6 +35,8 @@ RETRY_AFTER_TEST = 0.7
 
 
 class Diagnoser:
+    """Connects the initiator and the responder of handshake tests to the sockets and counters of an interface."""
+
     def __init__(
         self,
         interface: Interface,
@@ -66,11 +68,13 @@ class Diagnoser:
         self.initiator.set_troubled(self._troubled(polled), now)
         outgoing = list(self._handle_steps(stats, now))
         self._port.await_initiations(self._responder.poll_awaited_indexes(now))
+
         due = self.initiator.take_due(in_use, now)
         for test in due.handshakes:
             self._send_handshake(test, stats, now)
         for test in due.ended:
             self._conclude(test, now)
+
         mesh = self._planner.view.mesh
         return [m.SendTestStep(mesh, member, steps.pack(step)) for member, step in (*outgoing, *due.steps)]
 
@@ -101,15 +105,19 @@ class Diagnoser:
             member = self._planner.view.members.get(key)
             if member is None:
                 continue
+
             if isinstance(step, steps.Announcement):
-                if (ack := self._responder.begin(member, step, stats, now)) is not None:
+                ack = self._responder.begin(member, step, stats, now)
+                if ack is not None:
                     yield key, ack
             elif isinstance(step, steps.ReportRequest):
                 arrived = self._port.arrived_initiations if self._port.is_usable else None
-                if (report := self._responder.finish(member, step, stats, arrived, now)) is not None:
-                    if report.has_reset_peer:
-                        self._interface.reset_peers([member.certified.wireguard])
-                    yield key, report
+                report = self._responder.finish(member, step, stats, arrived, now)
+                if report is None:
+                    continue
+                if report.has_reset_peer:
+                    self._interface.reset_peers([member.certified.wireguard])
+                yield key, report
             else:
                 self.initiator.receive_step(key, step, now)
 
@@ -121,6 +129,7 @@ class Diagnoser:
             packet = initiation(self._interface.private_key, wireguard, self._wall() + 1, test.entropy)
         except RemoteError:  # The member's key is invalid. `was_sent` stays False.
             return
+
         current_endpoint = stats[wireguard].endpoint if wireguard in stats else None
         test.is_relayed = test.member in planner.relayed and self.initiator.is_stuck(test.member)
         if not test.is_relayed:
@@ -139,5 +148,7 @@ class Diagnoser:
             test.was_sent, test.was_answered, test.is_relayed, is_stuck, udp_works_elsewhere, self._wall()
         )
         self.initiator.conclude(key, diagnose(observation, test.report))
-        if test.was_answered or (test.report is not None and test.report.has_reset_peer):
+
+        was_reset_by_responder = test.report is not None and test.report.has_reset_peer
+        if test.was_answered or was_reset_by_responder:
             self._searches.retry_by([self._wireguard_key(key)], now + RETRY_AFTER_TEST)

@@ -44,7 +44,8 @@ class FormerRelays:
         corrections = {}
         for key, (relay, _) in self._relays.items():
             wanted = planned[key].endpoint if key in planned else None
-            if key in stats and stats[key].endpoint == relay and wanted is not None and wanted != relay:
+            sends_to_former_relay = key in stats and stats[key].endpoint == relay
+            if sends_to_former_relay and wanted is not None and wanted != relay:
                 corrections[key] = wanted
         self._relays = {key: (relay, until) for key, (relay, until) in self._relays.items() if now < until}
         return corrections
@@ -56,6 +57,7 @@ def drifted_to_relay(view: View, relayed: Iterable[NodeKey], stats: Stats, plann
     members = view.members
     if members.is_peer(view.own):
         return {}
+
     relayed_keys = {members[key].certified.wireguard for key in relayed if key in members}
     moved = {}
     for key, tunnel in stats.items():
@@ -68,8 +70,14 @@ def drifted_to_relay(view: View, relayed: Iterable[NodeKey], stats: Stats, plann
             moved[key] = current, peer.endpoint
     if not moved:
         return {}
+
     owners = {at: member.certified.wireguard for member in members.table.values() for at in member.direct_endpoints}
-    return {key: wanted for key, (current, wanted) in moved.items() if current in owners and owners[current] != key}
+    corrections = {}
+    for key, (current, wanted) in moved.items():
+        is_at_other_member = current in owners and owners[current] != key
+        if is_at_other_member:
+            corrections[key] = wanted
+    return corrections
 
 
 def former_keys_at_stale_relays(view: View, stats: Stats, planned: Planned) -> Corrections:
@@ -120,6 +128,7 @@ def stuck_on_closed_tcp(view: View, closed: Mapping[NodeKey, int], stats: Stats,
             continue
         tunnel = stats.get(member.certified.wireguard)
         peer = planned.get(member.certified.wireguard)
-        if tunnel and tunnel.endpoint == Endpoint(LOCALHOST, port) and peer and peer.endpoint:
+        sends_to_closed_port = tunnel is not None and tunnel.endpoint == Endpoint(LOCALHOST, port)
+        if sends_to_closed_port and peer and peer.endpoint:
             corrections[member.certified.wireguard] = peer.endpoint
     return corrections

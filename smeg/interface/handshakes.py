@@ -38,7 +38,9 @@ pruned: each end adds the other when it learns that it is alive, so the first en
 
 
 class HandshakeStarter:
-    """Peers are identified by their WireGuard keys. `margin` gives the seconds added to timeouts on slow links."""
+    """Queues the keepalives and restarts that start handshakes, and carries them out in batches.
+
+    Peers are identified by their WireGuard keys. `margin` gives the seconds added to timeouts on slow links."""
 
     def __init__(
         self, interface: Interface, planner: InterfacePlanner, searches: EndpointSearches, margin: TimeoutMargin[bytes]
@@ -80,10 +82,12 @@ class HandshakeStarter:
         tunnels = {member: key for member, key in changed.items() if key in peers and key in self._interface.planned}
         if not tunnels:
             return False
+
         stats = self._interface.read_stats()
         after = {member: planner.relayed[member] for member in tunnels if member in planner.relayed}
         for key in sessions_unknown_to_relays(planner.view.members, before, after, stats):
             self._move_to_relay(key, stats.get(key))
+
         for member, key in tunnels.items():
             if member not in after:
                 self._move_off_relay(key, stats.get(key), before[member], now)
@@ -137,6 +141,7 @@ class HandshakeStarter:
                 margin = self._margin.through_peers(key) if key in relayed else self._margin.of(key)
                 is_soon = key in self._moved or key in self._returned
                 self._restarts[key] = now + (WAIT_AFTER_MOVE if is_soon else wait) + margin
+
         self.schedule_keepalives(sorted(self._keepalive_after_plan), now)
         self._keepalive_after_plan.clear()
         self._moved.clear()
@@ -148,6 +153,7 @@ class HandshakeStarter:
         soonest = min((*self._keepalives.values(), *self._restarts.values()), default=None)
         if soonest is None or not schedule.is_due(max(soonest, self._next_batch_at)):
             return []
+
         keepalives = _pop_due(self._keepalives, schedule.now, BATCH)
         restarts = _pop_due(self._restarts, schedule.now, BATCH - len(keepalives))
         if len(keepalives) + len(restarts) == BATCH:
@@ -161,8 +167,12 @@ class HandshakeStarter:
         stats = interface.read_stats() if may_have_roamed or restarts else {}
         # If WireGuard is given the endpoint that it already uses, it chooses its source address again. Otherwise
         # wireguard-go would use an address that the host has lost for another 15 s.
-        endpoints = {key: stats[key].endpoint if may_have_roamed and key in stats else None for key in keepalives}
-        interface.send_keepalives({key: at for key, at in endpoints.items() if interface.can_dial(key)})
+        endpoints: dict[bytes, Endpoint | None] = {}
+        for key in filter(interface.can_dial, keepalives):
+            sets_endpoint = may_have_roamed and key in stats
+            endpoints[key] = stats[key].endpoint if sets_endpoint else None
+        interface.send_keepalives(endpoints)
+
         without_handshake = [key for key in restarts if key in stats and stats[key].age is None]
         failed = {key: interface.planned[key].endpoint for key in without_handshake if interface.can_dial(key)}
         interface.send_keepalives(failed, restart=True)
@@ -189,5 +199,9 @@ def sessions_unknown_to_relays(
         # A relay that was itself relayed until now still has the former relay's endpoint.
         return relay not in before and endpoint_of(key) == endpoint_of(relay)
 
-    moved = ((key, relay) for key, relay in after.items() if relay != before.get(key) and key in members)
-    return [members[key].certified.wireguard for key, relay in moved if not has_moved_first(key, relay)]
+    unknown = []
+    for key, relay in after.items():
+        has_new_relay = relay != before.get(key)
+        if has_new_relay and key in members and not has_moved_first(key, relay):
+            unknown.append(members[key].certified.wireguard)
+    return unknown

@@ -42,6 +42,8 @@ TEMPORARY_KEEPALIVE = 25
 
 
 class Interface:
+    """One WireGuard interface: its backend, a cache of its state, and the last plan that was applied to it."""
+
     def __init__(self, spec: InterfaceSpec, open_backend: OpenBackend, ports: tuple[int, ...]) -> None:
         """`ports`: the UDP ports to try in turn."""
         self._spec = spec
@@ -134,9 +136,7 @@ class Interface:
         try:
             model = self._cached if self._cached is not None else InterfaceModel(self.backend.read())
             keys = self._peers_to_compare(model, wanted)
-            configured = {key: peer.endpoint for key in keys if (peer := self.planned.get(key)) and peer.endpoint}
-            kept = filter(None, map(wanted.peers.get, self._endpoints_to_keep))
-            configured |= {peer.public_key: peer.endpoint for peer in kept if peer.endpoint}
+            configured = self._configured_endpoints(keys, wanted)
             removals = tuple(RemovePeer(key) for key in sorted(self._to_reset) if key in model.peers)
             model.apply(removals)
             operations = compute_operations(model, wanted, configured, keys)
@@ -148,6 +148,7 @@ class Interface:
                 with suppress(LocalError):
                     self.close()
             raise
+
         self._to_reset.clear()
         self._endpoints_to_keep.clear()
         model.apply(operations)
@@ -157,6 +158,19 @@ class Interface:
         self._is_as_planned = True
         self.operation_counts.update(KINDS[type(operation)] for operation in operations)
         return operations, added
+
+    def _configured_endpoints(self, keys: Iterable[bytes], wanted: InterfaceState) -> dict[bytes, Endpoint]:
+        """The endpoints that count as set already. `compute_operations` lets a peer that has roamed from one stay."""
+        configured: dict[bytes, Endpoint] = {}
+        for key in keys:
+            peer = self.planned.get(key)
+            if peer and peer.endpoint:
+                configured[key] = peer.endpoint
+        for key in self._endpoints_to_keep:
+            peer = wanted.peers.get(key)
+            if peer and peer.endpoint:
+                configured[peer.public_key] = peer.endpoint
+        return configured
 
     def _peers_to_compare(self, model: InterfaceModel, wanted: InterfaceState) -> set[bytes]:
         if self._cached is not None and self._is_as_planned:

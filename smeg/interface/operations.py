@@ -59,15 +59,22 @@ def compute_operations(
     """
     link = present.without_peers()
     settings = [SetInterface(wanted.listen_port, wanted.mtu)] if _interface_differs(link, wanted) else []
-    routes = [(table, set(link.routes_in(table)), set(wanted.routes_in(table))) for table in Table]
-    added = [AddRoute(prefix, table) for table, before, after in routes for prefix in sorted(after - before)]
-    removed = [RemoveRoute(prefix, table) for table, before, after in routes for prefix in sorted(before - after)]
+
+    added: list[AddRoute] = []
+    removed: list[RemoveRoute] = []
+    for table in Table:
+        before = set(link.routes_in(table))
+        after = set(wanted.routes_in(table))
+        added += [AddRoute(prefix, table) for prefix in sorted(after - before)]
+        removed += [RemoveRoute(prefix, table) for prefix in sorted(before - after)]
+
     keys = sorted({*present.peers, *wanted.peers} if only is None else only)
     operations: list[Operation] = [RemovePeer(key) for key in keys if key in present.peers and key not in wanted.peers]
     operations += _peer_changes(present, wanted, configured, [key for key in keys if key in wanted.peers])
     # The kernel identifies an address without its prefix length, so the old one has to be removed first.
     operations += [RemoveAddress(address) for address in sorted(set(link.addresses) - set(wanted.addresses))]
     operations += [AddAddress(address) for address in sorted(set(wanted.addresses) - set(link.addresses))]
+
     if not added:  # Remove the old routes first, because they would shadow those of another interface.
         return (*settings, *removed, *operations)
     return (*settings, *operations, *added, *removed)
@@ -88,8 +95,9 @@ def _check_owners(present: InterfaceModel, wanted: InterfaceState, changes: Mapp
     for key in changes:
         for prefix in wanted.peers[key].allowed_ips:
             owner = present.owner(prefix)
-            stays = owner is not None and owner in wanted.peers and owner not in changes
-            if new_owners.setdefault(prefix, key) != key or stays:
+            stays_with_owner = owner is not None and owner in wanted.peers and owner not in changes
+            first_claimant = new_owners.setdefault(prefix, key)
+            if first_claimant != key or stays_with_owner:
                 raise LocalError("plan-conflict", f"{prefix} is planned for two WireGuard peers at once")
 
 
@@ -107,20 +115,30 @@ def _interface_differs(present: InterfaceState, wanted: InterfaceState) -> bool:
 def _peer_changes(
     present: InterfaceModel, wanted: InterfaceState, configured: Mapping[bytes, Endpoint], keys: Iterable[bytes]
 ) -> list[SetPeer]:
-    compared = ((key, _peer_change(present.peers.get(key), wanted.peers[key], configured.get(key))) for key in keys)
-    changes = {key: change for key, change in compared if change is not None}
+    changes: dict[bytes, SetPeer] = {}
+    for key in keys:
+        change = _peer_change(present.peers.get(key), wanted.peers[key], configured.get(key))
+        if change is not None:
+            changes[key] = change
     _check_owners(present, wanted, changes)
     return _releases_first(changes, present)
 
 
 def _releases_first(changes: Mapping[bytes, SetPeer], present: InterfaceModel) -> list[SetPeer]:
     """Order the changes so that a peer gives up a prefix before another one gets it."""
-    owners = ((key, present.owner(prefix)) for key, change in changes.items() for prefix in change.peer.allowed_ips)
-    losing = {owner for key, owner in owners if owner != key}
+    losing: set[bytes] = set()
+    for key, change in changes.items():
+        for prefix in change.peer.allowed_ips:
+            owner = present.owner(prefix)
+            if owner is not None and owner != key:
+                losing.add(owner)
+
     releases = []
     remaining = dict(changes)
-    for key in (key for key in changes if key in losing):
-        peer = changes[key].peer
+    for key, change in changes.items():
+        if key not in losing:
+            continue
+        peer = change.peer
         kept = tuple(prefix for prefix in peer.allowed_ips if present.owner(prefix) == key)
         if kept == peer.allowed_ips:
             releases.append(remaining.pop(key))
@@ -136,7 +154,8 @@ def _peer_change(present: WgPeer | None, wanted: WgPeer, configured: Endpoint | 
         return SetPeer(with_sorted_prefixes(wanted))
     roamed = wanted.endpoint == configured and present.endpoint is not None
     endpoint = None if roamed or wanted.endpoint == present.endpoint else wanted.endpoint
-    same = present.allowed_ips == wanted.allowed_ips or set(present.allowed_ips) == set(wanted.allowed_ips)
-    if same and (present.keepalive, present.preshared) == (wanted.keepalive, wanted.preshared) and endpoint is None:
+    same_prefixes = present.allowed_ips == wanted.allowed_ips or set(present.allowed_ips) == set(wanted.allowed_ips)
+    same_settings = present.keepalive == wanted.keepalive and present.preshared == wanted.preshared
+    if same_prefixes and same_settings and endpoint is None:
         return None
     return SetPeer(replace(with_sorted_prefixes(wanted), endpoint=endpoint))

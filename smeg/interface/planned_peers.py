@@ -35,6 +35,8 @@ _ANY_PEER = None  # As a dependency: a change of any peer may affect the client.
 
 
 class PlannedPeers:
+    """Caches the WireGuard peers and next hops of the last plan, so that the next plan computes only what differs."""
+
     def __init__(self) -> None:
         self._clear()
 
@@ -61,17 +63,20 @@ class PlannedPeers:
             return None
         if view.members.has_key_collisions or view.paths.needs_full_plan:
             return self._plan_without_cache(view, choose)
+
         affected = self._affected(view, moved)
         if affected is None:
             self._clear()
             affected = set(view.members.table)
         if view.members.decrypting_relays and any(map(view.paths.relays.relays_decrypt, affected)):
             return self._plan_without_cache(view, choose)
+
         self._view = view
         old_wireguard_keys = self._update_hops(view, affected)
         tables, routed_prefixes = routes_of(view, self.hops, self._neighbours, self._underlay_addresses)
         affected |= changed_keys(self._routed_prefixes, routed_prefixes)
         self._routed_prefixes = routed_prefixes
+
         neighbours = [self._neighbours[key] for key in sorted(affected) if key in self._neighbours]
         addresses = {each.key: [host_prefix(each.address)] for each in neighbours if each.key in self._next_hops}
         wg_peers = member_peers(view, self.hops, neighbours, (addresses, routed_prefixes), choose)
@@ -90,6 +95,7 @@ class PlannedPeers:
         last = self._view
         if last is None or last.keepalive != view.keepalive or last.paths.own_relays != view.paths.own_relays:
             return None
+
         changed = view.members.changed_since(last.members).union(
             moved,
             last.pruned ^ view.pruned,
@@ -101,13 +107,16 @@ class PlannedPeers:
             changed_keys(last.roamed_relays, view.roamed_relays),  # Relays that WireGuard found at a new endpoint.
         )
         changed.update([key for key, hop in view.agreed_hops.items() if hop in changed])
+
         peers = [key for key in changed if view.members.is_peer(key) or last.members.is_peer(key)]
         own_relays = view.paths.own_relays
-        if view.own in changed or (own_relays is not None and own_relays.relay in changed):
+        has_own_relay_changed = own_relays is not None and own_relays.relay in changed
+        if view.own in changed or has_own_relay_changed:
             return None
         if any(key in view.members.decrypting_relays and view.members.is_peer(key) for key in peers):
             # Any client may use this peer as its relay, and then its packets are decrypted.
             return None
+
         # Any changed peer may displace this node as a standby relay, so this node's own clients are affected, too.
         clients = self._dependencies.clients_of([*peers, view.own, _ANY_PEER] if peers else ())
         return changed | clients | changed_keys(last.ipv4_addresses, view.ipv4_addresses)
@@ -154,7 +163,9 @@ def _deciding_peers(view: View, key: NodeKey, has_next_hop: bool) -> tuple[NodeK
     if relays is None:
         return (_ANY_PEER,)
     uses_first_choice = client.record.via[:1] == (relays.relay,)  # `via` begins with the client's published relay.
-    return (*relays.all(), _ANY_PEER) if has_next_hop and not uses_first_choice else tuple(relays.all())
+    if has_next_hop and not uses_first_choice:
+        return (*relays.all(), _ANY_PEER)
+    return tuple(relays.all())
 
 
 class _Dependencies:

@@ -46,24 +46,34 @@ def ipv6_route_mtus(
     overlay = overlay_prefix(view.mesh)
     # During a rotation of this node's key, its own packets find the mesh in another table.
     mesh_tables = (Table.MAIN, Table.OWN) if overlay in state.own_routes else (Table.MAIN,)
-    mtus = {
-        (table, route.prefix): path_mtus[route.via]
-        for route in (*view.member_routes(path_mtus), *view.routes, *view.own_routes, *devices)
-        if route.via in path_mtus and route.prefix.subnet_of(overlay)
-        for table in mesh_tables
-    }
+    mtus: dict[tuple[Table, IPv6Network], int] = {}
+    for route in (*view.member_routes(path_mtus), *view.routes, *view.own_routes, *devices):
+        if route.via in path_mtus and route.prefix.subnet_of(overlay):
+            for table in mesh_tables:
+                mtus[table, route.prefix] = path_mtus[route.via]
+
     # The routes to prefixes outside the overlay.
     in_kernel = {(table, prefix) for table in Table for prefix in state.routes_in(table)}
     for routes, tables in ((view.routes, (Table.MAIN, Table.UNMARKED)), (view.own_routes, (Table.OWN,))):
         for route in routes:
             if route.via not in path_mtus or route.prefix.subnet_of(overlay):
                 continue
-            # The kernel may have a larger prefix in place of this one: see `desired_state.aggregate`.
-            candidates = ((table, prefix) for prefix in _with_supernets(route.prefix) for table in tables)
-            covering = next((candidate for candidate in candidates if candidate in in_kernel), None)
+            covering = _covering_route(route.prefix, tables, in_kernel)
             if covering is not None:
-                mtus[covering] = min(path_mtus[route.via], mtus.get(covering, path_mtus[route.via]))
+                mtu = path_mtus[route.via]
+                mtus[covering] = min(mtu, mtus.get(covering, mtu))
     return mtus
+
+
+def _covering_route(
+    prefix: IPv6Network, tables: tuple[Table, ...], in_kernel: set[tuple[Table, IPv6Network]]
+) -> tuple[Table, IPv6Network] | None:
+    """The longest kernel route that contains `prefix`. It may be a larger prefix: see `desired_state.aggregate`."""
+    for candidate in _with_supernets(prefix):
+        for table in tables:
+            if (table, candidate) in in_kernel:
+                return table, candidate
+    return None
 
 
 def _with_supernets(prefix: IPv6Network) -> Iterable[IPv6Network]:

@@ -41,7 +41,9 @@ class SignedVersion(Struct, frozen=True):
 
 
 class SettingSigner:
-    """The methods that sign raise `LocalError` if this node is not an admin. `wall` returns Unix seconds."""
+    """Numbers and signs this admin's versions of settings.
+
+    The methods that sign raise `LocalError` if this node is not an admin. `wall` returns Unix seconds."""
 
     def __init__(self, mesh: str, authority: Authority, directory: MemberDirectory, wall: Callable[[], int]) -> None:
         self._mesh = mesh
@@ -73,7 +75,8 @@ class SettingSigner:
             superseded = join_vector([*confirms.seen.items(), confirms.id])  # `seen` is its version vector.
         else:
             admin, _ = self._authority.admin()
-            unreplicated = [(admin.document.hash, last)] if (last := self._last.get(state.name)) else []
+            last = self._last.get(state.name)
+            unreplicated = [(admin.document.hash, last)] if last else []
             superseded = join_vector([*vector_of(state.versions).items(), *unreplicated])
         return self._sign(state.name, number, value(number), _causal_context(state, superseded), trial_begins)
 
@@ -125,8 +128,9 @@ class SettingSigner:
             if replaced is None:
                 return _Harm.NONE, 0
             harm = _harm_of_overwriting(state, replaced, is_permanent, copy_of)
-            # Of two superseded changes, the older one is overwritten.
-            return harm, replaced.number if harm is _Harm.LOSES_SUPERSEDED_CHANGE else 0
+            if harm is _Harm.LOSES_SUPERSEDED_CHANGE:
+                return harm, replaced.number  # Of two superseded changes, the older one is overwritten.
+            return harm, 0
 
         return min(first, first + 1, key=cost)
 
@@ -140,21 +144,27 @@ def _harm_of_overwriting(
     state: MergedState, replaced: Version, is_permanent: bool, copy_of: SettingChange | None
 ) -> _Harm:
     """`is_permanent`: the new version is neither a trial nor a copy. `copy_of`: the change that it copies."""
-    if (change := replaced.change) is None:
+    change = replaced.change
+    if change is None:
         return _Harm.NONE
-    is_concurrent = any(each.change.id == change.id for each in (*state.concurrent, *state.without_trials().concurrent))
+
+    concurrent = (*state.concurrent, *state.without_trials().concurrent)
+    is_concurrent = any(each.change.id == change.id for each in concurrent)
     is_being_copied = copy_of is not None and copy_of.id == change.id
     also_held_by = {each.setting.by for each in state.versions if each is not replaced and each.change_id == change.id}
+
     if also_held_by:
         # Each admin keeps its own concurrent change, because other admins may overwrite their copies of it.
         is_authors_last_version = replaced.setting.by == change.by and change.by not in also_held_by
         stays_needed = is_concurrent and not (is_permanent or is_being_copied)
         return _Harm.MAY_LOSE_CHANGE if is_authors_last_version and stays_needed else _Harm.NONE
+
     if is_being_copied:
         # A long value is split into several documents. While these arrive, neither version is complete.
         return _Harm.MAY_LOSE_CHANGE if len(replaced.setting.value) > PART_BYTES else _Harm.NONE
     if is_concurrent:
         return _Harm.LOSES_CHANGE
+
     # A superseded change takes effect again if the later ones are rolled back.
     was_trial = summary(replaced.setting).until != 0  # Only a trial has a deadline.
     return _Harm.NONE if is_permanent or was_trial else _Harm.LOSES_SUPERSEDED_CHANGE

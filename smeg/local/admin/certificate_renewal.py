@@ -70,6 +70,8 @@ def _has_wanted_keys(certificate: NodeCertificate, member: Member, request: KeyR
 
 
 class CertificateRenewer(Behaviour):
+    """Signs the certificates that are due, and offers each in this node's annex until its member has adopted it."""
+
     def __init__(self, context: MeshContext) -> None:
         self._context = context
         self._directory = context.directory
@@ -134,11 +136,13 @@ class CertificateRenewer(Behaviour):
         # Before the members are known, the certificates that were resumed would be dropped.
         if self._grace_ends_at is None or not schedule.is_due(self._check_at):
             return []
+
         if self._authority.is_admin():
             self._sign_due(schedule.now, self._grace_ends_at)
         else:
             self._pending = {}
             self._check_at = schedule.now + MAX_INTERVAL
+
         offered = [certificate.document.raw for certificate in self._pending.values()]
         self._context.publisher.annexes.set(LABEL, pack(PayloadKind.DOCUMENTS, offered) if offered else b"")
         return []
@@ -151,10 +155,12 @@ class CertificateRenewer(Behaviour):
             for node, certificate in self._pending.items()
             if node in all_members and self._is_still_needed(all_members[node], certificate)
         }
+
         self._sign_for_new_keys(admin.grant.expires, all_members)
         renew_admins(self._context)
         if now >= grace_ends_at:
             self._renew_expiring(admin.grant.expires)
+
         self._check_at = now + self._interval(all_members.get(self._directory.own))
         if now < grace_ends_at:
             self._check_at = min(self._check_at, grace_ends_at)
@@ -170,7 +176,14 @@ class CertificateRenewer(Behaviour):
         admin that is up also renews those of all nodes that are not admins."""
         admin_nodes = self._directory.admin_nodes()
         first = self._directory.first_admin_up()
-        return lambda node: node == self._directory.own or (first == self._directory.own and node not in admin_nodes)
+        own = self._directory.own
+
+        def is_responsible_for(node: NodeKey) -> bool:
+            if node == own:
+                return True
+            return first == own and node not in admin_nodes
+
+        return is_responsible_for
 
     def newest_grant(self, member: Member) -> Grant:
         """The permissions that a member will have after adopting its pending certificate, if there is one."""
@@ -186,13 +199,17 @@ class CertificateRenewer(Behaviour):
     def members_with_old_permissions(self) -> list[Member]:
         """The other members whose permissions will change when they adopt the certificates that this node offers."""
         all_members = self._directory.all_members()
-        nodes = (node for node in self._pending if node in all_members and node != self._directory.own)
-        needing = (all_members[node] for node in nodes if self._is_still_needed(all_members[node], self._pending[node]))
-        return [
-            member
-            for member in needing
-            if member.certified.grant != replace(self.newest_grant(member), expires=member.certified.expires)
-        ]
+        outdated = []
+        for node, certificate in self._pending.items():
+            if node not in all_members or node == self._directory.own:
+                continue
+            member = all_members[node]
+            if not self._is_still_needed(member, certificate):
+                continue
+            offered = replace(self.newest_grant(member), expires=member.certified.expires)
+            if member.certified.grant != offered:
+                outdated.append(member)
+        return outdated
 
     def offer(self, member: Member, grant: Grant, is_required: bool = True) -> None:
         """Offer a member a certificate with other permissions. If the annex is full, this raises `LocalError`, or does
@@ -235,6 +252,7 @@ class CertificateRenewer(Behaviour):
         certified = member.certified
         wall = self._context.wall()
         current = self._parse(certified.raw_certificate)
+
         # The latest renewal wins, so the new date has to be later even within one second.
         last_renewed = max(renewed_at(current), renewed_at(self._pending.get(member.key, current)))
         renewal = Renewal(at=max(wall, last_renewed + 1))
@@ -242,16 +260,19 @@ class CertificateRenewer(Behaviour):
             # Evictions and token use counts still need the invitation, and the peer that admitted the node (`host`).
             renewal = replace(renewal, invite=certified.joined_with, host=certified.countersigner)
             renewal = replace(renewal, joined_as_guest=certified.joined_as_guest)
+
         wireguard = certified.wireguard
         proof = current.proof
         former = certified.former
-        if (request := self._key_request(member)) is not None:
+        request = self._key_request(member)
+        if request is not None:
             wireguard = request.wireguard
             proof = request.proof
             former = request.former(certified, wall)
         elif former is not None and former.until <= wall:
             former = None
         renewal = replace(renewal, former=former)
+
         node = certified.node
         curve = certified.curve
         document = certify_node(admin.document, secret, node, wireguard, curve, certified.serial, grant, proof, renewal)
@@ -284,7 +305,8 @@ class CertificateRenewer(Behaviour):
             pending = self._pending.get(node)
             request = self._key_request(member)
             is_new_request = pending is None and request is not None and is_responsible_for(node)
-            if is_new_request or (pending is not None and not _has_wanted_keys(pending, member, request)):
+            has_wrong_keys = pending is not None and not _has_wanted_keys(pending, member, request)
+            if is_new_request or has_wrong_keys:
                 grant = self.newest_grant(member)
                 self._try_offer(self._sign(member, replace(grant, expires=min(grant.expires, admin_expires))))
 
@@ -295,16 +317,17 @@ class CertificateRenewer(Behaviour):
         until = min(wall + CERTIFICATE_LIFETIME, admin_expires)
         halfway = (wall + until) / 2
         is_responsible_for = self._responsibility_test()
-        due = [
-            member
-            for member in self._directory.members.values()
-            if member.certified.expires < halfway
-            and member.key not in self._pending
-            and member.record.protocol >= Since.RENEWALS
-            and not self._directory.is_time_limited(member.certified)
-            and self._directory.is_up(member.key)
-            and is_responsible_for(member.key)
-        ]
+
+        due = []
+        for member in self._directory.members.values():
+            if member.certified.expires >= halfway or member.key in self._pending:
+                continue
+            if member.record.protocol < Since.RENEWALS or self._directory.is_time_limited(member.certified):
+                continue
+            if self._directory.is_up(member.key) and is_responsible_for(member.key):
+                due.append(member)
+
         for member in sorted(due, key=lambda member: member.certified.expires):
-            if not self._try_offer(self._sign(member, replace(member.certified.grant, expires=until))):
+            certificate = self._sign(member, replace(member.certified.grant, expires=until))
+            if not self._try_offer(certificate):
                 break

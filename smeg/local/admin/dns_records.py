@@ -53,12 +53,14 @@ class DnsRecordCommands:
     def add(self, arguments: commands.AddRecordRequest) -> Change[commands.ChangedName]:
         self._context.authority.require_admin()
         record = self._finder(arguments).address_record(self._parse_key(arguments["name"]), arguments["target"])
-        if record.is_external and record.is_exact and "." not in record.base:
+        is_exact_external = record.is_external and record.is_exact
+        if is_exact_external and "." not in record.base:
             raise LocalError("bad-argument", f"{record.key} is a top-level domain", "leave out the dot")
-        if record.is_external and record.is_exact and record.base in endpoint_names([self._directory.members]):
+        if is_exact_external and record.base in endpoint_names([self._directory.members]):
             message = f"{record.base} is the endpoint of a member, which must resolve without the mesh"
             raise LocalError("name-taken", message, "choose another name")
         self._check_can_add(record, arguments.get("replace", False))
+
         warnings = incomplete_name_warnings(self._context.facts, record, self._directory.mesh_name, self._zone)
         documents, response = self._write(record.key, record)
         response["warnings"] += warnings
@@ -79,6 +81,7 @@ class DnsRecordCommands:
             message = f"{self._full_name(service.name)} is already a service, and this would change it"
             raise LocalError("name-taken", message, "to change it, add --replace")
         self._check_can_add(service.record, arguments.get("replace", False))
+
         lost_services = service_addresses.lost_changes(
             settings.merged_names, settings.merged_state(service_addresses.SETTING).concurrent
         )
@@ -93,6 +96,7 @@ class DnsRecordCommands:
         if not response["changed"]:
             self._context.committer.raise_if_write_failed()  # An earlier command may have failed to save the grants.
             return Change(response=response)
+
         write, documents = self._sign_write(service.name, service.record)
         entry = signer.sign_service(service, write)
         # Publish the entry first. Otherwise a provider would briefly see the record without it, and stop serving.
@@ -110,6 +114,7 @@ class DnsRecordCommands:
         self._check_can_add(record, arguments.get("replace", False))
         members = self._directory.all_members()
         documents, response = self._write(record.key, record)
+
         for server in record.servers:
             text = server.text(lambda node: members[node].record.name)
             response["servers"].append(text)
@@ -178,14 +183,15 @@ class DnsRecordCommands:
         """A name in use may only be pinned to a member that has it."""
         key = record.key
         members = self._directory.all_members()
-        target = next((each for node, each in members.items() if node == record.target and key in names_of(each)), None)
-        if target is not None:
-            if target.is_temporary and any(each.name == key for _, each in self._context.facts.devices.values()):
+        target = next((each for node, each in members.items() if node == record.target), None)
+        if target is not None and key in names_of(target):
+            devices = self._context.facts.devices.values()
+            if target.is_temporary and any(device.name == key for _, device in devices):
                 message = f"{key} is the name of a device, and the record would give it to a temporary member"
-                raise LocalError(
-                    "name-taken", message, "a record cannot point at a device; rename or evict that member"
-                )
+                hint = "a record cannot point at a device; rename or evict that member"
+                raise LocalError("name-taken", message, hint)
             return
+
         # After `rename`, the node record with the new name may not be signed yet.
         if key == self._context.publisher.writer.wanted.name:
             raise LocalError("name-taken", f"{key} already resolves to the member {key}", "choose another name")
@@ -193,10 +199,14 @@ class DnsRecordCommands:
             if key in (node_id(node), *names_of(member)):
                 message = f"{key} already resolves to the member {member.record.name}"
                 raise LocalError("name-taken", message, "choose another name")
+
         # A device resolves both as DEVICE and as DEVICE.PEER.
         label, _, peer = key.partition(".")
         for serving, device in self._context.facts.devices.values():
-            if device.name == label and (key == label or peer in names_of(members[device.primary_peer or serving])):
+            if device.name != label:
+                continue
+            primary_peer = device.primary_peer or serving
+            if key == label or peer in names_of(members[primary_peer]):
                 raise LocalError("name-taken", f"{key} already resolves to a device", "choose another name")
 
     def _write(self, key: str, record: DnsRecord | None) -> tuple[tuple[bytes, ...], commands.ChangedName]:
@@ -227,7 +237,8 @@ class DnsRecordCommands:
         certificate, _ = self._context.authority.admin()
         admin = certificate.document.hash
         # Whatever the clocks say, a write is later than the write that it replaces.
-        at = min(max(signer.mesh_time(), writes[key].at + 1 if key in writes else 0), MAX_TIME)
+        earliest = writes[key].at + 1 if key in writes else 0
+        at = min(max(signer.mesh_time(), earliest), MAX_TIME)
         signed = signer.sign_change(
             self._directory.setting(SETTING),
             value=lambda number: _pack_within_limit({**writes, key: RecordWrite(key, record, (admin, number), at)}),
@@ -254,14 +265,22 @@ def members_denied_access(context: MeshContext, server: dns_records.DnsServer) -
     address = facts.sites.address_of(host) if isinstance(host, SubnetHost) else directory.all_members()[host].address
     if rules.text is None or address is None:
         return []
+
     access = rules.access(known_entities(facts))
     evaluator = Evaluator(access, asked=())  # A `side` is the source or destination of a connection.
     target = next(iter(evaluator.sides_at(ip_network(address), is_source=False)), None)
     if target is None:
         return []
+
     ports = read_service(f"{server.port}/udp"), read_service(f"{server.port}/tcp")
-    sources = ((each.name, evaluator.side(i)) for i, each in enumerate(access.entities) if each.kind is Kind.MEMBER)
-    return [name for name, each in sources if not all(evaluator.verdict(each, target, port).allowed for port in ports)]
+    denied = []
+    for index, entity in enumerate(access.entities):
+        if entity.kind is not Kind.MEMBER:
+            continue
+        source = evaluator.side(index)
+        if not all(evaluator.verdict(source, target, port).allowed for port in ports):
+            denied.append(entity.name)
+    return denied
 
 
 def _pack_within_limit(writes: Mapping[str, RecordWrite]) -> bytes:

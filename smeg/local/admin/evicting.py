@@ -49,12 +49,12 @@ def evict(context: MeshContext, arguments: EvictRequest) -> Change[Evicted]:
     """
     directory = context.directory
     name = arguments["node"]
-    reason = arguments.get("reason", "").encode()[:MAX_REASON_BYTES].decode("utf-8", "ignore")
-    reason = "".join(character if character.isprintable() else "?" for character in reason)
+    reason = _printable_reason(arguments.get("reason", ""))
     with_admitted = arguments.get("with_guests") is True
     node = find_node_or_device(context, name)
     if isinstance(node, FoundDevice):
         return evict_device(context, node.primary_peer, node.device, reason)
+
     target = _find_target(directory, name, node, may_be_gone=with_admitted)
     inventory = context.inventory
     targets = [target] if target is not None else []
@@ -62,14 +62,18 @@ def evict(context: MeshContext, arguments: EvictRequest) -> Change[Evicted]:
         targets += admitted_transitively(_all_nodes(inventory), node, directory.own)
 
     evictions = _plan_evictions(directory, targets)
-    documents = [raw for effects in evictions for raw in _sign_eviction(context, inventory, effects, reason)]
+    documents: list[bytes] = []
+    for effects in evictions:
+        documents += _sign_eviction(context, inventory, effects, reason)
+
     evicted = dict.fromkeys((node, *(effects.target.key for effects in evictions)))
     removals = [each for key in evicted for each in role_removals(context, key)]
-    documents += [raw for removal in removals for raw in removal.documents]
+    for removal in removals:
+        documents += removal.documents
 
     invites = {effects.target.certified.joined_with for effects in evictions}
     ended_tokens = [row["id"] for row in usable_tokens(context, invites)]
-    removed = [each for effects in evictions for each in (effects.target, *effects.removed)]
+    removed = _removed_members(evictions)
     response: Evicted = {
         "evicted": target.record.name if target is not None else name,
         "node": node_id(node),
@@ -83,6 +87,16 @@ def evict(context: MeshContext, arguments: EvictRequest) -> Change[Evicted]:
     return Change(documents=tuple(dict.fromkeys(documents)), response=response)
 
 
+def _printable_reason(text: str) -> str:
+    """Cut to `MAX_REASON_BYTES`, without a partial character at the end."""
+    shortened = text.encode()[:MAX_REASON_BYTES].decode("utf-8", "ignore")
+    return "".join(character if character.isprintable() else "?" for character in shortened)
+
+
+def _removed_members(evictions: list[EvictionEffects]) -> list[Member]:
+    return [member for effects in evictions for member in (effects.target, *effects.removed)]
+
+
 def _lost_devices(inventory: Inventory, removed: list[Member]) -> list[ProblemRow]:
     names = devices_of(inventory, removed)
     message = f"these devices have lost their peer, and so their access: {abridged_list(names)}"
@@ -92,14 +106,10 @@ def _lost_devices(inventory: Inventory, removed: list[Member]) -> list[ProblemRo
 
 def removed_with(directory: MemberDirectory, target: Member, with_admitted: bool) -> list[Member]:
     """All members that the eviction of `target` would remove."""
-    admitted = (
-        admitted_transitively(_all_nodes(directory.inventory), target.key, directory.own) if with_admitted else []
-    )
-    return [
-        each
-        for effects in _plan_evictions(directory, [target, *admitted])
-        for each in (effects.target, *effects.removed)
-    ]
+    targets = [target]
+    if with_admitted:
+        targets += admitted_transitively(_all_nodes(directory.inventory), target.key, directory.own)
+    return _removed_members(_plan_evictions(directory, targets))
 
 
 def _plan_evictions(directory: MemberDirectory, targets: list[Member]) -> list[EvictionEffects]:
@@ -111,7 +121,8 @@ def _plan_evictions(directory: MemberDirectory, targets: list[Member]) -> list[E
         member = queue.popleft()
         if member.key not in evictions:
             effects = effects_of_evicting(member, members, directory.quarantined)
-            effects = evictions[member.key] = _with_forgotten(effects, directory)
+            effects = _with_forgotten(effects, directory)
+            evictions[member.key] = effects
             # A renewed certificate has no `parent`, the admitting node, and so needs an eviction of its own.
             queue += [each for each in effects.removed if each.certified.parent is None]
     return list(evictions.values())
@@ -119,7 +130,7 @@ def _plan_evictions(directory: MemberDirectory, targets: list[Member]) -> list[E
 
 def _admitted_rows(evictions: list[EvictionEffects], node: NodeKey) -> list[Guest]:
     """For the response: the affected members other than `node`, and whether they stay."""
-    removed = {each.key: each for effects in evictions for each in (effects.target, *effects.removed)}
+    removed = {each.key: each for each in _removed_members(evictions)}
     staying = {each.key: each for effects in evictions for each in effects.staying}
     return [
         {"node": node_id(member.key), "name": member.record.name, "stays": member.key not in removed}
@@ -153,9 +164,11 @@ def _sign_eviction(context: MeshContext, inventory: Inventory, effects: Eviction
     """The admin's certificate, the eviction, and a *permanent* copy that no later eviction of the node replaces."""
     admin, secret = context.authority.admin()
     target = effects.target
-    if (count := len(effects.exempt_keys)) > MAX_LIST_ENTRIES:
+    count = len(effects.exempt_keys)
+    if count > MAX_LIST_ENTRIES:
         message = f"{target.record.name} has admitted {count} members; an eviction can keep {MAX_LIST_ENTRIES}"
         raise LocalError("too-many-admitted", message, "invite these members again first")
+
     mesh = context.mesh
     wall = context.wall()
     by = admin.document
@@ -164,6 +177,7 @@ def _sign_eviction(context: MeshContext, inventory: Inventory, effects: Eviction
     serial = max(each.serial for each in (target.certified, *inventory.memberships(target.key)))
     exempt = key_prefixes(effects.exempt_keys)
     sealed = seal_evict(mesh, target.key, serial, by, secret, staying=exempt, reason=reason, invite=invite, at=wall)
+
     # Closing the node's invitation requires a list of all its users. If they are too many, it stays open, and peers
     # only refuse to admit more nodes with it.
     with_invite_users = key_prefixes(effects.exempt_keys | effects.other_invite_users)
@@ -172,7 +186,9 @@ def _sign_eviction(context: MeshContext, inventory: Inventory, effects: Eviction
     eviction = read_as_eviction(sealed)
     permanent = seal_permanent_eviction(mesh, eviction, by, secret, permanent_exempt, closed=closes_invite, at=wall)
     signed = [by, sealed, permanent]
-    if (earlier := _replaced_eviction(context.directory, target.key)) is not None:
+
+    earlier = _replaced_eviction(context.directory, target.key)
+    if earlier is not None:
         signed.append(seal_permanent_eviction(mesh, earlier, by, secret, earlier.staying, earlier.closed, at=wall))
     return [each.raw for each in signed]
 
@@ -224,6 +240,7 @@ def effects_of_evicting(
     # Evicting a quarantined node frees a use of its token. No other eviction may release a node from quarantine.
     if target.key not in quarantined:
         invite_users = invite_users.difference(quarantined)
+
     admitted = admitted_by(all_members, target.key)
     staying = tuple(member for member in admitted if member.key in exempt)
     removed = tuple(member for member in admitted if member.key not in exempt)
@@ -252,6 +269,7 @@ def _exempt_with_forgotten(effects: EvictionEffects, directory: MemberDirectory)
     listed = exempt | effects.other_invite_users
     if len(listed) > MAX_LIST_ENTRIES:
         listed = set(exempt)  # The invitation stays open, so its users are not listed.
+
     for member in sorted(directory.forgotten.values(), key=lambda each: (-each.certified.serial, each.key)):
         chain = [each for each in member.certified.with_ancestors() if each.node not in directory.quarantined]
         if not any(_is_exempt(each, target) for each in chain):

@@ -38,13 +38,22 @@ def forget(context: MeshContext, arguments: ForgetRequest) -> Change[Forgotten]:
         raise LocalError("bad-argument", "give either a node, or how long members must have been offline")
     context.authority.require_admin()
     _check_connected(directory)
-    dead = _find_dead(directory, name) if name is not None else _dead_before(directory, wall - (seconds or 0))
+
+    if name is not None:
+        dead = _find_dead(directory, name)
+    else:
+        cutoff = wall - (seconds or 0)
+        dead = _dead_before(directory, cutoff)
     admins = directory.admin_nodes()
     targets = [member for member in dead if member.key not in admins]
     if name is not None and dead and not targets:
         hint = f"first run `smeg-cli admin remove {directory.mesh_name} {name}`"
         raise LocalError("forget-admin", f"{name} is an admin of {directory.mesh_name}", hint)
-    documents = _sign_forgetting(context, targets, wall) if targets and not arguments.get("dry_run") else ()
+
+    documents: tuple[bytes, ...] = ()
+    if targets and not arguments.get("dry_run"):
+        documents = _sign_forgetting(context, targets, wall)
+
     live = (member for key, member in directory.members.items() if not directory.is_pruned(key))
     on_older_release = [member for member in live if member.record.protocol < Since.FORGETTING]
     lost_devices = map(problem_row, device_losses(context.inventory, targets))
@@ -69,7 +78,8 @@ def _sign_forgetting(context: MeshContext, targets: list[Member], wall: int) -> 
 def _check_connected(directory: MemberDirectory) -> None:
     """Refuse on a client that reaches no peer. If it forgot all peers, it could never reconnect."""
     own = directory.members.get(directory.own)
-    if own is not None and own.role is Role.CLIENT and not any(map(directory.is_up, directory.members.peers)):
+    is_client = own is not None and own.role is Role.CLIENT
+    if is_client and not any(map(directory.is_up, directory.members.peers)):
         message = f"this node reaches no peer of {directory.mesh_name}, so it cannot tell who is offline"
         raise LocalError("cut-off", message, "`smeg-cli doctor` looks for the cause")
 
@@ -92,10 +102,12 @@ def _find_dead(directory: MemberDirectory, text: str) -> list[Member]:
     dead = [all_members[key] for key in matches if key in all_members and directory.is_pruned(key)]
     if len(dead) == 1 and dead[0].record.name == text:
         return dead
+
     member = find_member(directory, text)
     check_not_self(directory, member.key)
     if directory.is_pruned(member.key):
         return [member]
+
     evict = f"`smeg-cli evict {directory.mesh_name} {text}`"
     if member.key in directory.quarantined:  # It has joined with an overused token.
         raise LocalError("not-dead", f"{member.record.name} is in quarantine", f"remove it with {evict}")

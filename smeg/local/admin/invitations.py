@@ -55,7 +55,9 @@ def invite(context: MeshContext, arguments: commands.InviteRequest) -> Change[Ne
     # This node may be behind NAT, so offline peers are better than none.
     peers = context.directory.live_contacts(MAX_CONTACTS - 1) or context.directory.contacts(MAX_CONTACTS - 1)
     now = context.setting_signer.mesh_time()
-    ends = now + lasts if (lasts := arguments.get("lasts")) else None
+    lasts = arguments.get("lasts")
+    ends = now + lasts if lasts else None
+
     context.authority.require_admin()
     new = tags_for_new_machine(context, arguments)
     is_for_guests = tags.GUEST in new.tags
@@ -63,11 +65,13 @@ def invite(context: MeshContext, arguments: commands.InviteRequest) -> Change[Ne
     _admin_certificate, raw_invitation = documents
     invitation = context.verifier.read(raw_invitation)
     assert isinstance(invitation, InviteCertificate)
+
     summary = TokenSummary.of(invitation)
     documents += exempt_new_token(context, summary)
     if new.tags:
         setting = tags.invitation_setting_name(invitation.document.hash)
         documents += context.setting_signer.sign_for_token(setting, tags.invitation_value(new.tags), summary)
+
     response = NewToken(token=token.reveal().decode(), id=token_id(invitation.document.hash), warnings=[], changed=True)
     if ends is not None:
         setting = Holder(invitation.document.hash).setting
@@ -75,9 +79,11 @@ def invite(context: MeshContext, arguments: commands.InviteRequest) -> Change[Ne
         documents += context.setting_signer.sign_for_token(setting, value, summary)
         response["ends"] = ends
         response["warnings"] = list(map(problem_row, end_warnings(context.directory.members.values())))
+
     if new.is_guest_inherited:
         response["warnings"].append(problem_row(commands.GUEST_INHERITED))
-    if (is_for_guests or ends is not None) and context.facts.settings.allows_everything:
+    is_restricted = is_for_guests or ends is not None
+    if is_restricted and context.facts.settings.allows_everything:
         response["warnings"].append(problem_row(commands.UNRESTRICTED))
     return Change(documents=documents, response=response)
 
@@ -85,18 +91,20 @@ def invite(context: MeshContext, arguments: commands.InviteRequest) -> Change[Ne
 @handles(commands.LIST_TOKENS)
 def list_tokens(context: MeshContext, arguments: InMesh) -> Change[Tokens]:
     tokens = context.inventory.tokens.values()
-    others: list[commands.OtherToken] = [
-        {
-            "id": each.id,
-            "state": each.state(context.wall()),
-            "expires": each.summary.deadline if each.summary is not None else None,
-            "ends": each.ends,
-            **_tag_fields(each),
-        }
-        for each in sorted(tokens, key=lambda each: each.id)
-        if each.invitation is None
-    ]
+    by_id = sorted(tokens, key=lambda token: token.id)
+    others = [_other_token_row(context, token) for token in by_id if token.invitation is None]
     return Change(response={"tokens": _token_rows(context, tokens), "other_tokens": others})
+
+
+def _other_token_row(context: MeshContext, token: KnownToken) -> commands.OtherToken:
+    """The row of a token whose invitation this node does not have."""
+    return {
+        "id": token.id,
+        "state": token.state(context.wall()),
+        "expires": token.summary.deadline if token.summary is not None else None,
+        "ends": token.ends,
+        **_tag_fields(token),
+    }
 
 
 def usable_tokens(context: MeshContext, invites: Collection[bytes | None]) -> list[TokenRow]:
@@ -109,23 +117,26 @@ def _token_rows(context: MeshContext, tokens: Iterable[KnownToken]) -> list[Toke
     """`used_by` leaves out ephemeral members that have been offline for long (`is_hidden`)."""
     users = _current_users(context.directory)
     is_hidden = context.directory.is_hidden
-    rows: list[TokenRow] = [
-        {
+    rows: list[TokenRow] = []
+    for token in tokens:
+        invitation = token.invitation
+        if invitation is None:
+            continue
+        listed_users = [user for user in users.get(token.hash, ()) if not is_hidden(user.key)]
+        row: TokenRow = {
             "id": token.id,
             "state": token.state(context.wall()),
             "made": invitation.serial,
             "expires": invitation.deadline,
             "uses": invitation.uses,
             "used": token.used,
-            "used_by": sorted(each.record.name for each in users.get(token.hash, ()) if not is_hidden(each.key)),
+            "used_by": sorted(user.record.name for user in listed_users),
             "ephemeral": invitation.grant.ephemeral,
             "ends": token.ends,
             **grant_as_json(invitation.grant),
             **_tag_fields(token),
         }
-        for token in tokens
-        if (invitation := token.invitation) is not None
-    ]
+        rows.append(row)
     return sorted(rows, key=lambda row: (row["made"], row["id"]))
 
 
@@ -179,17 +190,17 @@ class TokenExpiry(Behaviour):
             # After a restore from a backup, the other members know more than this node. While none of them is up,
             # nobody can join.
             return now + STARTUP_GRACE
+
         admin, _ = context.authority.admin()
         closed = {revocation.invite for revocation in directory.documents(Revocation)}
         invites = _invitations(directory)
         retired = directory.retired_tokens()
-        close_times = {
-            hash_: self._close_at(invitation, now)
-            for hash_, invitation in invites.items()
-            if invitation.issuer == admin.document.hash
-            and hash_ not in closed
-            and TokenSummary.of(invitation) not in retired
-        }
+        close_times: dict[bytes, float] = {}
+        for hash_, invitation in invites.items():
+            is_own = invitation.issuer == admin.document.hash
+            if is_own and hash_ not in closed and TokenSummary.of(invitation) not in retired:
+                close_times[hash_] = self._close_at(invitation, now)
+
         expired = [hash_ for hash_, close_at in close_times.items() if close_at <= now]
         if expired:  # A used-up token needs no closing, because members reject any further user.
             use_counts = _uses_seen_by_members(directory)

@@ -54,14 +54,17 @@ class UndoGuard:
         self._mesh = context.directory.mesh_name
         self._before = context.inventory
         self._old = self._before.facts.settings
+
         valid = {key: each for key, each in self._old.documents.items() if self._stays(each.by, each.hash)}
         self._new = replace(self._old, documents=valid | {each.node: each for each in removal})
+
         facts = self._before.facts
         removed = [(each.key, each.serial) for each in context.directory.admins if each.document.hash in certificates]
         self._admin_ids = {node_id(key) for key, _ in removed}
         self._since = since
         facts = replace(facts, settings=self._new, removed_admins=(*facts.removed_admins, *removed))
         self._after = replace(self._before, facts=facts)
+
         uncertified = uncertified_members(context.directory, certificates, retained)
         self._check_machines()
         self._check_unrecorded_devices({member.key for member in uncertified})
@@ -71,30 +74,42 @@ class UndoGuard:
         self._report_removed(uncertified)
 
     def _stays(self, admin: bytes, document: bytes) -> bool:
+        """Whether the document with this hash, signed under the certificate `admin`, stays valid after the removal."""
         return admin not in self._certificates or document[:PREFIX_BYTES] in self._retained
 
     def _is_lost(self, setting: str) -> bool:
         """Whether an undone change has replaced one that is neither stored, nor superseded by a valid one."""
         stored = self._old.merged_state(setting).changes
         valid = vector_of(self._new.merged_state(setting).versions)
-        replaced = (id_ for each in stored.values() for id_ in each.change.seen.items())
-        return any(id_[0] in self._certificates and id_ not in stored and not has_seen(valid, id_) for id_ in replaced)
+        for each in stored.values():
+            for replaced in each.change.seen.items():
+                signer, _number = replaced
+                if signer in self._certificates and replaced not in stored and not has_seen(valid, replaced):
+                    return True
+        return False
 
     def _check_machines(self) -> None:
         known = {entry.id for entry in self._before.machines}
         for entry in sorted(self._after.machines, key=lambda each: each.label):
-            chain = entry.member.certified.with_ancestors() if isinstance(entry, NodeEntry) else ()
-            if not all(self._stays(each.admin, each.admin_signed_hash) for each in chain):
+            if not self._keeps_certificates(entry):
                 continue
             if entry.id not in known and self._was_evicted(entry):
                 self._warn(f"the eviction of {entry.label} is undone", f"evict {self._mesh} {entry.id}")
             if entry.state is State.REMOVED:
                 continue
-            if self._is_lost(entry.tag_setting) or self._is_lost(entry.limit_setting) or self._undone_action(entry):
+
+            has_lost_value = self._is_lost(entry.tag_setting) or self._is_lost(entry.limit_setting)
+            if has_lost_value or self._undone_action(entry):
                 self._keep_out(entry)
             elif gains := self._gains(entry):
                 message = f"{entry.label} gets back {' and '.join(gains)}"
                 self.warnings.append(Problem("access-restored", message, "if that is wrong, use `revoke` or `grant`"))
+
+    def _keeps_certificates(self, entry: Entry) -> bool:
+        """Whether the whole certificate chain of a node stays valid. A device has none."""
+        if not isinstance(entry, NodeEntry):
+            return True
+        return all(self._stays(each.admin, each.admin_signed_hash) for each in entry.member.certified.with_ancestors())
 
     def _was_evicted(self, entry: Entry) -> bool:
         """For a machine that the undo adds to the inventory. The old key of a renewed device only regains its tags."""
@@ -124,15 +139,20 @@ class UndoGuard:
         return action is not None and action.admin in self._admin_ids and action.at >= self._since
 
     def _gains(self, entry: Entry) -> list[str]:
+        """What the undo adds to a machine's access, in words."""
+        old_tags = self._before.tags_of(entry)
+        new_tags = self._after.tags_of(entry)
+        gains = [f"the tag {tag}" for tag in sorted(new_tags - old_tags)]
+        if tags.GUEST in old_tags - new_tags:
+            gains.append("the access of a non-guest")
+
         old = self._before.limit_of(entry)
         new = self._limit_after(entry)
-        gains = [f"the tag {tag}" for tag in sorted(self._after.tags_of(entry) - self._before.tags_of(entry))]
-        if tags.GUEST in self._before.tags_of(entry) - self._after.tags_of(entry):
-            gains.append("the access of a non-guest")
         both = old & new
         if both.ends != new.ends:
             gains.append("permanent access" if new.ends is None else "a later expiry")
-        if both.exit != new.exit or not all(any(map(each.subnet_of, old.prefixes)) for each in new.prefixes):
+        added_prefixes = [prefix for prefix in new.prefixes if not any(map(prefix.subnet_of, old.prefixes))]
+        if both.exit != new.exit or added_prefixes:
             gains.append("revoked permissions")
         return gains
 
@@ -153,6 +173,7 @@ class UndoGuard:
         if tags.GUEST in earlier | self._before.tags_of(entry):  # Without this tag, it would be among the non-guests.
             kept |= {tags.GUEST}
         self._sign(entry.tag_setting, self._tag_value(entry, kept))
+
         limit = self._limit_after(entry) & self._before.limit_of(entry)
         if self._is_lost(entry.limit_setting):
             limit &= replace(NO_ACCESS, ends=None)
@@ -171,7 +192,7 @@ class UndoGuard:
         self._sign(entry.limit_setting, write_limit(limit))
 
     def _may_expire(self, entry: Entry) -> bool:
-        """Neither a remaining admin can, nor a device from `export --static`."""
+        """Whether it can be given an expiry. This node, remaining admins and devices from `export --static` cannot."""
         if isinstance(entry, DeviceEntry):
             return entry.device.details is not None
         directory = self._context.directory
@@ -206,6 +227,7 @@ class UndoGuard:
                 self._warn(message, f"evict {self._mesh} {entry.id}")
             else:
                 earlier[entry.peer].append(entry)
+
         for entries in earlier.values():
             peer = entries[0].peer_names[0]
             names = ", ".join(sorted(each.name for each in entries))
@@ -219,7 +241,8 @@ class UndoGuard:
     def _check_admins(self) -> None:
         directory = self._context.directory
         undone = (each for each in directory.documents(AdminChange) if not self._stays(each.by, each.hash))
-        for admin in map(self._context.verifier.read, sorted({each.admin for each in undone if not each.appoints})):
+        removed_certificates = {each.admin for each in undone if not each.appoints}
+        for admin in map(self._context.verifier.read, sorted(removed_certificates)):
             if isinstance(admin, AdminCertificate) and admin not in directory.admins:
                 holder = directory.member_of(admin)
                 id_ = node_id(admin.key)
@@ -229,17 +252,24 @@ class UndoGuard:
     def _check_tokens(self) -> None:
         for token in self._after.open_tokens(self._context.wall()):
             issuers = (each for each in self._certificates if token.summary and each.startswith(token.summary.issuer))
-            if self._before.tokens[token.hash].is_cancelled and self._stays(next(issuers, b""), token.hash):
+            removed_issuer = next(issuers, b"")
+            was_cancelled = self._before.tokens[token.hash].is_cancelled
+            if was_cancelled and self._stays(removed_issuer, token.hash):
                 self._warn(f"the token {token.id} works again", f"cancel-token {self._mesh} {token.id}")
 
     def _check_rules(self) -> None:
         """Without rules, all members reach each other. So the last rules stay if all earlier ones are lost."""
-        old, new = (state.setting.value if state.setting else b"" for state in (self._old.rules, self._new.rules))
+        old = self._old.rules.setting.value if self._old.rules.setting else b""
+        new = self._new.rules.setting.value if self._new.rules.setting else b""
         hint = f"check them with `smeg-cli rules show {self._mesh}`"
         if self._is_lost(self._old.rules.name):
-            if old and not new:
+            if new:
+                outcome = "older ones apply"
+            elif old:
                 self._sign(self._old.rules.name, old)
-            outcome = "older ones apply" if new else "that admin's last ones stay" if old else "there are none"
+                outcome = "that admin's last ones stay"
+            else:
+                outcome = "there are none"
             self.warnings.append(Problem("value-lost", f"the earlier access rules are lost, so {outcome}", hint))
         elif old != new:
             message = "the earlier access rules apply again" if new else "the mesh has no access rules any more"

@@ -42,28 +42,40 @@ def prepare_config(context: MeshContext, arguments: PrepareDeviceRequest, old: D
     if old is not None:
         response["wireguard"] = wireguard_text(old.wireguard)
         response["guest"] = GUEST in tags_of_device(context.directory.own, old, context.facts.settings.merged_states)
+
     backup_name = arguments.get("spare")  # None keeps the old backup peer, and "" removes it.
     if old is not None and old.details is not None:
         response["exit"] = old.details.exit
-        target = f"{name}.{context.publisher.record.name}" if response["namesakes"] else name
-        if old.details.disabled:
-            response["warnings"].append(f"{name} stays disabled until you run `smeg-cli device enable {target}`")
-        if context.facts.settings.limit_of_device(old).has_ended(context.wall()):
-            extend = f"smeg-cli grant {target} --lasts DURATION"
-            response["warnings"].append(f"{name} stays expired until you run `{extend}`")
+        response["warnings"] += _still_blocked_warnings(context, old, has_namesakes=bool(response["namesakes"]))
         old_backup = NodeKey(old.details.spare)  # Empty if there was none.
         if backup_name is None and old_backup in context.directory.members:
             backup_name = node_id(old_backup)
         elif backup_name is None and old_backup:
             response["warnings"].append("the spare peer is no longer a member, so there is no second file; see --spare")
+
     if backup_name:
         backup = find_backup_peer(context, backup_name, old)
-        response["spare"], response["spare_id"] = describe_backup_peer(backup), node_id(backup.key)
+        response["spare"] = describe_backup_peer(backup)
+        response["spare_id"] = node_id(backup.key)
         if backup.is_temporary:
             response["warnings"].append(f"the spare {backup.record.name} is temporary, so its tunnel will expire")
-    if (own := context.directory.members.get(context.directory.own)) is not None and own.is_temporary:
+
+    own = context.directory.members.get(context.directory.own)
+    if own is not None and own.is_temporary:
         response["warnings"].append(f"the peer {own.record.name} is temporary, so the device loses its access with it")
     return response
+
+
+def _still_blocked_warnings(context: MeshContext, old: Device, has_namesakes: bool) -> list[str]:
+    """A new key neither enables a disabled device nor extends an expired one."""
+    name = old.name
+    target = f"{name}.{context.publisher.record.name}" if has_namesakes else name
+    warnings = []
+    if old.details is not None and old.details.disabled:
+        warnings.append(f"{name} stays disabled until you run `smeg-cli device enable {target}`")
+    if context.facts.settings.limit_of_device(old).has_ended(context.wall()):
+        warnings.append(f"{name} stays expired until you run `smeg-cli grant {target} --lasts DURATION`")
+    return warnings
 
 
 def _others_with_name(context: MeshContext, name: str) -> list[str]:
@@ -81,12 +93,15 @@ def check_takes_no_name(context: MeshContext, new: Device) -> None:
     facts = context.facts
     own = context.directory.own
     tenures = [tenure_of(member) for member in facts.members.values() if new.name in names_of(member)]
-    tenures += (
-        facts.tenure_of_device(peer, device)
-        for peer, device in facts.devices.values()
-        if device.name == new.name and (device.primary_peer or peer) != own
-    )
-    if tenures and own in facts.members and facts.tenure_of_device(own, new) < min(tenures):
+    for peer, device in facts.devices.values():
+        primary_peer = device.primary_peer or peer
+        if device.name == new.name and primary_peer != own:
+            tenures.append(facts.tenure_of_device(peer, device))
+    if not tenures or own not in facts.members:
+        return
+
+    takes_precedence = facts.tenure_of_device(own, new) < min(tenures)
+    if takes_precedence:
         message = f"the new device would take the name {new.name} from {_others_with_name(context, new.name)[0]}"
         raise LocalError("name-taken", message, "choose another name")
 

@@ -65,12 +65,20 @@ def carry_over(
     old_tags = _tags_of(context, peer, old)
     rules = _rules_with_new_key(context, old, new)
     limit = context.facts.settings.limit_of_device(old)
-    if (old_tags or rules is not None or limit != UNLIMITED) and not context.authority.is_admin():
-        what = "its tags" if old_tags else "the rules that name it" if rules is not None else "its expiry"
+    needs_signature = old_tags or rules is not None or limit != UNLIMITED
+    if needs_signature and not context.authority.is_admin():
+        if old_tags:
+            what = "its tags"
+        elif rules is not None:
+            what = "the rules that name it"
+        else:
+            what = "its expiry"
         message = f"nothing was changed: {old.name} would lose {what}, because this node is not an admin"
         hint = "run this on an admin; `smeg-cli device remove` locks out a lost device at once"
         raise LocalError("not-an-admin", message, hint)
-    documents, _ = change_tags(context, peer, new, tags.apply_change(old_tags, tags.parse_tags(new_tags), revoke=False))
+
+    wanted_tags = tags.apply_change(old_tags, tags.parse_tags(new_tags), revoke=False)
+    documents, _ = change_tags(context, peer, new, wanted_tags)
     revocations, _ = change_tags(context, peer, old, old_tags, revoke=True)
     documents += revocations
     if limit != UNLIMITED:
@@ -92,9 +100,11 @@ def _rules_with_new_key(context: MeshContext, old: Device, new: Device) -> Signe
     if any(IPv6Network(address) in rules.networks() for rules in (current, after_rollback)):
         message = f"nothing was changed: the rules name the address {address}, which changes with the key"
         raise LocalError("bad-rules", message, f"write {old.name} instead, with `smeg-cli rules edit`")
+
     old_id = wireguard_text(old.wireguard)
     new_id = wireguard_text(new.wireguard)
-    if not any(old_id in ids for rules in (current, after_rollback) for ids in rules.names.values()):
+    named_ids = (*current.names.values(), *after_rollback.names.values())
+    if not any(old_id in ids for ids in named_ids):
         return None
     if current.until:  # The end of the trial; 0 for confirmed rules.
         message = f"nothing was changed: the rules have to be signed again for {old.name}, but they are on trial"
@@ -102,5 +112,8 @@ def _rules_with_new_key(context: MeshContext, old: Device, new: Device) -> Signe
     if state.lost:  # The edits that have lost against a concurrent one.
         message = f"nothing was changed: the rules name {old.name}, and two admins have changed them at the same time"
         raise LocalError("bad-rules", message, "resolve that conflict first: see `smeg-cli status`")
-    names = {name: tuple(new_id if each == old_id else each for each in ids) for name, ids in current.names.items()}
+
+    names = dict(current.names)
+    for name, ids in current.names.items():
+        names[name] = tuple(new_id if each == old_id else each for each in ids)
     return replace(current, names=names)

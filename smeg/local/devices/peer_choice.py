@@ -36,14 +36,21 @@ def choose_peers(context: MeshContext, arguments: commands.DevicePeersRequest) -
     if name := arguments.get("peer"):
         key = find_peer(context, name).key
         return Change(response={"peers": [] if key == directory.own else [node_id(key)]})
+
     can_serve = context.publisher.certified.role is Role.PEER and bool(own.wireguard)
     if not context.authority.is_admin() or (can_serve and arguments.get("has_endpoint")):
         return Change(response={"peers": []})
+
     spare = arguments.get("spare")
     load = _Load(context)
     eligible = filter(_is_eligible, better_peers(directory, own, can_serve))
     peers = [each for each in eligible if not spare or each.key != find_peer(context, spare).key]
-    peers.sort(key=lambda peer: max(-1, load.devices[peer.key] - _capacity(peer)))  # Full peers come last.
+
+    def overload(peer: Member) -> int:
+        """The same for all peers with room, so that they keep their order, and full peers come last."""
+        return max(-1, load.devices[peer.key] - _capacity(peer))
+
+    peers.sort(key=overload)
     return Change(response={"peers": [node_id(each.key) for each in peers[:_MAX_CANDIDATES]]})
 
 
@@ -54,16 +61,22 @@ def peer_pool(context: MeshContext, arguments: commands.PeerPoolRequest) -> Chan
     members = (directory.members[key] for key in directory.members.peers)
     reachable = (each for each in members if is_diallable_peer(each) or each.key == directory.own)
     peers = [each for each in reachable if each.record.wireguard and _is_eligible(each)]
+
     if names := arguments.get("preferred"):
         preferred, unusable = _resolve(peers, names)
     else:
         preferred = set(directory.admin_nodes())
         unusable = []
     if any(map(is_public, peers)):
-        peers = [each for each in peers if is_public(each) or (names and each.key in preferred)]
-    peers.sort(
-        key=lambda peer: (peer.key not in preferred, load.devices[peer.key], peer.key != directory.own, peer.key)
-    )
+        named = preferred if names else set()
+        peers = [each for each in peers if is_public(each) or each.key in named]
+
+    def rank(peer: Member) -> tuple[bool, int, bool, NodeKey]:
+        """Preferred peers come first, then those with the fewest devices, then this node."""
+        return peer.key not in preferred, load.devices[peer.key], peer.key != directory.own, peer.key
+
+    peers.sort(key=rank)
+
     rows = [
         commands.PoolPeer(
             node=node_id(peer.key),
@@ -102,6 +115,8 @@ def _resolve(peers: Sequence[Member], names: Sequence[str]) -> tuple[set[NodeKey
 
 
 class _Load:
+    """Counts the devices of each peer, and those for which it is the backup peer."""
+
     def __init__(self, context: MeshContext) -> None:
         listings = context.facts.devices.values()
         members = context.directory.members

@@ -103,13 +103,16 @@ def read_devices(value: object, are_listed: bool = True) -> tuple[Device, ...]:
 
 
 def _validated_devices(entries: list[_DeviceFields], are_listed: bool = True) -> tuple[Device, ...]:
-    if len(entries) > (limit := MAX_LISTED if are_listed else MAX_DEVICES_PER_PEER):
+    limit = MAX_LISTED if are_listed else MAX_DEVICES_PER_PEER
+    if len(entries) > limit:
         raise ValueError(f"static clients are a list of at most {limit}")
     devices = tuple(
         Device(each.name, from_wireguard_text(each.wireguard), each.expires, each.details, is_listed=are_listed)
         for each in entries
     )
-    if len({each.name for each in devices}) < len(devices) or len({each.wireguard for each in devices}) < len(devices):
+    names = {each.name for each in devices}
+    keys = {each.wireguard for each in devices}
+    if len(names) < len(devices) or len(keys) < len(devices):
         raise ValueError("two static clients have one name or one key")
     return devices
 
@@ -191,25 +194,33 @@ def valid_listing(mesh: str, candidates: Sequence[Listing], members: Members | N
     best = proven or candidates
     if members is not None:
         best = prefer_permanent(best, lambda listing: tenure_of(members[listing[0]]))
-    return best[0] if len(best) == 1 or all(device.details is None for _, device in best) else None
+    are_all_exported = all(device.details is None for _, device in best)
+    if len(best) == 1 or are_all_exported:
+        return best[0]
+    return None
 
 
 def backup_peer_of(device: Device, members: Members) -> NodeKey | None:
     """A device's backup peer, as long as it is a peer and has the WireGuard key in the device's config file."""
     details = device.details
-    backup = members.get(NodeKey(details.spare)) if details is not None else None
-    if details is None or backup is None or backup.key == device.primary_peer:
+    if details is None:
         return None
-    return backup.key if backup.role is Role.PEER and backup.certified.wireguard == details.spare_wireguard else None
+    backup = members.get(NodeKey(details.spare))
+    if backup is None or backup.key == device.primary_peer:
+        return None
+    if backup.role is Role.PEER and backup.certified.wireguard == details.spare_wireguard:
+        return backup.key
+    return None
 
 
 def _serving_peer(primary: NodeKey, device: Device, members: Members, annexes: Annexes) -> NodeKey:
     """The peer with the higher `epoch`, a counter that it raises to take the device over. The primary wins a tie."""
     backup = backup_peer_of(device, members)
-    key = device.wireguard
-    if backup is None or published_report(annexes, backup, key).epoch <= published_report(annexes, primary, key).epoch:
+    if backup is None:
         return primary
-    return backup
+    backup_epoch = published_report(annexes, backup, device.wireguard).epoch
+    primary_epoch = published_report(annexes, primary, device.wireguard).epoch
+    return backup if backup_epoch > primary_epoch else primary
 
 
 def published_devices(node_annexes: Mapping[str, Annex]) -> tuple[Device, ...]:
@@ -232,7 +243,10 @@ def _read_annexes(list_body: bytes, details: frozenset[tuple[str, bytes]]) -> tu
 @lru_cache(maxsize=4096)
 def _read_unlisted(label: str, annex_body: bytes) -> Device | None:
     """None for the details of a listed device, and for an invalid annex."""
-    if not annex_body or (details := device_details.read_body(annex_body)) is None or not details.expires:
+    if not annex_body:
+        return None
+    details = device_details.read_body(annex_body)
+    if details is None or not details.expires:
         return None
     name = label.removeprefix(device_details.LABEL_PREFIX)
     try:
@@ -260,6 +274,7 @@ def with_device(devices: tuple[Device, ...], name: str, wireguard: str, wall: in
     except ValueError as error:
         hint = "make another key" if DNS_LABEL.fullmatch(name) else "choose another name"
         raise LocalError("bad-argument", f"cannot add the device: {error}", hint) from error
+
     if any(each.name == name for each in devices):
         hint = f"choose another name, or run `smeg-cli device renew {name}` or `smeg-cli device remove {name}`"
         raise LocalError("name-taken", f"this node already has a device called {name}", hint)

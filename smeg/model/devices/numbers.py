@@ -55,12 +55,17 @@ def device_addresses(
     tenures: Mapping[IPv6Address, Tenure] | None = None,
 ) -> dict[IPv6Address, IPv4Address]:
     """The valid IPv4 addresses of `devices` in the mesh's `network`, by the devices' IPv6 addresses."""
-    claims = (
-        (tenures[ipv6] if tenures else Tenure.PERMANENT, device.details.added, device.wireguard, ipv6, address)
-        for ipv6, (peer, device) in devices.items()
-        if device.details is not None and (address := address_in_file(device)) is not None and address in network
-        if int(address) & _HOST_MASK in assignable_numbers(device.primary_peer or peer)
-    )
+    claims: list[tuple[Tenure, int, bytes, IPv6Address, IPv4Address]] = []
+    for ipv6, (peer, device) in devices.items():
+        address = address_in_file(device)
+        if device.details is None or address is None or address not in network:
+            continue
+        host_number = int(address) & _HOST_MASK
+        if host_number in assignable_numbers(device.primary_peer or peer):
+            tenure = tenures[ipv6] if tenures else Tenure.PERMANENT
+            claims.append((tenure, device.details.added, device.wireguard, ipv6, address))
+
+    # The best claim to an address sorts first, and wins.
     holders: dict[IPv4Address, IPv6Address] = {}
     for _, _, _, ipv6, address in sorted(claims):
         holders.setdefault(address, ipv6)
@@ -79,18 +84,21 @@ def why_without_ipv4(network: IPv4Network, device: Device) -> str:
 
 def has_numbered_devices(members: Members, annexes: Annexes) -> bool:
     """Whether a peer has published a device with an IPv4 address. Then all members need IPv4 addresses."""
-    return any(
-        (details := device_details.read_body(annex.body)) is not None
-        and _parse_device_address(details.ipv4) is not None
-        for node in annexes_with_label(annexes, device_list.LABEL)
-        if node in members and members[node].role is Role.PEER
-        for label, annex in annexes[node].items()
-        if label.startswith(device_details.LABEL_PREFIX)
-    )
+    for node in annexes_with_label(annexes, device_list.LABEL):
+        if node not in members or members[node].role is not Role.PEER:
+            continue
+        for label, annex in annexes[node].items():
+            if not label.startswith(device_details.LABEL_PREFIX):
+                continue
+            details = device_details.read_body(annex.body)
+            if details is not None and _parse_device_address(details.ipv4) is not None:
+                return True
+    return False
 
 
 @lru_cache(maxsize=1024)
 def assignable_numbers(peer: NodeKey, draws: int = _DRAWS_PER_PEER) -> frozenset[int]:
+    """The host numbers that a peer may assign: pseudorandom draws with its key as the seed, which anyone can repeat."""
     drawn = struct.unpack(f">{draws}I", shake_128(b"smeg-ipv4-devices" + peer).digest(4 * draws))
     return frozenset(_FIRST_NUMBER + each % (_LAST_NUMBER - _FIRST_NUMBER + 1) for each in drawn)
 
@@ -113,8 +121,13 @@ def choose_address(
     if not free:
         message = "this peer has no IPv4 address left for devices"
         raise LocalError("too-many-static", message, "add the device on another peer")
-    for member in (each for each in members if each != peer):
-        if not (exclusive := free - assignable_numbers(member)):
+
+    # Prefer numbers that no other member may assign, so that the sides of a partition rarely collide.
+    for member in members:
+        if member == peer:
+            continue
+        exclusive = free - assignable_numbers(member)
+        if not exclusive:
             break
         free = exclusive
     return network[sorted(free)[random_number % len(free)]]

@@ -157,17 +157,25 @@ class ForeignRule(Struct, frozen=True):
     """The interface by which packets have to arrive. The packets of this host arrive by `lo`."""
 
     def matches(self, packet: Packet, user: int) -> bool:
-        is_selected = (
-            not self.has_other_selector
-            and self.iif in ("", packet.iif or "lo")
-            and (self.source is None or (packet.source is not None and packet.source in self.source))
-            and (self.destination is None or packet.destination in self.destination)
-            and not (packet.mark ^ self.mark) & self.mask
-            and self.protocol in (0, UDP)
-            and (self.ports is None or packet.port in self.ports)
-            and (self.users is None or user in self.users)
-        )
-        return is_selected != self.is_inverted
+        """Whether the rule applies to this UDP packet of the user with the id `user`."""
+        return self._selectors_match(packet, user) != self.is_inverted
+
+    def _selectors_match(self, packet: Packet, user: int) -> bool:
+        if self.has_other_selector:
+            return False
+        if self.iif and self.iif != (packet.iif or "lo"):
+            return False
+        if self.source is not None and (packet.source is None or packet.source not in self.source):
+            return False
+        if self.destination is not None and packet.destination not in self.destination:
+            return False
+        if packet.mark & self.mask != self.mark & self.mask:
+            return False
+        if self.protocol not in (0, UDP):
+            return False
+        if self.ports is not None and packet.port not in self.ports:
+            return False
+        return self.users is None or user in self.users
 
     @property
     def is_catch_all(self) -> bool:

@@ -70,7 +70,12 @@ def lan_addresses(public: Collection[str], own: Collection[str], listens_at: str
     routers do not let the hosts behind them connect to the router's public address (they have no hairpin NAT).
 
     `own` are the host's addresses, and `listens_at` is the address of its gossip socket."""
-    if not public or any(host in own or is_private(host) for host in public):
+    is_behind_nat = bool(public) and not any(host in own or is_private(host) for host in public)
+    if not is_behind_nat:
         return []
+
+    private_ipv4 = [host for host in own if is_private(host) and ":" not in host]
     listens_everywhere = listens_at == "*" or not is_dialable(listens_at)
-    return [host for host in own if is_private(host) and ":" not in host and (listens_everywhere or host == listens_at)]
+    if listens_everywhere:
+        return private_ipv4
+    return [host for host in private_ipv4 if host == listens_at]
