@@ -82,11 +82,13 @@ def choose_path(
     hop_state = view.state_of(hops.relayed.get(member, member))
     relay_roamed_to = hop_state.roamed_to if member in hops.relayed else None
     endpoint = hop_state.chosen_tcp or relay_roamed_to or candidate
+
     next_hop = _next_hop(member, view, hops, observed)
     observed_at = observed(member)
     if next_hop is None or member in view.pruned:
         why_none = Reason.DEAD if member in view.pruned else Reason.NO_RELAY
         return ChosenPath(PathType.NONE, why_none, endpoint=endpoint, observed=observed_at)
+
     kind, reason = _unrelayed_kind(member, view, observed_at) if next_hop == member else _relayed_kind(member, view)
     if view.state_of(next_hop).silence is not None:
         reason = Reason.NEXT_HOP_SILENT
@@ -104,6 +106,7 @@ def _next_hop(member: NodeKey, view: View, hops: Hops, observed: ObservedEndpoin
         return planned
     if planned != member and observed_at == observed(planned):
         return planned
+
     state = view.state_of(member)
     if observed_at in view.members[member].direct_endpoints or observed_at == state.tcp:
         return member
@@ -116,8 +119,11 @@ def _unrelayed_kind(member: NodeKey, view: View, observed_at: Endpoint | None) -
     state = view.state_of(member)
     if state.tcp is not None and (observed_at or state.chosen_tcp) == state.tcp:
         answers_small_packets = state.agreement.is_udp_mtu_low or state.diagnosis == Diagnosis(Cause.ANSWERED)
-        return PathType.TCP, (Reason.UDP_MTU_LOW if answers_small_packets else Reason.NO_ANSWER_BY_UDP)
-    return (PathType.THROUGH_NAT if state.agreement.udp is AgreedPath.DIRECT else PathType.PUBLISHED), None
+        reason = Reason.UDP_MTU_LOW if answers_small_packets else Reason.NO_ANSWER_BY_UDP
+        return PathType.TCP, reason
+    if state.agreement.udp is AgreedPath.DIRECT:
+        return PathType.THROUGH_NAT, None
+    return PathType.PUBLISHED, None
 
 
 def _relayed_kind(member: NodeKey, view: View) -> tuple[PathType, Reason]:

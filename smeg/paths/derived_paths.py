@@ -47,8 +47,8 @@ class DerivedPaths:
         self.relays = Relays(members, pruned, down)
         self.own_relays = self.relays.of(own) if own.role is Role.CLIENT else None
         """None on a peer, and while no peer is alive."""
-        indirect = () if own.role is Role.CLIENT else ((key, hop) for key, hop in agreed.items() if key != hop)
-        detours = {key: hop for key, hop in indirect if self._is_reachable(key) and self._is_reachable(hop)}
+
+        detours = self._usable_detours()
         self._decrypting_detours = {key: hop for key, hop in detours.items() if hop in members.decrypting_relays}
         self._encrypted_detours = {key: hop for key, hop in detours.items() if hop not in members.decrypting_relays}
         """On a peer: member → the peer that forwards its encrypted packets by agreement."""
@@ -58,8 +58,21 @@ class DerivedPaths:
         """Whether the caller has to recompute all `hops`, because the incremental `hops_to` may be wrong."""
         return bool(self._decrypting_detours) or self.relays.lacks_usable_peer
 
+    def _usable_detours(self) -> dict[NodeKey, NodeKey]:
+        """Member → the third peer through which it is reached by agreement. Only peers have detours."""
+        if self._own.role is Role.CLIENT:
+            return {}
+        detours: dict[NodeKey, NodeKey] = {}
+        for key, hop in self._agreed.items():
+            is_detour = key != hop
+            if is_detour and self._is_reachable(key) and self._is_reachable(hop):
+                detours[key] = hop
+        return detours
+
     def _is_reachable(self, key: NodeKey) -> bool:
-        return key != self._own.key and key in self._members.table and (key not in self._pruned or key in self._direct)
+        if key == self._own.key or key not in self._members.table:
+            return False
+        return key not in self._pruned or key in self._direct
 
     def hops(self) -> Hops:
         hops = self.hops_to(self._members.table)
@@ -75,7 +88,8 @@ class DerivedPaths:
         return self._hops_from_client(keys) if self._own.role is Role.CLIENT else self._hops_from_peer(keys)
 
     def _hops_from_client(self, keys: Collection[NodeKey]) -> Hops:
-        if (own_relays := self.own_relays) is not None:
+        own_relays = self.own_relays
+        if own_relays is not None:
             next_hops = {key: key for key in keys if self._is_reachable(key)}
             without_relay = self._direct | (own_relays.all() - self._silent) | {own_relays.relay}
             relayed = {key: own_relays.relay for key in next_hops if key not in without_relay}
@@ -83,12 +97,14 @@ class DerivedPaths:
             # No peer is alive, so this client has only its direct paths.
             next_hops = {key: key for key in keys if key in self._direct}
             relayed = {}
-        return Hops(frozenset({*next_hops, *self._hole_punched.intersection(keys)}), to=next_hops, relayed=relayed)
+        neighbours = frozenset({*next_hops, *self._hole_punched.intersection(keys)})
+        return Hops(neighbours, to=next_hops, relayed=relayed)
 
     def _hops_from_peer(self, keys: Collection[NodeKey]) -> Hops:
         next_hops = {key: self._decrypting_detours.get(key, key) for key in keys if self._is_reachable(key)}
         direct_clients, relayed_clients = self._paths_to_clients(keys)
-        relayed = {key: hop for key, hop in self._encrypted_detours.items() if key in next_hops} | relayed_clients
+        detours = {key: hop for key, hop in self._encrypted_detours.items() if key in next_hops}
+        relayed = detours | relayed_clients
         neighbours = frozenset({*next_hops, *direct_clients, *self._hole_punched.intersection(keys)})
         return Hops(neighbours, to=next_hops, relayed=relayed)
 
@@ -100,8 +116,12 @@ class DerivedPaths:
         direct_clients = set()
         relayed = {}
         for client in map(self._members.table.get, keys):
-            if client is None or client.role is not Role.CLIENT or (relays := self.relays.of(client)) is None:
+            if client is None or client.role is not Role.CLIENT:
                 continue
+            relays = self.relays.of(client)
+            if relays is None:
+                continue
+
             # If this standby relay needs a detour to the client's relay, it has lost UDP, and needs one to the client,
             # too. The client does not notice that, because it sends nothing to its standby relay.
             has_lost_udp = relays.standby == own and relays.relay in self._encrypted_detours

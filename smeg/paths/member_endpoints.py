@@ -66,6 +66,8 @@ class _Choice(Struct, frozen=True):
 
 
 class MemberEndpoints:
+    """Keeps the chosen UDP endpoint of each member of one mesh, and notes whose endpoint has changed."""
+
     def __init__(self, mesh: str, resolver: Resolver, worked: Iterable[Endpoint] = ()) -> None:
         """`worked`: endpoints at which WireGuard has answered to earlier daemons."""
         self._overlay = overlay_prefix(mesh)
@@ -140,14 +142,18 @@ class MemberEndpoints:
         for wireguard in answered:
             endpoint = stats[wireguard].endpoint
             member = view.members.with_wireguard(wireguard)
-            endpoints = self._resolver.candidates(self._known_endpoints(member), now) if member is not None else ()
+            if member is None:
+                continue
+            endpoints = self._resolver.candidates(self._known_endpoints(member), now)
             if endpoint in endpoints and self._by_preference(endpoints)[0] != endpoint:
-                self._last_working = tuple(dict.fromkeys((endpoint, *self._last_working)))[:MAX_LAST_WORKING]
+                latest_first = dict.fromkeys((endpoint, *self._last_working))
+                self._last_working = tuple(latest_first)[:MAX_LAST_WORKING]
         return self._last_working if self._last_working != before else ()
 
     def take_moved(self, view: View) -> set[NodeKey]:
         """The members whose endpoint may have changed since the last call. Omits first choices and new records."""
-        moved, self._changed_members = self._changed_members, set()
+        moved = self._changed_members
+        self._changed_members = set()
         # The names in an agreement may have been resolved since.
         return moved | (view.direct_candidates.keys() - self._direct_choices.keys())
 
@@ -161,9 +167,12 @@ class MemberEndpoints:
         if choice is None or choice.record_endpoints != member.direct_endpoints:
             choice = self._new_choice(member, now)
             self._store_choice(key, choice)
+
         needs_direct_choice = key in view.direct_candidates and key not in self._direct_choices
-        if needs_direct_choice and (candidates := self.resolved_candidates(member, view, now)):
-            self._direct_choices[key] = candidates[0]
+        if needs_direct_choice:
+            candidates = self.resolved_candidates(member, view, now)
+            if candidates:
+                self._direct_choices[key] = candidates[0]
         return self._direct_choices.get(key, choice.endpoint)
 
     def _new_choice(self, member: Member, now: float) -> _Choice:
@@ -171,23 +180,29 @@ class MemberEndpoints:
         inherited = self._inherited.pop(member.certified.wireguard, None)
         if inherited is not None and endpoints:
             return _Choice(member.direct_endpoints, inherited, is_pinned=True)
-        return _Choice(member.direct_endpoints, next(iter(self._resolve_and_rank(endpoints, now)), None))
+
+        ranked = self._resolve_and_rank(endpoints, now)
+        best = ranked[0] if ranked else None
+        return _Choice(member.direct_endpoints, best)
 
     def choose_again(self, peers: Container[bytes], view: View, now: float) -> bool:
         """Choose the endpoints of these peers again, because names and routes of the underlay change. Returns whether
         any peer has a new endpoint: its first, or another one."""
         chosen = {}
         for key, member in view.members.table.items():
-            if member.certified.wireguard in peers:
-                choice = self._choices.get(key)
-                if choice is None or choice.record_endpoints != member.direct_endpoints or not choice.is_fixed:
-                    choice = self._new_choice(member, now)
-                chosen[key] = choice
+            if member.certified.wireguard not in peers:
+                continue
+            choice = self._choices.get(key)
+            if choice is None or choice.record_endpoints != member.direct_endpoints or not choice.is_fixed:
+                choice = self._new_choice(member, now)
+            chosen[key] = choice
+
         has_new_endpoint = False
         for key in changed_keys(self._choices, chosen):
             before = self._choices.get(key)
             choice = chosen.get(key)
-            has_new_endpoint |= choice is not None and (before is None or before.endpoint != choice.endpoint)
+            if choice is not None:
+                has_new_endpoint |= before is None or before.endpoint != choice.endpoint
             if before is None:
                 self._store_choice(key, choice)
             else:
@@ -241,9 +256,11 @@ class MemberEndpoints:
         by_tcp = view.by_tcp.get(member.key)
         latest = self._ensure_choice(member, view, now)
         self._changed_members.add(member.key)
+
         candidates = self._resolve_and_rank(endpoints, now) if by_tcp is None else [by_tcp]
         # A tunnel that stopped answering may only need another handshake at the same endpoint, so that comes first.
-        endpoint = search.choose(sorted(candidates, key=lambda each: each != latest), now)
+        latest_first = sorted(candidates, key=lambda each: each != latest)
+        endpoint = search.choose(latest_first, now)
         if endpoint is None:
             self._resolver.resolve_again(endpoints, now)
             return False
@@ -258,6 +275,7 @@ class MemberEndpoints:
         return self._by_preference(self._resolver.candidates(endpoints, now), self.gossip_hosts)
 
     def _by_preference(self, endpoints: tuple[Endpoint, ...], gossip_hosts: Container[str] = ()) -> list[Endpoint]:
+        """First come the endpoints that have worked, the latest first, and then those at one of the `gossip_hosts`."""
         if len(endpoints) < 2:
             return list(endpoints)
         ranks = {endpoint: rank for rank, endpoint in enumerate(self._last_working)}
@@ -285,10 +303,12 @@ class MemberEndpoints:
             if outside_overlay(endpoints, self._overlay) != endpoints:
                 self._inside_overlay.add(key)
         self._checked_members = members
+
         names = sorted(members[key].record.name for key in self._inside_overlay if key in self._choices)
         if not names:
             return []
-        more = f" and {len(names) - MAX_NAMES_IN_PROBLEM} more" if len(names) > MAX_NAMES_IN_PROBLEM else ""
-        who = ", ".join(names[:MAX_NAMES_IN_PROBLEM]) + more
+        who = ", ".join(names[:MAX_NAMES_IN_PROBLEM])
+        if len(names) > MAX_NAMES_IN_PROBLEM:
+            who += f" and {len(names) - MAX_NAMES_IN_PROBLEM} more"
         message = f"{who}: the published endpoint is inside the mesh itself, so this node ignores it"
         return [ENDPOINT_INSIDE_MESH.problem(message)]

@@ -16,9 +16,17 @@ def nearest_relay(client: NodeKey, by_hash: NodeKey, rtts: Mapping[NodeKey, floa
     """`rtts` has the hash's choice, if that was measured, and the peers that may win."""
     if by_hash not in rtts:
         return by_hash
-    least = min(rtts.values())
-    near = [peer for peer, rtt in rtts.items() if _is_much_less(rtt, rtts[by_hash]) and not _is_much_less(least, rtt)]
-    return min(near, key=partial(rendezvous_hash, client), default=by_hash)
+
+    lowest_rtt = min(rtts.values())
+    nearest: list[NodeKey] = []
+    for peer, rtt in rtts.items():
+        beats_default = _is_much_less(rtt, rtts[by_hash])
+        ties_with_best = not _is_much_less(lowest_rtt, rtt)
+        if beats_default and ties_with_best:
+            nearest.append(peer)
+
+    # By the lowest RTT alone, all clients of a site would choose the same peer.
+    return min(nearest, key=partial(rendezvous_hash, client), default=by_hash)
 
 
 def _is_much_less(rtt: float, other: float) -> bool:

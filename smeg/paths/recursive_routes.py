@@ -28,15 +28,23 @@ def table_for(route: Route, endpoints: Sequence[int]) -> Table:
 
 
 def sorted_ipv6_ints(endpoints: Iterable[Endpoint]) -> list[int]:
-    return sorted(number for endpoint in endpoints if (number := _ipv6_int(endpoint.host)) is not None)
+    numbers = (_ipv6_int(endpoint.host) for endpoint in endpoints)
+    return sorted(number for number in numbers if number is not None)
 
 
 def outside_overlay(endpoints: tuple[Endpoint, ...], overlay: IPv6Network) -> tuple[Endpoint, ...]:
     """The endpoints that are not inside the mesh itself. A member cannot be reached at an endpoint inside it."""
-    return tuple(each for each in endpoints if (at := _ipv6_int(each.host)) is None or not _contains_any(overlay, [at]))
+    outside: list[Endpoint] = []
+    for endpoint in endpoints:
+        number = _ipv6_int(endpoint.host)
+        is_inside = number is not None and _contains_any(overlay, [number])
+        if not is_inside:
+            outside.append(endpoint)
+    return tuple(outside)
 
 
 def _contains_any(prefix: IPv6Network, numbers: Sequence[int]) -> bool:
+    """Whether the prefix contains one of these addresses, which have to be sorted."""
     first = bisect_left(numbers, int(prefix.network_address))
     return first < len(numbers) and numbers[first] <= int(prefix.broadcast_address)
 

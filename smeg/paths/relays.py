@@ -58,6 +58,7 @@ def relays_of(
     preferred_peers = members.rings.preferred_peers(client.key, avoided)
     if not preferred_peers:
         return None
+
     listed = [key for key in client.record.via if key not in pruned and members.is_peer(key)]
     published = client.record.via[0] if client.record.via else None
     relay = published if published in listed and published not in not_relaying else preferred_peers[0]
@@ -81,15 +82,22 @@ class Relays:
         self.lacks_usable_peer = all(key in pruned or key in down or key in decrypting for key in members.peers)
 
     def _exclude_unless_no_peer_remains(self, excluded: _Keys, more: _Keys) -> _Keys:
-        peer_remains = more and any(key not in excluded and key not in more for key in self._members.peers)
+        if not more:
+            return excluded
+        peer_remains = any(key not in excluded and key not in more for key in self._members.peers)
         return excluded | more if peer_remains else excluded
 
     def of(self, client: Member) -> ClientRelays | None:
         """The relays of a client. A second derivation, as if no peer were down, finds the `restarting` ones."""
         found = relays_of(client, self._members, self._pruned, self._not_relaying, self.avoided)
-        if found is None or self._if_none_down is None or (usual := self._if_none_down.of(client)) is None:
+        if found is None or self._if_none_down is None:
             return found
-        return replace(found, restarting=(usual.all() - found.all()) & self._down)
+
+        usual = self._if_none_down.of(client)
+        if usual is None:
+            return found
+        displaced = usual.all() - found.all()
+        return replace(found, restarting=displaced & self._down)
 
     def relays_decrypt(self, key: NodeKey) -> bool:
         """Whether relays decrypt the packets of this member: it runs an older version, or is a client whose relay
@@ -104,7 +112,9 @@ class Relays:
         return its_relays is not None and its_relays.relay in decrypting
 
     def decrypted_members(self) -> frozenset[NodeKey]:
-        return frozenset(filter(self.relays_decrypt, self._members)) if self._members.decrypting_relays else frozenset()
+        if not self._members.decrypting_relays:
+            return frozenset()
+        return frozenset(filter(self.relays_decrypt, self._members))
 
 
 def direct_peers(agreed: Mapping[NodeKey, NodeKey], members: Members) -> frozenset[NodeKey]:

@@ -67,7 +67,8 @@ class View(Struct, frozen=True, dict=True):
         """The routes to the IPv6 addresses of these members, including the address of a key that was rotated."""
         for member in filter(None, map(self.members.get, keys)):
             yield Route(host_prefix(member.address), member.key)
-            if member.key in self.rekeyed and (former := member.certified.former):
+            former = member.certified.former if member.key in self.rekeyed else None
+            if former:
                 yield Route(host_prefix(overlay_address(self.mesh, former.wireguard)), member.key)
 
     def ipv4_routes(self) -> Iterator[Route]:
@@ -80,7 +81,12 @@ class View(Struct, frozen=True, dict=True):
     @cached_property
     def agreed_hops(self) -> Mapping[NodeKey, NodeKey]:
         """Member → the agreed next hop. For a direct path that is the member itself."""
-        return {key: hop for key, state in self.states.items() if (hop := state.agreement.hop_to(key))}
+        hops: dict[NodeKey, NodeKey] = {}
+        for key, state in self.states.items():
+            hop = state.agreement.hop_to(key)
+            if hop:
+                hops[key] = hop
+        return hops
 
     @cached_property
     def direct_candidates(self) -> Mapping[NodeKey, tuple[Endpoint, ...]]:
@@ -113,8 +119,10 @@ class View(Struct, frozen=True, dict=True):
 
     @cached_property
     def relays_by_endpoint(self) -> Mapping[Endpoint, NodeKey]:
-        possible_relays = {at: key for key in self.members.peers for at in self.members[key].direct_endpoints}
-        return possible_relays | {state.tcp: key for key, state in self.states.items() if state.tcp is not None}
+        """Who may relay the packets that come from an endpoint: a peer that publishes it, or one reached over TCP."""
+        published = {at: key for key in self.members.peers for at in self.members[key].direct_endpoints}
+        local_tcp_ports = {state.tcp: key for key, state in self.states.items() if state.tcp is not None}
+        return published | local_tcp_ports
 
     @cached_property
     def paths(self) -> DerivedPaths:

@@ -26,6 +26,8 @@ from smeg.schedule import Schedule
 
 
 class Reports:
+    """The latest that other actors have reported about members, their liveness and their tunnels."""
+
     def __init__(self, mesh: str) -> None:
         self.mesh = mesh
         self.members = Members()
@@ -98,6 +100,8 @@ class Reports:
 
 
 class PathContext(Reports):
+    """The reports as the node `own` sees them, with its agreed paths and the grace periods of its tunnels."""
+
     def __init__(self, mesh: str, own: NodeKey) -> None:
         super().__init__(mesh)
         self.own = own
@@ -142,7 +146,9 @@ class PathContext(Reports):
     def endpoint_of(self, key: NodeKey) -> Endpoint | None:
         """The endpoint that WireGuard had for a member at the last poll."""
         member = self.members.get(key)
-        tunnel = self.stats.get(member.certified.wireguard) if member is not None else None
+        if member is None:
+            return None
+        tunnel = self.stats.get(member.certified.wireguard)
         return tunnel.endpoint if tunnel is not None else None
 
     def is_unreachable(self, key: NodeKey) -> bool:
@@ -184,11 +190,15 @@ class PathContext(Reports):
         publishes a public endpoint with this node's WireGuard port. The router then forwards that port to the peer."""
         live_peers = (self.members[key] for key in self.members.peers if self.is_live_peer(key))
         published: list[Endpoint] = []
-        for peer in (each for each in live_peers if each.record.diallable):
+        for peer in live_peers:
+            if not peer.record.diallable:
+                continue
             at = self.endpoint_of(peer.key)
-            if at is None or not is_private(at.host) or not on_local_networks([at], self.own_endpoints):
+            is_in_own_lan = at is not None and is_private(at.host) and on_local_networks([at], self.own_endpoints)
+            if not is_in_own_lan:
                 return False
             published += peer.record.wireguard
+
         own_ports = {endpoint.port for endpoint in self.own_endpoints}
         return any(may_be_public_ipv4(endpoint.host) and endpoint.port in own_ports for endpoint in published)
 
@@ -196,4 +206,5 @@ class PathContext(Reports):
 def candidate_endpoints(message: PathMessage, own: tuple[Endpoint, ...]) -> tuple[Endpoint, ...]:
     """The endpoints at which to probe the author of a message, best first: those in this node's LANs, those that
     relays have observed, and the rest. `own` are this node's endpoints."""
-    return tuple(dict.fromkeys((*on_local_networks(message.endpoints, own), *message.observed, *message.endpoints)))
+    in_own_lans = on_local_networks(message.endpoints, own)
+    return tuple(dict.fromkeys((*in_own_lans, *message.observed, *message.endpoints)))

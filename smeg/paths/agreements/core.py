@@ -48,6 +48,8 @@ RELAY_ROLE_SECONDS = 600.0
 
 
 class Paths(Scheduled):
+    """Passes each message to the part that it concerns, and merges the parts' agreements into one report."""
+
     def __init__(
         self,
         mesh: str,
@@ -82,11 +84,13 @@ class Paths(Scheduled):
         """The last report. None forces the next one, which replaces the paths inherited from the previous daemon."""
 
     def handle(self, message: Message, now: float) -> list[Message]:
-        if maybe_moved := self._outdated.apply(message):
+        maybe_moved = self._outdated.apply(message)
+        if maybe_moved:
             # An end may have a new address, so forget earlier failures, and count silence only from now on.
             self._tcp.forget_failures(maybe_moved)
             self._direct.forget_failures(maybe_moved)
             self._context.grant_grace(self._context.silent.keys() & maybe_moved, now)
+
         match message:
             case m.MembersChanged(members=members):
                 self._direct.drop_rekeyed(members)
@@ -103,15 +107,17 @@ class Paths(Scheduled):
             case m.PeerStatsRead():
                 self._context.update(message)
                 self._preshared.stats_changed(now)
-                waiting, self._awaiting_endpoint = self._awaiting_endpoint, []
-                return [out for path_message, payload in waiting for out in self._forward(path_message, payload, now)]
+                return self._forward_waiting(now)
             case m.SourcesChanged():
                 return self._direct.leave(message.members, now)
             case m.PresharedApplied():
                 self._preshared.note_applied(message)
             case m.TunnelsUsed():
                 self._context.update(message)
-                return [out for key in sorted(message.members) for out in self._note_traffic(key, now)]
+                out: list[Message] = []
+                for key in sorted(message.members):
+                    out += self._note_traffic(key, now)
+                return out
             case m.SendTestStep():  # A message of the protocol that diagnoses a failed tunnel.
                 return self._send_by_all_routes(self._router.new_message(Kind.TEST, message.member, message.body))
             case m.InterfaceApplied():
@@ -140,8 +146,11 @@ class Paths(Scheduled):
         """Resume the paths that the previous daemon had agreed on, as soon as the members are known."""
         if self._inherited is None or self._context.own not in self._context.members:
             return []
-        inherited, self._inherited = self._inherited, None
-        self._detours.resume({key: hop for key, hop in inherited.hops.items() if key != hop}, now)
+        inherited = self._inherited
+        self._inherited = None
+
+        detours = {key: hop for key, hop in inherited.hops.items() if key != hop}
+        self._detours.resume(detours, now)
         self._reported = None
         return self._direct.resume(inherited.dialled, now)  # `dialled`: the endpoints of the hole-punched paths.
 
@@ -155,9 +164,11 @@ class Paths(Scheduled):
         out += self._direct.act(schedule)
         agreements = self._detours.agreements() | self._direct.agreements()
         self._context.with_agreed_path = {key for key, each in agreements.items() if each.hop_to(key)}
+
         out += self._tcp.act(schedule)
         self._tcp.merge_into(agreements)
         out += self._silent_members.notify(schedule)
+
         if schedule.is_due(self._relay_role_ends_at):
             self._relay_role_ends_at = None
         avoided = self._unfit_relays.poll_avoided(schedule)
@@ -187,10 +198,19 @@ class Paths(Scheduled):
                 return [*self._correct_sequence_number(message, now), *self._deliver(message, sender, now)]
         except RemoteError:  # Malformed or forged.
             return []
+
         if self._router.awaits_endpoint(message) and len(self._awaiting_endpoint) < MAX_WAITING:
             self._awaiting_endpoint.append((message, payload))
             return [m.PeerStatsNeeded(self._mesh)]
         return self._forward(message, payload, now)
+
+    def _forward_waiting(self, now: float) -> list[Message]:
+        waiting = self._awaiting_endpoint
+        self._awaiting_endpoint = []
+        out: list[Message] = []
+        for message, payload in waiting:
+            out += self._forward(message, payload, now)
+        return out
 
     def _correct_sequence_number(self, message: PathMessage, now: float) -> list[Message]:
         """If the author's sequence numbers have gone back, tell it where to continue."""
@@ -205,8 +225,10 @@ class Paths(Scheduled):
 
     def _send_by_all_routes(self, message: PathMessage) -> list[Message]:
         """Two peers with a relay between them may or may not have a gossip connection, so both routes are tried."""
-        far_end = [message.to] if self._context.is_live_peer(message.to) and message.to in self._context.detours else []
-        return [self._router.send_via(hop, message) for hop in (*self._router.next_hops(message), *far_end)]
+        hops = self._router.next_hops(message)
+        if self._context.is_live_peer(message.to) and message.to in self._context.detours:
+            hops = [*hops, message.to]
+        return [self._router.send_via(hop, message) for hop in hops]
 
     def _deliver(self, message: PathMessage, sender: NodeKey, now: float) -> list[Message]:
         """Hand a message for this node to the part that it concerns. Raises `RemoteError`."""
@@ -255,12 +277,15 @@ class Paths(Scheduled):
             return []
         if between_peers and not (context.reaches(message.author) and context.reaches(message.to)):
             return []
+
+        source = context.endpoint_of(message.author) if message.hops == 0 else None
         try:
-            with_source = message.forwarded(context.endpoint_of(message.author) if message.hops == 0 else None)
+            with_source = message.forwarded(source)
         except RemoteError:  # The hop limit is reached.
             return []
         if between_peers:
             self._relay_role_ends_at = now + RELAY_ROLE_SECONDS
+
         new_payload = forward(with_source, payload)
         # The relay between two peers can reach both, whatever path packets take.
         hops = [message.to] if between_peers else self._router.next_hops(message)
@@ -272,7 +297,9 @@ class Paths(Scheduled):
         """Match a forwarded `DIRECT` with its `AGREED`, and then stop relaying the packets of the two members."""
         if message.kind is Kind.DIRECT and message.to in self._context.members:
             self._direct_requests[message.author, message.to] = message.number
-        elif message.kind is Kind.AGREED and self._direct_requests.get((message.to, message.author)) == message.number:
-            del self._direct_requests[message.to, message.author]
-            return [m.PairLeftRelay(self._mesh, message.author, message.to)]
+        elif message.kind is Kind.AGREED:
+            request_ends = (message.to, message.author)
+            if self._direct_requests.get(request_ends) == message.number:
+                del self._direct_requests[request_ends]
+                return [m.PairLeftRelay(self._mesh, message.author, message.to)]
         return []

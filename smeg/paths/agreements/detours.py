@@ -46,6 +46,8 @@ class PendingRequest(Struct):
 
 
 class Detour(Struct):
+    """The search for a relay to one peer, and the relay that was agreed on."""
+
     state: State = State.DEFAULT
     relay: NodeKey | None = None
     """The member through which packets go. None for the direct path."""
@@ -76,8 +78,10 @@ class Detour(Struct):
         self.state = self.state.after(Event.NO_ANSWER)
         if request is not None:
             self.failed_relays.add(request.relay)
+
         # An unanswered `DIRECT` means that the direct path still fails at the other end, which will ask once it works.
-        if len(self.failed_relays) >= MAX_RELAYS_TRIED or (request is not None and request.kind is Kind.DIRECT):
+        has_asked_for_direct = request is not None and request.kind is Kind.DIRECT
+        if has_asked_for_direct or len(self.failed_relays) >= MAX_RELAYS_TRIED:
             self.pause(now)
 
     def pause(self, now: float) -> None:
@@ -86,6 +90,8 @@ class Detour(Struct):
 
 
 class Detours:
+    """Keeps a `Detour` for each live peer that this peer cannot reach directly."""
+
     def __init__(self, context: PathContext, router: MessageRouter, random: Random) -> None:
         self._context = context
         self._router = router
@@ -114,9 +120,13 @@ class Detours:
         if not context.members.is_peer(context.own):
             self._detours.clear()
             return []
-        for key in filter(context.is_live_peer, sorted(context.unreachable_peers() - self._detours.keys())):
-            self._detours[key] = Detour(changed_at=now)
+
+        newly_unreachable = context.unreachable_peers() - self._detours.keys()
+        for key in sorted(newly_unreachable):
+            if context.is_live_peer(key):
+                self._detours[key] = Detour(changed_at=now)
         self._end_pauses_if_new_tcp_relay()
+
         out: list[Message] = []
         for key, detour in list(self._detours.items()):
             if not context.is_live_peer(key):
@@ -138,7 +148,8 @@ class Detours:
     def _negotiate(self, key: NodeKey, detour: Detour, now: float) -> list[Message]:
         """Ask for a relay while the direct path fails, and for the direct path once it works again."""
         if self._context.is_unreachable(key):
-            if (relay := self._choose_relay(key, detour)) is not None:
+            relay = self._choose_relay(key, detour)
+            if relay is not None:
                 return self._request(key, detour, Kind.RELAY, relay, now)
             detour.pause(now)
         elif detour.relay is not None:
@@ -172,14 +183,17 @@ class Detours:
         """A peer that this node reaches, and that was not tried yet. Those that relay without decrypting come first."""
         reachable = [peer for peer in self._context.members.peers if peer != key and self._context.reaches(peer)]
         untried = [peer for peer in reachable if peer not in detour.failed_relays]
+        if not untried:
+            return None
         end_to_end = [peer for peer in untried if peer not in self._context.members.decrypting_relays]
-        return self._random.choice(end_to_end or untried) if untried else None
+        return self._random.choice(end_to_end or untried)
 
     def _request(self, key: NodeKey, detour: Detour, kind: Kind, relay: NodeKey, now: float) -> list[Message]:
         message = self._router.new_message(kind, key)
         until = now + DETOUR_TIMEOUT + self._context.margin.through_peers(relay) + self._context.margin.of(key)
         detour.state = detour.state.after(Event.ASKED_FOR_RELAY if kind is Kind.RELAY else Event.ASKED_FOR_DIRECT)
         detour.last_request = PendingRequest(kind, message.number, relay, until)
+
         # The relay may no longer reach the other end, which has then left the relay without telling this node. So the
         # request also goes to the other end directly.
         hops = (relay, key) if kind is Kind.DIRECT else (relay,)
@@ -195,14 +209,16 @@ class Detours:
     def handle_request(self, message: PathMessage, sender: NodeKey, now: float) -> list[Message]:
         """Handle a live peer's request for another path. `sender` has forwarded it, and so is a working relay."""
         detour = self._detours.setdefault(message.author, Detour())
-        if detour.pending is not None and detour.pending.kind is message.kind and self._context.own < message.author:
+        pending = detour.pending
+        if pending is not None and pending.kind is message.kind and self._context.own < message.author:
             # Both ends have asked at once. This end has the lower key, so its own request counts.
-            if message.kind is Kind.RELAY and detour.pending.relay != sender:
+            if message.kind is Kind.RELAY and pending.relay != sender:
                 # Repeat it through `sender`, which has just shown that it reaches both ends.
                 return self._request(message.author, detour, Kind.RELAY, sender, now)
             return []
         if message.kind is Kind.DIRECT and self._needs_relay(message.author, detour):
             return []
+
         detour.endpoints = candidate_endpoints(message, self._context.own_endpoints)
         before = detour.relay
         detour.switch_to(sender if message.kind is Kind.RELAY else None, now)
@@ -211,9 +227,11 @@ class Detours:
         return [self._router.send_via(hop, self._router.agree_to(message))]
 
     def handle_agreement(self, message: PathMessage, now: float) -> None:
-        if (detour := self._detours.get(message.author)) is None:
+        detour = self._detours.get(message.author)
+        if detour is None:
             return
-        # Up to release 1.5, the end with the lower key may wait for a reply to its own request before it agrees. So its
+
+        # Up to 1.5.0, the end with the lower key may wait for a reply to its own request before it agrees. So its
         # agreement counts even after the timeout.
         request = detour.last_request if message.author < self._context.own else detour.pending
         if request is not None and request.number == message.number:

@@ -37,6 +37,8 @@ def eviction_id(wireguard: bytes) -> int:
 
 
 class _Check(Struct):
+    """Who has confirmed one eviction, and when to ask the others again."""
+
     confirmed: set[NodeKey] = field(default_factory=set)
     ask_at: float = -inf
     last_asked: bytes = b""
@@ -44,6 +46,8 @@ class _Check(Struct):
 
 
 class EvictionChecks:
+    """Collects the confirmations of the evictions that an admin waits for here, and answers other members' queries."""
+
     def __init__(self, context: PathContext, router: MessageRouter) -> None:
         self._context = context
         self._router = router
@@ -57,6 +61,7 @@ class EvictionChecks:
         context = self._context
         eviction = eviction_id(wireguard)
         check = self._track(eviction)
+
         others = context.members.keys() - check.confirmed
         offline = others & context.offline
         too_old = {key for key in others - offline if context.members[key].record.protocol < Since.EVICTION_ANSWERS}
@@ -69,18 +74,26 @@ class EvictionChecks:
         )
         if now < check.ask_at:
             return progress, []
+
         round_robin = sorted(waiting - {context.own}, key=lambda key: (key <= check.last_asked, key))
         asked = round_robin[:MAX_ASKED]
         check.ask_at = now + REQUEST_INTERVAL
         check.last_asked = asked[-1] if asked else b""
-        requests = (PathMessage(Kind.EVICTION_QUERY, context.own, key, eviction) for key in asked)
-        return progress, [out for request in requests for out in self._router.send_via_relays(request)]
+
+        requests: list[Message] = []
+        for key in asked:
+            query = PathMessage(Kind.EVICTION_QUERY, context.own, key, eviction)
+            requests += self._router.send_via_relays(query)
+        return progress, requests
 
     def _track(self, eviction: int) -> _Check:
         """Remember the eviction as the most recent one, and add this node's own confirmation if it is applied here."""
-        check = self._checks[eviction] = self._checks.pop(eviction, _Check())
+        check = self._checks.pop(eviction, _Check())
+        self._checks[eviction] = check
         if len(self._checks) > MAX_REMEMBERED:
-            del self._checks[next(iter(self._checks))]
+            least_recent = next(iter(self._checks))
+            del self._checks[least_recent]
+
         if self._is_applied_here(eviction):
             check.confirmed.add(self._context.own)
         return check
@@ -96,8 +109,10 @@ class EvictionChecks:
 
     def handle_request(self, message: PathMessage) -> list[Message]:
         """Confirm an eviction to the member that asks, if it has been applied here."""
+        if not self._is_applied_here(message.number):
+            return []
         answer = PathMessage(Kind.EVICTION_APPLIED, self._context.own, message.author, message.number)
-        return self._router.send_via_relays(answer) if self._is_applied_here(message.number) else []
+        return self._router.send_via_relays(answer)
 
     def handle_answer(self, message: PathMessage) -> None:
         if message.number in self._checks:

@@ -61,6 +61,8 @@ def read(body: bytes) -> KeyMessage:
         message = KeyMessage(Step(step), key, reply_to, REFUSALS[refusal], body[_HEAD.size :])
     except (struct.error, ValueError, IndexError):
         raise RemoteError("malformed", "this message about a preshared key cannot be read") from None
-    if len(message.data) != (DATA_BYTES.get(message.step, 0) if message.refusal is None else 0):
+
+    expected_bytes = DATA_BYTES.get(message.step, 0) if message.refusal is None else 0
+    if len(message.data) != expected_bytes:
         raise RemoteError("malformed", "this message about a preshared key has the wrong size")
     return message

@@ -8,7 +8,7 @@ from smeg.documents.keys import NodeKey
 
 
 class MemberBackoffs:
-    """`first` and `longest` are the limits of a pause in seconds."""
+    """A member's pause is `first` seconds long after one failure, and doubles with each further one up to `longest`."""
 
     def __init__(self, first: float, longest: float) -> None:
         self._first = first
@@ -18,11 +18,18 @@ class MemberBackoffs:
 
     def until(self, key: NodeKey) -> float:
         """When the member's pause is over. `-inf` if there is none."""
-        return self._pauses[key][0] if key in self._pauses else -inf
+        if key not in self._pauses:
+            return -inf
+        ends_at, _ = self._pauses[key]
+        return ends_at
 
     def extend(self, key: NodeKey, now: float) -> None:
         """Begin the next, longer pause."""
-        length = min(self._longest, 2 * self._pauses[key][1] if key in self._pauses else self._first)
+        length = self._first
+        if key in self._pauses:
+            _, last_length = self._pauses[key]
+            length = 2 * last_length
+        length = min(self._longest, length)
         self._pauses[key] = now + length, length
 
     def reset(self, *keys: NodeKey) -> None:

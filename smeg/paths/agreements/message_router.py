@@ -23,6 +23,8 @@ CONNECTED_FOR = 10.0
 
 
 class MessageRouter:
+    """Numbers, signs and addresses path messages. It remembers which clients have just used their relays."""
+
     def __init__(self, context: PathContext, signing_key: Secret, unix_time: Callable[[], int]) -> None:
         self._context = context
         self._signing_key = signing_key
@@ -53,14 +55,21 @@ class MessageRouter:
         addressee = message.to
         if context.own not in context.members:
             return []
+
         own_relays = context.client_relays(context.own)
         is_client = own_relays is not None or context.has_no_relay  # The latter: a client without a live peer.
         if is_client:
-            hops = [own_relays.relay] if own_relays is not None and not context.is_isolated else []
-            return [*hops, addressee] if context.is_on_same_lan(addressee) else hops
+            hops: list[NodeKey] = []
+            if own_relays is not None and not context.is_isolated:
+                hops.append(own_relays.relay)
+            if context.is_on_same_lan(addressee):
+                hops.append(addressee)
+            return hops
+
         if addressee not in context.members or addressee in context.pruned:
             return []
-        if (their_relays := context.client_relays(addressee)) is None:
+        their_relays = context.client_relays(addressee)
+        if their_relays is None:
             return [context.detours.get(addressee, addressee)]
         return self._hops_to_client(message, their_relays.relay)
 
@@ -73,9 +82,12 @@ class MessageRouter:
         if is_own_message and context.members[context.own].is_undiallable_peer and len(its_peers) > 1:
             # Only another peer can tell the client this node's public endpoint.
             its_peers.discard(context.own)
-        is_first_peer = is_own_message or (message.hops == 0 and not context.members.is_peer(message.author))
+
+        comes_straight_from_client = message.hops == 0 and not context.members.is_peer(message.author)
+        is_first_peer = is_own_message or comes_straight_from_client
         if context.own in its_peers and not is_first_peer:
             return [addressee]
+
         if message.kind in FOLLOW_UPS and relay in its_peers and addressee in self._connected_to_relay:
             its_peers = {relay}  # The client has just used its relay, so the other copies are not needed.
         return [addressee if peer == context.own else context.detours.get(peer, peer) for peer in sorted(its_peers)]

@@ -86,7 +86,8 @@ class PathMessage(Struct, frozen=True):
 def _bytes_to_sign(mesh: str, message: PathMessage) -> bytes:
     endpoints = " ".join(map(str, message.endpoints)).encode()
     parts = (mesh.encode(), message.kind.value, message.author, message.to, _NUMBER.pack(message.number), endpoints)
-    return _DOMAIN + b"\0".join((*parts, message.body) if message.body else parts)
+    body = (message.body,) if message.body else ()
+    return _DOMAIN + b"\0".join((*parts, *body))
 
 
 def write(mesh: str, message: PathMessage, signing_key: Secret) -> bytes:
@@ -95,7 +96,8 @@ def write(mesh: str, message: PathMessage, signing_key: Secret) -> bytes:
 
 def forward(message: PathMessage, payload: bytes) -> bytes:
     """The payload of a message that is forwarded, with the author's signature: the last item of `payload`."""
-    return _payload(message, unpack(payload)[1][-1])
+    _, items = unpack(payload)
+    return _payload(message, signature=items[-1])
 
 
 def _payload(message: PathMessage, signature: bytes) -> bytes:
@@ -108,7 +110,7 @@ def _payload(message: PathMessage, signature: bytes) -> bytes:
 def read(mesh: str, payload: bytes) -> PathMessage:
     """The message in a payload. Checks the signature. Raises `RemoteError`."""
     payload_kind, items = unpack(payload)
-    if payload_kind is not PayloadKind.PATH_MESSAGE or len(items) not in (8, 9):
+    if payload_kind is not PayloadKind.PATH_MESSAGE or len(items) not in (8, 9):  # The body is optional.
         raise RemoteError("malformed", "this is not a message about a path")
     kind, author, to, number, endpoints, observed, hops, *body, signature = items
     sizes = len(author), len(to), len(number), len(hops), len(signature)
@@ -118,6 +120,7 @@ def read(mesh: str, payload: bytes) -> PathMessage:
         known_kind = Kind(kind)
     except ValueError:
         raise RemoteError("malformed", f"the message has the unknown kind {kind!r}") from None
+
     message = PathMessage(
         kind=known_kind,
         author=NodeKey(author),

@@ -67,6 +67,8 @@ REASON_BY_REFUSAL = {
 
 
 class KeyNegotiator:
+    """Keeps a `KeyState` for each tunnel in use, runs the key exchanges, and tells the interface which keys to use."""
+
     def __init__(
         self, context: PathContext, router: MessageRouter, entropy: Entropy, is_enabled: bool, ml_kem: MlKem | None
     ) -> None:
@@ -112,8 +114,13 @@ class KeyNegotiator:
     def _ensure_states(self, public_keys: Collection[bytes]) -> list[KeyState]:
         """The states for those of these WireGuard keys that belong to members. Missing ones are created."""
         known = {state.wireguard: state for state in self._states.values()}
-        for member in [self._context.members.with_wireguard(each) for each in sorted(public_keys) if each not in known]:
-            if member is not None and (state := self._ensure_state(member.key)) is not None:
+        missing = [each for each in sorted(public_keys) if each not in known]
+        for public_key in missing:
+            member = self._context.members.with_wireguard(public_key)
+            if member is None:
+                continue
+            state = self._ensure_state(member.key)
+            if state is not None:
                 known[state.wireguard] = state
         return [known[each] for each in public_keys if each in known]
 
@@ -135,30 +142,41 @@ class KeyNegotiator:
             return False
         if own.certified.wireguard == self._wanted.own:
             return True
+
         self._states.clear()
         if self._inherited:
-            for node, member in self._context.members.table.items():
-                inherited = self._inherited.get(member.certified.wireguard)
-                if inherited is not None and (state := self._ensure_state(node)) is not None:
-                    state.use_key(inherited, now)
-                    state.agreed_at = None  # The age of this key is unknown.
+            self._adopt_inherited_keys(now)
         self._inherited = {}
         self._wanted = replace(self._wanted, own=own.certified.wireguard)
         return True
+
+    def _adopt_inherited_keys(self, now: float) -> None:
+        for node, member in self._context.members.table.items():
+            inherited = self._inherited.get(member.certified.wireguard)
+            if inherited is None:
+                continue
+            state = self._ensure_state(node)
+            if state is not None:
+                state.use_key(inherited, now)
+                state.agreed_at = None  # The age of this key is unknown.
 
     def act(self, schedule: Schedule) -> list[Message]:
         now = schedule.now
         if not self._reset_for_own_key_if_ready(now):
             return []
         context = self._context
-        deferred, self._deferred = self._deferred, {}
+
+        deferred = self._deferred
+        self._deferred = {}
         out: list[Message] = []
         for message, sender in deferred.values():
             if message.author in context.members:
                 out += self.receive(message, sender, now)
+
         self._track_failing_tunnels(now)
         self._drop_obsolete_states(now)
         out += self._publish_wanted_keys()  # First, so that `_are_keys_applied` accounts for changed keys.
+
         for node, state in sorted(self._states.items()):
             if node in context.pruned or node in context.daemon_down:
                 # A member that returns may have lost its preshared key.
@@ -166,10 +184,19 @@ class KeyNegotiator:
                 state.proposed = state.key
                 state.reset_pause()
             else:
-                out += [*self._confirm(node, state), *self._advance(node, state, now)]
-                retry_at = state.paused_until if state.needs_sync and self._are_keys_applied() else None
-                schedule.wake_at(retry_at if state.pending is None else state.pending.until)
-        return [*out, *self._publish_wanted_keys(), self._report()]  # `_advance` may have dropped a key.
+                out += self._confirm(node, state)
+                out += self._advance(node, state, now)
+                schedule.wake_at(self._next_step_at(state))
+
+        out += self._publish_wanted_keys()  # `_advance` may have dropped a key.
+        return [*out, self._report()]
+
+    def _next_step_at(self, state: KeyState) -> float | None:
+        if state.pending is not None:
+            return state.pending.until
+        if state.needs_sync and self._are_keys_applied():
+            return state.paused_until
+        return None
 
     def _track_failing_tunnels(self, now: float) -> None:
         context = self._context
@@ -188,9 +215,15 @@ class KeyNegotiator:
 
     def _is_expired(self, node: NodeKey, state: KeyState, now: float) -> bool:
         assert self._applied is not None
-        last = max(state.last_used_at, state.received_at, state.compared_at)
-        idle = state.pending is None and node not in self._failing_since and now >= last + FORGET_AFTER
-        return idle and (state.key is None or (self._are_keys_applied() and state.wireguard not in self._applied.keys))
+        last_active_at = max(state.last_used_at, state.received_at, state.compared_at)
+        is_busy = state.pending is not None or node in self._failing_since
+        if is_busy or now < last_active_at + FORGET_AFTER:
+            return False
+        if state.key is None:
+            return True
+
+        is_tunnel_gone = self._are_keys_applied() and state.wireguard not in self._applied.keys
+        return is_tunnel_gone
 
     def _advance(self, node: NodeKey, state: KeyState, now: float) -> list[Message]:
         """Unless a request is pending or paused, propose the key that both ends should use, and send the next step."""
@@ -198,6 +231,7 @@ class KeyNegotiator:
             state.note_timeout(now)
         if state.pending is not None or now < state.paused_until:
             return []
+
         is_sync_due = self._is_sync_due(node, state, now)
         is_coordinator = self._is_coordinator(node)
         if self._context.members[node].record.protocol < Since.PRESHARED_KEYS:
@@ -209,26 +243,40 @@ class KeyNegotiator:
             return []
         if state.no_key_reason is m.NoKeyReason.OLDER:
             state.no_key_reason = None
-        if self._no_key_reason is not None and state.key is not None:
+
+        has_unwanted_key = self._no_key_reason is not None and state.key is not None
+        wants_switch = is_coordinator and state.next_key is not None
+        if has_unwanted_key:
             state.propose(None)
-        elif is_sync_due or (is_coordinator and state.next_key is not None and self._has_fresh_session(state, now)):
+        elif is_sync_due or (wants_switch and self._has_fresh_session(state, now)):
             state.propose(state.next_key or state.key)
         return self._send_next_request(node, state, is_coordinator, now)
 
     def _send_next_request(self, node: NodeKey, state: KeyState, is_coordinator: bool, now: float) -> list[Message]:
-        may_offer = now < state.last_used_at + USED_FOR and now >= state.next_offer_at and self._no_key_reason is None
+        is_used = now < state.last_used_at + USED_FOR
+        may_offer = is_used and now >= state.next_offer_at and self._no_key_reason is None
         # `margin` has the extra seconds for slow links and overloaded peers. Under load, short flows get no key.
         since_first_offer_due = now - state.first_used_at - self._context.margin.key_delay
+
         if not is_coordinator:
             awaits_offer = may_offer and state.key is None and since_first_offer_due >= ASK_FOR_OFFER_AFTER
+            if not state.needs_sync and not awaits_offer:
+                return []
             body = KeyMessage(Step.RESYNC, fingerprint(state.key), refusal=self._no_key_reason)
-            return self._ask(node, state, body, now) if state.needs_sync or awaits_offer else []
+            return self._ask(node, state, body, now)
+
         if state.needs_sync:
             # This end's interface has to have the key before the other end is told to rely on it.
+            if not self._are_keys_applied():
+                return []
             body = KeyMessage(Step.SWITCH, fingerprint(state.proposed), refusal=self._no_key_reason)
-            return self._ask(node, state, body, now) if self._are_keys_applied() else []
-        is_offer_due = since_first_offer_due >= 0 if state.agreed_at is None else now >= state.agreed_at + RENEW_AFTER
-        if self._ml_kem is None or not may_offer or not is_offer_due or state.next_key is not None:
+            return self._ask(node, state, body, now)
+
+        if self._ml_kem is None or not may_offer or state.next_key is not None:
+            return []
+        is_first_offer_due = state.agreed_at is None and since_first_offer_due >= 0
+        is_renewal_due = state.agreed_at is not None and now >= state.agreed_at + RENEW_AFTER
+        if not is_first_offer_due and not is_renewal_due:
             return []
         seed, public = offer(self._entropy, self._ml_kem)
         return self._ask(node, state, KeyMessage(Step.OFFER, data=public), now, seed)
@@ -237,11 +285,15 @@ class KeyNegotiator:
         """Whether this node is the coordinator. A client is preferred, because it sends straight to its relay."""
         own = self._context.members[self._context.own]
         other = self._context.members[node]
-        return own.role is Role.CLIENT if own.role is not other.role else own.key < node
+        if own.role is other.role:
+            return own.key < node
+        return own.role is Role.CLIENT
 
     def _last_handshake(self, state: KeyState) -> float | None:
         tunnel = self._context.stats.get(state.wireguard)
-        return self._polled_at - tunnel.age if tunnel is not None and tunnel.age is not None else None
+        if tunnel is None or tunnel.age is None:
+            return None
+        return self._polled_at - tunnel.age
 
     def _has_fresh_session(self, state: KeyState, now: float) -> bool:
         handshake_at = self._last_handshake(state)
@@ -253,7 +305,10 @@ class KeyNegotiator:
             return state.compared_at < self._failing_since[node]
         handshake_at = self._last_handshake(state)
         is_used = now < state.last_used_at + USED_FOR
-        return is_used and handshake_at is not None and state.compared_at < handshake_at + OVERDUE_AFTER <= now
+        if not is_used or handshake_at is None:
+            return False
+        overdue_at = handshake_at + OVERDUE_AFTER
+        return state.compared_at < overdue_at <= now
 
     def _ask(
         self, node: NodeKey, state: KeyState, body: KeyMessage, now: float, seed: Secret | None = None
@@ -261,15 +316,21 @@ class KeyNegotiator:
         if not self._rate_limit.take(now):
             state.paused_until = now + RATE_LIMIT_PAUSE
             return []
+
         message = self._router.new_message(Kind.KEY, node, pack(body))
         timeout = ANSWER_TIMEOUT + 2 * self._context.margin.through_peers(node) + state.pause
         state.pending = KeyRequest(body.step, message.number, now + timeout, seed)
-        are_both_peers = all(self._context.members.is_peer(one) for one in (self._context.own, node))
-        return [self._router.send_via(node, message)] if are_both_peers else self._router.send_via_relays(message)
+
+        members = self._context.members
+        if members.is_peer(self._context.own) and members.is_peer(node):
+            return [self._router.send_via(node, message)]
+        return self._router.send_via_relays(message)
 
     def _parties(self, initiator: NodeKey, responder: NodeKey) -> Parties:
-        one, two = ((node, self._context.members[node].certified.wireguard) for node in (initiator, responder))
-        return Parties(self._context.mesh, one, two)
+        members = self._context.members
+        initiator_keys = (initiator, members[initiator].certified.wireguard)
+        responder_keys = (responder, members[responder].certified.wireguard)
+        return Parties(self._context.mesh, initiator_keys, responder_keys)
 
     def receive(self, message: PathMessage, sender: NodeKey, now: float) -> list[Message]:
         """Handle a message from the other end. `body.key` is only a fingerprint. Raises `RemoteError`."""
@@ -279,14 +340,19 @@ class KeyNegotiator:
             if body.step in (Step.RESYNC, Step.SWITCH) and len(self._deferred) < MAX_TUNNELS:
                 self._deferred[message.author] = message, sender
             return []
-        if (state := self._ensure_state(message.author)) is None:
+
+        state = self._ensure_state(message.author)
+        if state is None:
             return []
-        request = state.pending if state.pending is not None and state.pending.number == body.reply_to else None
-        if request is None and message.number <= state.last_number:
+        is_awaited_reply = state.pending is not None and state.pending.number == body.reply_to
+        if not is_awaited_reply and message.number <= state.last_number:
             return []
+        request = state.pending if is_awaited_reply else None
+
         state.last_number = max(state.last_number, message.number)
         state.received_at = now
         state.no_key_reason = REASON_BY_REFUSAL[body.refusal]
+
         is_coordinator = self._is_coordinator(message.author)
         match body.step:
             case Step.OFFER if not is_coordinator:
@@ -296,24 +362,33 @@ class KeyNegotiator:
             case Step.ACCEPT if is_coordinator and request is not None and request.seed is not None:
                 self._finish_offer(state, message.author, body, request.seed, now)
             case Step.CONFIRM if is_coordinator and request is not None and request.step is Step.SWITCH:
-                differs = state.keys_differ or body.key != fingerprint(state.proposed)
-                state.needs_handshake |= differs or message.author in self._failing_since
-                state.use_key(state.key_with_fingerprint(body.key), now)
-                state.note_keys_equal(now)
+                self._finish_switch(state, message.author, body, now)
             case Step.RESYNC if is_coordinator:
-                state.keys_differ = body.key != fingerprint(state.key)
-                state.use_key(state.key_with_fingerprint(body.key), now)
-                state.propose(state.key)
-                state.pending = None
-                state.note_traffic(now)
-                state.reset_pause()
+                self._begin_sync(state, body, now)
         return []
+
+    def _finish_switch(self, state: KeyState, author: NodeKey, body: KeyMessage, now: float) -> None:
+        """Use the preshared key that the other end has confirmed."""
+        differs = state.keys_differ or body.key != fingerprint(state.proposed)
+        state.needs_handshake |= differs or author in self._failing_since
+        state.use_key(state.key_with_fingerprint(body.key), now)
+        state.note_keys_equal(now)
+
+    def _begin_sync(self, state: KeyState, body: KeyMessage, now: float) -> None:
+        """Adopt and propose the preshared key that the other end has, or none if it is unknown here."""
+        state.keys_differ = body.key != fingerprint(state.key)
+        state.use_key(state.key_with_fingerprint(body.key), now)
+        state.propose(state.key)
+        state.pending = None
+        state.note_traffic(now)
+        state.reset_pause()
 
     def _switch_key(self, state: KeyState, message: PathMessage, body: KeyMessage, sender: NodeKey, now: float) -> None:
         """Use the preshared key whose fingerprint the coordinator has sent, or none if it is unknown here."""
         is_unknown = body.key not in (fingerprint(state.key), fingerprint(state.next_key))
         state.needs_handshake |= is_unknown or message.author in self._failing_since
-        state.use_key(state.key_with_fingerprint(body.key) if self._no_key_reason is None else None, now)
+        key = state.key_with_fingerprint(body.key) if self._no_key_reason is None else None
+        state.use_key(key, now)
         state.note_keys_equal(now)
         state.pending_reply = message.number, sender
         if state.key is None:
@@ -325,7 +400,8 @@ class KeyNegotiator:
         if self._ml_kem is not None:
             ciphertext, state.next_key = accept(body.data, self._parties(message.author, message.to), self._ml_kem)
         content = KeyMessage(Step.ACCEPT, fingerprint(state.next_key), message.number, self._no_key_reason, ciphertext)
-        return [self._router.send_via(sender, self._router.new_message(Kind.KEY, message.author, pack(content)))]
+        reply = self._router.new_message(Kind.KEY, message.author, pack(content))
+        return [self._router.send_via(sender, reply)]
 
     def _finish_offer(self, state: KeyState, author: NodeKey, body: KeyMessage, seed: Secret, now: float) -> None:
         assert self._ml_kem is not None, "this node has made an offer"
@@ -349,7 +425,9 @@ class KeyNegotiator:
             number, sender = state.pending_reply
             state.pending_reply = None
             content = KeyMessage(Step.CONFIRM, fingerprint(state.key), number, self._no_key_reason)
-            out.append(self._router.send_via(sender, self._router.new_message(Kind.KEY, node, pack(content))))
+            reply = self._router.new_message(Kind.KEY, node, pack(content))
+            out.append(self._router.send_via(sender, reply))
+
         if state.needs_handshake and self._polled_at > -inf:  # Only a poll shows whether an adopted tunnel works.
             state.needs_handshake = False
             if node in self._failing_since or self._last_handshake(state) is None:

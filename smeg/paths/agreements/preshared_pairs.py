@@ -21,6 +21,8 @@ PAUSE_AFTER_REFUSAL = 3600.0
 
 
 class KeyRequest(Struct, frozen=True):
+    """A request with the sequence number `number`, whose reply is awaited `until` a deadline."""
+
     step: Step
     number: int
     until: float
@@ -85,7 +87,12 @@ class KeyState(Struct):
         self.proposed = key
 
     def key_with_fingerprint(self, wanted: bytes) -> Secret | None:
-        return next((key for key in (self.key, self.next_key) if wanted != NO_KEY and fingerprint(key) == wanted), None)
+        if wanted == NO_KEY:
+            return None
+        for key in (self.key, self.next_key):
+            if fingerprint(key) == wanted:
+                return key
+        return None
 
     def note_timeout(self, now: float) -> None:
         self.pending = None

@@ -20,6 +20,8 @@ MAX_CORRECTED = 1024
 
 
 class SequenceNumbers:
+    """The counter for this node's requests, and the highest numbers that each member has sent."""
+
     def __init__(self, unix_time: Callable[[], int]) -> None:
         self._unix_time = unix_time
         self._last = 0
@@ -49,8 +51,13 @@ class SequenceNumbers:
 
     def note_number(self, author: NodeKey, number: int, now: float) -> int | None:
         """Note the number of a message. Returns the number from which its author has to go on, if it is behind."""
-        highest = self._highest[author] = max(self._highest.get(author, 0), number)
-        return highest if number < highest - REORDER_WINDOW and self._corrections.take(author, now) else None
+        highest = max(self._highest.get(author, 0), number)
+        self._highest[author] = highest
+
+        is_behind = number < highest - REORDER_WINDOW
+        if is_behind and self._corrections.take(author, now):
+            return highest
+        return None
 
     def take_if_new(self, author: NodeKey, number: int) -> bool:
         """Accept a request to change or test a tunnel's path only if it is the newest: a replay would undo changes."""

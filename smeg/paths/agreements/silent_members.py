@@ -27,6 +27,8 @@ REPEAT_BODY = b"again"
 
 
 class SilentMembers:
+    """Sends `SILENT` to unresponsive members with a backoff, and tests this node's tunnels when it receives one."""
+
     def __init__(self, context: PathContext, router: MessageRouter) -> None:
         self._context = context
         self._router = router
@@ -45,28 +47,39 @@ class SilentMembers:
         return {key for key in silent if key in context.members and key not in context.pruned}
 
     def notify(self, schedule: Schedule) -> list[Message]:
-        before, self._notified = self._notified, self._silent_members()
+        before = self._notified
+        self._notified = self._silent_members()
         self._repeats.reset(*(before - self._notified))
+
         out: list[Message] = []
         for key in sorted(self._notified):
-            may_repeat = self._context.members[key].record.protocol >= Since.TUNNEL_TESTS
-            if key not in before or (may_repeat and schedule.is_due(self._repeats.until(key))):
-                self._repeats.extend(key, schedule.now)
-                schedule.wake_at(self._repeats.until(key))
-                body = REPEAT_BODY if key in before else b""
-                out += self._router.send_via_relays(self._router.new_message(Kind.SILENT, key, body))
+            is_repeat = key in before
+            if is_repeat and not self._poll_repeat_due(key, schedule):
+                continue
+            self._repeats.extend(key, schedule.now)
+            schedule.wake_at(self._repeats.until(key))
+            message = self._router.new_message(Kind.SILENT, key, REPEAT_BODY if is_repeat else b"")
+            out += self._router.send_via_relays(message)
         return out
+
+    def _poll_repeat_due(self, key: NodeKey, schedule: Schedule) -> bool:
+        """Whether the message is to be repeated now. If that is due later, set a wake-up."""
+        may_repeat = self._context.members[key].record.protocol >= Since.TUNNEL_TESTS
+        return may_repeat and schedule.is_due(self._repeats.until(key))
 
     def handle_request(self, message: PathMessage, now: float) -> list[Message]:
         """Restart the suspect tunnels, or only ping them if the message is a repeat. On a client, these lead to its
         relay, and to the author if that is one of its peers. On a peer behind NAT, the tunnel leads to the author."""
         context = self._context
-        if (relays := context.client_relays(context.own)) is not None:
+        relays = context.client_relays(context.own)
+        if relays is not None:
             peers = {relays.relay, message.author} & relays.all()
         else:
             author = context.members[message.author]
             own = context.members.get(context.own)
-            peers = {author.key} if own is not None and author.awaits_dial_from(own) else set()
+            has_to_dial = own is not None and author.awaits_dial_from(own)
+            peers = {author.key} if has_to_dial else set()
+
         out: list[Message] = []
         for peer in sorted(peers - context.silent.keys()):
             if message.body == REPEAT_BODY:

@@ -58,6 +58,8 @@ class _Tunnel(Struct):
 
 
 class TcpFallback:
+    """Keeps the tunnels that are requested or run over TCP, as initiator or responder. Asks the peers in rounds."""
+
     def __init__(self, context: PathContext, router: MessageRouter, random: Random) -> None:
         self._context = context
         self._router = router
@@ -106,7 +108,8 @@ class TcpFallback:
         self._delays = {key: delay for key, delay in self._delays.items() if key in self._context.members}
         self._check_initiated(schedule)
         for key in self._tunnels.keys() - self._context.tcp.accepted.keys():
-            if self._tunnels[key].state is State.TCP_RESPONDER and schedule.is_due(self._tunnels[key].fails_at):
+            tunnel = self._tunnels[key]
+            if tunnel.state is State.TCP_RESPONDER and schedule.is_due(tunnel.fails_at):
                 # The initiator has never used this tunnel, or has closed it.
                 self._transition(key, Event.ENDED)
         return self._send_requests(schedule)
@@ -137,17 +140,22 @@ class TcpFallback:
             if candidates:
                 schedule.wake_at(self._round_ends_at)
             return []
+
+        # The last round is over.
         for key in self._asked:
             self._transition(key, Event.NO_ANSWER)
             self._backoffs.extend(key, now)
+
         not_restarting = (key for key in candidates if self._context.may_ask_for_new_path(key, schedule))
         due = [key for key in not_restarting if schedule.is_due(self._earliest_request_at(key))]
         if not due:
             return []
+
         self._round_ends_at = now + REQUEST_TIMEOUT + self._context.margin.least  # Extra seconds for slow links.
-        # Peers that the first tunnel does not reach may need TCP themselves. All ask the lowest key, which relays.
-        one_is_enough = self._initiated and not self._is_client()
-        chosen = [min(due)] if one_is_enough else self._random.sample(sorted(due), min(PEERS_ASKED, len(due)))
+        if self._initiated and not self._is_client():
+            # Peers that the first tunnel does not reach may need TCP themselves. All ask the lowest key, which relays.
+            return [self._request(min(due))]
+        chosen = self._random.sample(sorted(due), min(PEERS_ASKED, len(due)))
         return [self._request(key) for key in chosen]
 
     def _request(self, key: NodeKey) -> Message:
@@ -159,9 +167,11 @@ class TcpFallback:
 
     def handle_request(self, message: PathMessage, sender: NodeKey, now: float) -> list[Message]:
         key = message.author
-        if sender != key or (key in self._asked and self._context.own < key):
-            # A forwarded request does not prove a direct connection. If both ends ask at once, the lower key wins.
-            return []
+        if sender != key:
+            return []  # A forwarded request does not prove a direct connection.
+        if key in self._asked and self._context.own < key:
+            return []  # If both ends ask at once, the lower key wins.
+
         tunnel = self._reset_for_request(key, Event.TCP_AGREED_HERE, message)
         tunnel.fails_at = now + HANDSHAKE_TIMEOUT
         # Pause this end's own request for the same fault, which would replace the tunnel that it has just agreed to.
@@ -172,8 +182,10 @@ class TcpFallback:
     def handle_agreement(self, message: PathMessage, now: float) -> None:
         """The first peer that agrees gets the tunnel. If this node is a client, each peer that agrees gets one."""
         key = message.author
-        if key not in self._asked or self._tunnels[key].request_number != message.number or not self._udp_fails(key):
+        is_awaited = key in self._asked and self._tunnels[key].request_number == message.number
+        if not is_awaited or not self._udp_fails(key):
             return
+
         self._transition(key, Event.TCP_AGREED_THERE)
         self._tunnels[key].fails_at = now + HANDSHAKE_TIMEOUT
         self._tunnels[key].is_udp_mtu_low = key not in self._context.silent
@@ -188,11 +200,13 @@ class TcpFallback:
 
     def _members_needing_tunnel(self) -> frozenset[NodeKey]:
         context = self._context
-        if (own_relays := context.client_relays(context.own)) is not None:
+        own_relays = context.client_relays(context.own)
+        if own_relays is not None:
             return own_relays.all()
         if not context.members.is_peer(context.own):
             return frozenset()
-        return frozenset(filter(context.is_live_peer, {*context.silent, *context.small_packets_only, *self._initiated}))
+        failing_or_on_tcp = {*context.silent, *context.small_packets_only, *self._initiated}
+        return frozenset(filter(context.is_live_peer, failing_or_on_tcp))
 
     def _udp_fails(self, key: NodeKey) -> bool:
         """Whether the tunnel with this member does not answer, or only small packets get through."""
@@ -204,16 +218,17 @@ class TcpFallback:
         context = self._context
         if not context.silent and not context.small_packets_only:
             return []
+
         initiated = self._initiated
-        return [
-            key
-            for key in sorted(self._members_needing_tunnel())
-            if self._udp_fails(key)
-            and key not in initiated
-            and key not in context.with_agreed_path
-            and not self._has_better_path(key)
-            and context.members[key].record.protocol >= Since.TCP
-        ]
+        candidates: list[NodeKey] = []
+        for key in sorted(self._members_needing_tunnel()):
+            if not self._udp_fails(key) or key in initiated:
+                continue
+            if key in context.with_agreed_path or self._has_better_path(key):
+                continue
+            if context.members[key].record.protocol >= Since.TCP:
+                candidates.append(key)
+        return candidates
 
     def _has_better_path(self, key: NodeKey) -> bool:
         """Whether the member is a peer behind NAT (*undiallable*) that will connect to this peer, or that this client
@@ -233,6 +248,8 @@ class TcpFallback:
         is_urgent = self._context.udp_blocked and not self._context.gossips_only_via_localhost
         if is_urgent or key not in self._context.silent:
             return paused_until
-        longest = min(SHORTEST_DELAY + JITTER_PER_PEER * len(self._context.members.peers), LONGEST_DELAY)
+
+        jitter = JITTER_PER_PEER * len(self._context.members.peers)
+        longest = min(SHORTEST_DELAY + jitter, LONGEST_DELAY)
         delay = self._delays.setdefault(key, self._random.uniform(SHORTEST_DELAY, longest))
         return max(paused_until, self._context.silent_since(key) + delay)

@@ -13,6 +13,8 @@ MIN_BYTES = 1000
 
 
 class TunnelsInUse:
+    """Counts each tunnel's bytes in fixed time windows."""
+
     def __init__(self) -> None:
         self._baseline: Mapping[bytes, PeerStats] | None = None
         """The counters at the beginning of the present window."""
@@ -24,9 +26,11 @@ class TunnelsInUse:
         if self._baseline is None or now - self._window_began_at >= WINDOW:
             self._baseline = stats
             self._window_began_at = now
+
         alive = {key: tunnel for key, tunnel in stats.items() if has_session(tunnel)}
         return [key for key, tunnel in alive.items() if _bytes_since(tunnel, baseline.get(key)) >= MIN_BYTES]
 
 
 def _bytes_since(tunnel: PeerStats, before: PeerStats | None) -> int:
-    return tunnel.received + tunnel.sent - (before.received + before.sent if before is not None else 0)
+    bytes_before = 0 if before is None else before.received + before.sent
+    return tunnel.received + tunnel.sent - bytes_before

@@ -36,6 +36,7 @@ def diagnose(own: Observation, report: Report | None) -> Diagnosis:
         return Diagnosis(Cause.NO_ENDPOINT)
     if not report.knows_key:
         return Diagnosis(Cause.UNKNOWN_KEY)
+
     has_arrived = own.was_sent and report.has_arrived
     # While another path works, the accepted packets may have taken that one.
     if report.has_accepted and (has_arrived or own.is_stuck):
@@ -43,9 +44,14 @@ def diagnose(own: Observation, report: Report | None) -> Diagnosis:
     lacks_net_raw = not own.was_sent or report.has_arrived is None
     if lacks_net_raw:
         return Diagnosis(Cause.UNWATCHED)  # One end could not capture packets, so the loss cannot be located.
+
     if has_arrived:
-        behind = report.wall - own.wall
-        return Diagnosis(Cause.CLOCK_BEHIND, behind) if behind > CLOCK_TOLERANCE else Diagnosis(Cause.REFUSED)
+        # WireGuard refuses a handshake that is dated before the sender's last one.
+        seconds_behind = report.wall - own.wall
+        if seconds_behind > CLOCK_TOLERANCE:
+            return Diagnosis(Cause.CLOCK_BEHIND, seconds_behind)
+        return Diagnosis(Cause.REFUSED)
+
     if own.is_relayed:
         return Diagnosis(Cause.LOST_NEAR_RELAY)
     return Diagnosis(Cause.PORT_CLOSED if own.udp_works_elsewhere else Cause.NOT_ARRIVING)

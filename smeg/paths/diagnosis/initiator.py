@@ -37,6 +37,8 @@ MAX_WITH_OTHER_PATH = 8
 
 
 class _Trouble(Struct):
+    """A troubled tunnel, and the backoff between its tests."""
+
     since: float
     is_stuck: bool
     pause_began_at: float
@@ -44,7 +46,8 @@ class _Trouble(Struct):
 
     @property
     def test_at(self) -> float:
-        return self.pause_began_at + min(self.pause, LONGEST_PAUSE_WHILE_STUCK if self.is_stuck else LONGEST_PAUSE)
+        longest_pause = LONGEST_PAUSE_WHILE_STUCK if self.is_stuck else LONGEST_PAUSE
+        return self.pause_began_at + min(self.pause, longest_pause)
 
 
 class HandshakeTest(Struct):
@@ -77,7 +80,9 @@ class DueActions(Struct):
 
 
 class Initiator:
-    """`own`: the public key of the interface. `margin` gives the additional seconds for a member on a slow link."""
+    """Keeps the troubled tunnels of one interface, their running tests, and their diagnoses.
+
+    `own`: the public key of the interface. `margin` gives the additional seconds for a member on a slow link."""
 
     def __init__(self, own: bytes, entropy: Entropy, margin: Callable[[NodeKey], float]) -> None:
         self._own = own
@@ -91,16 +96,22 @@ class Initiator:
 
     def set_troubled(self, troubled: Mapping[NodeKey, bool], now: float) -> None:
         """Set the troubled tunnels, the most important first. The values say whether each is stuck."""
-        for key in [key for key, each in self._troubles.items() if troubled.get(key) and not each.is_stuck]:
+        newly_stuck = [key for key, each in self._troubles.items() if troubled.get(key) and not each.is_stuck]
+        for key in newly_stuck:
             # The earlier tests were about the direct path, and the member may have failed since.
             self.reset(key)
+
         with_other_path = [key for key, is_stuck in troubled.items() if not is_stuck]
         over_limit = set(with_other_path[MAX_WITH_OTHER_PATH:])
-        before, self._troubles = self._troubles, {}
+        before = self._troubles
+        self._troubles = {}
         for key, is_stuck in troubled.items():
-            if key not in over_limit:
-                self._troubles[key] = before.get(key) or _Trouble(since=now, is_stuck=is_stuck, pause_began_at=now)
-                self._troubles[key].is_stuck = is_stuck
+            if key in over_limit:
+                continue
+            trouble = before.get(key) or _Trouble(since=now, is_stuck=is_stuck, pause_began_at=now)
+            trouble.is_stuck = is_stuck
+            self._troubles[key] = trouble
+
         self._tests = {key: test for key, test in self._tests.items() if key in self._troubles}
         self.diagnoses = {key: each for key, each in self.diagnoses.items() if key in self._troubles}
 
@@ -143,10 +154,12 @@ class Initiator:
                 due.ended.append(self._tests.pop(key))
             elif test.copies_left:
                 test.copies_left -= 1
-                test.next_at = now + (COPY_INTERVAL if test.copies_left else ANSWER_TIMEOUT + 2 * self._margin(key))
+                wait = COPY_INTERVAL if test.copies_left else ANSWER_TIMEOUT + 2 * self._margin(key)
+                test.next_at = now + wait
                 due.handshakes.append(test)
             else:
-                test.has_requested_report, test.next_at = True, self._timeout(key, now)
+                test.has_requested_report = True
+                test.next_at = self._timeout(key, now)
                 # This reset is remote: the other end removes this node as a WireGuard peer, and adds it again.
                 due.steps.append((key, ReportRequest(test.index, test.challenge, asks_for_reset=self.is_stuck(key))))
         self._begin_tests(due, in_use, now)
@@ -158,11 +171,14 @@ class Initiator:
             if not self._rate_limit.take(now):
                 self._paused_until = now + TEST_BURST / TEST_RATE / 4  # Until a quarter of the burst is back.
                 return
+
             trouble = self._troubles[key]
             trouble.pause_began_at = now
             trouble.pause = min(max(FIRST_PAUSE, 2 * trouble.pause), LONGEST_PAUSE)
+
             entropy = self._entropy(ENTROPY_BYTES)
-            test = self._tests[key] = HandshakeTest(key, entropy, trouble.since, self._timeout(key, now))
+            test = HandshakeTest(key, entropy, trouble.since, self._timeout(key, now))
+            self._tests[key] = test
             due.steps.append((key, Announcement(test.index, self._own)))
 
     def _timeout(self, member: NodeKey, now: float) -> float:
@@ -173,5 +189,7 @@ class Initiator:
 
     def next_poll(self) -> float:
         """When to call `take_due` next, or `inf`."""
-        begins = min((each.test_at for key, each in self._troubles.items() if key not in self._tests), default=inf)
-        return min((max(begins, self._paused_until), *(test.next_at for test in self._tests.values())))
+        waiting = (trouble.test_at for key, trouble in self._troubles.items() if key not in self._tests)
+        next_test_at = max(min(waiting, default=inf), self._paused_until)
+        next_step_at = min((test.next_at for test in self._tests.values()), default=inf)
+        return min(next_test_at, next_step_at)

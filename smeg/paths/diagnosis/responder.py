@@ -35,7 +35,9 @@ class _Test(Struct, frozen=True):
 
 
 class Responder:
-    """Initiators are identified by their certified WireGuard keys. `wall` gives seconds since 1970."""
+    """Keeps the latest test that each initiator has announced, and limits the rates of tests and resets.
+
+    Initiators are identified by their certified WireGuard keys. `wall` gives seconds since 1970."""
 
     def __init__(self, entropy: Entropy, wall: Callable[[], int]) -> None:
         self._entropy = entropy
@@ -54,10 +56,13 @@ class Responder:
     ) -> AnnouncementAck | None:
         """Begin a test. Returns None for a repeated announcement, and if the rate limit is exceeded."""
         key = initiator.certified.wireguard
-        if (key in self._tests and self._tests[key].announcement == step) or not self._limits.take(key, now):
+        is_repeated = key in self._tests and self._tests[key].announcement == step
+        if is_repeated or not self._limits.take(key, now):
             return None
+
         challenge = self._entropy(CHALLENGE_BYTES)
-        self._tests[key] = _Test(step, challenge, stats[key].received if key in stats else 0, now + TEST_LIFETIME)
+        received_bytes = stats[key].received if key in stats else 0
+        self._tests[key] = _Test(step, challenge, received_bytes, until=now + TEST_LIFETIME)
         return AnnouncementAck(step.index, challenge)
 
     def finish(
@@ -75,11 +80,13 @@ class Responder:
         if test is None or (test.announcement.index, test.challenge) != (step.index, step.challenge):
             return None
         del self._tests[key]
+
         knows_key = test.announcement.wireguard == key and key in stats
         # WireGuard's counter starts at 0 again when a tunnel is restarted.
         has_accepted = knows_key and stats[key].received not in (0, test.received_bytes_before)
         wants_reset = step.asks_for_reset and knows_key and not has_accepted
         resets = wants_reset and self._reset_limits.take(key, now)
+
         has_arrived = None if arrived is None else step.index in arrived
         wall = max(0, self._wall())
         return Report(

@@ -102,7 +102,8 @@ class Search(Struct):
         self._count_attempt(now)
         self.retries += 1
         if self.retries < RELAYED_RETRIES:
-            self.next_attempt_at = now + (ATTEMPT_TIMEOUT if self.has_higher_key else LOWER_KEY_RETRY_INTERVAL)
+            interval = ATTEMPT_TIMEOUT if self.has_higher_key else LOWER_KEY_RETRY_INTERVAL
+            self.next_attempt_at = now + interval
         else:
             self.next_attempt_at = now + self.pauses.failed(now)
 
@@ -114,6 +115,7 @@ class Search(Struct):
             self.extra_handshakes -= 1
             self.next_attempt_at = now + CONFIRM_TIMEOUT
             return untried
+
         self._count_attempt(now)
         if untried is None:
             self.is_silent = True
@@ -133,10 +135,15 @@ class Search(Struct):
 
     def is_answered(self, tunnel: PeerStats, last: PeerStats, now: float) -> bool:
         """Whether there is a new handshake or, for a passive search, data in the old session. `last`: the last poll."""
+        if tunnel.age is None:
+            return False
+        handshake_at = now - tunnel.age
+        if handshake_at > self.suspected_at - HANDSHAKE_TOLERANCE:
+            return True
+
         exceeds_keepalives = tunnel.received > last.received + ROUTINE_KEEPALIVES * KEEPALIVE_BYTES
         has_data = exceeds_keepalives and tunnel.has_answered(last.received)
-        has_new_handshake = tunnel.age is not None and now - tunnel.age > self.suspected_at - HANDSHAKE_TOLERANCE
-        return has_new_handshake or (self.is_passive and tunnel.age is not None and has_data)
+        return self.is_passive and has_data
 
 
 class EndpointSearches:
@@ -179,8 +186,10 @@ class EndpointSearches:
         for key, endpoint in peers.items():
             if key in self._relayed:
                 timeout = ATTEMPT_TIMEOUT + self._stagger(key)
+            elif key in unreachable:
+                timeout = 0.0
             else:
-                timeout = 0.0 if key in unreachable else FIRST_TIMEOUT + self._stagger(key)
+                timeout = FIRST_TIMEOUT + self._stagger(key)
             self._ensure_search(key, Search(since=now, next_attempt_at=now + timeout, tried={endpoint: now}))
 
     def _ensure_search(self, key: bytes, search: Search) -> Search:
@@ -222,7 +231,8 @@ class EndpointSearches:
         """Reset the backoff and the long timeout of these tunnels, because they may have another path now."""
         for key in keys:
             self._long_timeout_until.pop(key, None)
-            if (search := self.pending.get(key)) is not None and search.is_silent:
+            search = self.pending.get(key)
+            if search is not None and search.is_silent:
                 search.tried.clear()
                 search.pauses.succeeded()
                 search.next_attempt_at = min(search.next_attempt_at, now + self._stagger(key))
@@ -247,6 +257,7 @@ class EndpointSearches:
         keepalives that this daemon has made WireGuard send to each peer since the last poll. `is_quiet`: only the
         daemon's own packets have passed, and the next other packet causes a poll."""
         answered = self._end_answered(stats, now)
+
         self._busy_poll_at = inf
         for key, tunnel in stats.items():
             last = self._last_stats.get(key)
@@ -261,7 +272,9 @@ class EndpointSearches:
             if key in self._relayed:
                 self._track_relayed_handshake(key, tunnel, key in used, now)
                 self._note_forwarding(key, tunnel, now)
-        self._unanswered_since = dict.fromkeys(sorted(self.force_ping & stats.keys()), now) | self._unanswered_since
+
+        in_doubt = dict.fromkeys(sorted(self.force_ping & stats.keys()), now)
+        self._unanswered_since = in_doubt | self._unanswered_since
         self._last_stats = stats
         self.force_ping = set()
         self._ping_or_suspect_unanswered(now)
@@ -282,8 +295,10 @@ class EndpointSearches:
                 ended.append(key)
             elif now >= self._silent_at(key, search):
                 search.is_silent = True
+
         for key in ended:
-            if self.pending.pop(key).unconfirmed:
+            search = self.pending.pop(key)
+            if search.unconfirmed:
                 self._note_wrong_suspicion(key, now)
         return [key for key in ended if key in stats]
 
@@ -316,8 +331,9 @@ class EndpointSearches:
 
     def _note_forwarding(self, key: bytes, tunnel: PeerStats, now: float) -> None:
         last = self._last_stats.get(key)
-        has_data = last is not None and tunnel.has_answered(last.received)
-        relays = self._margin.relays_to(key) if has_data else None
+        if last is None or not tunnel.has_answered(last.received):
+            return
+        relays = self._margin.relays_to(key)
         if relays is not None:
             first_relay, _ = relays
             self._forwarded_at[first_relay] = now
@@ -343,16 +359,24 @@ class EndpointSearches:
             due = begins_at + timeout + self._margin_of(key)
             can_ping = has_session(self._last_stats.get(key))
             if now >= due:
-                search = Search(since, next_attempt_at=now, suspected_at=now, unconfirmed=True)
-                search.extra_handshakes = CAUTIOUS_HANDSHAKES - 1 if self._margin_of(key) or not can_ping else 0
-                self._ensure_search(key, search)
+                self._begin_unconfirmed_search(key, since, can_ping, now)
                 continue
             self._busy_poll_at = min(self._busy_poll_at, due)
-            is_first_ping = now == since
+
             is_time_to_ping = now < begins_at + TUNNEL_SUSPECTED_AFTER
-            if can_ping and is_time_to_ping and (is_first_ping or not self._relay_lag_of(key)):
+            if not can_ping or not is_time_to_ping:
+                continue
+            is_first_ping = now == since
+            if is_first_ping or not self._relay_lag_of(key):
                 self.to_ping += [key] * PINGS_PER_POLL
                 self._busy_poll_at = min(self._busy_poll_at, now + PING_INTERVAL)
+
+    def _begin_unconfirmed_search(self, key: bytes, since: float, can_ping: bool, now: float) -> None:
+        search = Search(since, next_attempt_at=now, suspected_at=now, unconfirmed=True)
+        is_link_slow = bool(self._margin_of(key))
+        if is_link_slow or not can_ping:
+            search.extra_handshakes = CAUTIOUS_HANDSHAKES - 1
+        self._ensure_search(key, search)
 
     @property
     def silent(self) -> dict[bytes, Search]:
@@ -382,7 +406,10 @@ class EndpointSearches:
         """When the next attempt is due. The margin is doubled at one end, so that handshakes do not cross. Each retry
         cancels the previous handshake, so a lagging relay gets more time with each."""
         lag_allowance = self._relay_lag_of(key) * min(search.retries, RELAYED_RETRIES)
-        return search.next_attempt_at + self._margin_of(key) * (2 if search.has_higher_key else 1) + lag_allowance
+        margin = self._margin_of(key)
+        if search.has_higher_key:
+            margin *= 2
+        return search.next_attempt_at + margin + lag_allowance
 
     def _silent_at(self, key: bytes, search: Search) -> float:
         """When a suspected tunnel counts as silent, because its new handshakes were not answered."""

@@ -36,15 +36,22 @@ def initiation(own: Secret, peer: bytes, unix_time: float, entropy: bytes) -> by
     ephemeral = Secret(entropy[:32])
     index = entropy[32:ENTROPY_BYTES]
     public = x25519_public(ephemeral)
+
+    # The paper calls these two the chaining key C and the hash H.
     chain = _hash(_CONSTRUCTION)
     digest = _hash(_hash(chain + _IDENTIFIER) + peer)
     digest = _hash(digest + public)
     chain, _ = _derive(chain, public)
+
     chain, key = _derive(chain, shared_secret(ephemeral, peer))
     static = encrypt(x25519_public(own), digest, _NONCE, key)
     digest = _hash(digest + static)
+
     chain, key = _derive(chain, shared_secret(own, peer))
-    timestamp = encrypt(_TIMESTAMP.pack(_TAI64 + int(unix_time), int(unix_time % 1 * 1e9)), digest, _NONCE, key)
+    nanoseconds = int(unix_time % 1 * 1e9)
+    tai64n = _TIMESTAMP.pack(_TAI64 + int(unix_time), nanoseconds)
+    timestamp = encrypt(tai64n, digest, _NONCE, key)
+
     message = INITIATION + index + public + static + timestamp
     return message + mac1(message, mac_key(peer)) + bytes(16)  # mac2 is zero without a cookie.
 
@@ -52,6 +59,7 @@ def initiation(own: Secret, peer: bytes, unix_time: float, entropy: bytes) -> by
 def is_response_to(packet: bytes, entropy: bytes) -> bool:
     """Whether this packet is the response or the cookie reply to the initiation that was built from `entropy`."""
     index = entropy[32:ENTROPY_BYTES]
+    # Both replies repeat this index as their receiver index. In a response, the responder's own index precedes it.
     if packet.startswith(RESPONSE):
         return len(packet) == RESPONSE_BYTES and packet[8:12] == index
     return packet.startswith(COOKIE) and len(packet) == COOKIE_BYTES and packet[4:8] == index

@@ -14,6 +14,8 @@ from smeg.model.membership.members import Members
 
 
 class OutdatedEvidence:
+    """Keeps the last known members and pruned members, to see what each message changes."""
+
     def __init__(self) -> None:
         self._members = Members()
         self._pruned: frozenset[NodeKey] = frozenset()
@@ -30,10 +32,12 @@ class OutdatedEvidence:
             case m.LinkRestored():
                 return (message.member,)
             case m.LivenessChanged():
-                pruned, self._pruned = self._pruned, message.pruned
-                return pruned - message.pruned
+                returned = self._pruned - message.pruned
+                self._pruned = message.pruned
+                return returned
             case m.MembersChanged(members=after):
-                before, self._members = self._members, after
+                before = self._members
+                self._members = after
                 stayed = (key for key in after.changed_since(before) if key in before and key in after)
                 return [key for key in stayed if before[key].record.wireguard != after[key].record.wireguard]
         return ()

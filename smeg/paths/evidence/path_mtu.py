@@ -90,10 +90,12 @@ class PathMtuSearch:
             self._evaluate(now)
         if not schedule.is_due(self._next_step_at):
             return []
+
         self._round = self._next_round(now)
         self._sent_at = now
         self._next_step_at = now + max(ANSWER_TIMEOUT, 2 * self.round_trip)
         self._answered.clear()
+
         if self._round is _Round.FULL_SEARCH:
             copies = [self.size] * COPIES if self._misses else []
             # The copies come last, so that a short queue drops them and not the other sizes.
@@ -105,13 +107,17 @@ class PathMtuSearch:
 
     def _next_round(self, now: float) -> _Round:
         is_outage = self._got_no_answer and self.size == self._mtu
-        if (self._misses and not is_outage) or now >= self._raise_at:
+        may_be_too_large = self._misses > 0 and not is_outage
+        if may_be_too_large or now >= self._raise_at:
             return _Round.FULL_SEARCH
-        return _Round.CONFIRMATION if self._round is None or self._misses else _Round.ROUTINE
+        if self._round is None or self._misses:
+            return _Round.CONFIRMATION
+        return _Round.ROUTINE
 
     def note_answer(self, size: int, sent_at: float) -> None:
         """Record a reply. A small probe counts only if it was sent after the large ones, which may just be queued."""
-        if size != SMALL_PROBE or (self._sent_at is not None and sent_at >= self._sent_at):
+        was_sent_after_large = self._sent_at is not None and sent_at >= self._sent_at
+        if size != SMALL_PROBE or was_sent_after_large:
             self._answered.add(size)
 
     def _evaluate(self, now: float) -> None:
@@ -120,17 +126,21 @@ class PathMtuSearch:
         # An outage may have ended after the large packets were sent, and before a small packet was.
         outage_just_ended = self._got_no_answer and largest == SMALL_PROBE
         self._got_no_answer = not self._answered and self._round is not _Round.ROUTINE
+
         may_retry = outage_just_ended or self._misses < self._retries(largest)
         if largest < self.size and may_retry:
             self._misses += 1
             self._largest_in_retries = max(self._largest_in_retries, largest)
             return  # `_next_step_at` has passed, so the next round follows at once.
+
         largest = max(largest, self._largest_in_retries)
         self._misses = self._largest_in_retries = 0
         self._next_step_at = now + CHECK_INTERVAL
         if not self._answered:
             return  # Not even a small packet got through, so the size is not the reason.
-        if largest != self.size or (self._round is _Round.FULL_SEARCH and now >= self._raise_at):
+
+        has_tried_to_raise = self._round is _Round.FULL_SEARCH and now >= self._raise_at
+        if largest != self.size or has_tried_to_raise:
             self._raise_at = now + RAISE_INTERVAL if largest < self._mtu else inf
         self.size = largest
 

@@ -62,6 +62,13 @@ class _ProbedMember(Struct):
     nonces: tuple[bytes, ...] = ()
     long_pause_at: float | None = None
 
+    def schedule_next_probe(self, now: float) -> None:
+        interval = max(FIRST_INTERVAL, (now - self.since) * INTERVAL_FRACTION)
+        self.next_at = now + min(interval, LONGEST_INTERVAL)
+        if self.long_pause_at is not None and now >= self.long_pause_at:
+            self.next_at = now + MAPPING_EXPIRY_PAUSE
+            self.long_pause_at = None
+
     def note_request_from(self, source: Endpoint) -> None:
         """Probe soon, because the member may have begun to probe long after this node, whose probes are rare by now."""
         if source not in self.observed:
@@ -88,13 +95,14 @@ class PathProbes:
     def small_probe(self, member: bytes) -> tuple[bytes, bytes]:
         """A probe without padding, which only measures the RTT, and the reply to it. Raises `RemoteError`."""
         nonce = self._entropy(_NONCE_BYTES)
-        (send_key, receive_key) = self._mac_keys(member)
+        send_key, receive_key = self._mac_keys(member)
         content = nonce + _masked(self._public, member, nonce)
         return _seal(_REQUEST + content, send_key), _seal(_REPLY + content, receive_key)
 
     def set_members(self, members: Mapping[bytes, tuple[Endpoint, ...]], now: float) -> None:
         """Probe these endpoints, and forget all other members."""
-        before, self._members = self._members, {}
+        before = self._members
+        self._members = {}
         for member, endpoints in members.items():
             if member in before and before[member].endpoints == endpoints:
                 self._members[member] = before[member]
@@ -114,15 +122,15 @@ class PathProbes:
         for member, target in self._members.items():
             if member in self.answered or now < target.next_at:
                 continue
-            target.next_at = now + min(max(FIRST_INTERVAL, (now - target.since) * INTERVAL_FRACTION), LONGEST_INTERVAL)
-            if target.long_pause_at is not None and now >= target.long_pause_at:
-                target.next_at = now + MAPPING_EXPIRY_PAUSE
-                target.long_pause_at = None
+            target.schedule_next_probe(now)
             target.sent_at = now
+
             nonce = self._entropy(_NONCE_BYTES)
             target.nonces = (*target.nonces, nonce)[-MAX_NONCES:]
-            packet = _seal(_REQUEST + nonce + _masked(self._public, member, nonce) + _PADDING, target.send_key)
-            probes += [(packet, endpoint) for endpoint in dict.fromkeys((*target.endpoints, *target.observed))]
+            content = _REQUEST + nonce + _masked(self._public, member, nonce) + _PADDING
+            packet = _seal(content, target.send_key)
+            endpoints = dict.fromkeys((*target.endpoints, *target.observed))
+            probes += [(packet, endpoint) for endpoint in endpoints]
         return probes
 
     def receive(self, packet: bytes, source: Endpoint) -> bytes | None:
@@ -130,32 +138,47 @@ class PathProbes:
         if self.take_timed_reply(packet):
             return None
         content = packet[len(MAGIC) : -_MAC_BYTES]
-        senders = (key for key, to in self._members.items() if compare_digest(packet, _seal(content, to.receive_key)))
-        member = next((key for key in senders if self._may_use(key, source)), None)
+        member = self._probed_sender(packet, content, source)
         if member is None:
             return self._answer_other_member(packet, content, source)
+
+        target = self._members[member]
         if content.startswith(_REQUEST):
-            self._members[member].note_request_from(source)
-            return _seal(_REPLY + content[_NONCE_AT:], self._members[member].send_key)
-        if content[_NONCE_AT:_SENDER_AT] in self._members[member].nonces:
+            target.note_request_from(source)
+            return _seal(_REPLY + content[_NONCE_AT:], target.send_key)
+        nonce = content[_NONCE_AT:_SENDER_AT]
+        if nonce in target.nonces:
             self.answered.setdefault(member, source)
+        return None
+
+    def _probed_sender(self, packet: bytes, content: bytes, source: Endpoint) -> bytes | None:
+        """The probed member whose MAC the packet has, if its tunnel may have this endpoint."""
+        for member, target in self._members.items():
+            is_authentic = compare_digest(packet, _seal(content, target.receive_key))
+            if is_authentic and self._may_use(member, source):
+                return member
         return None
 
     def _answer_other_member(self, packet: bytes, content: bytes, source: Endpoint) -> bytes | None:
         if not content.startswith(_REQUEST) or len(content) < _SENDER_AT + KEY_BYTES:
             return None
-        member = _masked(content[_SENDER_AT:][:KEY_BYTES], self._public, content[_NONCE_AT:_SENDER_AT])
-        if self._may_use(member, source):
-            with suppress(RemoteError):
-                send_key, receive_key = self._mac_keys(member)
-                if compare_digest(packet, _seal(content, receive_key)):
-                    return _seal(_REPLY + content[_NONCE_AT:], send_key)
+        nonce = content[_NONCE_AT:_SENDER_AT]
+        masked_sender = content[_SENDER_AT:][:KEY_BYTES]
+        member = _masked(masked_sender, self._public, nonce)
+        if not self._may_use(member, source):
+            return None
+
+        with suppress(RemoteError):
+            send_key, receive_key = self._mac_keys(member)
+            if compare_digest(packet, _seal(content, receive_key)):
+                return _seal(_REPLY + content[_NONCE_AT:], send_key)
         return None
 
     def _mac_keys(self, member: bytes) -> tuple[bytes, bytes]:
         """The MAC keys for sending and for receiving, derived from the X25519 shared secret. Raises `RemoteError`."""
         send_key = possession_proof(self._own, member, MAGIC + member)
-        return send_key, possession_proof(self._own, member, MAGIC + self._public)
+        receive_key = possession_proof(self._own, member, MAGIC + self._public)
+        return send_key, receive_key
 
     def next_at(self) -> float:
         waiting = (target.next_at for member, target in self._members.items() if member not in self.answered)

@@ -24,13 +24,16 @@ class _Path(Struct, frozen=True):
 
 
 class PathSources:
+    """Keeps the source address with which each path began. `source_for` looks up the present one for an endpoint."""
+
     def __init__(self, source_for: Callable[[Endpoint], Source]) -> None:
         self._source_for = source_for
         self._paths: dict[NodeKey, _Path] = {}
 
     def set_paths(self, endpoints: Mapping[NodeKey, Endpoint]) -> None:
         """Note the source address of each path that is new or has another endpoint, and forget all other paths."""
-        before, self._paths = self._paths, {}
+        before = self._paths
+        self._paths = {}
         for key, endpoint in endpoints.items():
             is_known = key in before and before[key].endpoint == endpoint
             self._paths[key] = before[key] if is_known else _Path(endpoint, self._source_for(endpoint))

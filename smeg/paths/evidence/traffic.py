@@ -15,7 +15,9 @@ from smeg.paths.view import View
 
 def members_at(addresses: Collection[IPv6Address], view: View) -> frozenset[NodeKey]:
     """The other members that have these addresses, or route the IPv4 subnets that contain them (IPv4-mapped)."""
-    owners = {key for address in addresses if (key := view.members.at(address)) is not None}
+    found = map(view.members.at, addresses)
+    owners = {key for key in found if key is not None}
+
     ipv4 = [address for address in addresses if address in ALL_IPV4]
     subnet_routes = (route for route in view.ipv4 if route.prefix.prefixlen > ALL_IPV4.prefixlen)
     hosts = set(map(host_prefix, ipv4))
@@ -42,11 +44,14 @@ def longest_matches(addresses: Collection[IPv6Address], routes: Iterable[Route])
         return frozenset()
     vias = {(int(route.prefix.network_address), route.prefix.prefixlen): route.via for route in routes}
     lengths = sorted({length for _, length in vias}, reverse=True)
+
     hops = set()
     for address in map(int, addresses):
         for length in lengths:
             host_bits = IPV6LENGTH - length
-            if (via := vias.get((address >> host_bits << host_bits, length))) is not None:
+            network_address = address >> host_bits << host_bits
+            via = vias.get((network_address, length))
+            if via is not None:
                 hops.add(via)
                 break
     return frozenset(hops)

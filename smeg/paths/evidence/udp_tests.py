@@ -52,6 +52,8 @@ _Stats = Mapping[bytes, PeerStats]  # By WireGuard key.
 
 
 class _UdpRetry(Struct):
+    """When to test UDP again for a member that is reached over TCP."""
+
     next_at: float
     interval: float = RETRY_INTERVAL
     udp_works_since: float | None = None  # Also set without a test, if only large packets are lost.
@@ -112,18 +114,24 @@ class UdpTests:
         self.udp_blocked = now >= self._blocked_at()
 
     def _blocked_at(self) -> float:
-        return inf if self._unanswered_since is None else self._unanswered_since + ANSWER_TIMEOUT + self._margin.least
+        if self._unanswered_since is None:
+            return inf
+        return self._unanswered_since + ANSWER_TIMEOUT + self._margin.least
 
     def set_tcp_members(self, members: Iterable[NodeKey], now: float) -> None:
         """A recent return to UDP is remembered, so that the backoff grows if the tunnel falls back to TCP again."""
-        before, self._tcp_members = self._tcp_members, frozenset(members)
+        before = self._tcp_members
+        self._tcp_members = frozenset(members)
+
         not_continuously_on_tcp = self._retries.keys() - (before & self._tcp_members)
         for key in not_continuously_on_tcp:
             works_since = self._retries[key].udp_works_since
             if works_since is None or now - works_since >= STABLE_AFTER:
                 del self._retries[key]
+
         for key in sorted(self._tcp_members - before):
-            if (earlier := self._retries.get(key)) is None:
+            earlier = self._retries.get(key)
+            if earlier is None:
                 self._retries[key] = _UdpRetry(now + FIRST_RETRY)
             else:
                 interval = earlier.failures.failed(now)
@@ -143,7 +151,8 @@ class UdpTests:
             # A member may be silent only because the first of its endpoints is dead.
             self._test_all_endpoints_at = inf
             peers = self._testable_peers(view, frozenset(), stats)
-            tested += [key for key in peers if len(view.members[key].direct_endpoints) > 1][:MEMBERS_TESTED]
+            with_other_endpoints = [key for key in peers if len(view.members[key].direct_endpoints) > 1]
+            tested += with_other_endpoints[:MEMBERS_TESTED]
         else:
             tested += self._test_after_silence(view, silent - self._inconclusive_tunnels(view), stats, now)
         return self._build_packets(tested, view)
@@ -154,11 +163,15 @@ class UdpTests:
         if had_failures and not silent and not self._tcp_members:
             # The failed tunnels answer again or are gone. No retry is left that could end the blocked state.
             self._mark_udp_working()
+
         self._silent &= silent
-        if not silent - self._silent or self._unanswered_since is not None:
+        newly_silent = silent - self._silent
+        awaits_answer = self._unanswered_since is not None
+        if not newly_silent or awaits_answer:
             return []
         self._silent = silent
         self._unanswered_since = now
+
         # A laptop that comes home reaches its server only at the server's other endpoint.
         members_of_silent = filter(None, map(view.members.with_wireguard, sorted(silent)))
         with_other_endpoints = [each.key for each in members_of_silent if len(each.direct_endpoints) > 1]
@@ -174,8 +187,12 @@ class UdpTests:
     def _build_packets(self, tested: list[NodeKey], view: View) -> dict[NodeKey, bytes]:
         self._test_entropy = {key: entropy for key, entropy in self._test_entropy.items() if key in view.members}
         packets = {}
-        for member in filter(None, map(view.members.get, dict.fromkeys(tested))):
-            entropy = self._test_entropy[member.key] = self._entropy(ENTROPY_BYTES)
+        for key in dict.fromkeys(tested):
+            member = view.members.get(key)
+            if member is None:
+                continue
+            entropy = self._entropy(ENTROPY_BYTES)
+            self._test_entropy[member.key] = entropy
             # A member with a key of small order gets no packet, and so does not answer.
             with suppress(RemoteError):
                 packets[member.key] = initiation(self._own, member.certified.wireguard, self._wall(), entropy)
@@ -221,21 +238,31 @@ class UdpTests:
         self, view: View, planned: Mapping[bytes, WgPeer], stats: _Stats, now: float
     ) -> dict[bytes, Endpoint]:
         """The tunnels that need a keepalive now, because their members got a test packet, each with its endpoint."""
-        due = [key for key, times in self._keepalives_at.items() if times[0] <= now and key in view.members]
-        later = {key: [at for at in times if at > now] for key, times in self._keepalives_at.items()}
-        self._keepalives_at = {key: times for key, times in later.items() if times}
         endpoints = {}
-        for key in due:
+        for key in self._take_due_keepalives(view, now):
             wireguard = view.members[key].certified.wireguard
-            if wireguard in planned and wireguard in stats:
-                wanted = planned[wireguard].endpoint
-                used = stats[wireguard].endpoint
-                # The other end may have sent a test packet, too. Then `used` has a port where no WireGuard listens.
-                is_same_host = wanted is not None and used is not None and wanted.host == used.host
-                endpoint = wanted if key in self._tcp_members or is_same_host else used
-                if endpoint is not None:
-                    endpoints[wireguard] = endpoint
+            if wireguard not in planned or wireguard not in stats:
+                continue
+            wanted = planned[wireguard].endpoint
+            used = stats[wireguard].endpoint
+            # The other end may have sent a test packet, too. Then `used` has a port where no WireGuard listens.
+            is_same_host = wanted is not None and used is not None and wanted.host == used.host
+            endpoint = wanted if key in self._tcp_members or is_same_host else used
+            if endpoint is not None:
+                endpoints[wireguard] = endpoint
         return endpoints
+
+    def _take_due_keepalives(self, view: View, now: float) -> list[NodeKey]:
+        due: list[NodeKey] = []
+        remaining: dict[NodeKey, list[float]] = {}
+        for key, times in self._keepalives_at.items():
+            if times[0] <= now and key in view.members:
+                due.append(key)
+            later = [at for at in times if at > now]
+            if later:
+                remaining[key] = later
+        self._keepalives_at = remaining
+        return due
 
     @property
     def answering_by_udp(self) -> frozenset[NodeKey]:
@@ -246,4 +273,5 @@ class UdpTests:
         """When these tests need the next poll of WireGuard, or `inf`."""
         retries = (retry.next_at for retry in self._retries.values() if retry.udp_works_since is None)
         follow_ups = (times[0] for times in self._keepalives_at.values())
-        return min(self._test_all_endpoints_at, inf if self.udp_blocked else self._blocked_at(), *retries, *follow_ups)
+        blocked_at = inf if self.udp_blocked else self._blocked_at()
+        return min(self._test_all_endpoints_at, blocked_at, *retries, *follow_ups)

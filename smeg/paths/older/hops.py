@@ -33,6 +33,7 @@ def with_older_members(
     decrypting_hops = older_hops(own, members, pruned, agreed, hole_punched)
     if own.key in decrypted:
         return decrypting_hops
+
     to = {key: hop for key, hop in hops.to.items() if key not in decrypted}
     for key in decrypted - pruned:
         hop = decrypting_hops.via(key)
@@ -43,8 +44,10 @@ def with_older_members(
             hop = decrypting_hops.via(last_relay) if last_relay in decrypted else last_relay
         if hop is not None:
             to[key] = hop
+
     relayed = {key: relay for key, relay in hops.relayed.items() if key not in decrypted}
-    return Hops(neighbours=(hops.neighbours - decrypted) | decrypting_hops.neighbours, to=to, relayed=relayed)
+    neighbours = (hops.neighbours - decrypted) | decrypting_hops.neighbours
+    return Hops(neighbours, to=to, relayed=relayed)
 
 
 def older_hops(
@@ -62,7 +65,13 @@ def older_hops(
     else:
         usual = _hops_of_peer(own.key, members, pruned)
     neighbours = frozenset(usual.neighbours | {key for key in hole_punched if key in members})
-    negotiated = {key: hop for key, hop in agreed.items() if hop in neighbours and (key in usual.to or key == hop)}
+
+    negotiated: dict[NodeKey, NodeKey] = {}
+    for key, hop in agreed.items():
+        is_direct = key == hop
+        if hop in neighbours and (is_direct or key in usual.to):
+            negotiated[key] = hop
+
     # If a relay is itself reached through another member, so are all its clients.
     detours = {key: hop for key, hop in negotiated.items() if hop != key}
     to = {key: detours.get(hop, hop) for key, hop in usual.to.items()}
@@ -89,12 +98,17 @@ def _hops_of_client(own: Member, members: Members, pruned: AbstractSet[NodeKey],
         return Hops(frozenset(), {})
     own_relays = replace(own_relays, direct=own_relays.direct | (direct - {own_relays.relay}))
     to = {peer: peer for peer in own_relays.direct}
+
     # Without direct tunnels, all other clients are reached through the own relay, whichever relay they have.
     others = members.clients if own_relays.direct else ()
     for key in others:
-        their_relays = relays_of(members[key], members, pruned) if key != own.key and key not in pruned else None
-        shared = _common_relay(own_relays, their_relays) if their_relays is not None else None
-        if shared not in (None, own_relays.relay):
+        if key == own.key or key in pruned:
+            continue
+        their_relays = relays_of(members[key], members, pruned)
+        if their_relays is None:
+            continue
+        shared = _common_relay(own_relays, their_relays)
+        if shared is not None and shared != own_relays.relay:
             to[key] = shared
     return Hops(own_relays.all(), to, default=own_relays.relay)
 
@@ -108,7 +122,9 @@ def _common_relay(own: ClientRelays, theirs: ClientRelays) -> NodeKey | None:
 
 def _last_relay(own: Member, client: Member, members: Members, pruned: AbstractSet[NodeKey]) -> NodeKey:
     """The relay that has a tunnel with this client, on the path from this node."""
-    their_relays, own_relays = (relays_of(each, members, pruned) for each in (client, own))
+    their_relays = relays_of(client, members, pruned)
+    own_relays = relays_of(own, members, pruned)
     assert their_relays is not None, "the client has a relay"
-    shared = _common_relay(own_relays, their_relays) if own.role is Role.CLIENT and own_relays is not None else None
-    return shared or their_relays.relay
+    if own.role is not Role.CLIENT or own_relays is None:
+        return their_relays.relay
+    return _common_relay(own_relays, their_relays) or their_relays.relay

@@ -31,6 +31,8 @@ class _LastRequest(Struct):
 
 
 class UnfitRelays:
+    """On a peer, sends the `AVOID` requests with a backoff. On a client, keeps the relays that it has to avoid."""
+
     def __init__(self, context: PathContext, router: MessageRouter, detours: Detours) -> None:
         self._context = context
         self._router = router
@@ -42,23 +44,33 @@ class UnfitRelays:
 
     def _unfit_relay_of(self, client: NodeKey) -> NodeKey | None:
         context = self._context
-        if not context.relays_decrypt(client) or (relays := context.client_relays(client)) is None:
+        if not context.relays_decrypt(client):
             return None
+        relays = context.client_relays(client)
+        if relays is None:
+            return None
+
         third_peer = context.detours.get(relays.relay)
         has_tunnel_to_third_peer = third_peer is not None and relays.carries_packets_of(third_peer)
-        return relays.relay if has_tunnel_to_third_peer and not relays.carries_packets_of(context.own) else None
+        if has_tunnel_to_third_peer and not relays.carries_packets_of(context.own):
+            return relays.relay
+        return None
 
     def request_other_relay(self, client: NodeKey, now: float) -> list[Message]:
         """Ask a client with an unfit relay to change it. If an earlier request did not help, change the detour, too."""
-        if (relay := self._unfit_relay_of(client)) is None:
+        relay = self._unfit_relay_of(client)
+        if relay is None:
             return []
+
         self._last_requests = {key: last for key, last in self._last_requests.items() if now < last.at + LONGEST_PAUSE}
         pause = PAUSE
-        if (last := self._last_requests.get(client)) is not None:
+        last = self._last_requests.get(client)
+        if last is not None:
             if now < last.at + last.pause:
                 return []
             self._detours.abandon_relay(relay, now)
             pause = min(LONGEST_PAUSE, 2 * last.pause)
+
         self._last_requests[client] = _LastRequest(now, pause)
         return self._router.send_via_relays(self._router.new_message(Kind.AVOID, client))
 
