@@ -49,6 +49,8 @@ class MemberCurveKeys(Container[bytes]):
 
 
 class AddressBook:
+    """Knows the members of all meshes, and the keys that were dialled. `curve` is always a public CURVE key."""
+
     def __init__(self) -> None:
         self._members: dict[str, Members] = {}
         self._dialled: dict[tuple[str, bytes], tuple[Endpoint, ...]] = {}
@@ -68,6 +70,7 @@ class AddressBook:
         before = self.members_by_curve(message.mesh, dialled)
         self._members[message.mesh] = message.with_hidden  # Includes the ephemeral members that are offline.
         self._reflectors.pop(message.mesh, None)
+
         for curve, member in self.members_by_curve(message.mesh, before).items():
             # A token or a stored contact is older than the record that has withdrawn one of its endpoints.
             withdrawn = set(before[curve].record.gossip) - set(member.record.gossip)
@@ -122,13 +125,21 @@ class AddressBook:
 
     def may_dial(self, curve: bytes) -> bool:
         """True if the key's holder is not a known member, or its certificate allows the peer role, in any mesh."""
-        holders = [self.members_by_curve(mesh, [curve]).get(curve) for mesh in self.meshes_of(curve)]
-        return not holders or any(holder is None or holder.may_be_peer for holder in holders)
+        meshes = self.meshes_of(curve)
+        if not meshes:
+            return True
+        for mesh in meshes:
+            holder = self.members_by_curve(mesh, [curve]).get(curve)
+            if holder is None or holder.may_be_peer:
+                return True
+        return False
 
     def is_client(self, node: NodeKey) -> bool | None:
         """Whether a node is a client in all its meshes, so that nobody dials it. None if it is in no mesh."""
         roles = {members[node].role for members in self._members.values() if node in members}
-        return roles == {Role.CLIENT} if roles else None
+        if not roles:
+            return None
+        return roles == {Role.CLIENT}
 
     def is_undiallable(self, node: NodeKey) -> bool:
         """Whether a node accepts no inbound connections in any mesh. That includes a node that is in no mesh."""
@@ -144,9 +155,12 @@ class AddressBook:
 
     def endpoints_of(self, curve: bytes) -> tuple[Endpoint, ...]:
         """The endpoints that a key's holder publishes as a peer. `target_of_member` adds less certain ones to try."""
-        holders = ((mesh, self._members[mesh][node]) for mesh, node in self.members_with(curve))
-        peers = ((mesh, member) for mesh, member in holders if member.role is Role.PEER)
-        return tuple(dict.fromkeys(each for mesh, peer in peers for each in self._gossip_endpoints(mesh, peer)))
+        endpoints: list[Endpoint] = []
+        for mesh, node in self.members_with(curve):
+            member = self._members[mesh][node]
+            if member.role is Role.PEER:
+                endpoints += self._gossip_endpoints(mesh, member)
+        return tuple(dict.fromkeys(endpoints))
 
     def _gossip_endpoints(self, mesh: str, member: Member) -> tuple[Endpoint, ...]:
         code_endpoint = self._code_endpoints.get(mesh, {}).get(member.certified.curve)
@@ -155,15 +169,22 @@ class AddressBook:
     def peers(self, but: NodeKey) -> Iterator[bytes]:
         """The CURVE keys of all peers, except the node `but`."""
         for members in self._members.values():
-            yield from (each.certified.curve for key, each in members.items() if each.role is Role.PEER and key != but)
+            for key, member in members.items():
+                if member.role is Role.PEER and key != but:
+                    yield member.certified.curve
 
     def best_peers(self, mesh: str, own: NodeKey, count: int) -> list[Member]:
         """The peers that the node `own` is most likely to reach. Peers that cannot be dialled are left out, unless
         there are no others. Each node begins at its own key, so that not all nodes choose the same peers."""
         members = self._members.get(mesh, Members())
         peers = [members[key] for key in members.peers if key != own]
-        peers = [peer for peer in peers if peer.record.diallable] or peers
-        return nsmallest(count, peers, key=lambda peer: (peer.certified.grant.ephemeral, peer.key < own, peer.key))
+        diallable = [peer for peer in peers if peer.record.diallable]
+
+        def permanent_first_in_ring_order(peer: Member) -> tuple[bool, bool, NodeKey]:
+            wraps_around = peer.key < own
+            return peer.certified.grant.ephemeral, wraps_around, peer.key
+
+        return nsmallest(count, diallable or peers, key=permanent_first_in_ring_order)
 
     def target_of_member(self, mesh: str, key: NodeKey) -> ConnectionTarget:
         """How to reach a member. Raises `RemoteError` (`unknown-member`)."""
@@ -173,6 +194,7 @@ class AddressBook:
         # A node that only acts as a client, although its certificate allows the peer role, may still be dialled.
         if not member.may_be_peer and member.role is Role.CLIENT:
             return ConnectionTarget(member.certified.curve, ())
+
         # Also try the endpoints from tokens and other hosts: the member may have moved since it signed its record.
         dialled = self._dialled.get((mesh, member.certified.curve), ())
         endpoints = self._gossip_endpoints(mesh, member)
@@ -203,6 +225,9 @@ class AddressBook:
 
     def _may_non_member_send(self, curve: bytes, mesh: str, channel: Channel) -> bool:
         if channel in RESPONSE_CHANNELS:
+            was_dialled = (mesh, curve) in self._dialled
             is_trusted = (mesh, curve) not in self._untrusted
-            return (mesh, curve) in self._dialled and (is_trusted or channel is Channel.WELCOME)
-        return channel is Channel.JOIN or (channel is Channel.TWINS and curve in self._reflectors.get(mesh, ()))
+            return was_dialled and (is_trusted or channel is Channel.WELCOME)
+        if channel is Channel.TWINS:
+            return curve in self._reflectors.get(mesh, ())
+        return channel is Channel.JOIN

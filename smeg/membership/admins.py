@@ -43,6 +43,8 @@ class AdminRemoval(Struct, frozen=True):
 
 
 class Admins:
+    """Says who is an admin, and which documents of admins are in force. It caches the valid removals."""
+
     def __init__(self, replica: Replica, chain: CertificateStore) -> None:
         self._replica = replica
         self._chain = chain
@@ -64,9 +66,12 @@ class Admins:
         An admin with a renewed certificate appears with both certificates, the newer one later.
         """
         removals = self._valid_removals()
-        certificates = (each for each in self._chain.issuers.values() if isinstance(each, AdminCertificate))
-        not_root = (each for each in certificates if each.key != each.root)
-        admins = (each for each in not_root if not any(removal.covers(each) for removal in removals))
+        admins: list[AdminCertificate] = []
+        for issuer in self._chain.issuers.values():
+            if not isinstance(issuer, AdminCertificate) or issuer.key == issuer.root:
+                continue
+            if not any(removal.covers(issuer) for removal in removals):
+                admins.append(issuer)
         return tuple(sorted(admins, key=_seniority))
 
     def removed(self) -> RemovedAdmins:
@@ -74,9 +79,12 @@ class Admins:
 
     def void_invites(self) -> frozenset[bytes]:
         """The hashes of the invitations that the removals of their admins have invalidated."""
-        issuers = self._chain.issuers.values() if self._valid_removals() else ()
-        invites = ((each.issuer, each.document.hash) for each in issuers if isinstance(each, InviteCertificate))
-        return frozenset(invite for admin, invite in invites if not self.is_in_force(admin, invite))
+        if not self._valid_removals():
+            return frozenset()
+        invites = (each for each in self._chain.issuers.values() if isinstance(each, InviteCertificate))
+        return frozenset(
+            invite.document.hash for invite in invites if not self.is_in_force(invite.issuer, invite.document.hash)
+        )
 
     def _valid_removals(self) -> list[AdminRemoval]:
         if self._cached_for is not self._replica.admin_changes:
@@ -90,11 +98,14 @@ class Admins:
         for change in changes:
             if not change.appoints:
                 grouped[document_hash(change.admin), change.by, change.serial, change.parts].append(change)
+
         removals: list[AdminRemoval] = []
-        for (admin, signer, _, count), parts in grouped.items():
+        for (admin, signer, _serial, part_count), parts in grouped.items():
+            if len(parts) != part_count:
+                continue
             removed = self._chain.issuer(admin)
             by = self._chain.issuer(signer)
-            if len(parts) == count and isinstance(removed, AdminCertificate) and isinstance(by, AdminCertificate):
+            if isinstance(removed, AdminCertificate) and isinstance(by, AdminCertificate):
                 first = min(parts, key=lambda change: change.part)
                 still_valid = frozenset[bytes]().union(*(part.still_valid for part in parts))
                 removals.append(AdminRemoval(first, removed.key, by, still_valid))
@@ -123,7 +134,8 @@ def _founder_of(admin: AdminCertificate, credentials: Collection[CertifiedNode])
     founders = [each for each in credentials if is_founder(each, admin)]
     # Any admin could forge a founder's certificate, so prefer one that this admin signed.
     signed = [each for each in founders if each.admin == admin.document.hash]
-    nodes = {each.node for each in signed or founders}
+    candidates = signed or founders
+    nodes = {each.node for each in candidates}
     return nodes.pop() if len(nodes) == 1 else None
 
 
@@ -136,12 +148,18 @@ def _resolve(removals: list[AdminRemoval]) -> list[AdminRemoval]:
     """Select the valid removals, breaking cycles by seniority. `removals` is sorted by the seniority of the signers."""
     valid: list[AdminRemoval] = []
     while removals:
-        unchallenged = [removal for removal in removals if not any(_contests(other, removal) for other in removals)]
-        accepted = unchallenged or removals[:1]
+        uncontested = [removal for removal in removals if not _is_contested(removal, removals)]
+        # If each is contested by another, they form a cycle, and the most senior signer wins.
+        accepted = uncontested or removals[:1]
         valid += accepted
+
         undecided = (removal for removal in removals if removal not in accepted)
-        removals = [removal for removal in undecided if not any(_contests(one, removal) for one in accepted)]
+        removals = [removal for removal in undecided if not _is_contested(removal, accepted)]
     return valid
+
+
+def _is_contested(removal: AdminRemoval, by_any_of: list[AdminRemoval]) -> bool:
+    return any(_contests(other, removal) for other in by_any_of)
 
 
 def _contests(one: AdminRemoval, other: AdminRemoval) -> bool:

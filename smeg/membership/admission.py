@@ -76,7 +76,7 @@ class Admission:
         """Older tokens are refused, because this node has lost their cancellations. In seconds since 1970."""
 
     def answer(self, kind: PayloadKind, request: list[bytes], curve: bytes) -> Iterator[bytes]:
-        """Raises `RemoteError`."""
+        """The payloads that answer a `CREDENTIAL_REQUEST` or a `JOIN_REQUEST`. Raises `RemoteError`."""
         if kind is PayloadKind.CREDENTIAL_REQUEST:
             return self.show_credential(request, curve)
         return self.welcome(self.admit(request, curve))
@@ -95,12 +95,19 @@ class Admission:
         - the last record, annex and removals of an earlier membership, whose sequence numbers the node has to exceed;
         - its certificates.
         """
-        parts = (each for each in self._replica.admin_documents.values() if isinstance(each, SettingPart))
-        rules = (raw for part in parts if part.setting == SETTING for raw in self._chain.with_issuers(part))
         record_and_removals = self._replica.statements(certified.node)  # Its record, its leave and its eviction.
-        earlier = (*record_and_removals, *self._replica.sorted_annexes(certified.node)[-1:])
+        newest_annex = self._replica.sorted_annexes(certified.node)[-1:]
+        earlier = [each.raw for each in (*record_and_removals, *newest_annex)]
         certificates = self._chain.ancestry([certified.credential])
-        return chunks(PayloadKind.ADMITTED, [*dict.fromkeys(rules), *(each.raw for each in earlier), *certificates])
+        return chunks(PayloadKind.ADMITTED, [*self._access_rules(), *earlier, *certificates])
+
+    def _access_rules(self) -> list[bytes]:
+        """The raw documents of the access rules with the certificates of their admins, each once."""
+        documents: list[bytes] = []
+        for document in self._replica.admin_documents.values():
+            if isinstance(document, SettingPart) and document.setting == SETTING:
+                documents += self._chain.with_issuers(document)
+        return list(dict.fromkeys(documents))
 
     def show_credential(self, request: list[bytes], curve: bytes) -> Iterator[bytes]:
         """Respond to a `CREDENTIAL_REQUEST` with this node's certificate chain. Raises `RemoteError`.
@@ -113,10 +120,14 @@ class Admission:
         invite = self._verifier.read(raw_invite)
         if not isinstance(admin, AdminCertificate) or not isinstance(invite, InviteCertificate):
             raise RemoteError("malformed", "the request has no invitation")
-        if not verify(invite.key, proof, token_proof_message(curve, x25519_public(self._own_curve_secret))):
+
+        signed_message = token_proof_message(curve, x25519_public(self._own_curve_secret))
+        if not verify(invite.key, proof, signed_message):
             raise RemoteError("no-possession", "the holder of the token did not sign this request")
         self._chain.verify_invite(invite, {admin.document.hash: admin})
-        return chunks(PayloadKind.CREDENTIAL, [*self._chain.ancestry([self._own_certified().credential]), _END_MARKER])
+
+        own_chain = self._chain.ancestry([self._own_certified().credential])
+        return chunks(PayloadKind.CREDENTIAL, [*own_chain, _END_MARKER])
 
     def countersign(self, documents: list[bytes], proof: bytes, curve: bytes) -> CertifiedNode:
         """Admit the holder of the CURVE key `curve` if `documents` allow it. Raises `RemoteError`."""
@@ -125,11 +136,13 @@ class Admission:
         invite = self._chain.check_request(certificate, attached)
         self._check_keys(certificate, proof, curve)
         self._check_earlier_membership(certificate)
+
         admitted_before = self._chain.countersigned(certificate.document.hash)
-        if admitted_before is not None:
+        if admitted_before is not None:  # A repeated request spends no further use of the token.
             return admitted_before
         self._check_token(certificate, invite)
         self._check_admin_role(certificate.key, invite)
+
         timestamp = self._timestamp(invite, own)
         signed = new_countersignature(certificate.document, own.credential, timestamp, self._identity)
         countersignature = self._verifier.read(signed.raw)
@@ -155,9 +168,12 @@ class Admission:
         """The timestamp for a countersignature. An ephemeral member's lifetime counts from it, so skew is corrected."""
         if not invite.grant.ephemeral:
             return self._wall()
-        return max(0, min(self._wall() - self.clock_error, invite.deadline, own.expires - 1))
+        corrected = self._wall() - self.clock_error
+        latest_valid = min(invite.deadline, own.expires - 1)  # `chain.py` refuses a later countersignature.
+        return max(0, min(corrected, latest_valid))
 
     def _own_certified(self) -> CertifiedNode:
+        """This node's certificate data. Raises `RemoteError` if this node may not admit others."""
         certified = self._chain.certified(self.credential) if self.credential else None
         if certified is None or certified.node not in self._roster.members:
             raise RemoteError("not-a-member", "the node that was asked is not a member itself", "ask another member")
@@ -172,11 +188,13 @@ class Admission:
     def _check_keys(self, certificate: NodeCertificate, proof: bytes, curve: bytes) -> None:
         if certificate.curve != curve:
             raise RemoteError("key-mismatch", "the certificate names another CURVE key than this connection uses")
+
         expected_proof = possession_proof(self._own_curve_secret, certificate.wireguard, certificate.document.raw)
         if not compare_digest(proof, expected_proof):
             raise RemoteError("no-possession", "the holder of the WireGuard key did not sign this request")
         if certificate.proof and not certificate.proven:
             raise RemoteError("no-possession", "the certificate does not prove that its holder has both of its keys")
+
         others = (member.certified for member in self._roster.members.values() if member.key != certificate.key)
         if any(other.wireguard == certificate.wireguard or other.curve == certificate.curve for other in others):
             raise RemoteError("key-taken", "another member has this WireGuard or CURVE key")
@@ -192,6 +210,7 @@ class Admission:
             raise RemoteError("token-expired", "this token has expired", _GET_NEW_TOKEN)
         if certificate.grant.expires <= wall:
             raise RemoteError("grant-expired", "the membership that this token grants has ended", _GET_NEW_TOKEN)
+
         if created_at < self.tokens_since:
             message = "the node that was asked has lost its database since this token was created"
             raise RemoteError("token-revoked", message, _GET_NEW_TOKEN)
@@ -201,11 +220,15 @@ class Admission:
         if not self._roster.admins.is_in_force(invite.issuer, invite.document.hash):
             message = "the admin who created this token is no longer an admin"
             raise RemoteError("token-revoked", message, "ask another admin")
+
         if self._count_other_users(certificate.key, invite) >= invite.uses:
             message = f"this token has no uses left ({invite.uses} of {invite.uses})"
             raise RemoteError("token-used", message, _GET_NEW_TOKEN)
+
         earlier = self._roster.certified(certificate.key)
-        if earlier and earlier.joined_with == invite.document.hash and self._roster.limits.of(earlier).has_ended(wall):
+        if earlier is None or earlier.joined_with != invite.document.hash:
+            return
+        if self._roster.limits.of(earlier).has_ended(wall):
             raise RemoteError("grant-expired", "the access that this token gave this node has expired", _GET_NEW_TOKEN)
 
     def _check_admin_role(self, node: NodeKey, invite: InviteCertificate) -> None:
@@ -218,11 +241,13 @@ class Admission:
         roles = roles_by_node(admins, credentials).get(node)
         if roles is None:
             return
+
         key = node_id(roles[-1].key)[:SHORT_ID_LENGTH]
         hint = f"run `smeg-cli admin remove {key}` on an admin's machine, and then use this token again"
         if invite.ends is not None:
             message = "this machine is still an admin, so it could remove the expiry that this token gives it"
             raise RemoteError("still-admin", message, hint)
+
         settings = merge_settings(self._replica.admin_documents.values())
         memberships = (each for each in credentials if each.node == node)
         former_owners = {owner.id for owner in role_owners(roles, memberships, settings)}
@@ -239,11 +264,18 @@ class Admission:
         if invite.grant.ephemeral and node not in users:
             uses = uses_by_invite(self._chain.joined_with(invite_hash), self._gc.tallies)
             return uses[invite_hash[:INVITE_PREFIX_BYTES]]
+
         # A node may repeat an unfinished join. But once it has left, its own use is spent, too.
-        leave = None if invite.grant.ephemeral else self._replica.leaves.get(node)
-        own = (each for each in self._chain.joined_with(invite_hash) if each.node == node)
-        has_left = leave is not None and any(each.serial <= leave.serial for each in own)
-        return len(users if has_left else users - {node})
+        if not invite.grant.ephemeral and self._has_left_after_using(node, invite_hash):
+            return len(users)
+        return len(users - {node})
+
+    def _has_left_after_using(self, node: NodeKey, invite_hash: bytes) -> bool:
+        leave = self._replica.leaves.get(node)
+        if leave is None:
+            return False
+        memberships = (each for each in self._chain.joined_with(invite_hash) if each.node == node)
+        return any(each.serial <= leave.serial for each in memberships)
 
     def _check_earlier_membership(self, certificate: NodeCertificate) -> None:
         eviction = max(self._replica.evictions(certificate.key), key=lambda each: each.serial, default=None)
@@ -258,7 +290,11 @@ class Admission:
 def refusal_payloads(error: RemoteError) -> list[bytes]:
     """The payloads for a node that was refused. The leave or eviction that ended an earlier membership tells the node
     which serial number its certificate needs."""
+    payloads: list[bytes] = []
+    if isinstance(error, MembershipEnded):
+        payloads.append(pack(PayloadKind.ADMITTED, [error.remove.raw]))
+
     problem = error.problem
-    ended = [pack(PayloadKind.ADMITTED, [error.remove.raw])] if isinstance(error, MembershipEnded) else []
-    refusal = pack(PayloadKind.REFUSED, [text.encode() for text in (problem.code, problem.message, problem.hint)])
-    return [*ended, refusal]
+    texts = [problem.code.encode(), problem.message.encode(), problem.hint.encode()]
+    payloads.append(pack(PayloadKind.REFUSED, texts))
+    return payloads

@@ -32,6 +32,8 @@ KEEP_EXPIRED_INVITES = 12 * 3600
 
 
 class CertificateStore:
+    """The verified issuers and credentials of one mesh, by hash. It also tracks which of them are not saved yet."""
+
     def __init__(self, mesh: str, verifier: Verifier) -> None:
         self.mesh = mesh
         self._verifier = verifier
@@ -89,6 +91,7 @@ class CertificateStore:
         for certified in self.credentials.values():
             if certified.parent is not None:
                 admitted_by[certified.parent.node].append(certified.node)
+
         descendants: set[NodeKey] = set()
         unvisited = list(nodes)
         while unvisited:
@@ -127,13 +130,16 @@ class CertificateStore:
         node_certificates: set[bytes] = set()
         stack = list(hashes)[::-1]
         while stack:
-            if pending_parents := [parent for parent in self._parents(stack[-1]) if parent not in done]:
+            # The search is depth-first: a document stays on the stack until its parents are done.
+            pending_parents = [parent for parent in self._parents(stack[-1]) if parent not in done]
+            if pending_parents:
                 stack += pending_parents
                 continue
             digest = stack.pop()
             if digest in done:
                 continue
             done.add(digest)
+
             certified = self.credentials.get(digest)
             if certified is None:
                 yield digest, [self.issuers[digest].document.raw]
@@ -175,19 +181,22 @@ class CertificateStore:
         Returns the hashes of the dropped documents. Scans all credentials."""
         dropped: list[bytes] = []
         for certified in self.credentials[credential].with_ancestors():
-            countersigners = (other.parent for other in self.credentials.values() if other.parent is not None)
-            if in_use(certified) or any(parent.credential == certified.credential for parent in countersigners):
+            if in_use(certified) or self._has_countersigned(certified.credential):
                 break
             dropped += self.drop_credentials([certified])
         return dropped
 
+    def _has_countersigned(self, credential: bytes) -> bool:
+        """Whether a stored credential has this one as its parent."""
+        countersigners = (other.parent for other in self.credentials.values() if other.parent is not None)
+        return any(parent.credential == credential for parent in countersigners)
+
     def _drop_with_descendants(self, credential: bytes) -> list[CertifiedNode]:
         """Drop a credential and all that have it as an ancestor, and return them. Scans all credentials."""
-        dropped = [
-            certified
-            for certified in self.credentials.values()
-            if any(ancestor.credential == credential for ancestor in certified.with_ancestors())
-        ]
+        dropped: list[CertifiedNode] = []
+        for certified in self.credentials.values():
+            if any(ancestor.credential == credential for ancestor in certified.with_ancestors()):
+                dropped.append(certified)
         self.drop_credentials(dropped)
         return dropped
 
@@ -195,12 +204,15 @@ class CertificateStore:
         """Drop credentials that no remaining one has as an ancestor, and return the dropped hashes. Scans them all."""
         for certified in dropped:
             self.credentials = self.credentials.delete(certified.credential)
+
+        # A node certificate may have other countersignatures, so its entry in the index is rebuilt.
         certificates = {certified.certificate for certified in dropped if certified.parent is not None}
         for certificate in certificates:
             self._countersignatures = self._countersignatures.delete(certificate)
         for credential, other in self.credentials.items():
             if other.certificate in certificates:
                 self._index_countersignature(other.certificate, credential)
+
         unused = sorted(certificate for certificate in certificates if certificate not in self._countersignatures)
         hashes = [*(certified.credential for certified in dropped), *unused]
         for digest in hashes:
@@ -209,15 +221,22 @@ class CertificateStore:
 
     def drop_expired_invites(self, wall: int, revoked: Collection[bytes]) -> list[bytes]:
         """Drop the unused invitations that have expired at the Unix time `wall`, and return their hashes."""
-        return self.drop_unused_invites(
-            lambda invite: invite.deadline + (0 if invite.document.hash in revoked else KEEP_EXPIRED_INVITES) < wall
-        )
+
+        def is_over(invite: InviteCertificate) -> bool:
+            grace = 0 if invite.document.hash in revoked else KEEP_EXPIRED_INVITES
+            return invite.deadline + grace < wall
+
+        return self.drop_unused_invites(is_over)
 
     def drop_unused_invites(self, is_over: Callable[[InviteCertificate], bool]) -> list[bytes]:
         """Drop the invitations that match `is_over` and that no credential refers to, and return their hashes."""
         used = {certified.joined_with for certified in self.credentials.values()}
-        invites = ((digest, each) for digest, each in self.issuers.items() if isinstance(each, InviteCertificate))
-        dropped = [digest for digest, invite in invites if digest not in used and is_over(invite)]
+        dropped: list[bytes] = []
+        for digest, issuer in self.issuers.items():
+            is_unused = digest not in used
+            if isinstance(issuer, InviteCertificate) and is_unused and is_over(issuer):
+                dropped.append(digest)
+
         for digest in dropped:
             self.issuers = self.issuers.delete(digest)
             self._unsaved.pop(digest, None)

@@ -46,6 +46,8 @@ class MissingDocuments(RemoteError):
 
 
 class InviteFlooded(RemoteError):
+    """The invitation with this hash has no room for another credential: see `EXTRA_CREDENTIALS`."""
+
     def __init__(self, invite: bytes) -> None:
         super().__init__("invite-flooded", "the invitation was used far more often than it allows")
         self.invite = invite
@@ -108,18 +110,24 @@ class Chain(CertificateStore):
         stack = [credential]
         while stack:
             digest = stack[-1]
-            certificate = attached.get(digest)
             if is_done(digest):
                 stack.pop()
-            elif certificate is None:
+                continue
+
+            certificate = attached.get(digest)
+            if certificate is None:
                 missing.add(digest)
                 unverifiable.add(digest)
-            elif pending_parents := [parent for parent in parents(certificate) if not is_done(parent)]:
+                continue
+
+            pending_parents = [parent for parent in parents(certificate) if not is_done(parent)]
+            if pending_parents:
                 stack += pending_parents
             elif missing:
                 unverifiable.add(digest)
             else:
                 self._verify_and_store(certificate)
+
         if missing:
             raise MissingDocuments(frozenset(missing))
 
@@ -183,13 +191,15 @@ class Chain(CertificateStore):
 
     def _verify_and_store_countersignature(self, countersignature: Countersignature) -> None:
         certificate = self._awaiting_countersignature.get(countersignature.certificate)
-        if (countersigned_before := self.countersigned(countersignature.certificate)) is not None:
+        countersigned_before = self.countersigned(countersignature.certificate)
+        if countersigned_before is not None:
             certificate = self.node_certificate(countersigned_before)
         signer = self.credentials.get(countersignature.by)
         if certificate is None or signer is None:
             raise RemoteError("malformed", "the countersignature lacks a certificate or a credential")
         invite = self.issuers[certificate.issuer]
         assert isinstance(invite, InviteCertificate), "certificates from admins do not await a countersignature"
+
         if signer.role is not Role.PEER or signer.node == certificate.key:
             raise RemoteError("no-authority", "only another node that is a peer may countersign")
         if countersignature.at >= signer.expires:
@@ -197,7 +207,9 @@ class Chain(CertificateStore):
         if countersignature.at > invite.deadline:
             raise RemoteError("token-expired", "the countersignature was made after the invitation had expired")
         self._check_signature(countersignature, signer.node)
-        self._store_within_limit(_certified_by_peer(certificate, countersignature, invite, signer), invite)
+
+        certified = _certified_by_peer(certificate, countersignature, invite, signer)
+        self._store_within_limit(certified, invite)
 
     def _store_within_limit(self, certified: CertifiedNode, invite: InviteCertificate) -> None:
         count = self._credentials_per_invite.get(invite.document.hash, 0)
@@ -213,12 +225,14 @@ class Chain(CertificateStore):
         unconfirmed = [each for each in stored if not self.is_confirmed(each.node)]
         if len(unconfirmed) < _max_credentials(invite):
             return len(stored)
+
         displaced = max(unconfirmed, key=_drop_order)
         if _drop_order(displaced) < _drop_order(new):
             raise InviteFlooded(invite.document.hash)
         dropped = self._drop_with_descendants(displaced.credential)
         self._displaced += dropped
-        return len(stored) - len([each for each in dropped if each.invite == new.invite])
+        dropped_of_invite = [each for each in dropped if each.invite == new.invite]
+        return len(stored) - len(dropped_of_invite)
 
     def drop_excess(self) -> None:
         """Drop the credentials for which there is no room, because their nodes are no longer confirmed."""
@@ -227,7 +241,8 @@ class Chain(CertificateStore):
             if invite is None or count <= _max_credentials(invite):
                 continue
             stored = (each for each in self.credentials.values() if each.invite == digest)
-            unconfirmed = sorted((each for each in stored if not self.is_confirmed(each.node)), key=_drop_order)
+            unconfirmed = [each for each in stored if not self.is_confirmed(each.node)]
+            unconfirmed.sort(key=_drop_order)
             for excess in unconfirmed[_max_credentials(invite) :]:
                 self._displaced += self._drop_with_descendants(excess.credential)
 
@@ -250,6 +265,7 @@ def _certified_by_admin(certificate: NodeCertificate) -> CertifiedNode:
     """A renewal records how the node first joined: with which `invite`, and which peer (`host`) countersigned."""
     renewal = certificate.renewal
     original_countersigner = NodeKey(renewal.host) if renewal and renewal.host else None
+    original_invite = renewal.invite if renewal and renewal.invite else None
     former_wireguard_key = renewal.former if renewal else None
     return CertifiedNode(
         node=certificate.key,
@@ -262,7 +278,7 @@ def _certified_by_admin(certificate: NodeCertificate) -> CertifiedNode:
         admin=certificate.issuer,
         invite=None,
         raw_certificates=(certificate.document.raw,),
-        original_invite=renewal.invite if renewal and renewal.invite else None,
+        original_invite=original_invite,
         original_countersigner=original_countersigner,
         former=former_wireguard_key,
         admitted_at=certificate.serial,

@@ -35,7 +35,13 @@ def time_payload(wall: int) -> bytes:
 
 def _median_nearest_zero(offsets: list[int]) -> int:
     """The value between the two medians that is nearest to 0. It is 0 unless most offsets have the same sign."""
-    return max(median_low(offsets), min(median_high(offsets), 0))
+    low = median_low(offsets)
+    high = median_high(offsets)
+    if low > 0:
+        return low
+    if high < 0:
+        return high
+    return 0
 
 
 class _Sample(Struct, frozen=True):
@@ -81,13 +87,15 @@ class Clocks:
         theirs = int.from_bytes(encoded, "big")
         if theirs > MAX_TIME:
             raise RemoteError("malformed", "the time is out of range")
+
         if now < self._woke_at + QUEUE_DRAIN_SECONDS:
             return
         if self._was_clock_set(wall, now):
             self._wall_at_zero = wall - now
             self._samples = {}
             self.problem = None
-        self._samples.pop(sender, None)
+
+        self._samples.pop(sender, None)  # The sender moves to the end of the order.
         self._samples[sender] = _Sample(now, wall - theirs)
         newest = list(self._samples.items())[-MAX_SAMPLES:]
         self._samples = {node: sample for node, sample in newest if sample.received_at > now - SAMPLE_LIFETIME_SECONDS}
@@ -97,11 +105,17 @@ class Clocks:
         """Estimate the offset from the current samples. Zero and unchecked if there are none."""
         if not self._samples or self._was_clock_set(wall, now):
             return ClockOffset()
-        offsets = [0, *(each.ahead if abs(each.ahead) > IGNORED_ERROR else 0 for each in self._samples.values())]
+
+        offsets = [0]  # This host's own clock counts, too.
+        for sample in self._samples.values():
+            offsets.append(sample.ahead if abs(sample.ahead) > IGNORED_ERROR else 0)
+
         low = median_low(offsets)
         high = median_high(offsets)
-        is_checked = high - low <= TOLERATED_SKEW_SECONDS or len(self._samples) >= min(other_members, MAX_SAMPLES)
-        return ClockOffset(_median_nearest_zero(offsets), high, is_checked)
+        medians_agree = high - low <= TOLERATED_SKEW_SECONDS
+        has_all_samples = len(self._samples) >= min(other_members, MAX_SAMPLES)
+        is_checked = medians_agree or has_all_samples
+        return ClockOffset(estimate=_median_nearest_zero(offsets), upper_bound=high, is_checked=is_checked)
 
     def _was_clock_set(self, wall: int, now: float) -> bool:
         """Whether this host's clock has jumped, which voids all samples."""

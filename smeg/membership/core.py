@@ -109,6 +109,7 @@ class Membership(Scheduled):
             batch = self._from_disk[:LOAD_BATCH]
             del self._from_disk[:LOAD_BATCH]
             waiting = self.store.accept_documents([*waiting, *batch], self._wall()).waiting
+
         # Expiry depends on whom all members have seen, according to their records, so it is evaluated after loading.
         self.store.roster.expire(self._wall())
         if self._has_others and all(node == self._own for node in self.store.replica.records):
@@ -126,7 +127,8 @@ class Membership(Scheduled):
             case m.Publish():
                 return self._publish(message, now)
             case m.DigestDiffers(_, member) if member in self._snapshots.members:
-                return self._send(member, self._repairs.open(member, self._is_peer(member), self._wall(), now))
+                opening = self._repairs.open(member, self._is_peer(member), self._wall(), now)
+                return self._send(member, opening)
             case m.MayAdmit(_, credential):
                 self._admission.credential = credential  # The hash of the certificate that admitted this node.
                 self._recovery.request_manifest_save()
@@ -142,33 +144,44 @@ class Membership(Scheduled):
                 self._recovery.request_manifest_save()
                 return [m.DocumentsLearned(self._mesh, tuple(self.store.documents()))]
             case m.HistoryAsked():
-                return [m.HistoryKnown(self._mesh, history.listed_ids(history.entries(self.store)))]
+                entries = history.entries(self.store)
+                return [m.HistoryKnown(self._mesh, history.listed_ids(entries))]
             case m.Request(request_id, ACCEPT_LOSS.name):
                 return [self._recovery.accept_loss(request_id, self._wall())]
             case m.Request(request_id, HISTORY.name, arguments):
-                return [m.Reply(request_id, history.history_response(self.store, arguments.get("documents") is True))]
+                with_documents = arguments.get("documents") is True
+                return [m.Reply(request_id, history.history_response(self.store, with_documents))]
         return []
 
     def act(self, schedule: Schedule) -> list[Message]:
         self._transfer.check_timeouts(schedule)
         out = self._send_rumours(schedule)
         self._expire_at_next_end(schedule)
+
         is_round_due = schedule.is_due(self._rounds.due_at)  # This timer also serves to poll the wall clock.
-        for dropped in (self._gc.follow_horizon(schedule.now, is_round_due), self._gc.follow_retired_tokens()):
+        dropped_members = self._gc.follow_horizon(schedule.now, force=is_round_due)
+        dropped_tokens = self._gc.follow_retired_tokens()
+        for dropped in (dropped_members, dropped_tokens):
             if dropped is not None:
                 out += self._apply_side_effects(dropped, sender=None, now=schedule.now)
         if is_round_due:
             out += self._run_periodic_round(schedule.now)
         self._duplicate_identity_alarm.expire(self.store.replica.records, schedule)
-        if certificates := self.store.chain.pop_new():
+
+        certificates = self.store.chain.pop_new()
+        if certificates:
             # These come from join requests. All other documents are saved by `_apply_side_effects`.
             out.append(m.DocumentsLearned(self._mesh, tuple(certificates)))
         out += self._recovery.update()
         return out + self._announce_snapshots(schedule)
 
     def _expire_at_next_end(self, schedule: Schedule) -> None:
+        """Wake up when the time limit of a membership ends, and apply it."""
         roster = self.store.roster
-        if isfinite(roster.next_end) and schedule.is_due(schedule.now + (roster.next_end - self._wall())):
+        if not isfinite(roster.next_end):
+            return
+        seconds_left = roster.next_end - self._wall()
+        if schedule.is_due(schedule.now + seconds_left):
             roster.expire(self._wall())
 
     def _announce_snapshots(self, schedule: Schedule) -> list[Message]:
@@ -176,7 +189,9 @@ class Membership(Scheduled):
         # While a batch for the clients is queued, announce the old digest, or all clients would begin repairs. The
         # exception is a batch with this node's documents: a command may be waiting until all members have them.
         self._snapshots.lagging_digest = None if self._has_own_documents_queued else self._client_rumours.lagging_digest
-        return self._snapshots.announce(schedule) if self._bursts.try_announce(schedule) else []
+        if not self._bursts.try_announce(schedule):
+            return []
+        return self._snapshots.announce(schedule)
 
     def problems(self) -> list[Problem]:
         problems = self._duplicate_identity_alarm.problem, self._clocks.problem, self._recovery.problem
@@ -186,11 +201,13 @@ class Membership(Scheduled):
         """Expire certificates, report a new date, advance garbage collection, and open the periodic repairs."""
         out: list[Message] = []
         self.store.roster.expire(self._wall())
-        if (today := self._wall() // DAY) != self._day_of_last_round:
+        today = self._wall() // DAY
+        if today != self._day_of_last_round:
             self._day_of_last_round = today
             out.append(m.DateChanged(self._mesh))
         if not self._transfer.initial_sync.is_awaited:
             out += self._gc.poll(self._offline, now)
+
         members = self._snapshots.members
         hidden = self._snapshots.hidden
         return out + self._rounds.begin_round(members, self._offline, self._wall(), now, hidden)
@@ -199,18 +216,20 @@ class Membership(Scheduled):
         self._bursts.expedite()
         if message.answer is not None:
             self._snapshots.replies.append(message.answer)
-        if request_id := message.number:
-            self._snapshots.replies.append(m.Published(self._mesh, request_id))
+        if message.number:
+            self._snapshots.replies.append(m.Published(self._mesh, message.number))
+
         changes = self.store.accept_documents(message.documents, self._wall())
         if self._snapshots.have_admin_documents_changed():
             documents = self.store.replica.admin_documents.values()
             revoked = {document.invite for document in documents if isinstance(document, Revocation)}
             changes.obsolete += self.store.chain.drop_expired_invites(self._wall(), revoked)
+
         out = self._apply_side_effects(changes, sender=None, now=now)
         return out + self._gossip(changes, sender=None, now=now, is_own=True)
 
     def _receive(self, message: m.Received, now: float) -> list[Message]:
-        """Raises `RemoteError`."""
+        """Dispatch a gossip message by its kind. Raises `RemoteError`."""
         kind, items = unpack(message.payload)
         if message.channel is m.Channel.JOIN:
             if kind in (PayloadKind.JOIN_REQUEST, PayloadKind.CREDENTIAL_REQUEST):
@@ -218,6 +237,7 @@ class Membership(Scheduled):
             if kind is PayloadKind.INTRODUCTION and items:
                 return self._receive_introduction(message, items, now)
             raise RemoteError("malformed", f"strangers may not send {kind.name}")
+
         if kind is PayloadKind.TAKEN_HOST_NUMBERS:
             self._transfer.set_taken_host_numbers(read_taken_numbers(items), now)
             return []
@@ -225,9 +245,12 @@ class Membership(Scheduled):
             return self._receive_state(message, read_part(items), items[1:], now)
         if kind is PayloadKind.FULL_STATE:
             return self._receive_state(message, part=None, items=items, now=now)
+
+        # Any other message ends a state transfer from a sender that does not number its parts.
         self._transfer.end_unnumbered(message.curve)
         if kind is PayloadKind.DOCUMENTS:
             return self._receive_documents(items, message.sender, now)
+
         if message.sender is None:
             raise RemoteError("not-a-member", "the node that asks for a repair is not a member")
         if kind is PayloadKind.CLOCK:
@@ -241,9 +264,11 @@ class Membership(Scheduled):
     def _receive_documents(self, items: list[bytes], sender: NodeKey | None, now: float) -> list[Message]:
         """The sender need not be a member: documents are signed, and a joining node does not know the members yet."""
         changes = self.store.accept_documents(items, self._wall(), now)
-        out = self._apply_side_effects(changes, sender, now) + self._gossip(changes, sender, now)
-        if (overused := changes.overused_invites) and sender is not None:
-            out += self._send(sender, self._repairs.answer_overuse(sender, self._is_peer(sender), overused, now))
+        out = self._apply_side_effects(changes, sender, now)
+        out += self._gossip(changes, sender, now)
+        if changes.overused_invites and sender is not None:
+            credentials = self._repairs.answer_overuse(sender, self._is_peer(sender), changes.overused_invites, now)
+            out += self._send(sender, credentials)
         return out + self._announce_first_members(now)
 
     def _receive_state(
@@ -257,10 +282,12 @@ class Membership(Scheduled):
         if transfer.may_contain_former_members(part) and not transfer.may_lack_removals:
             # Announce the members received so far: later ones are held back until their removals have arrived.
             out += self._snapshots.announce(Schedule(now))
+
         # Parts may arrive out of order. Retry the documents that came before their certificates, which may be here.
         buffered = transfer.pop_out_of_order(curve_key, part) if part is not None else []
         changes = self.store.accept_documents([*items, *buffered], self._wall(), now)
         out += self._apply_side_effects(changes, message.sender, now)
+
         if part is not None:
             transfer.add_part(curve_key, part, changes.waiting, now)
         elif transfer.add_unnumbered(curve_key, len(message.payload), has_annexes=bool(changes.annexes), now=now):
@@ -271,9 +298,11 @@ class Membership(Scheduled):
     def _announce_first_members(self, now: float) -> list[Message]:
         """Announce the first other member at once. Until then this node considers itself alone, and would request the
         full state again while it verifies thousands of documents."""
+        was_alone = len(self._snapshots.members) < 2
         # A member is *certain*, and so may be announced, unless its eviction may be lost or still be in transit.
-        is_no_longer_alone = len(self._snapshots.members) < 2 <= len(self._snapshots.certain_members())
-        return self._snapshots.announce(Schedule(now)) if is_no_longer_alone else []
+        if was_alone and len(self._snapshots.certain_members()) >= 2:
+            return self._snapshots.announce(Schedule(now))
+        return []
 
     def _apply_side_effects(self, changes: StoreChanges, sender: NodeKey | None, now: float) -> list[Message]:
         """Raise alarms, request missing certificates, notify evicted nodes, and have the new documents saved."""
@@ -281,12 +310,16 @@ class Membership(Scheduled):
         for reused_counter in changes.alarms:  # A node has signed two documents with the same sequence number.
             self._duplicate_identity_alarm.add(reused_counter, now)
         if changes.incomplete and sender is not None:
-            out += self._send(sender, [self.store.repair.request_nodes(sorted(changes.incomplete))])
+            request = self.store.repair.request_nodes(sorted(changes.incomplete))
+            out += self._send(sender, [request])
+
         accepted = [statement for of_node in changes.changed.values() for statement in of_node]
         for statement in accepted:
             if isinstance(statement, NodeEviction) and statement.node != self._own:
                 out += introductions.notice_of_eviction(self.store, statement)
-        documents = (*changes.certificates, *(each.raw for each in (*accepted, *changes.annexes)))
+
+        raw_statements = [each.raw for each in (*accepted, *changes.annexes)]
+        documents = (*changes.certificates, *raw_statements)
         if documents or changes.obsolete:
             out.append(m.DocumentsLearned(self._mesh, documents, tuple(changes.obsolete)))
         return out
@@ -298,6 +331,7 @@ class Membership(Scheduled):
         self._rounds.changed_at = now
         if goes_to_peers(changes, self._own, sender, self._snapshots.members.rings):
             self._peer_rumours.add(changes, sender, now)
+
         pause = 0.0 if is_own else self._bursts.add(changes, now)
         self._client_rumours.note_rings(self._snapshots.members.rings)
         self._client_rumours.add(changes, sender, now, pause)
@@ -309,7 +343,8 @@ class Membership(Scheduled):
         members = self._snapshots.members
         own = self._own
         if schedule.is_due(self._peer_rumours.due_at):
-            out += self._peer_rumours.send(members.rings.neighbouring_peers(own, self._offline), schedule.now)
+            peers = members.rings.neighbouring_peers(own, self._offline)
+            out += self._peer_rumours.send(peers, schedule.now)
         if schedule.is_due(self._client_rumours.due_at):
             clients = self._client_rumours.receivers(members.rings, own, self._offline)
             out += self._client_rumours.send(clients, schedule.now)
@@ -338,17 +373,23 @@ class Membership(Scheduled):
         sender = message.sender
         store = self.store
         known = store.roster.members.get(sender) if sender is not None else None
-        if known is not None and digest != EMPTY and documents[-1:] == [known.record.raw]:
+        last_document = documents[-1:]
+        if known is not None and digest != EMPTY and last_document == [known.record.raw]:
             # The member has opened a repair in the same round, unless it takes one of the two nodes for expired.
             return self._send(known.key, introductions.limits_of_both(store, self._own, known.key, digest))
+
         changes = store.accept_documents(documents, self._wall(), now)
         if changes.changed:
             # A newcomer expects that the member which has admitted it knows it at once.
             self._bursts.expedite()
-        out = self._apply_side_effects(changes, sender, now) + self._gossip(changes, sender, now)
+        out = self._apply_side_effects(changes, sender, now)
+        out += self._gossip(changes, sender, now)
+
         answer = self._introductions.answer(message.curve, digest, documents, changes, now, is_new=known is None)
-        for record in introductions.current_records(store, documents[-1:]):
-            if (certified := store.roster.certified(record.node)) is not None and certified.curve == message.curve:
+        for record in introductions.current_records(store, last_document):
+            certified = store.roster.certified(record.node)
+            is_senders_record = certified is not None and certified.curve == message.curve
+            if is_senders_record:
                 answer += introductions.limits_of_both(store, self._own, record.node, digest)
         return out + self._send_to_curve(message.curve, m.Channel.MEMBERSHIP, answer)
 

@@ -145,16 +145,21 @@ class DocumentStore:
         self._drop_displaced_nodes(changes)
         if changes.changed:
             self.roster.update(changes.changed, wall)
+
         if any(isinstance(remove, Confirmation | AdminChange) for remove in batch.removes):
             # Admins exempt members from the limit of their invitation by a `Confirmation`, which may have ended now.
             self.chain.drop_excess()
-            if dropped := self._drop_displaced_nodes(changes):
+            dropped = self._drop_displaced_nodes(changes)
+            if dropped:
                 self.roster.update(dropped, wall)
+
         self.gc.update(changes.changed)
         if changes.has_refused_collected_record:
             self._drop_unneeded_credentials(changes)
+
         changes.certificates = self.chain.pop_new()
         changes.obsolete += self.replica.pop_obsolete()
+        # The annexes were accepted newest first, and `StoreChanges` lists them oldest first.
         changes.annexes = [annex for annex in reversed(changes.annexes) if self.replica.has_annex(annex)]
         return changes
 
@@ -176,6 +181,7 @@ class DocumentStore:
         for key in changes.changed:
             self.replica.drop_token_document(key)
         self.roster.update(changes.changed, wall)
+
         invites = self.chain.drop_unused_invites(lambda invite: self._is_retired_token(TokenSummary.of(invite)))
         changes.obsolete += [*invites, *self.replica.pop_obsolete()]
         return changes
@@ -209,6 +215,7 @@ class DocumentStore:
         return batch
 
     def _try_statement(self, accept: Callable[[S, _Batch], None], statement: S, batch: _Batch) -> None:
+        """Call `accept`. If it refuses the statement, note in `batch` what can be done about that."""
         try:
             accept(statement, batch)
         except RemoteError as error:
@@ -256,6 +263,7 @@ class DocumentStore:
             changes.obsolete.append(certified.credential)
             if certified.certificate not in self.chain:  # Another countersignature may still need it.
                 changes.obsolete.append(certified.certificate)
+
             record = self.replica.records.get(certified.node)
             if record is not None and record.credential == certified.credential:
                 self.replica.drop_node(certified.node)
@@ -266,20 +274,17 @@ class DocumentStore:
 
     def _accept_record(self, record: Record, batch: _Batch) -> None:
         previous = self.replica.records.get(record.node)
-        if previous is not None and (previous.hash == record.hash or record.counter < previous.counter):
-            return
+        if previous is not None:
+            is_known = previous.hash == record.hash
+            if is_known or record.counter < previous.counter:
+                return
+
         # The first record of a node is not limited.
         charged_at = batch.received_at if previous is not None else None
         if charged_at is not None and not self._record_rates.has(record.node, charged_at):
             raise RemoteError("author-rate", "this author writes too many records")
-        if not self.verifier.is_signed_by(record, record.node):
-            raise RemoteError("bad-signature", "the record is not signed by its node")
-        certified = self.chain.verify_credential(record.credential, batch.certificates)
-        if certified.node != record.node:
-            raise RemoteError("wrong-credential", "the record uses the credential of another node")
-        if batch.is_remote and self.gc.is_collectable(record):
-            batch.changes.has_refused_collected_record = True
-            raise RemoteError("ended", "the record is of an ephemeral member, and has ended long ago")
+        certified = self._verify_record(record, batch)
+
         outcome = self.replica.add_record(record)
         if charged_at is not None:
             # The author is charged only now. Otherwise others could drain its token bucket with forged records.
@@ -289,13 +294,31 @@ class DocumentStore:
             self._report_reused_counter(record, message, batch.changes)
         if not outcome.is_stored:
             return
+
         self._note_replacement(previous, record, batch.changes)
-        if previous is None or previous.credential != record.credential:
+        if previous is None:
             batch.changes.newly_certified.add(record.node)
-            old = self.chain.certified(previous.credential) if previous is not None else None
-            # Drop a renewed credential. One from another invitation is kept, because it counts as a use of that one.
-            if old is not None and old.joined_with == certified.joined_with:
-                batch.changes.obsolete += self.chain.drop_unused(old.credential, self._is_in_use)
+        elif previous.credential != record.credential:
+            batch.changes.newly_certified.add(record.node)
+            self._drop_renewed_credential(previous.credential, certified, batch.changes)
+
+    def _verify_record(self, record: Record, batch: _Batch) -> CertifiedNode:
+        """Verify a record and its certificate chain, and return the node's certificate data. Raises `RemoteError`."""
+        if not self.verifier.is_signed_by(record, record.node):
+            raise RemoteError("bad-signature", "the record is not signed by its node")
+        certified = self.chain.verify_credential(record.credential, batch.certificates)
+        if certified.node != record.node:
+            raise RemoteError("wrong-credential", "the record uses the credential of another node")
+        if batch.is_remote and self.gc.is_collectable(record):
+            batch.changes.has_refused_collected_record = True
+            raise RemoteError("ended", "the record is of an ephemeral member, and has ended long ago")
+        return certified
+
+    def _drop_renewed_credential(self, old_credential: bytes, new: CertifiedNode, changes: StoreChanges) -> None:
+        old = self.chain.certified(old_credential)
+        # A credential from another invitation is kept, because it counts as a use of that one.
+        if old is not None and old.joined_with == new.joined_with:
+            changes.obsolete += self.chain.drop_unused(old.credential, self._is_in_use)
 
     def _is_in_use(self, certified: CertifiedNode) -> bool:
         """Whether the node's record names this credential. A node that was just admitted has no record yet."""
@@ -308,6 +331,7 @@ class DocumentStore:
             raise RemoteError("unknown-node", "the annex is from an unknown node")
         if self.replica.compare_annex(annex) in (Outcome.KNOWN, Outcome.OLDER):
             return
+
         now = batch.received_at
         charges = ((self._annex_rates, 1), (self._annex_byte_rates, len(annex.raw)))
         if now is not None and not all(rate.has(annex.node, now, amount) for rate, amount in charges):
@@ -316,8 +340,9 @@ class DocumentStore:
             raise RemoteError("bad-signature", "the annex is not signed by its node")
         if self.roster.is_removed(annex.node):
             raise RemoteError("removed", "the annex is from a node that is no longer a member")
+
         outcome = self.replica.add_annex(annex)
-        if now is not None:
+        if now is not None:  # As for records, the author is charged only for what it has signed.
             for rate, amount in charges:
                 rate.take(annex.node, now, amount)
         if outcome.is_conflict:
@@ -336,6 +361,7 @@ class DocumentStore:
         previous = self.replica.stored_version_of(remove)
         if previous is not None and previous.hash == remove.hash:
             return
+
         remove = self._verify_remove(remove, batch)
         if isinstance(remove, AdminDocument) and not self._is_in_force(remove):
             # A removed admin's document from the disk or from this node is kept as an inactive *fallback*.
@@ -343,6 +369,7 @@ class DocumentStore:
             return
         if not self.replica.add_remove(remove).is_stored:
             return
+
         self._note_replacement(previous, remove, batch.changes)
         if isinstance(remove, AdminChange):
             # Documents of a removed admin may be void now. The documents that they had replaced then apply again.
@@ -354,12 +381,19 @@ class DocumentStore:
 
     def _verify_remove(self, remove: Leave | AdminDocument, batch: _Batch) -> Leave | AdminDocument:
         """Return `remove` with its final type: only the signer's key tells audit log entries from an eviction."""
-        if isinstance(remove, Leave) and remove.node not in self.replica.records:
-            raise RemoteError("unknown-node", "an unknown node leaves")
-        signer = remove.node if isinstance(remove, Leave) else self._verify_authority(remove, batch).key
+        if isinstance(remove, Leave):
+            if remove.node not in self.replica.records:
+                raise RemoteError("unknown-node", "an unknown node leaves")
+            self._check_remove_signature(remove, remove.node)
+            return remove
+
+        admin = self._verify_authority(remove, batch)
+        self._check_remove_signature(remove, admin.key)
+        return recognise_history_list(remove, admin.key)
+
+    def _check_remove_signature(self, remove: Leave | AdminDocument, signer: bytes) -> None:
         if not self.verifier.is_signed_by(remove, signer):
             raise RemoteError("bad-signature", "the removal is not signed by its author")
-        return remove if isinstance(remove, Leave) else recognise_history_list(remove, signer)
 
     def _verify_authority(self, document: AdminDocument, batch: _Batch) -> AdminCertificate:
         """Verify, store and return the certificate of a document's admin. Raises `RemoteError` if it may not sign."""
@@ -385,16 +419,20 @@ class DocumentStore:
         self.chain.verify_admin(about.document.hash, {about.document.hash: about})
 
     def _note_replacement(self, old: Record | Remove | None, new: Record | Remove, changes: StoreChanges) -> None:
+        """List `new` as accepted, and `old` as obsolete unless the replica keeps it as a fallback."""
         accepted = changes.changed.setdefault(new.node, [])
         accepted.append(new)
-        if old is not None and self.replica.fallbacks.get(new.node) is not old:
-            changes.obsolete.append(old.hash)
-            if old in accepted:
-                accepted.remove(old)
+        if old is None or self.replica.fallbacks.get(new.node) is old:
+            return
+
+        changes.obsolete.append(old.hash)
+        if old in accepted:  # Both came in this batch.
+            accepted.remove(old)
 
 
 def is_valid_admin_change(change: AdminChange, about: AdminCertificate, by: AdminCertificate) -> bool:
     """Whether the admin `by` may have signed this admin change about `about`, and it is stored under the right key.
     There are no admin changes about the root key."""
-    key = admin_change_key(about.key, by.key, change.appoints, change.part if change.parts > 1 else None)
+    part = change.part if change.parts > 1 else None
+    key = admin_change_key(about.key, by.key, change.appoints, part)
     return about.key != about.root and change.node == key and change.serial >= about.serial

@@ -24,6 +24,8 @@ _HINTS = {"hidden": "it is back as soon as it answers", "forgotten": "it rejoins
 
 
 class FormerMembers:
+    """The names of the last `MAX_REMEMBERED` nodes that have departed from one mesh, and why. Kept only in memory."""
+
     def __init__(self) -> None:
         self._former: dict[NodeKey, tuple[str, str]] = {}
         """By node, oldest first: its name, and the reason for its departure."""
@@ -33,11 +35,13 @@ class FormerMembers:
     def remember(self, before: Members, gone: Iterable[tuple[NodeKey, str]]) -> None:
         """Record the departures `gone`, (node, reason) pairs from `MembersChanged`. `before` has the names."""
         for node, reason in gone:
-            if (member := before.get(node)) is not None:
+            member = before.get(node)
+            if member is not None:
                 self._former.pop(node, None)
                 self._former[node] = member.record.name, reason
         while len(self._former) > MAX_REMEMBERED:
-            del self._former[next(iter(self._former))]
+            oldest = next(iter(self._former))
+            del self._former[oldest]
 
     def nodes(self) -> KeysView[NodeKey]:
         return self._former.keys()
@@ -47,16 +51,19 @@ class FormerMembers:
 
     def explain(self, text: str, mesh: str) -> LocalError | None:
         """The error to show if `text` is the name or id prefix of a former member. `mesh` is the mesh's name."""
-        if expired := NameResolver(member_candidates(self.past_end), MIN_ID_PREFIX).meanings(text):
+        expired = NameResolver(member_candidates(self.past_end), MIN_ID_PREFIX).meanings(text)
+        if expired:
             member = self.past_end[expired[0]]
             message = f"the access of {member.record.name} to {mesh} expired on {utc_text(member.limit.ends or 0)}"
             hint = f"an admin can extend it with `smeg-cli grant {mesh} {text} --lasts DURATION`"
             return LocalError("unknown-node", message, hint)
+
         candidates = (Candidate(node, node_id(node), (name,)) for node, (name, _) in self._former.items())
         matches = NameResolver(candidates, MIN_ID_PREFIX).meanings(text)
         if not matches:
             return None
-        return former_member_error(*self._former[matches[-1]], mesh)
+        name, reason = self._former[matches[-1]]
+        return former_member_error(name, reason, mesh)
 
 
 def former_member_error(name: str, reason: str, mesh: str) -> LocalError:

@@ -57,19 +57,28 @@ class GarbageCollector:
         for node in nodes:
             record = self._replica.records.get(node)
             tally = read_tally(record.tally) if record is not None else None
-            if tally != self.published.get(node):
-                self.published = self.published.delete(node) if tally is None else self.published.set(node, tally)
+            if tally == self.published.get(node):
+                continue
+            if tally is None:
+                self.published = self.published.delete(node)
+            else:
+                self.published = self.published.set(node, tally)
 
     def choose_horizon(self, time: int) -> bool:
         """Recompute `trusted` as of `time`, and make the latest of these tallies the horizon. If that changes the
         horizon, count the uses up to it and return True."""
-        past = ((node, tally) for node, tally in self.published.items() if tally.before <= time)
-        self.trusted = {node: tally for node, tally in past if self._is_trusted_signer(node, time)}
-        # An older release would send the dropped documents back.
+        self.trusted = {
+            node: tally
+            for node, tally in self.published.items()
+            if tally.before <= time and self._is_trusted_signer(node, time)
+        }
+
+        # Nothing is collected beside a release without GC, which would send the dropped documents back.
         candidates = () if self._roster.members.has_member_without_gc else self.trusted.values()
         horizon = max(candidates, key=lambda tally: (tally.before, tally.pack()), default=NO_TALLY)
         if horizon == self.horizon:
             return False
+
         self.horizon = horizon
         if horizon.before > 0 and horizon.before >= self._own_tally.before:
             self._own_tally = self.count(horizon.before)
@@ -85,9 +94,11 @@ class GarbageCollector:
         whether by a revocation ("orphaned") or by the overuse of its token ("quarantined")."""
         certified = self._roster.certified(node)
         roster = self._roster
-        if certified is None or certified.role is not Role.PEER or roster.removals.is_orphaned(certified):
+        if certified is None or certified.role is not Role.PEER:
             return False
-        return not roster.is_evicted(certified) and roster.verdict(node, time) is not Verdict.QUARANTINED
+        if roster.removals.is_orphaned(certified) or roster.is_evicted(certified):
+            return False
+        return roster.verdict(node, time) is not Verdict.QUARANTINED
 
     def signers(self, tally: Tally) -> list[NodeKey]:
         return sorted(node for node, other in self.trusted.items() if other == tally)
@@ -103,8 +114,10 @@ class GarbageCollector:
 
     def _is_dispensable(self, certified: CertifiedNode, horizon: Tally) -> bool:
         """Whether a credential is ephemeral and old, and is needed neither to count a token use nor for an eviction."""
-        if not certified.grant.ephemeral or certified.admitted_at + EPHEMERAL_LEASE_SECONDS >= horizon.before:
+        is_old = certified.admitted_at + EPHEMERAL_LEASE_SECONDS < horizon.before
+        if not certified.grant.ephemeral or not is_old:
             return False
+
         invite = self._chain.invitation(certified.joined_with)
         has_invite_expired = invite is not None and invite.deadline < horizon.before
         is_use_tallied = count_key(certified) in horizon.counts
@@ -112,7 +125,7 @@ class GarbageCollector:
         return (is_use_tallied or has_invite_expired) and not self._replica.evictions(certified.node)
 
     def collectable_nodes(self, horizon: Tally | None = None) -> list[NodeKey]:
-        """Scans all records."""
+        """The nodes whose records can be dropped. Scans all records."""
         return sorted(node for node, record in self._replica.records.items() if self.is_collectable(record, horizon))
 
     def unneeded_credentials(self) -> list[CertifiedNode]:
@@ -121,7 +134,10 @@ class GarbageCollector:
         credentials = self._chain.credentials
         unreferenced = (key for key in credentials if key not in referenced)
         unneeded = {key for key in unreferenced if self._is_dispensable(credentials[key], self.horizon)}
-        for certified in [each for key, each in credentials.items() if key not in unneeded]:
+
+        # A credential that stays cannot be verified without those of its countersigners.
+        staying = [each for key, each in credentials.items() if key not in unneeded]
+        for certified in staying:
             parent = certified.parent
             while parent is not None and parent.credential in unneeded:
                 unneeded.remove(parent.credential)
@@ -131,12 +147,15 @@ class GarbageCollector:
     @property
     def tallies(self) -> tuple[Tally, ...]:
         """Together with the stored certificates, these give the uses of all invitations."""
-        tallies = (self._own_tally, *(self.trusted[node] for node in sorted(self.trusted)))
-        return tuple(tally for tally in tallies if tally.before > 0)
+        trusted = [self.trusted[node] for node in sorted(self.trusted)]
+        return tuple(tally for tally in (self._own_tally, *trusted) if tally.before > 0)
 
     def count(self, before: int) -> Tally:
         """Tally the known uses before a time, by token and admitting peer (`count_key`). Scans all credentials."""
         credentials = [each for each in self._chain.credentials.values() if each.grant.ephemeral]
-        invites = ((each, self._chain.invitation(each.joined_with)) for each in credentials)
-        deadlines = {count_key(each): invite.deadline for each, invite in invites if invite is not None}
+        deadlines: dict[bytes, int] = {}
+        for certified in credentials:
+            invite = self._chain.invitation(certified.joined_with)
+            if invite is not None:
+                deadlines[count_key(certified)] = invite.deadline
         return build_tally(before, credentials, self.tallies, deadlines)

@@ -42,6 +42,8 @@ _EMPTY_TALLY = b""
 
 
 class GcDriver:
+    """Times the lease renewals and tallies of the node `own`, and triggers collection. `wall` returns Unix time."""
+
     def __init__(
         self, own: NodeKey, store: DocumentStore, clocks: Clocks, wall: Callable[[], int], random: Random
     ) -> None:
@@ -52,7 +54,9 @@ class GcDriver:
         self._wall = wall
         self._random = random
         self._renewal_due_at: float | None = None
+        """Since when the renewal of the lease has been waiting for clock samples."""
         self._check_at: float | None = None
+        """When this peer next checks whether it should sign a tally."""
         # Each of these three steps is skipped while its inputs are the same as in its last run.
         self._last_tally_inputs: tuple[int, Mapping[NodeKey, Tally]] | None = None
         self._last_horizon_inputs: tuple[Mapping[NodeKey, Tally], bool] | None = None
@@ -62,7 +66,8 @@ class GcDriver:
     def _clock_offset(self, now: float) -> ClockOffset:
         """How far this host's clock is ahead. An even number of clocks has two medians: `estimate` is the offset from
         the nearer one, and `upper_bound` from the earlier one. `is_checked` says whether they are reliable."""
-        return self._clocks.offset(self._wall(), now, len(self._store.roster.members) - 1)
+        other_members = len(self._store.roster.members) - 1
+        return self._clocks.offset(self._wall(), now, other_members)
 
     def likely_time(self, now: float) -> int:
         return self._wall() - self._clock_offset(now).estimate
@@ -77,14 +82,21 @@ class GcDriver:
         """Update the horizon if tallies have changed or `force` is set. Returns what was dropped if it has moved."""
         store = self._store
         gc = self._gc
+        if not gc.published and not gc.tallies:
+            return None
         inputs = gc.published, store.roster.members.has_member_without_gc
-        if not (gc.published or gc.tallies) or (inputs == self._last_horizon_inputs and not force):
+        if inputs == self._last_horizon_inputs and not force:
             return None
         self._last_horizon_inputs = inputs
+
         offset = self._clock_offset(now)
-        if offset.is_checked and abs(offset.upper_bound - offset.estimate) <= RETENTION_SECONDS:
+        are_medians_close = abs(offset.upper_bound - offset.estimate) <= RETENTION_SECONDS
+        if offset.is_checked and are_medians_close:
             gc.rewind_to(self._wall() - offset.estimate)  # The clocks may have been set back since the last count.
-        if not gc.choose_horizon(self._wall() - offset.upper_bound):  # The earlier median, so that GC is never early.
+
+        earlier_median = self._wall() - offset.upper_bound  # By this time, GC is never early.
+        has_horizon_moved = gc.choose_horizon(earlier_median)
+        if not has_horizon_moved:
             return None
         return store.collect_garbage(self._own, self._wall())
 
@@ -99,9 +111,12 @@ class GcDriver:
 
     def poll(self, offline: frozenset[NodeKey], now: float) -> list[Message]:
         """Return the new lease and tally for this node's record, if any. Call periodically, after the initial sync."""
-        own = self._store.roster.members.get(self._own) or self._store.roster.quarantined.get(self._own)
-        if own is None or self.is_collected:  # A quarantined node (one that overused a token) still renews its lease.
+        roster = self._store.roster
+        # A quarantined node (one that overused a token) still renews its lease.
+        own = roster.members.get(self._own) or roster.quarantined.get(self._own)
+        if own is None or self.is_collected:
             return []
+
         lease_end = self._renew_lease(own, offline, now) if own.is_ephemeral else own.record.lease_end
         tally = self._poll_tally(own, offline, now)
         is_unchanged = lease_end == own.record.lease_end and tally is None
@@ -114,6 +129,7 @@ class GcDriver:
         if renewed_end < lease_end + STEP_SECONDS:
             self._renewal_due_at = None
             return lease_end
+
         if self._renewal_due_at is None:
             self._renewal_due_at = now
         waited = now - self._renewal_due_at
@@ -121,6 +137,7 @@ class GcDriver:
             return renewed_end
         if waited < CLOCK_WAIT_ALONE_SECONDS or not self._is_alone(own, offline):
             return lease_end
+
         self._must_rejoin = self._needs_rejoin(own)
         return lease_end if self._must_rejoin else renewed_end
 
@@ -145,13 +162,20 @@ class GcDriver:
         is_member_peer = own.role is Role.PEER and self._own in members
         if not is_member_peer or members.has_member_without_gc or not offset.is_checked:
             return None
-        max_cutoff = _round_down_to_step(self._wall() - max(offset.upper_bound, 0) - RETENTION_SECONDS)
+
+        # This is the earlier of this host's time and the median, so that a wrong clock only delays GC.
+        earliest_time = self._wall() - max(offset.upper_bound, 0)
+        max_cutoff = _round_down_to_step(earliest_time - RETENTION_SECONDS)
         if not self._poll_check_timer(max_cutoff, now):
             return None
         self._check_at = None
-        live = (member for key, member in members.items() if key not in offline and member.is_ephemeral)
-        lease_ends = (member.record.lease_end for member in live if member.record.lease_end)
-        cutoff = min([max_cutoff, *map(_round_down_to_step, lease_ends)])
+
+        cutoff = max_cutoff
+        for key, member in members.items():
+            is_live_ephemeral = key not in offline and member.is_ephemeral
+            if is_live_ephemeral and member.record.lease_end:
+                cutoff = min(cutoff, _round_down_to_step(member.record.lease_end))
+
         # Check again if a member's lease holds the horizon back: that member may soon be declared dead.
         self._last_tally_inputs = (max_cutoff, self._gc.trusted) if cutoff == max_cutoff else None
         return self._tally_to_publish(cutoff, own)
@@ -169,9 +193,10 @@ class GcDriver:
         tally = gc.count(max(cutoff, gc.horizon.before))
         # If the horizon's records are gone, this node's own count may be all that is left of the dropped uses.
         is_horizon_gone = bool(gc.tallies) and not gc.horizon.before
-        is_needless_advance = tally.before > gc.horizon.before and not (is_horizon_gone or gc.collectable_nodes(tally))
-        if is_needless_advance:
-            tally = gc.count(gc.horizon.before)
+        advances_horizon = tally.before > gc.horizon.before
+        if advances_horizon and not is_horizon_gone and not gc.collectable_nodes(tally):
+            tally = gc.count(gc.horizon.before)  # A later horizon would drop nothing.
+
         signers = gc.signers(tally)
         if self._own in signers:  # It is published already.
             return None

@@ -40,30 +40,42 @@ def entries(store: DocumentStore) -> list[HistoryEntry]:
 
 
 def _node_entries(store: DocumentStore) -> Iterator[HistoryEntry]:
+    """Each node's latest admission, renewal and leave."""
     for node in store.replica.records:
         certified = store.roster.certified(node)
         if certified is None:
             continue
+
         admin = store.chain.issuers[certified.admin]
         credential = store.verifier.read(certified.raw_credential)
         at = credential.at if isinstance(credential, Countersignature) else certified.serial
         ephemeral = certified.grant.ephemeral
         signer = certified.countersigner or admin.key
         yield HistoryEntry(at, HistoryEvent.ADMITTED, about=node, by=signer, ephemeral=ephemeral)
+
         renewal = store.chain.node_certificate(certified).renewal
         if renewal is not None:
-            has_new_key = renewal.former is not None
-            detail = _describe_grant(certified.grant) + (", new WireGuard key" if has_new_key else "")
+            detail = _describe_grant(certified.grant)
+            if renewal.former is not None:
+                detail += ", new WireGuard key"
             yield HistoryEntry(renewal.at, HistoryEvent.CHANGED, about=node, by=admin.key, detail=detail)
-        if (leave := store.replica.leaves.get(node)) is not None:
+
+        leave = store.replica.leaves.get(node)
+        if leave is not None:
             yield HistoryEntry(leave.at, HistoryEvent.LEFT, about=node, by=node, ephemeral=ephemeral)
 
 
 def _admin_entries(store: DocumentStore) -> Iterator[HistoryEntry]:
     """The entries for documents that admins and the root key have signed."""
-    signed = [entry for each in store.replica.admin_documents.values() if (entry := _admin_entry(store, each))]
-    yield from signed
-    appointed = {entry.about for entry in signed if entry.what is HistoryEvent.ADMIN_ADDED}
+    appointed: set[bytes] = set()
+    for document in store.replica.admin_documents.values():
+        entry = _admin_entry(store, document)
+        if entry is None:
+            continue
+        if entry.what is HistoryEvent.ADMIN_ADDED:
+            appointed.add(entry.about)
+        yield entry
+
     for admin in store.chain.issuers.values():
         if isinstance(admin, AdminCertificate) and admin.key != admin.root and admin.key not in appointed:
             # The first admin was not appointed by an admin change, but came with the mesh.
@@ -76,7 +88,10 @@ def _admin_entry(store: DocumentStore, document: AdminDocument) -> HistoryEntry 
     signer = store.chain.issuer(document.by)
     entry = partial(HistoryEntry, at=document.at, by=signer.key if signer is not None else b"")
     match document:
-        case AdminChange(part=0) if (admin := store.chain.issuer(document_hash(document.admin))) is not None:
+        case AdminChange(part=0):
+            admin = store.chain.issuer(document_hash(document.admin))
+            if admin is None:
+                return None
             event = HistoryEvent.ADMIN_ADDED if document.appoints else HistoryEvent.ADMIN_REMOVED
             # An undated document gets the time of the admin's certificate.
             return entry(what=event, about=admin.key, at=document.at or admin.serial)
@@ -99,21 +114,36 @@ def _setting_entries(store: DocumentStore) -> Iterator[HistoryEntry]:
         return record.name if record is not None else node_id(node)[:SHORT_ID_LENGTH]
 
     for name, settings in complete_versions(store.replica.admin_documents.values()).items():
-        if (kind := kind_of_setting(name)) is None:
+        kind = kind_of_setting(name)
+        if kind is None:
             continue
         for line in kind.history(settings, member_name):
-            if (by := store.chain.issuer(line.signed_version.by)) is not None:
-                at, version = line.time_and_number or (line.signed_version.at, line.signed_version.version)
-                about = line.subject or by.key
-                yield HistoryEntry(
-                    at, kind.event, about, by.key, detail=line.detail, version=version, name=line.name,
-                    device=line.device, device_name=line.device_name, tags=line.tags, summary=line.summary,
-                )  # fmt: skip
+            signed = line.signed_version
+            signer = store.chain.issuer(signed.by)
+            if signer is None:
+                continue
+            at, version = line.time_and_number or (signed.at, signed.version)
+            yield HistoryEntry(
+                at=at,
+                what=kind.event,
+                about=line.subject or signer.key,
+                by=signer.key,
+                detail=line.detail,
+                version=version,
+                name=line.name,
+                device=line.device,
+                device_name=line.device_name,
+                tags=line.tags,
+                summary=line.summary,
+            )
 
 
 def _describe_grant(grant: Grant) -> str:
-    exit_permission = ["exit"] if grant.exit else []
-    return ", ".join([grant.role.value, *exit_permission, *(str(unmapped(each)) for each in grant.prefixes)])
+    words: list[str] = [grant.role.value]
+    if grant.exit:
+        words.append("exit")
+    words += [str(unmapped(prefix)) for prefix in grant.prefixes]
+    return ", ".join(words)
 
 
 def listed_ids(history: Iterable[HistoryEntry]) -> frozenset[bytes]:
@@ -128,17 +158,25 @@ def listed_ids(history: Iterable[HistoryEntry]) -> frozenset[bytes]:
 
 
 def _lists_of_current_admins(store: DocumentStore) -> list[HistoryList]:
-    admins = store.roster.admins.current()
-    keys = (history_list_key(admin.key, part) for admin in admins for part in range(1, HISTORY_LISTS + 1))
-    return [each for each in map(store.replica.admin_documents.get, keys) if isinstance(each, HistoryList)]
+    lists: list[HistoryList] = []
+    for admin in store.roster.admins.current():
+        for part in range(1, HISTORY_LISTS + 1):
+            document = store.replica.admin_documents.get(history_list_key(admin.key, part))
+            if isinstance(document, HistoryList):
+                lists.append(document)
+    return lists
 
 
 def _founder_name(store: DocumentStore, admin: AdminCertificate) -> str:
     """The name of the node that created the mesh, if `admin` is the admin key that it generated. Otherwise empty."""
     if admin.key == admin.root or NodeKey(admin.key) in store.replica.records:
         return ""
-    nodes = ((record.name, store.roster.certified(node)) for node, record in store.replica.records.items())
-    names = [name for name, certified in nodes if certified is not None and is_founder(certified, admin)]
+
+    names: list[str] = []
+    for node, record in store.replica.records.items():
+        certified = store.roster.certified(node)
+        if certified is not None and is_founder(certified, admin):
+            names.append(record.name)
     return names[0] if len(names) == 1 else ""
 
 
@@ -155,10 +193,12 @@ def documents(store: DocumentStore) -> list[bytes]:
     replica = store.replica
     signers = [record.credential for record in replica.records.values()]
     signers += [document.by for document in replica.admin_documents.values()]
-    memberships = filter(None, map(store.roster.certified, replica.records))
-    signers += [
-        each.joined_with for each in memberships if each.joined_with and each.joined_with in store.chain.issuers
-    ]
+    for node in replica.records:
+        certified = store.roster.certified(node)
+        invite = certified.joined_with if certified is not None else None
+        if invite and invite in store.chain.issuers:
+            signers.append(invite)
+
     statements = (*replica.records.values(), *replica.admin_documents.values(), *replica.leaves.values())
     return [*store.chain.ancestry(signers), *(statement.raw for statement in statements)]
 
@@ -175,8 +215,10 @@ def history_as_json(store: DocumentStore) -> History:
     `listed` is the time of the newest list, or 0."""
     history = entries(store)
     lists = _lists_of_current_admins(store)
-    missing = {entry for each in lists for entry in each.entries} - {entry.id for entry in history}
+    listed = {entry_id for each in lists for entry_id in each.entries}
+    missing = listed - {entry.id for entry in history}
     listed_at = max((each.at for each in lists), default=0)
+
     names = _display_names_by_key(store)
     subjects = Subjects(store, history, names)
     rows: list[HistoryRow] = [

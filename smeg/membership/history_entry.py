@@ -47,5 +47,7 @@ class HistoryEntry(Struct, frozen=True):
     @property
     def id(self) -> bytes:
         """An id that is the same on all members. A later entry that replaces this one has the same id."""
-        by = self.by if self.what in (HistoryEvent.ADMIN_ADDED, HistoryEvent.ADMIN_REMOVED) else b""
-        return blake2b(self.what.encode() + b"\0" + self.about + by, digest_size=PREFIX_BYTES).digest()
+        is_admin_change = self.what in (HistoryEvent.ADMIN_ADDED, HistoryEvent.ADMIN_REMOVED)
+        signer = self.by if is_admin_change else b""
+        content = self.what.encode() + b"\0" + self.about + signer
+        return blake2b(content, digest_size=PREFIX_BYTES).digest()

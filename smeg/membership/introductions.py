@@ -59,21 +59,28 @@ class IntroductionResponder:
         payloads = proof_of_removal(store, records, curve, self._wall())
         if changes.has_refused_collected_record:  # The sender has been garbage-collected.
             payloads += limits.answer(curve, lambda: [time_payload(self._wall()), *proof_of_gc(store)], now)
+
         member = introduced_member(store, records, curve)
-        if member is not None and digest == EMPTY:
+        if member is None:
+            return payloads
+        if digest == EMPTY:
             payloads += self._full_state_for(member, now)
-        elif member is not None and is_new and digest != store.replica.digest.of():
+        elif is_new and digest != store.replica.digest.of():
             payloads += limits.answer(curve, lambda: store.repair.documents(store.replica), now)
         return payloads
 
     def _full_state_for(self, member: Member, now: float) -> list[bytes]:
         curve = member.certified.curve
         limits = self._limits
-        if state := limits.answer(curve, lambda: self._transfer.payloads_for(member), now):
+        state = limits.answer(curve, lambda: self._transfer.payloads_for(member), now)
+        if state:
             return state
+
         # The full state is over the limit. Send the IPv4 addresses in use, so that the member can choose its own.
         # Listing them scans all members' data, so that is limited, too.
-        return self._transfer.host_numbers_payloads(member) if limits.try_begin_repair(curve, now) else []
+        if not limits.try_begin_repair(curve, now):
+            return []
+        return self._transfer.host_numbers_payloads(member)
 
 
 def current_records(store: DocumentStore, documents: Iterable[bytes]) -> list[Record]:
@@ -103,11 +110,15 @@ def limits_of_both(store: DocumentStore, own: NodeKey, sender: NodeKey, digest: 
     """The payloads with the ends of two memberships. Only members replicate, so a node that has missed an extension or
     a shortening of either one could not learn of it otherwise. `digest` is that of the sender's replica."""
     roster = store.roster
-    nodes = [roster.members.get(node) or roster.past_end.get(node) for node in (own, sender)]
     is_sender_known = sender in roster.members or sender in roster.past_end
     if not is_sender_known or digest == store.replica.digest.of():
         return []
-    documents = (raw for each in nodes if each is not None for raw in roster.limits.proof(each.certified))
+
+    documents: list[bytes] = []
+    for node in (own, sender):
+        member = roster.members.get(node) or roster.past_end.get(node)
+        if member is not None:
+            documents += roster.limits.proof(member.certified)
     return list(chunks(PayloadKind.DOCUMENTS, dict.fromkeys(documents)))
 
 
@@ -124,11 +135,19 @@ def proof_of_gc(store: DocumentStore) -> list[bytes]:
     """The payloads that prove to an ephemeral member why it was garbage-collected: the record of one peer that has
     signed the *horizon*, the time before which absent ephemeral members are dropped."""
     signers = store.gc.signers(store.gc.horizon)
-    if not signers or (record := store.replica.records.get(signers[0])) is None:
+    if not signers:
         return []
-    return list(chunks(PayloadKind.DOCUMENTS, [*store.chain.ancestry([record.credential]), record.raw]))
+    record = store.replica.records.get(signers[0])
+    if record is None:
+        return []
+    certificates = store.chain.ancestry([record.credential])
+    return list(chunks(PayloadKind.DOCUMENTS, [*certificates, record.raw]))
 
 
 def introduced_member(store: DocumentStore, records: Iterable[Record], curve: bytes) -> Member | None:
-    members = (store.roster.members.get(record.node) for record in records)
-    return next((member for member in members if member is not None and member.certified.curve == curve), None)
+    """The member that has one of these records and holds the sender's key `curve`, if any."""
+    for record in records:
+        member = store.roster.members.get(record.node)
+        if member is not None and member.certified.curve == curve:
+            return member
+    return None

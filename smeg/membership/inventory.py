@@ -129,13 +129,18 @@ def role_owners(
     """The owners that a node has had in the membership in which it became an admin, and in later ones."""
     in_order = sorted(memberships, key=lambda each: each.serial)
     appointed = min(role.serial for role in roles)
-    first = max((each.serial for each in in_order if each.serial <= appointed), default=0)
-    all_tags = (tags.tags_of_membership(each, settings) for each in in_order if each.serial >= first)
-    return list({owner.id: owner for each in all_tags for owner in owners_of(each)}.values())
+    first_serial = max((each.serial for each in in_order if each.serial <= appointed), default=0)
+
+    owners: dict[str, Owner] = {}
+    for membership in in_order:
+        if membership.serial >= first_serial:
+            for owner in owners_of(tags.tags_of_membership(membership, settings)):
+                owners[owner.id] = owner
+    return list(owners.values())
 
 
 class Inventory(Struct, frozen=True, eq=False, dict=True):
-    """Each part is computed when it is first used."""
+    """The nodes, devices, admin roles and tokens in one snapshot of a mesh. Each part is computed when first used."""
 
     facts: MeshFacts
     members: m.MembersChanged
@@ -147,6 +152,7 @@ class Inventory(Struct, frozen=True, eq=False, dict=True):
 
     @cached_property
     def nodes(self) -> Mapping[NodeKey, NodeEntry]:
+        # A node that is in several tables gets the state of the last one.
         tables = {
             State.LAPSED: self.members.orphaned,
             State.FORGOTTEN: self.members.forgotten,
@@ -155,13 +161,20 @@ class Inventory(Struct, frozen=True, eq=False, dict=True):
             State.QUARANTINED: self.members.quarantined,
             State.PRESENT: self.members.members,
         }
-        found = {key: NodeEntry(state, member) for state, table in tables.items() for key, member in table.items()}
+        found: dict[NodeKey, NodeEntry] = {}
+        for state, table in tables.items():
+            for key, member in table.items():
+                found[key] = NodeEntry(state, member)
+
         for key, member in self.members.departed.items():
-            if memberships := self.memberships(key):
+            memberships = self.memberships(key)
+            if memberships:
+                latest = memberships[-1]
                 # After the restore of an old backup, the node's record is not that of its latest membership.
-                if memberships[-1].joined_with != member.certified.joined_with:
-                    member = replace(member, certified=memberships[-1])
-                found[key] = NodeEntry(State.LAPSED if key in self.members.expired else State.LEFT, member)
+                if latest.joined_with != member.certified.joined_with:
+                    member = replace(member, certified=latest)
+                state = State.LAPSED if key in self.members.expired else State.LEFT
+                found[key] = NodeEntry(state, member)
             elif key in self.admin_roles:
                 found[key] = NodeEntry(State.LAPSED, member)
         return found
@@ -186,6 +199,7 @@ class Inventory(Struct, frozen=True, eq=False, dict=True):
         for document in self.facts.settings.documents.values():
             if isinstance(document, NodeEviction):
                 evictions[document.subject].append(document)
+
         found: defaultdict[NodeKey, list[CertifiedNode]] = defaultdict(list)
         for certified in sorted(self.authority.credentials.values(), key=lambda each: (each.serial, each.credential)):
             if not any(eviction.revokes(certified) for eviction in evictions.get(certified.node, ())):
@@ -197,10 +211,12 @@ class Inventory(Struct, frozen=True, eq=False, dict=True):
         found: dict[IPv6Address, DeviceEntry] = {}
         for state, peer, device in self._listings():
             address = overlay_address(self.facts.mesh, device.wireguard)
-            if address not in found and device.wireguard not in self.facts.evicted_devices:
-                names = names_of(self.nodes[peer].member) if peer in self.nodes else ()
-                ids = node_id(peer)[:SHORT_ID_LENGTH], node_id(peer)
-                found[address] = DeviceEntry(state, device, address, peer, (*names, *ids))
+            if address in found or device.wireguard in self.facts.evicted_devices:
+                continue
+            names = names_of(self.nodes[peer].member) if peer in self.nodes else ()
+            peer_id = node_id(peer)
+            peer_names = (*names, peer_id[:SHORT_ID_LENGTH], peer_id)
+            found[address] = DeviceEntry(state, device, address, peer, peer_names)
         return found
 
     def _listings(self) -> Iterator[tuple[State, NodeKey, Device]]:
@@ -208,13 +224,18 @@ class Inventory(Struct, frozen=True, eq=False, dict=True):
         facts = self.facts
         for serving, device in facts.devices.values():
             yield State.PRESENT, device.primary_peer or serving, device
-        for peer in sorted(set(annexes_with_label(facts.annexes, device_list.LABEL)).intersection(self.nodes)):
-            for device in device_list.still_valid(device_list.published_devices(facts.annexes[peer]), facts.wall):
+
+        publishers = set(annexes_with_label(facts.annexes, device_list.LABEL))
+        for peer in sorted(publishers.intersection(self.nodes)):
+            published = device_list.published_devices(facts.annexes[peer])
+            for device in device_list.still_valid(published, facts.wall):
                 yield State.UNSERVED, peer, device
+
         for peer, device in tags.tagged_devices(facts.settings.merged_states):
             entry = self.nodes.get(peer)
             has_left = entry is not None and entry.state is State.LEFT
-            yield State.UNSERVED if has_left else State.REMOVED, peer, device
+            state = State.UNSERVED if has_left else State.REMOVED
+            yield state, peer, device
 
     @property
     def machines(self) -> list[Entry]:
@@ -228,11 +249,15 @@ class Inventory(Struct, frozen=True, eq=False, dict=True):
     def open_tokens(self, wall: int) -> list[KnownToken]:
         """The tokens that can admit a node. One that was spent by a node which has not appeared yet can, too."""
         seen = {*self.nodes, *self.members.departed, *self.authority.records}
-        unfinished = {each.invite for each in self.authority.credentials.values() if each.node not in seen}
-        states = ((token, token.state(wall)) for token in self.tokens.values())
-        return [
-            token for token, state in states if state == "valid" or (state == "used up" and token.hash in unfinished)
-        ]
+        unfinished_joins = {each.invite for each in self.authority.credentials.values() if each.node not in seen}
+
+        found: list[KnownToken] = []
+        for token in self.tokens.values():
+            state = token.state(wall)
+            awaits_its_user = state == "used up" and token.hash in unfinished_joins
+            if state == "valid" or awaits_its_user:
+                found.append(token)
+        return found
 
     def tags_of(self, entry: Entry) -> frozenset[str]:
         if isinstance(entry, NodeEntry):
@@ -240,11 +265,14 @@ class Inventory(Struct, frozen=True, eq=False, dict=True):
         return tags.tags_of_device(entry.peer, entry.device, self.facts.settings.merged_states)
 
     def limit_of(self, entry: Entry) -> Limit:
-        return entry.member.limit if isinstance(entry, NodeEntry) else self.facts.settings.limit_of_device(entry.device)
+        if isinstance(entry, NodeEntry):
+            return entry.member.limit
+        return self.facts.settings.limit_of_device(entry.device)
 
     def owners(self, wall: int) -> set[Owner]:
-        all_tags = (*map(self.tags_of, self.machines), *(token.tags for token in self.open_tokens(wall)))
-        return {owner for each in all_tags for owner in self.owners_in(each)}
+        tag_sets = [self.tags_of(machine) for machine in self.machines]
+        tag_sets += [token.tags for token in self.open_tokens(wall)]
+        return {owner for tag_set in tag_sets for owner in self.owners_in(tag_set)}
 
     def owners_in(self, tags: Collection[str]) -> list[Owner]:
         return self._named(owners_of(tags))
@@ -255,9 +283,17 @@ class Inventory(Struct, frozen=True, eq=False, dict=True):
 
     @cached_property
     def _signed_in(self) -> Mapping[str, Owner]:
-        all_tags = (*(token.tags for token in self.tokens.values()), *map(self.tags_of, self.machines))
-        owners = (owner for each in all_tags for owner in owners_of(each))
-        return {each.id: each for each in owners if each.id.startswith(SIGNED_IN) and each.name != each.id}
+        """By id: the owners that have signed in (SSO), and for which some token or machine has a name."""
+        tag_sets = [token.tags for token in self.tokens.values()]
+        tag_sets += [self.tags_of(machine) for machine in self.machines]
+
+        found: dict[str, Owner] = {}
+        for tag_set in tag_sets:
+            for owner in owners_of(tag_set):
+                has_name = owner.name != owner.id
+                if owner.id.startswith(SIGNED_IN) and has_name:
+                    found[owner.id] = owner
+        return found
 
     def node_candidates(self) -> Iterator[Candidate[NodeKey]]:
         return (Candidate(key, each.id, names_of(each.member), each.state.rank) for key, each in self.nodes.items())

@@ -26,27 +26,37 @@ QUIET_SECONDS = 3 * LONGEST_BATCH_SECONDS
 
 
 class BurstDetector:
+    """Measures the rates of joins and updates in one mesh, and decides how long snapshots and gossip are batched."""
+
     def __init__(self) -> None:
         self._joins = TokenBucket(1 / LONGEST_BATCH_SECONDS, JOIN_BUCKET_CAPACITY)
         self._changes = TokenBucket(CHANGE_RATE, CHANGE_BUCKET_CAPACITY)
-        self._began_at = self._ends_at = -inf
+        self._began_at = -inf
+        self._ends_at = -inf
+        """When the current or last burst began, and when it ends."""
         self._interval = BATCH_SECONDS
         self._announced_at = -inf
         self._is_announcement_urgent = False
 
     def add(self, changes: StoreChanges, now: float) -> float:
         """Take tokens for new documents, which may start a burst. Returns the batch interval in seconds, or 0."""
-        buckets = (self._joins if key in changes.newly_certified else self._changes for key in changes.changed)
-        is_within_rate = all(bucket.take(now) for bucket in buckets)
-        if not is_within_rate:
-            if now >= self._ends_at:
-                self._began_at = now
-            self._ends_at = now + QUIET_SECONDS
-            self._interval = min(max(BATCH_SECONDS, now - self._began_at), LONGEST_BATCH_SECONDS)
+        for key in changes.changed:
+            bucket = self._joins if key in changes.newly_certified else self._changes
+            if not bucket.take(now):
+                self._begin_or_extend_burst(now)
+                break
+
         if changes.are_urgent:
             self.expedite()
             return 0.0
         return self._interval if now < self._ends_at else 0.0
+
+    def _begin_or_extend_burst(self, now: float) -> None:
+        if now >= self._ends_at:
+            self._began_at = now
+        self._ends_at = now + QUIET_SECONDS
+        duration = now - self._began_at
+        self._interval = min(max(BATCH_SECONDS, duration), LONGEST_BATCH_SECONDS)
 
     def expedite(self) -> None:
         """Let the next `try_announce` succeed at once."""

@@ -49,7 +49,9 @@ class KnownToken(Struct, frozen=True):
             return "cancelled"
         if self.invitation is not None and self.used >= self.invitation.uses:
             return "used up"
-        return "expired" if self.summary is not None and self.summary.deadline < wall else "valid"
+        if self.summary is not None and self.summary.deadline < wall:
+            return "expired"
+        return "valid"
 
 
 def token_id(invite: bytes) -> str:
@@ -59,43 +61,80 @@ def token_id(invite: bytes) -> str:
 def use_counts(authority: m.AuthorityChanged) -> dict[bytes, int]:
     """For each invitation, how many nodes have ever joined with it."""
     credentials = authority.credentials.values()
-    users = Counter(invite for invite, _ in {(each.joined_with, each.node) for each in credentials})
-    with_collected = uses_by_invite(credentials, authority.tallies)
-    return {
-        key: with_collected[key[:INVITE_PREFIX_BYTES]] if issuer.grant.ephemeral else users[key]
-        for key, issuer in authority.issuers.items()
-    }
+    admissions = {(each.joined_with, each.node) for each in credentials}
+    users = Counter(invite for invite, _ in admissions)
+    # The credentials of ephemeral members are garbage-collected, and only tallies keep their count.
+    tallied_uses = uses_by_invite(credentials, authority.tallies)
+
+    counts: dict[bytes, int] = {}
+    for key, issuer in authority.issuers.items():
+        counts[key] = tallied_uses[key[:INVITE_PREFIX_BYTES]] if issuer.grant.ephemeral else users[key]
+    return counts
 
 
 def known_tokens(authority: m.AuthorityChanged, settings: SettingsInForce) -> dict[bytes, KnownToken]:
-    found = {}
-    counts = use_counts(authority)
-    for key, each in authority.issuers.items():
-        if isinstance(each, InviteCertificate):
-            its_tags = tags.tags_of_token(each, settings.merged_states)
-            is_void = key in authority.void_invites
-            found[key] = KnownToken(key, each, TokenSummary.of(each), its_tags, each.ends, counts[key], is_void)
+    """All known tokens, by the hash of their invitation."""
+    found = _from_invitations(authority, settings)
+
     for document in settings.documents.values():
-        if isinstance(document, SettingPart) and (invite := _invite_in(document.setting)) and invite not in found:
+        if not isinstance(document, SettingPart):
+            continue
+        invite = _invite_in(document.setting)
+        if invite and invite not in found:
             found[invite] = _from_settings(invite, document, authority, settings)
+
     for document in settings.documents.values():
-        if isinstance(document, Revocation) and (token := found.get(document.invite)) is not None:
-            had_expired = token.summary is not None and document.at >= token.summary.deadline
-            if not (had_expired and isinstance(document, InviteRevocation)):
-                found[token.hash] = replace(token, is_cancelled=True)
+        if not isinstance(document, Revocation):
+            continue
+        token = found.get(document.invite)
+        if token is not None and _cancels(document, token):
+            found[token.hash] = replace(token, is_cancelled=True)
     return found
 
 
+def _from_invitations(authority: m.AuthorityChanged, settings: SettingsInForce) -> dict[bytes, KnownToken]:
+    found: dict[bytes, KnownToken] = {}
+    counts = use_counts(authority)
+    for key, issuer in authority.issuers.items():
+        if isinstance(issuer, InviteCertificate):
+            found[key] = KnownToken(
+                hash=key,
+                invitation=issuer,
+                summary=TokenSummary.of(issuer),
+                tags=tags.tags_of_token(issuer, settings.merged_states),
+                ends=issuer.ends,
+                used=counts[key],
+                is_void=key in authority.void_invites,
+            )
+    return found
+
+
+def _cancels(revocation: Revocation, token: KnownToken) -> bool:
+    """False if an admin has only closed a token that had already expired."""
+    had_expired = token.summary is not None and revocation.at >= token.summary.deadline
+    return not (had_expired and isinstance(revocation, InviteRevocation))
+
+
 def _invite_in(setting: str) -> bytes | None:
+    """The invitation whose limit or tags the setting with this name holds, if any."""
     holder = limits.holder_in(setting)
-    return holder.invite if holder is not None and not holder.node else tags.invite_in(setting)
+    if holder is not None and not holder.node:
+        return holder.invite
+    return tags.invite_in(setting)
 
 
 def _from_settings(
     invite: bytes, part: SettingPart, authority: m.AuthorityChanged, settings: SettingsInForce
 ) -> KnownToken:
+    """Another admin's unused token, as far as the settings describe it. `part` belongs to one of them."""
     admin = authority.issuers.get(part.by)
     is_void = isinstance(admin, AdminCertificate) and admin.key != admin.root and admin not in authority.admins
-    ends = limits.merged_limit(settings.merged_state(limits.Holder(invite).setting)).ends
-    its_tags = tags.tags_of_invitation(invite, settings.merged_states)
-    return KnownToken(invite, None, part.token, its_tags, ends, is_void=is_void)
+    limit_state = settings.merged_state(limits.Holder(invite).setting)
+    return KnownToken(
+        hash=invite,
+        invitation=None,
+        summary=part.token,
+        ends=limits.merged_limit(limit_state).ends,
+        tags=tags.tags_of_invitation(invite, settings.merged_states),
+        is_void=is_void,
+    )

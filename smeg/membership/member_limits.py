@@ -1,4 +1,8 @@
-"""Indexes the limits that admins have signed (`smeg/model/settings/limits.py`), and finds the one of each node."""
+"""Indexes the limits that admins have signed (`smeg/model/settings/limits.py`), and finds the one of each node.
+
+A *limit* ends a membership at a set time, or revokes permissions of its certificate. Its *holder* is either one node's
+membership, or an invitation, whose limit applies to the users that have none of their own.
+"""
 
 from __future__ import annotations
 
@@ -19,6 +23,8 @@ _StorageKey = NodeKey
 
 
 class MemberLimits:
+    """The merged limit of each holder, and the documents from which it follows. Updates are incremental."""
+
     def __init__(self, replica: Replica, chain: Chain) -> None:
         self._replica = replica
         self._chain = chain
@@ -34,42 +40,61 @@ class MemberLimits:
 
     def update(self, changed: Iterable[_StorageKey]) -> set[NodeKey]:
         """Process the documents under these storage keys. Returns the nodes whose limits may have changed."""
-        holders = {holder for key in changed if (holder := self._reindex(key)) is not None}
+        holders: set[Holder] = set()
+        for key in changed:
+            holder = self._reindex(key)
+            if holder is not None:
+                holders.add(holder)
+
         affected = {NodeKey(holder.node) for holder in holders if holder.node}
-        if invites := {holder.invite for holder in holders if not holder.node}:
+        invites = {holder.invite for holder in holders if not holder.node}
+        if invites:
             affected |= {each.node for each in self._chain.credentials.values() if each.joined_with in invites}
         return affected
 
     def _reindex(self, key: _StorageKey) -> Holder | None:
+        """Index the document under `key`, or its absence. Returns the holder of the limit, if it belongs to one."""
         document = self._replica.admin_documents.get(key)
         holder = holder_in(document.setting) if isinstance(document, SettingPart) else self._holders.get(key)
         if holder is None:
             return None
+
         documents = tuple(each for each in self._documents.get(holder, ()) if each.node != key)
         if isinstance(document, SettingPart):
             documents = (*documents, document)
             self._holders = self._holders.set(key, holder)
         else:
             self._holders = self._holders.delete(key)
+
         if documents:
+            merged_state = merged_state_of(holder.setting, documents)
             self._documents = self._documents.set(holder, documents)
-            self._limits = self._limits.set(holder, merged_limit(merged_state_of(holder.setting, documents)))
+            self._limits = self._limits.set(holder, merged_limit(merged_state))
         else:
-            self._documents, self._limits = self._documents.delete(holder), self._limits.delete(holder)
+            self._documents = self._documents.delete(holder)
+            self._limits = self._limits.delete(holder)
         return holder
 
     def of(self, certified: CertifiedNode) -> Limit:
         """The node's own limit, or else that of its invitation."""
-        if self._limits and (limit := self._limits.get(self._holder_for(certified))) is not None:
-            return limit
+        if self._limits:
+            limit = self._limits.get(self._holder_for(certified))
+            if limit is not None:
+                return limit
+
         # A token can reach a peer before the setting does, so the invitation repeats the end.
         invite = self._chain.invitation(certified.joined_with)
-        return UNLIMITED if invite is None or invite.ends is None else Limit(ends=invite.ends, since=invite.serial)
+        if invite is None or invite.ends is None:
+            return UNLIMITED
+        return Limit(ends=invite.ends, since=invite.serial)
 
     def proof(self, certified: CertifiedNode) -> list[bytes]:
         """The raw documents of a node's limit, after the certificates of their admins."""
-        documents = sorted(self._documents.get(self._holder_for(certified), ()), key=lambda each: each.node)
-        return list(dict.fromkeys(raw for each in documents for raw in self._chain.with_issuers(each)))
+        documents = self._documents.get(self._holder_for(certified), ())
+        proof: list[bytes] = []
+        for document in sorted(documents, key=lambda each: each.node):
+            proof += self._chain.with_issuers(document)
+        return list(dict.fromkeys(proof))
 
     def _holder_for(self, certified: CertifiedNode) -> Holder:
         own = Holder.of(certified)

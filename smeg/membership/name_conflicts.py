@@ -27,11 +27,16 @@ def label_contenders(members: Mapping[NodeKey, Member], label: str, claimants: C
     """The claimants of a name or alias that can win it. Beside permanent ones, a temporary member can win only if all
     of them say that it had their name first. Its own record has no say."""
     best = prefer_permanent(claimants, lambda key: tenure_of(members[key]))
-    earlier = set(claimants).difference(best)
-    for key in best if earlier else ():
+    temporary = set(claimants).difference(best)
+    if not temporary:
+        return set(best)
+
+    # Keep the temporary members that all of `best` list. A record lists the holders of its name, not of its alias.
+    for key in best:
         record = members[key].record
-        earlier.intersection_update(record.earlier_holders if record.profile.alias != label else ())
-    return earlier.union(best)
+        listed = record.earlier_holders if record.profile.alias != label else ()
+        temporary.intersection_update(listed)
+    return temporary.union(best)
 
 
 def without_renamed(members: Mapping[NodeKey, Member], name: str, holders: tuple[NodeKey, ...]) -> tuple[NodeKey, ...]:
@@ -89,23 +94,30 @@ class NameConflictCheck:
             self._name = name
             self._nodes_before_name = None
             self._check_times = [schedule.now + delay for delay in CHECK_DELAYS]
+
         last_check_must_wait = is_catching_up and len(self._check_times) == 1
         if not self._check_times or last_check_must_wait:
             return None
+
         is_due = schedule.is_due(self._check_times[0])
         knows_all_members = not is_catching_up and schedule.now >= self._up_to_date_at and self._own in members
         is_first_complete_view = knows_all_members and self._nodes_before_name is None
         if not (is_due or is_first_complete_view):
             return None
+
         if is_due:
             del self._check_times[0]
         if is_first_complete_view:
             self._nodes_before_name = frozenset((*members.table, *absent()))  # `table` is a faster, unordered view.
-        return (*self._holders_among(members.table, name), *self._holders_among(absent(), name))[:MAX_EARLIER_HOLDERS]
+
+        present_holders = self._holders_among(members.table, name)
+        absent_holders = self._holders_among(absent(), name)
+        return (*present_holders, *absent_holders)[:MAX_EARLIER_HOLDERS]
 
     def _holders_among(self, nodes: Mapping[NodeKey, Member], name: str) -> list[NodeKey]:
         claimants = [key for key, member in nodes.items() if name in names_of(member) and self._is_earlier(member)]
-        return sorted(name_keepers(nodes, label_contenders(nodes, name, claimants)))
+        contenders = label_contenders(nodes, name, claimants)
+        return sorted(name_keepers(nodes, contenders))
 
     def _is_earlier(self, member: Member) -> bool:
         """Whether a member had the name before this node. A member is later if it lists this node as earlier, has

@@ -88,12 +88,15 @@ class Presence:
         admins = {admin.key for admin in certificates if admin.key in records}
         # An admin key without a record is held by the *founder*, the node that created the mesh.
         founding_admins = [admin for admin in certificates if admin.key not in records]
+
         expired: set[NodeKey] = set()
         for node, record in records.items():
             certified = self._chain.certified(record.credential)
-            if certified is not None and certified.expires <= wall:
+            if certified is None:
+                continue
+            if certified.expires <= wall:
                 expired.add(node)
-            if certified is not None and any(is_founder(certified, admin) for admin in founding_admins):
+            if any(is_founder(certified, admin) for admin in founding_admins):
                 admins.add(node)
         return PresenceEvidence(records, expired, admins, ignored)
 
@@ -128,6 +131,7 @@ class PresenceEvidence:
         self._admins = admins
         self._seen: defaultdict[NodeKey, list[_Observation]] = defaultdict(list)
         self._absences: defaultdict[NodeKey, list[_Absence]] = defaultdict(list)
+
         nodes = sorted(records)
         report_days: list[int] = []
         for index, reporter in enumerate(nodes):
@@ -138,6 +142,7 @@ class PresenceEvidence:
             for node in _reported_nodes(nodes, index, report):
                 if node in expired or node in admins:
                     self._add_report(reporter, report, node)
+
         self._agreed_day = min(nlargest(2, report_days)) if len(report_days) >= 2 else 0
         """The latest day that the reports of two nodes have reached. It does not depend on this host's clock."""
 
@@ -159,7 +164,10 @@ class PresenceEvidence:
         if node not in self._seen and not record.presence_report:
             # The node runs an older release, and no node with a newer one has ever seen it.
             return False
-        if min(wall // DAY, self._agreed_day) - self._last_day_up(node, expires) >= MAX_ABSENCE:
+
+        today = min(wall // DAY, self._agreed_day)
+        days_absent = today - self._last_day_up(node, expires)
+        if days_absent >= MAX_ABSENCE:
             return False
         # An admin stays, because it can renew its own certificate when it returns.
         return node in self._admins or not self.reporters_of_absence(node, expires, wall)
@@ -167,20 +175,24 @@ class PresenceEvidence:
     def reporters_of_absence(self, node: NodeKey, expires: int, wall: int) -> list[NodeKey]:
         """Some of the members that have reported a node missing for a year."""
         absences = self._absences.get(node, ())
-        return [each.reporter for each in absences if self._lasts_a_year(each, node, expires, wall)][:MAX_PROOFS]
+        reporters = [each.reporter for each in absences if self._lasts_a_year(each, node, expires, wall)]
+        return reporters[:MAX_PROOFS]
 
     def _lasts_a_year(self, absence: _Absence, node: NodeKey, expires: int, wall: int) -> bool:
         """Whether an absence lasts a year, counted from the last day on which anybody saw the node."""
         # Ignore members that started over a year after the absence began: they may not know that the membership ended.
         last_seen = self._last_day_up(node, expires, reporters_up_before=absence.since + YEAR)
         since = max(absence.since, last_seen)
+        has_year_passed = wall // DAY - since >= YEAR
         # The newest report of a member may be a month old, so it has to cover only eleven months.
-        return wall // DAY - since >= YEAR and absence.until - since >= YEAR - MONTH
+        report_covers_year = absence.until - since >= YEAR - MONTH
+        return has_year_passed and report_covers_year
 
     def _last_day_up(self, node: NodeKey, expires: int, reporters_up_before: float = inf) -> int:
         """The last day on which a node was certainly up, according to the reporters that came up before some day."""
-        certified_on = expires // DAY - YEAR
-        if any(self._could_have_renewed(admin, expires // DAY) for admin in self._admins):
+        expiry_day = expires // DAY
+        certified_on = expiry_day - YEAR
+        if any(self._could_have_renewed(admin, expiry_day) for admin in self._admins):
             # The admin has not seen the node, or has declined to renew it. Other members cannot overrule that.
             return certified_on
         days = [each.day for each in self._seen.get(node, ()) if each.reporter_up_since < reporters_up_before]
@@ -189,8 +201,10 @@ class PresenceEvidence:
     def _could_have_renewed(self, admin: NodeKey, expiry_day: int) -> bool:
         """Whether an admin was up when a certificate expired, and for `RENEWAL_GRACE` after that."""
         report = self._report_of(admin)
+        if report is None or report.since > expiry_day:
+            return False
         last_seen = max((each.day for each in self._seen.get(admin, ())), default=0)
-        return report is not None and report.since <= expiry_day and last_seen >= expiry_day + RENEWAL_GRACE
+        return last_seen >= expiry_day + RENEWAL_GRACE
 
 
 def _reported_nodes(nodes: list[NodeKey], index: int, report: PresenceReport) -> Iterator[NodeKey]:
@@ -201,7 +215,9 @@ def _reported_nodes(nodes: list[NodeKey], index: int, report: PresenceReport) ->
     own = nodes[index][:KEY_PREFIX_BYTES]
     last = next(reversed(report.seen))  # A report lists the nodes in ring order.
     wraps_around = last <= own
-    for step in range(1, min(len(nodes) - 1, MAX_REPORTED) + 1):
+
+    max_steps = min(len(nodes) - 1, MAX_REPORTED)
+    for step in range(1, max_steps + 1):
         node = nodes[(index + step) % len(nodes)]
         prefix = node[:KEY_PREFIX_BYTES]
         is_in_range = (prefix > own or prefix <= last) if wraps_around else (own < prefix <= last)

@@ -51,10 +51,14 @@ class RangeDigest:
         if not self._subtrees:
             merged = {**dict(self._entries), **digests}
             return _build({key: digest for key, digest in merged.items() if digest is not None}, depth)
+
         by_digit = _group_by_digit(digests, depth)
         subtrees = (subtree.change(by_digit[digit], depth + 1) for digit, subtree in enumerate(self._subtrees))
         changed = RangeDigest(subtrees=tuple(subtrees))
-        return changed if len(changed) > LEAF else _build(changed.listing(""), depth)
+        if len(changed) > LEAF:
+            return changed
+        # The tree becomes a leaf again, because its shape must follow from its keys alone.
+        return _build(changed.listing(""), depth)
 
     def of(self, digits: str = "") -> bytes:
         """The digest of a range."""
@@ -88,7 +92,8 @@ class RangeDigest:
         tree = self
         for digit in digits:
             if not tree._subtrees:
-                return RangeDigest(tuple((key, hash_) for key, hash_ in tree._entries if key.hex().startswith(digits)))
+                entries = [(key, digest) for key, digest in tree._entries if key.hex().startswith(digits)]
+                return RangeDigest(tuple(entries))
             tree = tree._subtrees[int(digit, 16)]
         return tree
 
@@ -103,5 +108,6 @@ def _build(digests: Mapping[NodeKey, bytes], depth: int) -> RangeDigest:
 def _group_by_digit(values: Mapping[NodeKey, V], depth: int) -> defaultdict[int, dict[NodeKey, V]]:
     groups: defaultdict[int, dict[NodeKey, V]] = defaultdict(dict)
     for key, value in values.items():
-        groups[int(key.hex()[depth], 16)][key] = value
+        digit = int(key.hex()[depth], 16)
+        groups[digit][key] = value
     return groups

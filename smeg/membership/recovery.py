@@ -55,6 +55,7 @@ class Recovery:
         self._name = name
         self._manifest = manifest or Manifest()
         self._missing = self._manifest.entries or ()
+        """The entries of the manifest whose documents are not in `store`. At first, all are assumed missing."""
         self._computed_for: Mapping[NodeKey, AdminDocument] | None = None
         """The documents from which `_manifest`, `_missing` and `_loss` were last computed."""
         self._saved: Manifest | None = None
@@ -86,7 +87,9 @@ class Recovery:
         self._recompute()
         has_changed = self._manifest != self._saved
         self._saved = self._manifest
-        return [m.SaveManifest(self._store.mesh, self._manifest)] if has_changed and self._may_save else []
+        if has_changed and self._may_save:
+            return [m.SaveManifest(self._store.mesh, self._manifest)]
+        return []
 
     def request_manifest_save(self) -> None:
         """Make the next `update` save the manifest. Until the first request, the mesh may have no folder to save in."""
@@ -111,6 +114,7 @@ class Recovery:
         if permanent_rules is not None and permanent_rules.version >= manifest.rules_version:
             self._missing = tuple(each for each in self._missing if each.topic is not Topic.RULES)
         self._missing = tuple(filter(self._is_missing, self._missing))
+
         are_rules_lost = any(each.topic is Topic.RULES for each in self._missing)
         are_losses_unknown = manifest.was_damaged and manifest.entries is None
         are_rules_present = any(each is not None and each.value for each in (rules.setting, permanent_rules))
@@ -127,40 +131,59 @@ class Recovery:
         lost = {each.topic for each in self._missing}
         if not lost and not self._manifest.was_damaged:
             return None
+
         # A revoked tag applies again if only the document that granted it is left.
         has_stale_tags = Topic.TAGS in lost and Topic.TAGS in map(_topic, documents.values())
         denies_all = self._manifest.has_rules and (Topic.RULES in lost or has_stale_tags)
-        return Loss(tuple(each for each in Topic if each in lost), denies_all, self._manifest.was_lost and not lost)
+        topics = tuple(topic for topic in Topic if topic in lost)
+        is_only_of_manifest = self._manifest.was_lost and not lost
+        return Loss(topics, denies_all, is_only_of_manifest)
 
     def _is_missing(self, entry: ManifestEntry) -> bool:
-        replica = self._store.replica
-        key = NodeKey(entry.key)
-        # A fallback is stored but inactive, because it was replaced or its admin was removed. So it is not lost.
-        found = (documents[key] for documents in (replica.admin_documents, replica.fallbacks) if key in documents)
         is_of_expired_unused_token = entry.token in self._store.roster.removals.retired
-        return not is_of_expired_unused_token and not any(each.serial >= entry.serial for each in found)
+        if is_of_expired_unused_token:
+            return False
+
+        replica = self._store.replica
+        # A fallback is stored but inactive, because it was replaced or its admin was removed. So it is not lost.
+        for documents in (replica.admin_documents, replica.fallbacks):
+            stored = documents.get(NodeKey(entry.key))
+            if stored is not None and stored.serial >= entry.serial:
+                return False
+        return True
 
     def without_evicted(self, members: Members) -> Members:
         """Filter out the members that the manifest lists as evicted, although their evictions are lost."""
         self._recompute()
-        lost = ((NodeKey(each.key), each.serial) for each in self._missing if each.topic is Topic.EVICTIONS)
-        evicted = [key for key, serial in lost if key in members and members[key].certified.serial <= serial]
-        return members.change(dict.fromkeys(evicted, None)) if evicted else members  # None removes a member.
+        evicted: list[NodeKey] = []
+        for entry in self._missing:
+            key = NodeKey(entry.key)
+            is_about_member = entry.topic is Topic.EVICTIONS and key in members
+            if is_about_member and members[key].certified.serial <= entry.serial:
+                evicted.append(key)
+        return _without(members, evicted)
 
     def without_lost_limits(self, members: Members, own: NodeKey) -> Members:
         """Filter out the other members whose limits the manifest lists, although they are lost."""
         self._recompute()
-        if not (lost := {each.key for each in self._missing if each.topic is Topic.OTHER}):
+        lost = {each.key for each in self._missing if each.topic is Topic.OTHER}
+        if not lost:
             return members
         admins = {each.key for each in self._store.chain.issuers.values() if isinstance(each, AdminCertificate)}
 
         def is_lost(holder: Holder) -> bool:
-            names = holder.setting, Holder(holder.invite).setting
-            subjects = (setting_subject(name, version, part=0) for name in names for version in (1, 2))
-            return any(per_admin_key(subject, b"", admin) in lost for subject in subjects for admin in admins)
+            # The manifest has only storage keys, so try each key under which an admin could have stored the limit.
+            own_setting = holder.setting
+            setting_of_invitation = Holder(holder.invite).setting
+            for name in (own_setting, setting_of_invitation):
+                for version in (1, 2):  # The versions of a setting alternate between two subjects.
+                    subject = setting_subject(name, version, part=0)
+                    if any(per_admin_key(subject, b"", admin) in lost for admin in admins):
+                        return True
+            return False
 
         limited = [key for key, member in members.items() if key != own and is_lost(Holder.of(member.certified))]
-        return members.change(dict.fromkeys(limited, None)) if limited else members
+        return _without(members, limited)
 
     def clear_damage_if_matched(self, kind: PayloadKind, items: list[bytes]) -> None:
         """Clear the damage flag if this anti-entropy message shows that an intact member has the same replica."""
@@ -179,6 +202,7 @@ class Recovery:
             self._missing = ()
             since = max(wall, self._manifest.tokens_since)
             self._set_manifest(replace(self._manifest, was_damaged=False, was_lost=False, tokens_since=since))
+
         result = AcceptedLoss(
             lost=loss.in_words() if loss is not None else "",
             tokens_since=self._manifest.tokens_since or None,
@@ -194,9 +218,16 @@ class Recovery:
         self._recompute()
 
 
+def _without(members: Members, keys: list[NodeKey]) -> Members:
+    if not keys:
+        return members
+    return members.change(dict.fromkeys(keys, None))  # None removes a member.
+
+
 def _entries(documents: Mapping[NodeKey, AdminDocument]) -> Iterator[ManifestEntry]:
     for key, document in sorted(documents.items()):
-        if (topic := _topic(document)) is not None:
+        topic = _topic(document)
+        if topic is not None:
             yield ManifestEntry(key, document.serial, topic, document.token)
 
 

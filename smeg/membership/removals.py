@@ -28,6 +28,8 @@ _StorageKey = NodeKey
 
 
 class Removals:
+    """Indexes the revocations, confirmations and removals that admins have signed, and caches who is orphaned."""
+
     def __init__(self, replica: Replica, chain: Chain, admins: Admins) -> None:
         self._replica = replica
         self._chain = chain
@@ -43,6 +45,7 @@ class Removals:
         """The closed revocations, by invitation and key."""
         self.retired = RetiredTokens()
         self._orphan_cache: Map[bytes, bool] = Map()
+        """By credential: the result of `is_orphaned`."""
 
     def copy_from(self, other: Removals) -> None:
         """Start from the state of another object: see `DocumentStore.fork`."""
@@ -74,17 +77,25 @@ class Removals:
         for document in new:
             self._index(document)
         self._orphan_cache = Map()
+
         affected = {document.subject for document in changed}
-        if invites := {each.invite for each in changed if isinstance(each, Revocation) and each.closed}:
-            affected |= {each.node for each in self._chain.credentials.values() if each.joined_with in invites}
+        affected |= self._users_of_revoked_invites(changed)
         if any(isinstance(document, ExpiredTokens) for document in changed):
             affected |= self._update_retired()
         if any(isinstance(document, Confirmation) for document in changed):
             affected |= self._update_confirmed()
         if any(isinstance(document, ForgottenRecords) for document in changed):
             affected |= self._update_forgotten(old, new)
+
         # Descendants are found by their certificates, because a node between two of them may have no record.
         return affected | self._chain.descendants(affected)
+
+    def _users_of_revoked_invites(self, documents: Iterable[AdminDocument]) -> set[NodeKey]:
+        """The nodes that joined with an invitation for which `documents` have a closed revocation."""
+        invites = {each.invite for each in documents if isinstance(each, Revocation) and each.closed}
+        if not invites:
+            return set()
+        return {each.node for each in self._chain.credentials.values() if each.joined_with in invites}
 
     def _index(self, document: AdminDocument) -> None:
         self._applied = self._applied.set(document.node, document)
@@ -102,9 +113,17 @@ class Removals:
 
     def _update_retired(self) -> set[NodeKey]:
         """Rebuild `retired`. Returns the nodes whose invitations have entered or left it."""
-        before, self.retired = self.retired, RetiredTokens(self._applied.values())
-        tokens = ((each.node, self._token(each)) for each in self._chain.credentials.values())
-        return {node for node, token in tokens if (token in before) != (token in self.retired)}
+        before = self.retired
+        self.retired = RetiredTokens(self._applied.values())
+
+        affected: set[NodeKey] = set()
+        for certified in self._chain.credentials.values():
+            token = self._token(certified)
+            was_retired = token in before
+            is_retired = token in self.retired
+            if was_retired != is_retired:
+                affected.add(certified.node)
+        return affected
 
     def _token(self, certified: CertifiedNode) -> TokenSummary | None:
         invite = self._chain.invitation(certified.invite)
@@ -112,7 +131,9 @@ class Removals:
 
     def _retired_by(self, certified: CertifiedNode) -> ExpiredTokens | None:
         """The document that has retired a node's invitation. A confirmed permanent node stays: see `_excludes`."""
-        token = self._token(certified) if self.retired else None
+        if not self.retired:
+            return None
+        token = self._token(certified)
         if token is None or token not in self.retired:
             return None
         stays = self.is_confirmed(certified.node) and not certified.grant.ephemeral
@@ -127,14 +148,16 @@ class Removals:
         return {node for node in self._replica.records if node[:PREFIX_BYTES] in differing}
 
     def _update_forgotten(self, old: list[AdminDocument], new: list[AdminDocument]) -> set[NodeKey]:
-        """Returns the nodes whose records these documents list."""
-        listed = {entry for each in (*old, *new) if isinstance(each, ForgottenRecords) for entry in each.records}
+        """Update `_forgotten_records`. Returns the nodes whose records these documents list."""
+        listed_before = _by_forgotten_record(old)
+        listed_now = _by_forgotten_record(new)
         needs_rebuild = any(isinstance(each, ForgottenRecords) for each in old)
         if needs_rebuild:
-            self._forgotten_records = Map()
-        unindexed = self._applied.values() if needs_rebuild else new
-        added = {entry: each for each in unindexed if isinstance(each, ForgottenRecords) for entry in each.records}
-        self._forgotten_records = self._forgotten_records.update(added)
+            self._forgotten_records = Map(_by_forgotten_record(self._applied.values()))
+        else:
+            self._forgotten_records = self._forgotten_records.update(listed_now)
+
+        listed = listed_before.keys() | listed_now.keys()
         return {node for node, record in self._replica.records.items() if record.hash[:PREFIX_BYTES] in listed}
 
     def forgotten_by(self, record: Record) -> ForgottenRecords | None:
@@ -145,6 +168,8 @@ class Removals:
         """Whether the admission of a node or of an ancestor is void. Cached until an admin signs anything."""
         if not self._replica.admin_documents:
             return False
+
+        # Walk up to the nearest ancestor with a cached result, then pass the result down again.
         uncached: list[CertifiedNode] = []
         orphaned = False
         for ancestor in certified.with_ancestors():
@@ -152,6 +177,7 @@ class Removals:
                 orphaned = self._orphan_cache[ancestor.credential]
                 break
             uncached.append(ancestor)
+
         for ancestor in reversed(uncached):
             orphaned = orphaned or self._is_admission_void(ancestor)
             self._orphan_cache = self._orphan_cache.set(ancestor.credential, orphaned)
@@ -173,17 +199,23 @@ class Removals:
             return True
         if any(self._excludes(revocation, certified) for revocation in self._revocations_of_invite(certified)):
             return True
+        return self._is_lost_with_countersigner(certified)
+
+    def _is_lost_with_countersigner(self, certified: CertifiedNode) -> bool:
+        """Whether the peer that admitted a node was evicted, and the eviction does not keep the node."""
         countersigner = certified.parent
-        return countersigner is not None and any(
-            eviction.revokes(countersigner) and not eviction.keeps(certified.node)
-            for eviction in self._replica.evictions(countersigner.node)
-        )
+        if countersigner is None:
+            return False
+        evictions = self._replica.evictions(countersigner.node)
+        return any(eviction.revokes(countersigner) and not eviction.keeps(certified.node) for eviction in evictions)
 
     def _is_issuer_valid(self, certified: CertifiedNode) -> bool:
         return self._admins.is_in_force(certified.admin, certified.admin_signed_hash)
 
     def _revocations_of_invite(self, certified: CertifiedNode) -> Iterable[Revocation]:
-        return self._revocations.get(certified.invite, Map()).values() if certified.invite is not None else ()
+        if certified.invite is None:
+            return ()
+        return self._revocations.get(certified.invite, Map()).values()
 
     def _excludes(self, revocation: Revocation, certified: CertifiedNode) -> bool:
         """Whether a revocation ends a node's membership. If the invitation has only expired, confirmed nodes stay even
@@ -191,8 +223,9 @@ class Removals:
         if not revocation.excludes(certified):
             return False
         invite = self._chain.invitation(revocation.invite)
-        expired = invite is not None and is_expiry(revocation, invite)
-        return not expired or not self.is_confirmed(certified.node)
+        if invite is not None and is_expiry(revocation, invite):
+            return not self.is_confirmed(certified.node)
+        return True
 
     def is_confirmed(self, node: NodeKey) -> bool:
         """Whether an admin has listed a node as a member. It then stays even if its invitation had too many users."""
@@ -206,12 +239,12 @@ class Removals:
             return False
         if any(isinstance(each, Revocation) and each.invite == invite for each in documents.values()):
             return True
-        # An eviction does not void an invitation with which the node has come back later.
-        return any(
-            eviction.serial >= certified.serial
-            for certified in self._chain.joined_with(invite)
-            for eviction in self._replica.evictions(certified.node)
-        )
+
+        for certified in self._chain.joined_with(invite):
+            # An eviction does not void an invitation with which the node has come back later.
+            if any(eviction.serial >= certified.serial for eviction in self._replica.evictions(certified.node)):
+                return True
+        return False
 
     def documents_about(self, certified: CertifiedNode) -> list[AdminDocument]:
         """The documents of admins that concern a node, its countersigner, and so on."""
@@ -220,8 +253,20 @@ class Removals:
         for ancestor in certified.with_ancestors():
             for document in (*self._replica.evictions(ancestor.node), *self._revocations_of_invite(ancestor)):
                 by_key[document.node] = document
-            if (retirement := self._retired_by(ancestor)) is not None:
+            retirement = self._retired_by(ancestor)
+            if retirement is not None:
                 by_key[retirement.node] = retirement
             if not self._is_issuer_valid(ancestor):
                 admin_changes = self._replica.admin_changes.values()
-        return [*(by_key[key] for key in sorted(by_key)), *admin_changes]
+
+        documents = [by_key[key] for key in sorted(by_key)]
+        return [*documents, *admin_changes]
+
+
+def _by_forgotten_record(documents: Iterable[AdminDocument]) -> dict[bytes, ForgottenRecords]:
+    """The `ForgottenRecords` among `documents`, by the hash prefix of each record that they list."""
+    index: dict[bytes, ForgottenRecords] = {}
+    for document in documents:
+        if isinstance(document, ForgottenRecords):
+            index.update(dict.fromkeys(document.records, document))
+    return index

@@ -49,6 +49,8 @@ _LENGTH_PREFIX_BYTES = 2
 
 
 class _Difference(Struct):
+    """The nodes in which the other side's listings differ from this replica."""
+
     they_lack: list[NodeKey] = []
     differing: list[NodeKey] = []
     we_lack: list[bytes] = []
@@ -62,6 +64,7 @@ class _Difference(Struct):
         differing = [key for key in unmatched if key[:_PREFIX_BYTES] in their_prefixes]
         self.differing += differing
         self.they_lack += [key for key in unmatched if key not in differing]
+
         # Anybody can make two keys with the same prefix. So an unknown entry may belong to a second node, even if
         # its prefix is known. A request for a prefix brings all nodes with it, so one request is enough.
         requested = {key[:_PREFIX_BYTES] for key in differing}
@@ -79,7 +82,8 @@ class Repair:
         """False while this node has lost documents. `Recovery` sets this."""
 
     def opening(self) -> bytes:
-        return pack(PayloadKind.ROOT_DIGEST, [self._replica.digest.of(_ROOT_RANGE) if self.is_intact else EMPTY])
+        digest = self._replica.digest.of(_ROOT_RANGE) if self.is_intact else EMPTY
+        return pack(PayloadKind.ROOT_DIGEST, [digest])
 
     def is_matched_by(self, kind: PayloadKind, items: list[bytes]) -> bool:
         """Whether this node would send the very same message. Its sender is then intact, and has the same documents."""
@@ -91,8 +95,7 @@ class Repair:
         match kind:
             case PayloadKind.ROOT_DIGEST:
                 (digest,) = expect(items, DIGEST_BYTES)
-                ranges = [_ROOT_RANGE] if self.is_intact else [f"{digit:x}" for digit in range(FAN_OUT)]
-                return [] if digest == self._replica.digest.of(_ROOT_RANGE) else self._describe_ranges(ranges)
+                return self._compare_root_digest(digest)
             case PayloadKind.RANGE_DIGESTS:
                 return self._compare_subranges(_read_ranges(items))
             case PayloadKind.KEY_DIGESTS:
@@ -110,6 +113,14 @@ class Repair:
                 return _pack_bundles(PayloadKind.DOCUMENTS, self._annex_bundles([node], their_ids))
             case _:
                 raise RemoteError("malformed", f"{kind.name} is not a message of membership gossip")
+
+    def _compare_root_digest(self, theirs: bytes) -> list[bytes]:
+        if theirs == self._replica.digest.of(_ROOT_RANGE):
+            return []
+        if self.is_intact:
+            return self._describe_ranges([_ROOT_RANGE])
+        # A description of the root range would tell the other side that this node is intact (`is_matched_by`).
+        return self._describe_ranges(f"{digit:x}" for digit in range(FAN_OUT))
 
     def request_nodes(self, nodes: Iterable[NodeKey]) -> bytes:
         """A request for all documents and certificates of the first `MAX_NODES` of these nodes."""
@@ -129,15 +140,17 @@ class Repair:
     ) -> tuple[list[bytes], list[bytes]]:
         """All documents, for a state transfer, as the payloads about members and admins, and those about former
         members. The members in `first` come first. Each payload leaves room for one more item and `reserved` bytes."""
-        sent = set[bytes]()
         leading = [key for key in dict.fromkeys(first) if key in members]
         remaining = [key for key in self._replica if key in members and key not in leading]
         former = [key for key in self._replica if key not in members and key in self._replica.records]
+
         documents = [document for _, document in sorted(self._replica.admin_documents.items())]
         # A joining node must know the admins and the access rules before it has tunnels to others.
         settings = [each for each in documents if isinstance(each, AdminChange | SettingPart)]
         confirmed_member_lists = [each for each in documents if isinstance(each, Confirmation)]
         rest = [each for each in documents if not isinstance(each, AdminChange | SettingPart | Confirmation)]
+
+        sent = set[bytes]()
         of_members = [
             *self._admin_bundles(settings, sent),
             *self._record_bundles(leading, sent),
@@ -148,6 +161,7 @@ class Repair:
             *self._admin_bundles(rest, sent),
         ]
         of_former_members = [*self._record_bundles(former, sent), *self._annex_bundles(former)]
+
         max_bytes = MAX_PAYLOAD - reserved
         to_payloads = partial(_pack_bundles, PayloadKind.FULL_STATE, max_items=MAX_ITEMS - 1, max_bytes=max_bytes)
         return to_payloads(of_members), to_payloads(of_former_members)
@@ -162,22 +176,29 @@ class Repair:
     def _admin_bundles(self, documents: Iterable[AdminDocument], sent: set[bytes]) -> Iterator[list[bytes]]:
         """Admin changes come first, because they decide which of the other documents are valid."""
         ordered = sorted(documents, key=lambda document: not isinstance(document, AdminChange))
-        yield from (bundle for _, bundle in self._certificates([document.by for document in ordered], sent))
-        yield from ([document.raw] for document in ordered)
+        signers = [document.by for document in ordered]
+        for _, bundle in self._certificates(signers, sent):
+            yield bundle
+        for document in ordered:
+            yield [document.raw]
 
     def _record_bundles(self, nodes: Iterable[NodeKey], sent: set[bytes]) -> Iterator[list[bytes]]:
         """Each record directly follows its certificates, so that a joining node knows members before it has verified
         thousands. A leave is accepted only for a known node, so it comes with the record."""
         records = self._replica.records
         leaves = self._replica.leaves
-        by_credential = {
-            records[node].credential: [records[node].raw, *([leaves[node].raw] if node in leaves else [])]
-            for node in nodes
-            if node in records
-        }
+        by_credential: dict[bytes, list[bytes]] = {}
+        for node in nodes:
+            if node not in records:
+                continue
+            statements = [records[node].raw]
+            if node in leaves:
+                statements.append(leaves[node].raw)
+            by_credential[records[node].credential] = statements
+
         for credential, bundle in self._certificates(list(by_credential), sent):
             yield bundle + by_credential.pop(credential, [])
-        yield from by_credential.values()
+        yield from by_credential.values()  # The certificates of these records were sent earlier.
 
     def _certificates(self, hashes: list[bytes], sent: set[bytes]) -> Iterator[tuple[bytes, list[bytes]]]:
         for digest, bundle in self._chain.bundles(hashes):
@@ -200,8 +221,10 @@ class Repair:
         """The response to a member that has these annexes of a node: the documents that it lacks and, if it has
         annexes that are unknown here, a request for them."""
         ids = self._annex_ids(node)
-        request = [] if their_ids.issubset(ids) else [pack(PayloadKind.GET_OTHER_ANNEXES, [node, b"".join(ids)])]
-        return [*_pack_bundles(PayloadKind.DOCUMENTS, self._bundles_of(node, their_ids)), *request]
+        payloads = _pack_bundles(PayloadKind.DOCUMENTS, self._bundles_of(node, their_ids))
+        if not their_ids.issubset(ids):
+            payloads.append(pack(PayloadKind.GET_OTHER_ANNEXES, [node, b"".join(ids)]))
+        return payloads
 
     def _describe_ranges(self, ranges: Iterable[str]) -> list[bytes]:
         """Describe ranges that differ: small ones by a listing, large ones by the digests of their subranges."""
@@ -214,12 +237,15 @@ class Repair:
             else:
                 entries = (key[:_PREFIX_BYTES] + node_digest for key, node_digest in digest.listing(digits).items())
                 listings.append([digits.encode(), b"".join(entries)])
+
+        max_items = 2 * MAX_RANGES  # Each range takes two items: its prefix and its description.
         return [
-            *_pack_bundles(PayloadKind.RANGE_DIGESTS, subrange_digests, 2 * MAX_RANGES),
-            *_pack_bundles(PayloadKind.KEY_DIGESTS, listings, 2 * MAX_RANGES),
+            *_pack_bundles(PayloadKind.RANGE_DIGESTS, subrange_digests, max_items),
+            *_pack_bundles(PayloadKind.KEY_DIGESTS, listings, max_items),
         ]
 
     def _compare_subranges(self, ranges: list[tuple[str, bytes]]) -> list[bytes]:
+        """Describe the subranges that differ, and send all documents in those that are empty on the other side."""
         differing: list[str] = []
         they_lack: list[NodeKey] = []
         for digits, theirs in ranges:
@@ -257,16 +283,21 @@ class Repair:
         statements = ([statement.raw] for node in nodes for statement in self._replica.statements(node))
         with_annexes = [node for node in nodes if node in self._replica.annexes]
         without_annexes = [node for node in nodes if node not in self._replica.annexes]
-        return [
-            *_pack_bundles(PayloadKind.DOCUMENTS, statements),
-            *(pack(PayloadKind.GET_OTHER_DOCUMENTS, [node, b"".join(self._annex_ids(node))]) for node in with_annexes),
-            *_pack_bundles(PayloadKind.GET_DOCUMENTS, ([node[:_PREFIX_BYTES]] for node in without_annexes), MAX_NODES),
-        ]
+
+        payloads = _pack_bundles(PayloadKind.DOCUMENTS, statements)
+        for node in with_annexes:
+            annex_ids = b"".join(self._annex_ids(node))
+            payloads.append(pack(PayloadKind.GET_OTHER_DOCUMENTS, [node, annex_ids]))
+        prefixes = ([node[:_PREFIX_BYTES]] for node in without_annexes)
+        return payloads + _pack_bundles(PayloadKind.GET_DOCUMENTS, prefixes, MAX_NODES)
 
     def _requested_nodes(self, items: list[bytes]) -> list[NodeKey]:
         """The nodes whose keys begin with these items, each once."""
-        prefixes = (item for item in items[:MAX_NODES] if _PREFIX_BYTES <= len(item) <= KEY_BYTES)
-        return list(dict.fromkeys(key for prefix in prefixes for key in self._replica.digest.listing(prefix.hex())))
+        nodes: list[NodeKey] = []
+        for prefix in items[:MAX_NODES]:
+            if _PREFIX_BYTES <= len(prefix) <= KEY_BYTES:
+                nodes += self._replica.digest.listing(prefix.hex())
+        return list(dict.fromkeys(nodes))
 
 
 def _pack_bundles(
@@ -279,20 +310,25 @@ def _pack_bundles(
     size = _KIND_BYTES
     for bundle in bundles:
         bundle_size = sum(len(item) + _LENGTH_PREFIX_BYTES for item in bundle)
-        if items and (size + bundle_size > max_bytes or len(items) + len(bundle) > max_items):
+        fits = size + bundle_size <= max_bytes and len(items) + len(bundle) <= max_items
+        if items and not fits:
             payloads.append(pack(kind, items))
             items = []
             size = _KIND_BYTES
         items += bundle
         size += bundle_size
-    return [*payloads, pack(kind, items)] if items else payloads
+
+    if items:
+        payloads.append(pack(kind, items))
+    return payloads
 
 
 def _read_ranges(items: list[bytes]) -> list[tuple[str, bytes]]:
     """The ranges in a message, each with its digests or its listing."""
     if len(items) % 2 or len(items) > 2 * MAX_RANGES:
         raise RemoteError("malformed", "the number of ranges is wrong")
-    return [(_read_range_prefix(digits), content) for digits, content in zip(items[::2], items[1::2], strict=True)]
+    pairs = zip(items[::2], items[1::2], strict=True)
+    return [(_read_range_prefix(digits), content) for digits, content in pairs]
 
 
 def _split(packed: bytes, entry_bytes: int, max_entries: int, name: str) -> list[bytes]:

@@ -62,27 +62,30 @@ class RepairRounds:
         interval = self._interval
         if not self._store.repair.is_intact:
             interval = min(interval, RECOVERY_INTERVAL)
-            self.changed_at = self._intact_since = now
+            self.changed_at = now
+            self._intact_since = now
         if self._own in members.metered:
             interval *= METERED_FACTOR
         self.due_at = now + interval * self._random.uniform(0.75, 1.25)
+
+        out: list[Message] = []
         partner = self._partner_unless_idle(members, offline, hidden, now)
-        out = [] if partner is None else self._opening_messages(partner, members, partner in offline, wall)
+        if partner is not None:
+            out += self._opening_messages(partner, members, partner in offline, wall)
         return out + self._ask_for_extensions(members, offline)
 
     def _ask_for_extensions(self, members: Members, offline: frozenset[NodeKey]) -> list[Message]:
-        """If limits cut this node off, introduce it to some peer. The response has the current limits of both."""
+        """If time limits on memberships cut this node off, introduce it to some peer. An admin may have extended them,
+        and the response has the current limits of both nodes."""
         roster = self._store.roster
         own = roster.members.get(self._own) or roster.past_end.get(self._own)
-        if own is None or (not roster.past_end and self._store.repair.is_intact):
+        may_lack_extension = bool(roster.past_end) or not self._store.repair.is_intact
+        if own is None or not may_lack_extension:
             return []
-        is_member = self._own in members
-        if is_member and any(key != self._own and key not in offline for key in members.peers):
+        if self._own in members and self._has_online_peer(members, offline):
             return []
-        # `members` also lacks the nodes whose limits the database has lost.
-        nodes = {**roster.members, **roster.past_end}
-        untried = sorted(key for key in nodes if key != self._own and not (is_member and key in members))
-        peers = [nodes[key] for key in untried if members.is_peer(key) or _wants_to_be_peer(nodes[key])]
+
+        peers = self._peers_outside_gossip(members)
         if not peers:
             return []
         peer = self._random.choice(peers)
@@ -90,6 +93,24 @@ class RepairRounds:
         curve = peer.certified.curve
         introduction = m.SendNonMember(mesh, m.Channel.JOIN, curve, self._introduction(own))
         return [m.Dial(mesh, curve, peer.record.gossip), introduction]
+
+    def _has_online_peer(self, members: Members, offline: frozenset[NodeKey]) -> bool:
+        return any(key != self._own and key not in offline for key in members.peers)
+
+    def _peers_outside_gossip(self, members: Members) -> list[Member]:
+        """The peers with which this node has no ordinary rounds, because one of the two is not in `members`."""
+        roster = self._store.roster
+        # `members` also lacks the nodes whose limits the database has lost.
+        nodes = {**roster.members, **roster.past_end}
+        is_member = self._own in members
+        peers: list[Member] = []
+        for key in sorted(nodes):
+            are_both_members = is_member and key in members
+            if key == self._own or are_both_members:
+                continue
+            if members.is_peer(key) or _wants_to_be_peer(nodes[key]):
+                peers.append(nodes[key])
+        return peers
 
     def _introduction(self, own: Member) -> bytes:
         store = self._store
@@ -103,8 +124,9 @@ class RepairRounds:
         if partner_member is not None and partner_member.record.protocol >= Since.CLOCK:
             payloads.append(time_payload(wall))
         out: list[Message] = [m.SendMember(store.mesh, m.Channel.MEMBERSHIP, partner, each) for each in payloads]
+
         own = store.roster.members.get(self._own)
-        is_sampled = self._random.random() < INTRODUCTION_FRACTION and self._may_miss_lost_record(members, partner)
+        is_sampled = self._happens_with(INTRODUCTION_FRACTION) and self._may_miss_lost_record(members, partner)
         is_expired_ephemeral = own is not None and 0 < own.record.lease_end < wall  # Permanent members have 0.
         if own is not None and (is_sampled or is_offline or is_expired_ephemeral):
             # If the partner has lost its database, or has missed or dropped this node's record, it treats this node as
@@ -123,19 +145,25 @@ class RepairRounds:
     ) -> NodeKey | None:
         """None if there is nobody, or if this round is skipped because the mesh is idle."""
         neighbours = [key for key in members.rings.neighbours(self._own, offline) if key not in members.metered]
-        tries_hidden = bool(hidden) and (not neighbours or self._random.random() < HIDDEN_FRACTION)
+        tries_hidden = bool(hidden) and (not neighbours or self._happens_with(HIDDEN_FRACTION))
         offline_to_try = offline if tries_hidden else offline - hidden
+
         known = self._store.roster.members
         offline_peers = [key for key in sorted(offline_to_try) if key in known and known[key].role is Role.PEER]
-        online = max(1, len(members) - len(offline))
-        offline_probability = min(OFFLINE_FRACTION, TRIES_PER_OFFLINE_PEER * len(offline_peers) / online)
-        tries_offline = bool(offline_peers) and (not neighbours or self._random.random() < offline_probability)
+        online_count = max(1, len(members) - len(offline))
+        offline_probability = min(OFFLINE_FRACTION, TRIES_PER_OFFLINE_PEER * len(offline_peers) / online_count)
+        tries_offline = bool(offline_peers) and (not neighbours or self._happens_with(offline_probability))
+
         candidates = offline_peers if tries_offline else neighbours
         if not candidates:
             return None
         is_idle = self._is_idle(members, tries_offline, offline_to_try, now)
-        skips_round = is_idle and self._random.random() >= 1 / IDLE_FACTOR
-        return None if skips_round else self._random.choice(candidates)
+        if is_idle and not self._happens_with(1 / IDLE_FACTOR):
+            return None
+        return self._random.choice(candidates)
+
+    def _happens_with(self, probability: float) -> bool:
+        return self._random.random() < probability
 
     def _is_idle(self, members: Members, tries_offline: bool, offline_to_try: frozenset[NodeKey], now: float) -> bool:
         is_client = self._own in members and not members.is_peer(self._own)

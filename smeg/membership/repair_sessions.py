@@ -83,6 +83,7 @@ class RepairSessions:
         awaits_batch = not is_peer and self._client_rumours.lagging_digest is not None
         if awaits_batch or not self._limits[is_peer].try_begin_repair(member, now):
             return []
+
         # Send the time, too: a member whose clock is behind keeps the documents that others have garbage-collected.
         has_collected_garbage = self._store.gc.horizon.before > 0  # The horizon is the cut-off time.
         clock = [time_payload(wall)] if has_collected_garbage else []
@@ -97,6 +98,7 @@ class RepairSessions:
                 if not self._transfer.initial_sync.is_awaited:
                     self._transfer.mark_complete()
                 return []
+
             awaits_batch = not is_peer and digest == self._client_rumours.lagging_digest
             if awaits_batch or not self._limits[is_peer].try_begin_repair(member, now):
                 return []

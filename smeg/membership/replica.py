@@ -66,6 +66,8 @@ class Outcome(Enum):
 
 
 class Replica:
+    """This node's copy of the CRDT, with a Merkle tree over it. It verifies no signatures: `DocumentStore` does."""
+
     def __init__(self) -> None:
         self.records: Map[NodeKey, Record] = Map()
         self.leaves: Map[NodeKey, Leave] = Map()
@@ -82,6 +84,7 @@ class Replica:
         self._undigested: set[NodeKey] = set()
         """Nodes with changes that are not in the digest yet. One message may bring many annexes of one node."""
         self._obsolete: list[bytes] = []
+        """The hashes that the next `pop_obsolete` returns."""
 
     def copy_from(self, other: Replica) -> None:
         """Start from the state of another replica: see `DocumentStore.fork`."""
@@ -97,13 +100,16 @@ class Replica:
     def add_record(self, record: Record) -> Outcome:
         """Merge a record. Raises `RemoteError` (`counter-step`) if its counter jumps implausibly far."""
         stored = self.records.get(record.node)
-        if record.counter > (stored.counter if stored else 0) + MAX_COUNTER_STEP:
+        stored_counter = stored.counter if stored else 0
+        stored_floor = stored.floor if stored else 0
+        if record.counter > stored_counter + MAX_COUNTER_STEP:
             raise RemoteError("counter-step", f"the counter of the record jumps to {record.counter}")
+
         outcome = Outcome.NEWER if stored is None else _compare(record, stored)
         if outcome.is_stored:
             self.records = self.records.set(record.node, record)
             self._undigested.add(record.node)
-            if record.floor > (stored.floor if stored else 0):
+            if record.floor > stored_floor:
                 self.drop_annexes(record.node, below=record.floor)
         return outcome
 
@@ -122,9 +128,11 @@ class Replica:
         self._undigested.add(node)
 
     def add_remove(self, remove: Leave | AdminDocument) -> Outcome:
+        """Merge a leave or an admin document."""
         stored = self.stored_version_of(remove)
         if stored is not None and remove.order <= stored.order:
             return Outcome.KNOWN if remove.hash == stored.hash else Outcome.OLDER
+
         if isinstance(remove, Leave):
             self.leaves = self.leaves.set(remove.node, remove)
         else:
@@ -138,7 +146,9 @@ class Replica:
         return Outcome.NEWER
 
     def stored_version_of(self, remove: Leave | AdminDocument) -> Leave | AdminDocument | None:
-        return (self.leaves if isinstance(remove, Leave) else self.admin_documents).get(remove.node)
+        if isinstance(remove, Leave):
+            return self.leaves.get(remove.node)
+        return self.admin_documents.get(remove.node)
 
     def drop_token_document(self, key: NodeKey) -> None:
         """Drop an admin document about a join token, such as its revocation. `key` must be a derived key."""
@@ -178,6 +188,7 @@ class Replica:
             winner = max(filter(is_valid, candidates), key=lambda document: document.order, default=None)
             if winner is self.admin_documents.get(key):
                 continue
+
             losers = [document for document in candidates if document is not winner]
             fallback = max(losers, key=lambda document: document.order, default=None)
             self.admin_documents = _set_or_delete(self.admin_documents, key, winner)
@@ -189,30 +200,37 @@ class Replica:
     def compare_annex(self, annex: Annex) -> Outcome:
         """The outcome that `add_annex` would have. Raises `RemoteError` (`counter-step`) like `add_record`."""
         record = self.records.get(annex.node)
-        if annex.counter > (record.counter if record else 0) + MAX_COUNTER_LEAD:
+        record_counter = record.counter if record else 0
+        if annex.counter > record_counter + MAX_COUNTER_LEAD:
             raise RemoteError("counter-step", f"the counter of the annex jumps to {annex.counter}")
         if record is not None and annex.counter < record.floor:
             return Outcome.OLDER
+
         by_label = self.annexes.get(annex.node, Map())
         if annex.label in by_label:
             return _compare(annex, by_label[annex.label])
         is_full = len(by_label) >= MAX_ANNEXES
-        return Outcome.OLDER if is_full and annex.order < oldest(by_label).order else Outcome.NEWER
+        if is_full and annex.order < oldest(by_label).order:
+            return Outcome.OLDER
+        return Outcome.NEWER
 
     def add_annex(self, annex: Annex) -> Outcome:
         """Merge an annex. Raises the same error as `compare_annex`."""
         outcome = self.compare_annex(annex)
-        if outcome.is_stored:
-            by_label: Map[str, Annex] = self.annexes.get(annex.node, Map())
-            replaced = by_label.get(annex.label)
-            changed: dict[str, Annex | None] = {annex.label: annex}
-            if replaced is None and len(by_label) >= MAX_ANNEXES:
-                replaced = oldest(by_label)
-                changed[replaced.label] = None
-            if replaced is not None:
-                self._obsolete.append(replaced.hash)
-            self.annexes = self.annexes.with_annexes(annex.node, changed)
-            self._undigested.add(annex.node)
+        if not outcome.is_stored:
+            return outcome
+
+        by_label: Map[str, Annex] = self.annexes.get(annex.node, Map())
+        replaced = by_label.get(annex.label)
+        changed: dict[str, Annex | None] = {annex.label: annex}
+        if replaced is None and len(by_label) >= MAX_ANNEXES:
+            replaced = oldest(by_label)
+            changed[replaced.label] = None
+        if replaced is not None:
+            self._obsolete.append(replaced.hash)
+
+        self.annexes = self.annexes.with_annexes(annex.node, changed)
+        self._undigested.add(annex.node)
         return outcome
 
     def drop_annexes(self, node: NodeKey, below: float = inf) -> None:
@@ -271,7 +289,8 @@ class Replica:
         hashes = b"".join(document.hash for document in self.statements(node))
         annexes = self.annexes.get(node)
         if annexes:
-            hashes += blake2b(b"".join(sorted(annex.hash for annex in annexes.values())), digest_size=32).digest()
+            annex_hashes = sorted(annex.hash for annex in annexes.values())
+            hashes += blake2b(b"".join(annex_hashes), digest_size=32).digest()
         if not hashes:
             return None
         flags = bytes([node in self.records, node in self.admin_documents, node in self.leaves])

@@ -19,6 +19,8 @@ from smeg.documents.token_summary import TokenSummary
 
 
 class RetiredTokens:
+    """The set of retired tokens, according to the `ExpiredTokens` among `documents`. It is false without any."""
+
     def __init__(self, documents: Iterable[AdminDocument] = ()) -> None:
         lists = (each for each in documents if isinstance(each, ExpiredTokens))
         self._lists = {(each.by[:PREFIX_BYTES], each.period): each for each in lists}
@@ -28,7 +30,10 @@ class RetiredTokens:
         return self._lists.get((token.issuer, token.period))
 
     def __contains__(self, token: TokenSummary | None) -> bool:
-        if token is None or (listed := self.list_for(token)) is None:
+        if token is None:
+            return False
+        listed = self.list_for(token)
+        if listed is None:
             return False
         return token.deadline < listed.before and token.invite not in listed.in_use
 

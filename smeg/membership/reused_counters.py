@@ -28,6 +28,8 @@ class ReusedCounter(Struct, frozen=True):
 
 
 class ReusedCounterAlarm:
+    """Keeps the last reused counter of each node until its alarm clears. `problem` reports the most recent one."""
+
     def __init__(self) -> None:
         self._latest: dict[NodeKey, ReusedCounter] = {}
         self._seen_at: dict[NodeKey, float] = {}
@@ -46,4 +48,5 @@ class ReusedCounterAlarm:
         for node, reuse in list(self._latest.items()):
             has_duplicate_stopped = node in records and records[node].counter >= reuse.counter + COUNTER_SKIP // 2
             if has_duplicate_stopped or schedule.is_due(self._seen_at[node] + ALARM_SECONDS):
-                del self._latest[node], self._seen_at[node]
+                del self._latest[node]
+                del self._seen_at[node]

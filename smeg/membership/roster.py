@@ -84,7 +84,9 @@ class Roster:
         self.version = 0
         """Grows with every change of `members`, `expired` or a table of absent nodes."""
         self._members_past_expiry: frozenset[NodeKey] = frozenset()
+        """The members that stay although their certificates have expired."""
         self._next_expiry: float = inf
+        """The earliest time at which `expire` has to look for newly expired certificates."""
         self._indexed: Map[NodeKey, CertifiedNode] = Map()
         """Each node as it was certified when it was entered into the three indexes below."""
         self._evicted_or_orphaned: Map[NodeKey, None] = Map()
@@ -159,15 +161,20 @@ class Roster:
         others = self._claimants(_exchange_keys(certified)) - {certified.node}
         if not others or self._chain.node_certificate(certified).proven:
             return False
-        return any(
-            self._chain.node_certificate(other).proven
-            for other in map(self.certified, others)
-            if other is not None and not self.is_removed(other.node) and not self.removals.is_orphaned(other)
-        )
+
+        for node in others:
+            other = self.certified(node)
+            if other is None or self.is_removed(other.node) or self.removals.is_orphaned(other):
+                continue
+            if self._chain.node_certificate(other).proven:
+                return True
+        return False
 
     def _is_over_use_limit(self, invite_hash: bytes | None) -> bool:
         certificate = self._chain.invitation(invite_hash)
-        return certificate is not None and self._invite_uses.get(certificate.document.hash, 0) > certificate.uses
+        if certificate is None:
+            return False
+        return self._invite_uses.get(certificate.document.hash, 0) > certificate.uses
 
     def update(self, nodes: Iterable[NodeKey], wall: int) -> None:
         """Recompute the verdicts of nodes whose documents have changed, and the verdicts that depend on them."""
@@ -180,28 +187,32 @@ class Roster:
     def expire(self, wall: int) -> None:
         """Update the verdicts that depend on the clock, which may also have been set back."""
         self._apply_ends(wall)
-        lapsed = self.expired.difference(self.past_end)
-        valid_again = [node for node in lapsed if self._indexed[node].expires > wall]
+
+        with_expired_certificate = self.expired.difference(self.past_end)
+        valid_again = [node for node in with_expired_certificate if self._indexed[node].expires > wall]
         due: list[NodeKey] = []
         if wall >= self._next_expiry:
             expiries = {key: member.certified.expires for key, member in self.members.items()}
             due = [key for key, expires in expiries.items() if expires <= wall]
-            self._next_expiry = min((expires for expires in expiries.values() if expires > wall), default=inf)
-        past_expiry = self._members_past_expiry | lapsed
+            self._next_expiry = _earliest_after(wall, expiries.values())
+
+        past_expiry = self._members_past_expiry | with_expired_certificate
         if due or (past_expiry and self._presence.is_outdated(wall)):
             # Other members may have seen these nodes in the meantime.
             self._presence.refresh(self._evicted_or_orphaned, wall)
             due += past_expiry
+
         if due or valid_again:
             self.update([*due, *valid_again], wall)
 
     def _apply_ends(self, wall: int) -> None:
+        """Update the nodes whose time limits have ended, or have not ended after all because the clock was set back."""
         due = [node for node, member in self.past_end.items() if not member.limit.has_ended(wall)]
         if wall >= self.next_end:
             nodes = (*self.members.values(), *self.forgotten.values())
             ends = {each.key: each.limit.ends for each in nodes if each.limit.ends is not None}
             due += [node for node, end in ends.items() if end <= wall]
-            self.next_end = min((end for end in ends.values() if end > wall), default=inf)
+            self.next_end = _earliest_after(wall, ends.values())
         if due:
             self.update(due, wall)
 
@@ -238,6 +249,7 @@ class Roster:
         if is_excluded != was_excluded:
             excluded = self._evicted_or_orphaned
             self._evicted_or_orphaned = excluded.set(node, None) if is_excluded else excluded.delete(node)
+
         old_invite = None if was_excluded or before is None else before.joined_with
         new_invite = None if is_excluded or after is None else after.joined_with
         if old_invite == new_invite:
@@ -245,12 +257,14 @@ class Roster:
         return self._count_use(old_invite, -1) | self._count_use(new_invite, 1)
 
     def _count_use(self, invite_hash: bytes | None, delta: int) -> set[NodeKey]:
+        """Add `delta` to an invitation's uses. Returns its users if that crosses the use limit."""
         if invite_hash is None:
             return set()
         was_over_limit = self._is_over_use_limit(invite_hash)
         counts = self._invite_uses
         uses = counts.get(invite_hash, 0) + delta
         self._invite_uses = counts.set(invite_hash, uses) if uses else counts.delete(invite_hash)
+
         if self._is_over_use_limit(invite_hash) == was_over_limit:
             return set()
         return {node for node, certified in self._indexed.items() if certified.invite == invite_hash}
@@ -258,11 +272,14 @@ class Roster:
     def _apply_verdicts(self, nodes: set[NodeKey], wall: int) -> None:
         verdicts = {node: self.verdict(node, wall) for node in nodes}
         self._update_absent(verdicts, wall)
+
         members = self._updated_table(self.members, verdicts, Verdict.MEMBER)
-        quarantined = self._updated_table(self.quarantined, verdicts, Verdict.QUARANTINED)
-        expired = (self.expired - nodes) | {node for node in nodes if verdicts[node] is Verdict.EXPIRED}
         past_expiry = {node for node in nodes if node in members and members[node].certified.expires <= wall}
         self._members_past_expiry = (self._members_past_expiry - nodes) | past_expiry
+
+        quarantined = self._updated_table(self.quarantined, verdicts, Verdict.QUARANTINED)
+        now_expired = {node for node in nodes if verdicts[node] is Verdict.EXPIRED}
+        expired = (self.expired - nodes) | now_expired
         if members is not self.members or quarantined is not self.quarantined or expired != self.expired:
             self.members = members
             self.quarantined = quarantined
@@ -270,22 +287,28 @@ class Roster:
             self.version += 1
 
     def _update_absent(self, verdicts: dict[NodeKey, Verdict], wall: int) -> None:
+        """Update the four tables of nodes that are not members: `forgotten`, `past_end`, `departed` and `orphaned`."""
         before = self.forgotten, self.past_end, self.departed, self.orphaned
         void = {node for node, verdict in verdicts.items() if self._has_void_admission(node, verdict)}
         returning = self._returning(void) if void else {}
+
         for node, verdict in verdicts.items():
             has_ended = verdict is Verdict.EXPIRED and self.limits.of(self._indexed[node]).has_ended(wall)
             self.forgotten = self._with_node(self.forgotten, node, is_listed=verdict is Verdict.FORGOTTEN)
             self.past_end = self._with_node(self.past_end, node, is_listed=has_ended)
-            is_out = verdict in (Verdict.REMOVED, Verdict.EXPIRED) and not has_ended
-            if is_out and (node not in void or node in returning):
+
+            has_departed = verdict in (Verdict.REMOVED, Verdict.EXPIRED) and not has_ended
+            is_void_for_good = node in void and node not in returning
+            if has_departed and not is_void_for_good:
                 self.departed = self.departed.set(node, self._entry(node, self.departed.get(node)))
             elif node in self.departed:
                 self.departed = self.departed.delete(node)
+
             if verdict is Verdict.ORPHANED and node in returning:
                 self.orphaned = self.orphaned.set(node, self._entry_under(returning[node]))
             elif node in self.orphaned:
                 self.orphaned = self.orphaned.delete(node)
+
         after = self.forgotten, self.past_end, self.departed, self.orphaned
         if any(old is not new for old, new in zip(before, after, strict=True)):
             self.version += 1
@@ -302,6 +325,7 @@ class Roster:
         for certified in credentials:
             if certified.node in void and self._could_readmit(certified):
                 usable[certified.node].append(certified)
+
         found = {node: self._indexed[node] for node in void if node in admins}
         for node, memberships in usable.items():
             found[node] = max(memberships, key=lambda each: (each.serial, each.credential))
@@ -329,8 +353,11 @@ class Roster:
 
     def _updated_table(self, table: Members, verdicts: dict[NodeKey, Verdict], wanted: Verdict) -> Members:
         """The table of the nodes with the `wanted` verdict. It is the same object if nothing has changed."""
-        entries = {node: self._track_member(node) if verdicts[node] is wanted else None for node in verdicts}
-        changed = {node: member for node, member in entries.items() if member is not table.get(node)}
+        changed: dict[NodeKey, Member | None] = {}
+        for node, verdict in verdicts.items():
+            entry = self._track_member(node) if verdict is wanted else None  # None removes the node.
+            if entry is not table.get(node):
+                changed[node] = entry
         return table.change(changed) if changed else table
 
     def _track_member(self, node: NodeKey) -> Member:
@@ -350,6 +377,7 @@ class Roster:
         limit = self.limits.of(certified)
         if existing is not None and existing.record is record and existing.limit == limit:
             return existing
+
         if limit is not UNLIMITED:
             certified = replace(certified, grant=limit.narrow(certified.grant))
         address = overlay_address(self._mesh, certified.wireguard, record.collision)
@@ -357,7 +385,9 @@ class Roster:
 
     def departures(self, before: Members, wall: int) -> tuple[tuple[NodeKey, str], ...]:
         """The nodes in `before` that are no longer members, each with the reason: `leave`, `evict`, or its verdict."""
-        old, new = before.ranks, self.members.ranks  # Sorted key lists. They are interned, so equal ones are identical.
+        # These are sorted key lists. They are interned, so equal ones are identical.
+        old = before.ranks
+        new = self.members.ranks
         if old is new or not before:
             return ()
         nodes = (old.keys[index] for index in new.since(old).gone)
@@ -376,13 +406,23 @@ class Roster:
         if certified is None or certified.curve != curve or node in self.members:
             return []
         forget_document = self.removals.forgotten_by(self._replica.records[node])
-        return [*self.removals.documents_about(certified), *([forget_document] if forget_document is not None else [])]
+        proof = self.removals.documents_about(certified)
+        if forget_document is not None:
+            proof.append(forget_document)
+        return proof
 
     def proof_of_absence(self, node: NodeKey, wall: int) -> list[Record]:
         """The records in which other members report that they have not seen an expired node for a year."""
         certified = self.certified(node)
-        return [] if certified is None or node not in self.expired else self._presence.proof(certified, wall)
+        if certified is None or node not in self.expired:
+            return []
+        return self._presence.proof(certified, wall)
+
+
+def _earliest_after(wall: int, times: Iterable[int]) -> float:
+    return min((time for time in times if time > wall), default=inf)
 
 
 def _exchange_keys(certified: CertifiedNode | None) -> frozenset[bytes]:
+    """The public keys with which a node authenticates its tunnels and its gossip connections."""
     return frozenset() if certified is None else frozenset({certified.wireguard, certified.curve})

@@ -31,7 +31,10 @@ PAUSE_PER_CLIENT = 0.001
 def goes_to_peers(changes: StoreChanges, own: NodeKey, sender: NodeKey | None, rings: Rings) -> bool:
     """Whether to forward updates to peers. A client passes only urgent updates from one peer to another, because peers
     gossip with each other. If peers are partitioned, the digests in the client's heartbeats trigger anti-entropy."""
-    return rings.is_peer(own) or sender is None or not rings.is_peer(sender) or changes.are_urgent
+    if rings.is_peer(own):
+        return True
+    is_from_peer = sender is not None and rings.is_peer(sender)
+    return not is_from_peer or changes.are_urgent
 
 
 class Rumours:
@@ -44,6 +47,7 @@ class Rumours:
         self._statements: dict[tuple[NodeKey, type[Record | Remove | Annex], str], bytes] = {}
         """The raw documents to send, by node, type, and label of an annex. So only the newest of each is sent."""
         self._senders: set[NodeKey | None] = set()
+        """The neighbours from which the queued documents came."""
         self._sent_at = -RUMOUR_WINDOW
         self.due_at: float | None = None
         """When to call `send`; None while there is nothing to send."""
@@ -63,19 +67,25 @@ class Rumours:
         for annex in changes.annexes:
             self._statements[annex.node, Annex, annex.label] = annex.raw
         self._senders.add(sender)
-        due_at = max(now, self._sent_at + max(RUMOUR_WINDOW, pause))
+
+        interval = max(RUMOUR_WINDOW, pause)
+        due_at = max(now, self._sent_at + interval)
         self.due_at = due_at if self.due_at is None else min(self.due_at, due_at)
 
     def send(self, neighbours: Sequence[NodeKey], now: float) -> list[Message]:
         """Drain the queue into messages. A neighbour from which all queued documents came is skipped."""
         to = tuple(key for key in neighbours if self._senders != {key})
         payloads = chunks(PayloadKind.DOCUMENTS, [*self._certificates, *self._statements.values()])
+
         self._certificates.clear()
         self._statements.clear()
         self._senders.clear()
         self._sent_at = now
         self.due_at = None
-        return [m.Spread(self._store.mesh, m.Channel.MEMBERSHIP, to, payload) for payload in payloads] if to else []
+
+        if not to:
+            return []
+        return [m.Spread(self._store.mesh, m.Channel.MEMBERSHIP, to, payload) for payload in payloads]
 
 
 class ClientRumours(Rumours):
@@ -88,6 +98,7 @@ class ClientRumours(Rumours):
         self.lagging_digest: bytes | None = None
         """While a batch is queued: the digest of a client that has all earlier ones, and so needs no anti-entropy."""
         self._rings_before: Rings | None = None
+        """While a batch is queued: the hash rings, which assign clients to peers, from before its first change."""
 
     def note_rings(self, rings: Rings) -> None:
         """Call this before `add`, with the rings from before that change."""
@@ -98,13 +109,21 @@ class ClientRumours(Rumours):
         """A batch that reassigns clients also goes to the former ones, which have no other way to learn of it soon."""
         clients = rings.clients_of(own, offline)
         before = self._rings_before
-        if before is not None and (reassigned := rings.reassigned_since(before)):
-            return sorted(reassigned.intersection(before.clients_of(own, offline)).union(clients))
-        return clients
+        if before is None:
+            return clients
+        reassigned = rings.reassigned_since(before)
+        if not reassigned:
+            return clients
+
+        former_clients = reassigned.intersection(before.clients_of(own, offline))
+        return sorted(former_clients.union(clients))
 
     def add(self, changes: StoreChanges, sender: NodeKey | None, now: float, pause: float = 0.0) -> None:
-        # If the last batch had no receivers, `pause` does not apply: a first client should not have to wait.
-        pause = max(pause, PAUSE_PER_CLIENT * self._last_client_count) if self._last_client_count else 0.0
+        if self._last_client_count:
+            pause = max(pause, PAUSE_PER_CLIENT * self._last_client_count)
+        else:
+            # The last batch had no receivers, and a first client should not have to wait.
+            pause = 0.0
         super().add(changes, sender, now, pause)
         if pause > RUMOUR_WINDOW:
             self.lagging_digest = self._sent_digest

@@ -46,12 +46,18 @@ class SettingTimers:
         if documents is not self._documents:
             self._track_changes(documents, wall, schedule.now)
         self._expire_trials(wall - offset.upper_bound, schedule)
+
         latest_plausible = wall - offset.estimate + TOLERATED_SKEW_SECONDS
-        # A timestamp is judged as of its arrival, so that a wrong one does not become plausible as time passes.
-        limits = {key: latest_plausible - (schedule.now - each.arrived) for key, each in self._changes.items()}
+        in_future: set[NamedChange] = set()
+        for key, times in self._changes.items():
+            # A timestamp is judged as of its arrival, so that a wrong one does not become plausible as time passes.
+            age = schedule.now - times.arrived
+            if times.signed_at > latest_plausible - age:
+                in_future.add(key)
+
         return SettingsClock(
             expired_trials=frozenset(key for key, each in self._changes.items() if each.has_timed_out),
-            in_future=frozenset(key for key, each in self._changes.items() if each.signed_at > limits[key]),
+            in_future=frozenset(in_future),
             is_checked=offset.is_checked and len(self._changes) > 1,  # A single change has no competitor to rank.
             ahead=offset.estimate,
         )
@@ -65,14 +71,17 @@ class SettingTimers:
                 each.has_timed_out = schedule.is_due(min(by_clock, by_duration))
 
     def _track_changes(self, documents: Mapping[NodeKey, AdminDocument], wall: int, now: float) -> None:
+        """Rebuild `_changes` from the documents. A change that was already known keeps its times."""
         is_from_disk = self._documents is None
         known = self._changes
         self._documents = documents
         self._changes = {}
+
         for name in LATEST_WINS_SETTINGS:
-            for id_, version in merged_state_of(name, documents.values()).changes.items():
-                at = version.change.at
+            for change_id, version in merged_state_of(name, documents.values()).changes.items():
+                signed_at = version.change.at
                 deadline = summary(version.setting).until or None  # `until` is 0 without a trial.
                 # A stored trial dated in the future counts as over. It would otherwise begin anew at each restart.
-                has_timed_out = is_from_disk and deadline is not None and at > wall
-                self._changes[name, id_] = known.get((name, id_)) or _ChangeTimes(at, deadline, now, has_timed_out)
+                has_timed_out = is_from_disk and deadline is not None and signed_at > wall
+                key = name, change_id
+                self._changes[key] = known.get(key) or _ChangeTimes(signed_at, deadline, now, has_timed_out)

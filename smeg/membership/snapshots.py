@@ -13,6 +13,7 @@ from math import isfinite
 from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.keys import NodeKey
+from smeg.documents.records import Member
 from smeg.membership.clocks import Clocks
 from smeg.membership.document_store import DocumentStore
 from smeg.membership.range_digest import EMPTY
@@ -68,6 +69,7 @@ class SnapshotPublisher:
         self._last = m.FactsChanged(self._mesh, MeshFacts.without_documents(self._mesh), no_authority, no_members)
 
     def announce(self, schedule: Schedule) -> list[Message]:
+        """The changed snapshots, the digest of the replica, and then the replies that have waited for them."""
         out = self._announce_facts(schedule)
         digest = self.lagging_digest or self._store.replica.digest.of()
         if digest != EMPTY:
@@ -84,6 +86,7 @@ class SnapshotPublisher:
         settings = self._poll_settings(schedule)
         authority = self._authority(settings)
         members_message = self._poll_members()
+
         are_members_new = members_message is not last.members
         out: list[Message] = [members_message] if are_members_new else []
         are_documents_new = authority is not last.authority or annexes is not last.facts.annexes
@@ -93,6 +96,7 @@ class SnapshotPublisher:
             gone = members_message.gone if are_members_new else ()
             self._last = m.FactsChanged(self._mesh, facts, authority, members_message, gone)
             out.append(self._last)
+
         begin, end = self._last.facts.validity  # The Unix times between which the facts hold.
         if isfinite(begin) or isfinite(end):
             schedule.wake_at(schedule.now + min(CLOCK_CHECK_SECONDS, end - wall))
@@ -103,16 +107,20 @@ class SnapshotPublisher:
         documents = self._store.replica.admin_documents
         last = self._last.facts.settings
         timer_state = self._setting_timers.poll(documents, len(self.members), schedule)
-        is_same = documents is last.documents and (timer_state, self._recovery.loss) == (last.clock, last.loss)
-        return last if is_same else SettingsInForce(self._mesh, documents, timer_state, self._recovery.loss)
+        loss = self._recovery.loss
+        if documents is last.documents and timer_state == last.clock and loss == last.loss:
+            return last
+        return SettingsInForce(self._mesh, documents, timer_state, loss)
 
     def _authority(self, settings: SettingsInForce) -> m.AuthorityChanged:
         chain = self._store.chain
         tallies = self._store.gc.tallies
         last = self._last.authority
-        is_same = chain.credentials is last.credentials and tallies == last.tallies
-        if is_same and settings is self._last.facts.settings and not self.have_admin_documents_changed():
+        are_token_uses_same = chain.credentials is last.credentials and tallies == last.tallies
+        are_settings_same = settings is self._last.facts.settings
+        if are_token_uses_same and are_settings_same and not self.have_admin_documents_changed():
             return last
+
         admins = self._store.roster.admins.current()
         records = self._store.replica.records
         void_invites = self._store.roster.admins.void_invites()
@@ -128,12 +136,16 @@ class SnapshotPublisher:
         """The members that are safe to announce. Nodes whose evictions or limits were lost are left out. While a
         state transfer may still bring evictions, only this node and the senders are added to the announced ones."""
         members = self._recovery.without_evicted(self._store.roster.members)
-        announced = self.members
         members = self._recovery.without_lost_limits(members, self._own)
         if not self._transfer.may_lack_removals:
             return members
-        certain = {key: members.get(key) for key in (self._own, *self._transfer.senders())}
-        changed = {key: member for key, member in certain.items() if member and key not in announced}
+
+        announced = self.members
+        changed: dict[NodeKey, Member] = {}
+        for key in (self._own, *self._transfer.senders()):
+            member = members.get(key)
+            if member is not None and key not in announced:
+                changed[key] = member
         return announced.change(changed) if changed else announced
 
     def _poll_members(self) -> m.MembersChanged:
@@ -146,15 +158,22 @@ class SnapshotPublisher:
         if inputs == self._inputs_of_last_members:
             return self._last.members
         self._inputs_of_last_members = inputs
+
         members = self.certain_members()
         members.prepare()  # Builds the hash rings once, before other threads share the table.
         newly_hidden = self._shown.update(members, self.hidden)
+
+        own_verdict = Verdict.ENDED if self.is_collected else roster.verdict(self._own, self._wall())
+        gone: tuple[tuple[NodeKey, str], ...] = ()
+        if not transfer.may_lack_removals:
+            gone = (*newly_hidden, *roster.departures(self.members, self._wall()))
+
         snapshot = m.MembersChanged(
             self._mesh,
             self._shown.members,
             roster.quarantined,
-            own_verdict=(Verdict.ENDED if self.is_collected else roster.verdict(self._own, self._wall())).value,
-            gone=() if transfer.may_lack_removals else (*newly_hidden, *roster.departures(self.members, self._wall())),
+            own_verdict=own_verdict.value,
+            gone=gone,
             expired=roster.expired,
             forgotten=roster.forgotten,
             past_end=roster.past_end,

@@ -61,7 +61,8 @@ class PartHeader(Struct, frozen=True):
 
 def read_part(items: list[bytes]) -> PartHeader:
     """Raises `RemoteError`."""
-    return PartHeader(*_HEADER.unpack(*expect(items[:1], _HEADER.size)))
+    (header,) = expect(items[:1], _HEADER.size)
+    return PartHeader(*_HEADER.unpack(header))
 
 
 def read_taken_numbers(items: list[bytes]) -> frozenset[int]:
@@ -73,6 +74,8 @@ def read_taken_numbers(items: list[bytes]) -> frozenset[int]:
 
 
 class _Transfer(Struct):
+    """What has arrived from one sender."""
+
     digest: bytes | None
     """Of the sender's replica. None if the sender does not number its parts."""
     received_indexes: set[int] = field(default_factory=set)
@@ -97,17 +100,25 @@ class StateTransfer:
     # Sending.
 
     def payloads_for(self, requester: Member) -> list[bytes]:
+        """The full state, with numbered parts if the requester's release reads them."""
         store = self._store
         first = self._own, requester.key
         member_payloads, others = store.repair.full_state(first, store.roster.members, reserved=_HEADER_ITEM_BYTES)
         payloads = [*member_payloads, *others]
         if requester.record.protocol < Since.STATE_PARTS or len(payloads) > _MAX_PARTS:
             return payloads
+
         member_parts = 0 if self.may_lack_removals else len(member_payloads)
         total = 0 if self.initial_sync.is_awaited else len(payloads)
         digest = store.replica.digest.of()
-        parts = [PartHeader(digest, at, member_parts, total).with_documents(each) for at, each in enumerate(payloads)]
-        return [*self.host_numbers_payloads(requester), *parts] if len(parts) > 1 else parts
+        parts: list[bytes] = []
+        for index, payload in enumerate(payloads):
+            header = PartHeader(digest, index, member_parts, total)
+            parts.append(header.with_documents(payload))
+
+        if len(parts) > 1:
+            return [*self.host_numbers_payloads(requester), *parts]
+        return parts
 
     def host_numbers_payloads(self, requester: Member) -> list[bytes]:
         """List the taken host numbers, so that the requester can choose its own before the annexes arrive. A requester
@@ -117,7 +128,10 @@ class StateTransfer:
         published = ipv4.published_numbers(self._store.replica.annexes)
         if requester.key in published or len(published) > _MAX_HOST_NUMBERS:
             return []
-        return [pack(PayloadKind.TAKEN_HOST_NUMBERS, [struct.pack(f">{len(published)}H", *sorted(published.values()))])]
+
+        numbers = sorted(published.values())
+        packed = struct.pack(f">{len(numbers)}H", *numbers)
+        return [pack(PayloadKind.TAKEN_HOST_NUMBERS, [packed])]
 
     # Receiving: UNDER_WAY ⇄ INTERRUPTED → OVERDUE, and from each to COMPLETE. Only the first two are `is_awaited`.
 
@@ -159,7 +173,8 @@ class StateTransfer:
             return
         transfer = self._open_transfer(sender, part, now)
         transfer.received_indexes.add(part.index)
-        transfer.out_of_order += waiting[: _MAX_OUT_OF_ORDER - len(transfer.out_of_order)]
+        room = _MAX_OUT_OF_ORDER - len(transfer.out_of_order)
+        transfer.out_of_order += waiting[:room]
         if len(transfer.received_indexes) == part.total:
             self.mark_complete()
 
@@ -188,6 +203,7 @@ class StateTransfer:
     def _open_transfer(self, sender: bytes, part: PartHeader | None, now: float) -> _Transfer:
         self.may_lack_removals |= self.may_contain_former_members(part)
         self._note_progress(now)
+
         digest = part.digest if part is not None else None
         if sender not in self._transfers or self._transfers[sender].digest != digest:
             self._transfers[sender] = _Transfer(digest)
