@@ -24,21 +24,32 @@ def with_absent_hosts(present: Sequence[Entity], inventory: Inventory, text: str
     found = [*expired_hosts(inventory), *present]
     names = read(text).rules.lines
     absent = [each for each in inventory.machines if each.state not in (State.PRESENT, State.EXPIRED, State.REMOVED)]
+
     for rank in sorted({each.state.rank for each in absent}):
         hosts = [_entity(inventory, each) for each in absent if each.state.rank == rank]
         taken = host_name_resolver(found)
         resolver = host_name_resolver(hosts)
         unknown = [name for name in names if not taken.meanings(name)]
-        named = {host.id for name in unknown for host in resolver.meanings(name) if host}
-        named.update(each for name in unknown for each in current.names.get(name, ()))  # It may have been renamed.
-        owners = set(filter(None, (owner_of(each.tags) for each in found)))
-        owner_names = {each.name for each in owners}
+        named: set[str] = set()
+        for name in unknown:
+            named.update(host.id for host in resolver.meanings(name) if host)
+            named.update(current.names.get(name, ()))  # It may have been renamed.
+
+        # The current rules stay bound to a person while all of her machines are absent.
+        known_owners = set(filter(None, (owner_of(each.tags) for each in found)))
+        known_owner_names = {each.name for each in known_owners}
         for host in hosts:
-            # The current rules stay bound to a person while all of her machines are absent.
-            if (owner := owner_of(host.tags)) and owner not in owners and (user := USER + owner.name) in names:
-                is_meant = owner.name not in owner_names or owner.id in current.names.get(user, ())
-                named |= {host.id} if is_meant else set()
-        found = [*(host for host in hosts if host.id in named), *found]
+            owner = owner_of(host.tags)
+            if not owner or owner in known_owners:
+                continue
+            user = USER + owner.name
+            is_name_free = owner.name not in known_owner_names
+            is_already_bound = owner.id in current.names.get(user, ())
+            if user in names and (is_name_free or is_already_bound):
+                named.add(host.id)
+
+        named_hosts = [host for host in hosts if host.id in named]
+        found = [*named_hosts, *found]
     return found
 
 

@@ -27,12 +27,15 @@ def with_rule(text: str, source: str, destination: str, ports: Sequence[str]) ->
     parsed_entry = read(f"{_HEADER}- {entry}")
     if parsed_entry.mistakes:
         raise LocalError("bad-argument", "; ".join(message for _, message in parsed_entry.mistakes))
-    text += "\n" if text and not text.endswith("\n") else ""
-    if (changed := _insert_entry(text, entry)) is not None:
+
+    if text and not text.endswith("\n"):
+        text += "\n"
+    changed = _insert_entry(text, entry)
+    if changed is not None:
         # YAML has more layouts than `_insert_entry` knows, so the result is read again.
         expected = (*read(text).rules.allow, *parsed_entry.rules.allow)
         found = read(changed).rules.allow
-        if list(map(_without_position, found)) == list(map(_without_position, expected)):
+        if _are_same_rules(found, expected):
             return changed, found[-1].line
     hint = f"add `- {entry}` under `allow:` yourself"
     raise LocalError("bad-rules", "cannot insert a rule: the text has errors or an unusual layout", hint)
@@ -49,15 +52,20 @@ def with_sources(text: str, renames: Mapping[int, Mapping[str, Sequence[str]]]) 
         changed = text
         for start, end, new in sorted(edits, reverse=True):
             changed = changed[:start] + new + changed[end:]
+
         # An alias may share a changed name with another place, so the result is read again.
         before = parsed.rules
         after = read(changed)
         expected = [_renamed(rule, renames.get(index, {})) for index, rule in enumerate(before.allow)]
-        has_expected_rules = list(map(_without_position, after.rules.allow)) == list(map(_without_position, expected))
+        has_expected_rules = _are_same_rules(after.rules.allow, expected)
         if has_expected_rules and after.rules.groups == before.groups and not after.mistakes:
             return changed
     hint = "change it yourself with `smeg-cli rules edit`"
     raise LocalError("bad-rules", "cannot change a rule's `from`: the text has errors or an unusual layout", hint)
+
+
+def _are_same_rules(found: Iterable[Rule], expected: Iterable[Rule]) -> bool:
+    return list(map(_without_position, found)) == list(map(_without_position, expected))
 
 
 def _renamed(rule: Rule, names: Mapping[str, Sequence[str]]) -> Rule:
@@ -79,7 +87,9 @@ def _source_edits(rule: Node, names: Mapping[str, Sequence[str]]) -> Iterator[tu
         separator = ", " if is_flow else "\n" + " " * first_key.column
         yield first_key.index, first_key.index, f"from: {_scalar_or_list(names[ALL])}{separator}"
         return
-    for node in sources.value if isinstance(sources, SequenceNode) else [sources]:
+
+    nodes = sources.value if isinstance(sources, SequenceNode) else [sources]
+    for node in nodes:
         new_names = names.get(canonical_name(node.value))
         if new_names is None:
             continue
@@ -119,6 +129,7 @@ def _insert_entry(text: str, entry: str) -> str | None:
     key, rules = next((pair for pair in pairs if pair[0].value == "allow"), (None, None))
     if key is None or rules is None:
         return f"{text}{_HEADER}  - {entry}\n"
+
     start = rules.start_mark.index
     end = rules.end_mark.index
     if isinstance(rules, SequenceNode) and not rules.flow_style:  # A block list, with `- entry` lines.
@@ -128,10 +139,12 @@ def _insert_entry(text: str, entry: str) -> str | None:
         last = rules.value[-1]
         gap = " " if last.start_mark.line == key.start_mark.line else "\n" + " " * last.start_mark.column
         return f"{text[: last.end_mark.index]},{gap}{entry}{text[last.end_mark.index :]}"
+
     is_empty_list = isinstance(rules, SequenceNode)
     if is_empty_list and not re.fullmatch(r"allow: *\[ *\]", text[key.start_mark.index : end]):
         # The brackets may hold a comment or a line break, so they stay, and the entry follows the opening one.
         return f"{text[: start + 1]}{entry}{text[start + 1 :]}"
+
     before = text[:start].rstrip(" ")
     after = text[end:]
     if isinstance(root, MappingNode) and root.flow_style:  # `{allow: []}` cannot hold a block list.

@@ -98,11 +98,11 @@ INTERNET_ENTITY = Entity(Kind.INTERNET, "internet", "internet")
 
 def host_name_resolver(entities: Iterable[Entity], absent: Iterable[str] = ()) -> NameResolver[Entity | None]:
     """Indexes the members and devices by name and id. `absent` are ids of other nodes, which resolve to None."""
-    hosts: list[Candidate[Entity | None]] = [
-        Candidate(each, each.id if each.kind is Kind.MEMBER else "", (each.name, each.alias))
-        for each in entities
-        if each.kind in (Kind.MEMBER, Kind.DEVICE)
-    ]
+    hosts: list[Candidate[Entity | None]] = []
+    for entity in entities:
+        if entity.kind in (Kind.MEMBER, Kind.DEVICE):
+            id_ = entity.id if entity.kind is Kind.MEMBER else ""
+            hosts.append(Candidate(entity, id_, (entity.name, entity.alias)))
     others = {each[:ID_LENGTH] for each in absent} - {host.id for host in hosts}
     return NameResolver((*hosts, *(Candidate(None, each, rank=1) for each in others)), MIN_ID_PREFIX)
 
@@ -128,7 +128,8 @@ class KnownEntities:
         """The devices, the subnets and the internet."""
 
     def update(self, facts: MeshFacts) -> None:
-        before, self._facts = self._facts, facts
+        before = self._facts
+        self._facts = facts
         members = facts.members
         annexes = facts.annexes
         host_numbers = facts.numbers.kept
@@ -137,9 +138,11 @@ class KnownEntities:
         changed = members.changed_since(before.members).union(with_new_ipv4, members.rekeyed)
         if (facts.network, facts.settings.tag_documents) != (before.network, before.settings.tag_documents):
             changed.update(members.table)
+
         mesh_networks = overlay_prefix(facts.mesh), facts.network
         entities = {key: _member(facts, key, mesh_networks) if key in members else None for key in changed}
         self.of_members = self.of_members.change(entities)
+
         advertisers = {key: annexes[key] for key in authors(annexes, is_for_routes) if key in members}
         exit_nodes = frozenset(key for key, own in advertisers.items() if DEFAULT_ROUTE in advertised(own))
         self.others = (*_devices(facts), *_networks(facts, advertisers), replace(INTERNET_ENTITY, via=exit_nodes))
@@ -176,9 +179,13 @@ def _devices(facts: MeshFacts) -> Iterable[Entity]:
         primary = device.primary_peer or peer
         # `export --static` publishes no `details`, such as an IPv4 address. The peer derives one from the key.
         is_masqueraded = device.details is None
-        if is_masqueraded and (hashed := ipv4.exported_device_address(mesh, device.wireguard)) not in taken:
-            # As in its AllowedIPs, each peer gives an address only to the first device that hashes to it.
-            ipv4_address = hashed if owners.setdefault((peer, hashed), address) == address else None
+        if is_masqueraded:
+            hashed = ipv4.exported_device_address(mesh, device.wireguard)
+            if hashed not in taken:
+                # As in its AllowedIPs, each peer gives an address only to the first device that hashes to it.
+                first_owner = owners.setdefault((peer, hashed), address)
+                ipv4_address = hashed if first_owner == address else None
+
         ipv4_networks = () if ipv4_address is None else (IPv4Network(int(ipv4_address)),)
         yield Entity(
             Kind.DEVICE,
@@ -205,18 +212,22 @@ def _networks(facts: MeshFacts, advertisers: Annexes) -> Iterable[Entity]:
             mapped_prefix = facts.ranges.get(share)
             networks: tuple[Network, ...] = (share.network, mapped_prefix) if mapped_prefix else (share.network,)
             routers.setdefault((share.site, networks), set()).add(node)
+
     # The rules of a service address hold whether or not a provider offers it now.
     services = {(each.name, each.network): each for each in facts.settings.service_addresses.values()}
     for service in services.values():
         providers = (key for key in service.providers if key in facts.members)
         routers.setdefault((service.name, (service.network, service.network)), set()).update(providers)
+
     for node, annexes in advertisers.items():
         for network in originated_networks(node, annexes):
             routers.setdefault(("", (network,)), set()).add(node)
+
     for (site, networks), nodes in sorted(routers.items(), key=str):  # IPv4 and IPv6 networks cannot be compared.
-        name = str(networks[0])
+        prefix = networks[0]
+        name = str(prefix)
         entity = Entity(Kind.NETWORK, id=name, name=name, networks=networks, via=frozenset(nodes), site=site)
-        if isinstance(prefix := networks[0], IPv4Network):
+        if isinstance(prefix, IPv4Network):
             is_shadowed = first_site.get(prefix, site) != site
             entity = replace(entity, both_ways=(site, prefix) in both_ways, is_shadowed=is_shadowed)
             entity = replace(entity, is_service=(site, prefix) in services)

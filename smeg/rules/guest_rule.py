@@ -86,6 +86,7 @@ def draft_guest_rule(text: str, names: Sequence[str], tags: Iterable[str], reach
     `names` are the ways in which rules can name her, and new lines use the first. `tags` are those of her machine."""
     rules = read(text).rules
     matching = {*names, *(f"tag:{tag}" for tag in tags)}
+
     wide: dict[int, Rule] = {}
     further = []
     for index, rule in enumerate(rules.allow):
@@ -98,6 +99,7 @@ def draft_guest_rule(text: str, names: Sequence[str], tags: Iterable[str], reach
             wide[index] = rule
         if matching.intersection(sources) or (is_for_all and index not in wide):
             further.append(rule)
+
     changed = _narrowed(text, rules, wide) if wide else text
     for each in reach:
         if not _is_granted(read(changed).rules, names, each):
@@ -121,6 +123,7 @@ def _leaves(rules: Rules, names: Iterable[str]) -> list[str]:
 
 
 def _is_asked(rules: Rules, reach: Sequence[Reach], destination: str, services: Services) -> bool:
+    """Whether `reach` includes all of these services at the destination."""
     asked = (each for each in reach if destination in _leaves(rules, [each.destination]))
     return not without(services, union(service for each in asked for service in each.services))
 
@@ -128,7 +131,8 @@ def _is_asked(rules: Rules, reach: Sequence[Reach], destination: str, services: 
 def _is_granted(rules: Rules, names: Collection[str], reach: Reach) -> bool:
     """Whether lines of her own allow this. Her access must not depend on a line for `all` or for a tag."""
     own = (rule for rule in rules.allow if any(source in names for source in rule.sources))
-    granted = union(service for rule in own if reach.destination in rule.destinations for service in rule.services)
+    to_destination = (rule for rule in own if reach.destination in rule.destinations)
+    granted = union(service for rule in to_destination for service in rule.services)
     return not without(reach.services, granted)
 
 
@@ -136,6 +140,7 @@ def _narrowed(text: str, rules: Rules, wide: dict[int, Rule]) -> str:
     if NON_GUESTS in rules.groups:
         message = f"the rules have a group called {NON_GUESTS}, which hides the built-in name"
         raise LocalError("bad-rules", message, "rename the group with `smeg-cli rules edit`")
+
     renames: dict[int, dict[str, list[str]]] = {}
     for index, rule in wide.items():
         renames[index] = {}

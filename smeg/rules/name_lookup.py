@@ -44,13 +44,18 @@ class NameLookup:
         self._rules = rules
         self._hosts = [entity for entity in entities if entity.kind in (Kind.MEMBER, Kind.DEVICE)]
         self._sites = {entity.site for entity in entities}
+
         # The current rules may name a node by its id, or by a prefix of it.
-        named_by_id = [node for name, ids in current.items() for node in ids if node.startswith(name[:ID_LENGTH])]
+        named_by_id = []
+        for name, ids in current.items():
+            named_by_id += [node for node in ids if node.startswith(name[:ID_LENGTH])]
         # The id of an absent node resolves to None, so that no member can take it as its name and get its access.
         self._resolver = host_name_resolver(self._hosts, absent=(*former, *named_by_id))
+
         for group in rules.groups.keys() & self._resolver.names():
             message = f"groups.{group}: is also the name of a member; in these rules it means the group"
             self.warnings.append((rules.group_lines[group], message))
+
         for name, line in rules.lines.items():
             if name in rules.groups or name in (ALL, INTERNET) or as_network(name) is not None:
                 continue
@@ -71,8 +76,12 @@ class NameLookup:
     def _look_up_mesh(self, name: str, line: int, meshes: Mapping[str, str], current_ids: Sequence[str]) -> None:
         """Resolve `mesh:NAME`. A mesh that this node is not in keeps the prefix that another admin has signed."""
         wanted = name.removeprefix("mesh:")
-        found = [wanted] if wanted in meshes else [mesh for mesh, its_name in meshes.items() if wanted == its_name]
-        self.ids[name] = tuple([str(overlay_prefix(mesh)) for mesh in found] or current_ids)
+        if wanted in meshes:
+            found = [wanted]
+        else:
+            found = [mesh for mesh, its_name in meshes.items() if wanted == its_name]
+        prefixes = [str(overlay_prefix(mesh)) for mesh in found]
+        self.ids[name] = tuple(prefixes or current_ids)
         if not self.ids[name]:
             message = f"{name}: this node is in no such mesh; expected one that `smeg-cli list-meshes` shows"
             self.mistakes.append((line, message))
@@ -81,7 +90,8 @@ class NameLookup:
         found = [host for host in self._resolver.meanings(name) if host is not None]
         if len(found) > 1:
             candidates = " or ".join(map(_unique_name, found))
-            if len(signed := [entity for entity in found if entity.id in current_ids]) == 1:
+            signed = [entity for entity in found if entity.id in current_ids]
+            if len(signed) == 1:
                 found = signed
                 message = f"{name}: could be {candidates}; it stays {_unique_name(signed[0])}, as in the current rules"
                 self.warnings.append((line, message))
@@ -103,8 +113,10 @@ class NameLookup:
         close: list[str] = []
         if len(self.mistakes) < MAX_GUESSES:
             close += [f"tag:{name}" for host in self._hosts if name in host.tags]
-            close += [f"site:{name}"] if name in self._sites else []
-            close += [ALL] if name in ("any", "everyone", "everybody") else []
+            if name in self._sites:
+                close.append(f"site:{name}")
+            if name in ("any", "everyone", "everybody"):
+                close.append(ALL)
             close += get_close_matches(name, set(self._resolver.names()) - {name}, 1)
             close += [f"the group {each}" for each in get_close_matches(name, self._rules.groups, 1)]
             close += get_close_matches(name, [INTERNET, NON_GUESTS], 1, cutoff=0.9)

@@ -25,20 +25,31 @@ from smeg.rules.network_index import NetworkIndex
 
 
 class Ownership:
-    """If two sites have the same subnet, the routers of each site see their own, and all others follow the mesh's
-    routes. So `seen_from` names the members at which a packet is judged. The default is a member at no such site."""
+    """Looks up which addresses belong to which entity.
+
+    If two sites have the same subnet, the routers of each site see their own, and all others follow the mesh's
+    routes. So `seen_from` names the members at which a packet is judged. The default is a member at no such site.
+    """
 
     def __init__(self, entities: Sequence[Entity]) -> None:
         self._entities = entities
 
     def addresses(self, entity: Entity, seen_from: Collection[NodeKey]) -> list[Network]:
         """The networks of an entity, without the addresses that belong to others."""
-        return [rest for each in entity.networks for rest in without_holes(each, self._holes(entity, each, seen_from))]
+        owned: list[Network] = []
+        for network in entity.networks:
+            owned += without_holes(network, self._holes(entity, network, seen_from))
+        return owned
 
     def owns(self, entity: Entity, network: Network, seen_from: Collection[NodeKey] = ()) -> bool:
         """Whether `network` is within a network of the entity, and not wholly owned by another entity."""
-        own = (each for each in entity.networks if contains(each, network))
-        return any(not any(contains(hole, network) for hole in self._holes(entity, each, seen_from)) for each in own)
+        for candidate in entity.networks:
+            if not contains(candidate, network):
+                continue
+            holes = self._holes(entity, candidate, seen_from)
+            if not any(contains(hole, network) for hole in holes):
+                return True
+        return False
 
     def _holes(self, entity: Entity, network: Network, seen_from: Collection[NodeKey]) -> Iterator[Network]:
         """The networks to subtract from this network of `entity`. If it is shadowed, that is the network itself."""
@@ -48,6 +59,7 @@ class Ownership:
         is_remote = entity.via.isdisjoint(seen_from)
         if is_real_prefix and entity.is_shadowed and is_remote:
             yield network
+
         supernets = self._subnets.around(network)
         # A part of a subnet owns only addresses that the whole subnet owns.
         location = entity.site, entity.via
@@ -60,7 +72,8 @@ class Ownership:
             elif prefix == whole_subnet and is_real_prefix:
                 # Among equal prefixes, a mapped one beats a real one, and a local subnet beats a remote one.
                 is_rival_local = not rival.via.isdisjoint(seen_from)
-                if prefix != rival.real_prefix or (is_remote and is_rival_local):
+                is_rival_mapped = prefix != rival.real_prefix
+                if is_rival_mapped or (is_remote and is_rival_local):
                     yield prefix
 
     @cached_property
@@ -79,10 +92,12 @@ def with_named_networks(entities: Iterable[Entity], named: Mapping[Network, str]
     result = list(entities)
     subnets = [entity for entity in result if entity.kind is Kind.NETWORK]
     other_networks = {network for entity in result if entity.kind is not Kind.NETWORK for network in entity.networks}
+
     # The index `i` lets the results of a lookup be sorted into the order of `subnets`.
     by_any_prefix = NetworkIndex((each, (i, each)) for i, subnet in enumerate(subnets) for each in subnet.networks)
     by_real_prefix = NetworkIndex((subnet.real_prefix, subnet) for subnet in subnets)
     reserved = _reserved_networks(result)
+
     parts: dict[tuple[str, tuple[Network, ...]], Entity] = {}
     for network, name in named.items():
         if network in other_networks:
@@ -93,8 +108,10 @@ def with_named_networks(entities: Iterable[Entity], named: Mapping[Network, str]
             parts.setdefault((part.site, part.networks), part)
         if not found and not by_real_prefix.inside(network):
             result.append(Entity(Kind.OUTSIDE, id=str(network), name=name, networks=(network,)))
+
     existing = {(subnet.site, subnet.networks) for subnet in subnets}
-    return (*result, *(part for key, part in parts.items() if key not in existing))
+    new_parts = [part for key, part in parts.items() if key not in existing]
+    return (*result, *new_parts)
 
 
 def _parts(
@@ -112,11 +129,13 @@ def _parts(
         is_mapped_address = any(prefix != other.real_prefix for other, prefix in narrower)
         is_fallback = bool(narrower) and not subnet.mapped_prefixes
         has_same_router = any(other.via & subnet.via for other, _ in narrower)  # Then both fail together.
-        if not (is_mesh_address or is_mapped_address or (is_fallback and has_same_router)):
-            networks = _prefixes_of_part(subnet, network)
-            text = str(networks[0])
-            both_ways = subnet.both_ways and not is_fallback
-            yield replace(subnet, id=text, name=text, networks=networks, is_part=True, both_ways=both_ways)
+        if is_mesh_address or is_mapped_address or (is_fallback and has_same_router):
+            continue
+
+        networks = _prefixes_of_part(subnet, network)
+        text = str(networks[0])
+        both_ways = subnet.both_ways and not is_fallback
+        yield replace(subnet, id=text, name=text, networks=networks, is_part=True, both_ways=both_ways)
 
 
 def _prefixes_of_part(entity: Entity, part: Network) -> tuple[Network, ...]:

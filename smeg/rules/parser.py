@@ -101,10 +101,12 @@ class RulesParser(YamlReader):
         entries = self._mapping(root, "file", ("groups", "allow", "tests"))
         if "allow" not in entries:
             self.add_mistake(1, "allow", "is missing", "a list of rules; `allow: []` blocks everything")
+
         groups = dict(self._groups(entries))
         allow = tuple(filter(None, map(self._rule, self._list(entries, "allow"))))
         tests = tuple(filter(None, map(self._test, self._list(entries, "tests"))))
         self._check_depth(groups, self._break_cycles(groups))
+
         found = (VERSION.fullmatch(line) for line in LINE_BREAK.split(self._text))
         version = next((int(each[1]) for each in found if each is not None), None)
         return Rules(allow, groups, tests, version, self._lines, self._group_lines)
@@ -139,6 +141,7 @@ class RulesParser(YamlReader):
         if not entries:
             expected = "from, to or ports; `from: all` allows everything"
             self.add_mistake(line, "allow", "has a rule without a field", expected)
+
         lines = {key: key_line for key, (key_line, _) in entries.items()}
         values = {key: value for key, (_, value) in entries.items()}
         sources = self._names(values["from"], "from") if "from" in values else (ALL,)
@@ -150,17 +153,21 @@ class RulesParser(YamlReader):
             mistake = "is internet, which cannot connect to a mesh"
             self.add_mistake(lines["from"], "from", mistake, "members, groups or networks")
         services = union(self._services(values["ports"])) if "ports" in values else EVERYTHING
-        is_valid = len(self.mistakes) == earlier_mistakes
-        return Rule(line, max(line, _last_line(node)), sources, destinations, services) if is_valid else None
+
+        if len(self.mistakes) != earlier_mistakes:
+            return None
+        return Rule(line, max(line, _last_line(node)), sources, destinations, services)
 
     def _test(self, node: Node) -> Test | None:
         entries = self._mapping(node, "tests", _TEST_KEYS)
         line = line_of(node)
         example = "{from: ada, to: web-1, port: 22, reach: yes}"
+        missing = [name for name in ("from", "to", "reach") if name not in entries]
         if isinstance(node, MappingNode) and not node.value:
             self.signing_errors.append((line, f"tests: has an empty test; expected {example}"))
-        elif entries and (missing := [name for name in ("from", "to", "reach") if name not in entries]):
+        elif entries and missing:
             self.add_mistake(line, "tests", f"has a test without {missing[0]}", example)
+
         source = self._name("from", *entries["from"]) if "from" in entries else None
         destination = self._name("to", *entries["to"]) if "to" in entries else None
         values = {key: value for key, (_, value) in entries.items()}
@@ -204,7 +211,8 @@ class RulesParser(YamlReader):
         if node.tag.startswith("!"):
             self.add_mistake(line_of(node), path, f"is {short_repr(node.tag)} ({NO_EXCEPTIONS})", expected)
             return None
-        return next(iter(self._value(node, path, expected, lambda text: parse(text or ""))), None)
+        values = self._value(node, path, expected, lambda text: parse(text or ""))
+        return next(iter(values), None)
 
     def _mapping(self, node: Node, where: str, keys: tuple[str, ...]) -> Entries:
         entries = self._entries(node, where, f"a mapping with {', '.join(keys)}")
@@ -281,7 +289,9 @@ def canonical_name(text: str) -> str:
 
 
 def _valid_name(name: str) -> str:
-    if re.match(r"[0-9a-fA-F.:]+(/|$)", name) and ("/" in name or ":" in name or name.count(".") == 3):
+    has_address_characters = re.match(r"[0-9a-fA-F.:]+(/|$)", name) is not None
+    has_address_separators = "/" in name or ":" in name or name.count(".") == 3
+    if has_address_characters and has_address_separators:
         try:
             return str(ip_network(name))
         except ValueError as error:

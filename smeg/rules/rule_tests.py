@@ -39,16 +39,20 @@ def run_tests(access: Access, rules: Rules) -> Iterator[Finding]:
 
 
 def _findings(evaluator: Evaluator, rules: Rules, test: Test) -> Iterator[Finding]:
-    expectation = f"expected `reach: {'yes' if test.reach else 'no'}`, but"
+    reach = "yes" if test.reach else "no"
+    expectation = f"expected `reach: {reach}`, but"
     sources = [each for each in evaluator.sides(test.source, is_source=True) if each.entity.can_initiate]
     destinations = evaluator.sides(test.destination, is_source=False)
     if test.reach and not (sources and destinations):
-        yield Finding(test.line, f"tests: {expectation} {test.destination if sources else test.source} is nobody")
+        empty_side = test.destination if sources else test.source
+        yield Finding(test.line, f"tests: {expectation} {empty_side} is nobody")
         return
+
     names = test.source, test.destination
     names_a_set = any(name in (ALL, NON_GUESTS, *rules.groups) or name.startswith(PREFIXES) for name in names)
     # `via` has the members through which an entity is reached.
     is_about_one_host = len(sources) == 1 and all(each.entity.via & sources[0].entity.via for each in destinations)
+
     has_warned = False
     contradictions = evaluator.pairs(sources, destinations, test.services, allowed=not test.reach)
     for source, destination, verdict in contradictions:

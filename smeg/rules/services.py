@@ -64,6 +64,7 @@ def read_service(text: str) -> Services:
     found = _PORT_RANGE.fullmatch(_WELL_KNOWN.get(word, word))
     if found is None:
         raise ValueError(f"is {short_repr(text)}{_suggestion(word)}")
+
     first = int(found[1])
     last = int(found[2] or first)
     if not 0 < first <= last <= LAST_PORT:
@@ -81,9 +82,14 @@ def _suggestion(word: str) -> str:
     found = _COLON_RANGE.fullmatch(word)
     if found and 0 < int(found[2]) - int(found[1]) <= _MAX_COLON_SPAN:
         return f" (did you mean {found[1]}-{found[2]}?)"
+
     words = _SEPARATOR.split(_RANGE_SIGN.sub("-", word))
-    if guesses := _guess_services([each for each in words if each]):
-        return f" (did you mean {guesses[0] if len(guesses) == 1 else '[' + ', '.join(guesses) + ']'}?)"
+    guesses = _guess_services([each for each in words if each])
+    if len(guesses) == 1:
+        return f" (did you mean {guesses[0]}?)"
+    if guesses:
+        return f" (did you mean [{', '.join(guesses)}]?)"
+
     near = get_close_matches(word[:40], (*_WELL_KNOWN, "icmp"), 1, cutoff=0.75) if word.isalpha() else []
     return f" (did you mean {near[0]}?)" if near else ""
 
@@ -115,8 +121,9 @@ def overlap(one: Service, other: Service) -> bool:
 def union(services: Iterable[Service]) -> Services:
     found: list[Service] = []
     for service in sorted(services):
-        if found and found[-1].protocol == service.protocol and service.first <= found[-1].last + 1:
-            found[-1] = Service(service.protocol, found[-1].first, max(found[-1].last, service.last))
+        previous = found[-1] if found else None
+        if previous is not None and previous.protocol == service.protocol and service.first <= previous.last + 1:
+            found[-1] = Service(service.protocol, previous.first, max(previous.last, service.last))
         else:
             found.append(service)
     return tuple(found)
@@ -150,6 +157,7 @@ def format_services(services: Services) -> str:
     by_ports: dict[tuple[int, int], list[str]] = {}
     for service in services:
         by_ports.setdefault((service.first, service.last), []).append(str(service))
+
     words = []
     for texts in by_ports.values():
         is_tcp_and_udp = len(texts) == 2 and texts[0].endswith("/tcp")

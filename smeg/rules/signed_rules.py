@@ -97,8 +97,13 @@ class SignedRules(Struct, frozen=True, dict=True):
 
     def networks(self) -> dict[Network, str]:
         """The networks in the rules, each with its name there: a prefix, or `mesh:NAME`."""
-        found = ((as_network(each), name) for name in self.used_names for each in self.names.get(name, (name,)))
-        return {network: name for network, name in found if network is not None}
+        found: dict[Network, str] = {}
+        for name in self.used_names:
+            for text in self.names.get(name, (name,)):
+                network = as_network(text)
+                if network is not None:
+                    found[network] = name
+        return found
 
     def access(self, entities: Sequence[Entity]) -> Access:
         return Access(self.rules, self.names, with_named_networks(entities, self.networks()))
@@ -112,10 +117,13 @@ def pack(signed: SignedRules, longest: int = MAX_VALUE_BYTES) -> bytes:
     """The value of the setting. Raises `LocalError` (`rules-too-long`)."""
     if signed.text is None:
         return b""
-    # Among the names, release 1.6 would take the users for members that have left.
+    # Among the names, 1.6.0 would take the users for members that have left.
     users = {name: ids for name, ids in signed.names.items() if name.startswith("user:")}
     names = {name: ids for name, ids in signed.names.items() if name not in users}
-    content = {"text": signed.text, "names": names, "until": signed.until, **({"users": users} if users else {})}
+    content: dict[str, object] = {"text": signed.text, "names": names, "until": signed.until}
+    if users:
+        content["users"] = users
+
     value = zlib.compress(orjson.dumps(content), 9)
     if len(value) > longest:
         message = f"the rules take {len(value)} bytes, and {longest} fit"
@@ -173,7 +181,8 @@ def check_proposal(
 
 
 def _check_length(text: str) -> None:
-    if len(text) > (longest := MAX_TEXT - _HEADROOM):
+    longest = MAX_TEXT - _HEADROOM
+    if len(text) > longest:
         raise LocalError("rules-too-long", f"the rules have {len(text)} characters", f"at most {longest} are read")
 
 
@@ -192,14 +201,17 @@ def check(
     parsed = read(text)
     if parsed.mistakes and detect_foreign_file(text):  # It is no rules file at all.
         return CheckedRules(SignedRules(text), parsed.mistakes)
+
     users = UserLookup(parsed.rules, entities, current.names, keep_bindings)
     if users.ids and not parsed.mistakes:
         text = with_owner_tags(text, users.ids)
         parsed = read(text)
     lookup = NameLookup(parsed.rules, entities, meshes, current.names, former, keep_bindings)
     signed = SignedRules(text, lookup.ids | users.ids)
-    if mistakes := sorted({*parsed.mistakes, *parsed.signing_errors, *lookup.mistakes, *users.mistakes}):
+    mistakes = sorted({*parsed.mistakes, *parsed.signing_errors, *lookup.mistakes, *users.mistakes})
+    if mistakes:
         return CheckedRules(signed, mistakes)
+
     signed = with_parts_of_mapped_subnets(signed, entities)
     access = signed.access(entities)
     # Only a text without other mistakes can be tested.
@@ -208,22 +220,30 @@ def check(
     mistakes += _networks_with_members(access, parsed.rules) + misplaced_users(access, parsed.rules)
     warnings = [*parsed.warnings, *lookup.warnings, *_warnings(access, parsed.rules)]
     warnings += [(each.line, each.message) for each in findings if not each.fails]
-    mistakes, warnings = (
-        [(line, with_user_names(message, users.ids)) for line, message in sorted(each)] for each in (mistakes, warnings)
-    )
+
+    mistakes = [(line, with_user_names(message, users.ids)) for line, message in sorted(mistakes)]
+    warnings = [(line, with_user_names(message, users.ids)) for line, message in sorted(warnings)]
     return CheckedRules(signed, mistakes, sorted([*warnings, *users.warnings]), (*lookup.rebound, *users.rebound))
 
 
 def with_parts_of_mapped_subnets(signed: SignedRules, entities: Sequence[Entity]) -> SignedRules:
     """Bind the name of each mapped (1:1 NAT) subnet also to the narrower prefixes in it that the rules name, so that a
     rule for 10.9.0.0/24 covers 10.9.0.5. Members derive such containment only for unmapped prefixes."""
-    networks = {name: network for name in signed.used_names if (network := as_network(name)) is not None}
+    networks: dict[str, Network] = {}
+    for name in signed.used_names:
+        network = as_network(name)
+        if network is not None:
+            networks[name] = network
     with_parts = with_named_networks(entities, {network: name for name, network in networks.items()})
     subnets = (entity for entity in with_parts if entity.kind is Kind.NETWORK)
     mapped = NetworkIndex((prefix, str(prefix)) for subnet in subnets for prefix in subnet.mapped_prefixes)
+
     bindings = dict(signed.names)
     for name, network in networks.items():
-        if mapped.at(network) and len(covered := mapped.inside(network)) > 1:
+        if not mapped.at(network):
+            continue
+        covered = mapped.inside(network)
+        if len(covered) > 1:
             bindings[name] = tuple(covered)
     return replace(signed, names=bindings) if bindings != signed.names else signed
 
@@ -232,14 +252,17 @@ def _networks_with_members(access: Access, rules: Rules) -> Diagnostics:
     """Mistakes: source networks that contain members' addresses. Such a rule does not allow these members, although
     its author may expect that, and although versions before 1.6.0 would allow them."""
     members = NetworkIndex((entity.real_prefix, entity) for entity in access.entities if entity.kind is Kind.MEMBER)
-    around_members = access.where(
-        lambda entity: entity.kind is Kind.OUTSIDE and entity.can_initiate and bool(members.inside(entity.real_prefix))
-    )
-    return [
-        (rule.line, f"from: {access.entities[index].name} contains members; expected names, or a network without them")
-        for rule in rules.allow
-        for index in indexes(access.bitmap(*rule.sources) & around_members)
-    ]
+
+    def is_source_around_members(entity: Entity) -> bool:
+        return entity.kind is Kind.OUTSIDE and entity.can_initiate and bool(members.inside(entity.real_prefix))
+
+    around_members = access.where(is_source_around_members)
+    mistakes: Diagnostics = []
+    for rule in rules.allow:
+        for index in indexes(access.bitmap(*rule.sources) & around_members):
+            name = access.entities[index].name
+            mistakes.append((rule.line, f"from: {name} contains members; expected names, or a network without them"))
+    return mistakes
 
 
 def _warnings(access: Access, rules: Rules) -> Diagnostics:
@@ -248,23 +271,30 @@ def _warnings(access: Access, rules: Rules) -> Diagnostics:
     known |= {f"site:{entity.site}" for entity in access.entities if entity.site}
     in_mesh = access.where(lambda entity: entity.kind is not Kind.OUTSIDE)
     in_allow_rules = set(access.leaves(name for rule in rules.allow for name in (*rule.sources, *rule.destinations)))
+
     found: Diagnostics = []
     for rule in rules.allow:
         for name in rule.sources:
-            if access.bitmap(name) and not access.bitmap(name) & access.initiators:
+            sources = access.bitmap(name)
+            if sources and not sources & access.initiators:
                 message = f"{name}: machines there cannot open connections to members, unless it is shared --both-ways"
                 found.append((rule.line, message))
+
     for name, line in rules.lines.items():
         if name.startswith(("tag:", "site:")) and name not in known and name != SAME_OWNER:
             similar = _similar_names(name, known) if len(found) < MAX_GUESSES else []
             suggestion = f"; did you mean {similar[0]}?" if similar else ""
             found.append((line, f"{name}: nobody has it now{suggestion}"))
-        elif (network := as_network(name)) is not None and not access.bitmap(name) & in_mesh:
-            if not has_public(network):
-                found.append((line, f"{name}: no member shares this subnet now"))
-            elif name in in_allow_rules:
-                message = f"{name}: no member shares this subnet now; a rule cannot open a part of the internet"
-                found.append((line, message))
+            continue
+
+        network = as_network(name)
+        if network is None or access.bitmap(name) & in_mesh:
+            continue
+        if not has_public(network):
+            found.append((line, f"{name}: no member shares this subnet now"))
+        elif name in in_allow_rules:
+            message = f"{name}: no member shares this subnet now; a rule cannot open a part of the internet"
+            found.append((line, message))
     return [*found, *_tags_in_other_spellings(access, rules)]
 
 
@@ -279,9 +309,11 @@ def _similar_names(name: str, known: Collection[str]) -> list[str]:
 
 
 def _tags_in_other_spellings(access: Access, rules: Rules) -> Iterator[tuple[int, str]]:
-    """Release 1.2 signed non-ASCII tags without normalising them. Such a tag matches only after it is granted again."""
+    """Finds non-ASCII tags that are not normalised, as 1.2 signed them. They match only after a new grant."""
     for entity in access.entities:
-        for tag in {label_or_text(each) for each in entity.tags} - entity.tags:
-            if (name := f"tag:{tag}") in rules.lines:
+        normalised = {label_or_text(each) for each in entity.tags}
+        for tag in normalised - entity.tags:
+            name = f"tag:{tag}"
+            if name in rules.lines:
                 fix = f"run `smeg-cli grant {entity.name} --tag {readable(tag)}`"
                 yield rules.lines[name], f"{name}: {entity.name} has it in a spelling that no rule matches; {fix}"

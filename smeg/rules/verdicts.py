@@ -14,9 +14,8 @@ With `both_ways`, a subnet's hosts may open connections. `Kind.OUTSIDE` is a net
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from functools import cached_property, partial, reduce
+from functools import cached_property, partial
 from ipaddress import IPv6Network
-from operator import or_
 
 from msgspec import Struct
 
@@ -75,8 +74,10 @@ class _SideResolver:
             yield Entity(Kind.MEMBER, name, f"a member with {name}", tags=frozenset([value]), both_ways=True)
         elif kind == "site" and not self._real_access.bitmap(name):
             yield Entity(Kind.NETWORK, name, f"a network at {name}", site=value, both_ways=True)
-        elif (network := as_network(name)) is not None and not has_public(network) and not self._sides_in(network):
-            yield Entity(Kind.NETWORK, name, name, (network,), both_ways=True)
+        else:
+            network = as_network(name)
+            if network is not None and not has_public(network) and not self._sides_in(network):
+                yield Entity(Kind.NETWORK, name, name, (network,), both_ways=True)
 
     def sides(self, name: str, is_source: bool) -> list[Side]:
         found: list[Side] = []
@@ -109,8 +110,12 @@ class _SideResolver:
             # The internet cannot open connections into a mesh, so it is never a source.
             internet = replace(self.side(self._access.internet_index), address=network)
             return found if is_source else [internet, *found]
-        placeholders = filter(self.is_placeholder, map(self.side, indexes(self._access.bitmap(str(network)))))
-        return found or [each for each in placeholders if each.entity.networks == (network,)]  # Nobody shares it yet.
+        if found:
+            return found
+
+        # Nobody shares it yet.
+        named = map(self.side, indexes(self._access.bitmap(str(network))))
+        return [side for side in named if self.is_placeholder(side) and side.entity.networks == (network,)]
 
     def _sides_in(self, network: Network) -> list[Side]:
         """The entity that contains a network, and the shared subnets in it."""
@@ -149,12 +154,15 @@ class _SideResolver:
         address = destination.address
         if address is None or destination.entity.kind is not Kind.NETWORK or source.via & destination.entity.via:
             return destination
+
         around = self._prefixes.around(address)
         subnets = [each for each in around if each.entity.kind is Kind.NETWORK and not each.entity.is_part]
         longest = max((each.network.prefixlen for each in subnets), default=0)
-        if not any(each.entity.via & source.via and each.network.prefixlen == longest for each in subnets):
+        is_at_own_site = any(each.entity.via & source.via and each.network.prefixlen == longest for each in subnets)
+        if not is_at_own_site:
             return destination
-        return next(each for each in around if each.entity.via & source.via).side_at(address)
+        local = next(each for each in around if each.entity.via & source.via)
+        return local.side_at(address)
 
     def _matched_as(self, source: Side, destination: Entity) -> Bitmap:
         """The entities that a source's addresses match in the filter of the destination's member."""
@@ -165,6 +173,7 @@ class _SideResolver:
         else:
             found = 0 if source.index is None else 1 << source.index
             addresses = [each for each in source.entity.networks if owns(source.entity, each)]
+
         for address in addresses:
             for prefix in self._prefixes.around(address):
                 if owns(prefix.entity, address):
@@ -173,6 +182,8 @@ class _SideResolver:
 
 
 class Evaluator(_SideResolver):
+    """Judges connections between sides as the members' packet filters would."""
+
     def verdict(self, source: Side, destination: Side, services: Services) -> Verdict:
         """Whether the source reaches any of these services."""
         destination = self._destination_for(source.entity, destination)
@@ -193,7 +204,8 @@ class Evaluator(_SideResolver):
         sources = self._matched_as(source, destination.entity)
         rules = [each.rule for each in self._access.rules_to(destination.index) if each.sources & sources]
         first = next((rule for rule in rules if intersection(rule.services, services)), None)
-        return Verdict(first is not None, union(service for rule in rules for service in rule.services), first)
+        reached = union(service for rule in rules for service in rule.services)
+        return Verdict(allowed=first is not None, reached=reached, rule=first)
 
     def pairs(
         self, sources: Iterable[Side], destinations: Iterable[Side], services: Services, allowed: bool
@@ -206,11 +218,16 @@ class Evaluator(_SideResolver):
                 batched |= 1 << source.index
             else:
                 others.append(source)
+
         member_indexes = self._access.member_indexes
         for destination in destinations:
             assert destination.index is not None
             grants = self._access.grants_to(destination.index)
-            permitted = reduce(or_, (entities for entities, granted in grants if intersection(granted, services)), 0)
+            permitted = 0
+            for entities, granted in grants:
+                if intersection(granted, services):
+                    permitted |= entities
+
             if allowed:
                 # The destination's own members may be exempt from the rules.
                 exempt = sum(1 << member_indexes[key] for key in destination.entity.via if key in member_indexes)

@@ -30,6 +30,8 @@ _log = logging.getLogger(__name__)
 
 
 class Accounts:
+    """Signs people in, refreshes their OIDC sessions, and keeps their machines' leases and tags in step with that."""
+
     def __init__(
         self,
         provider: Provider,
@@ -51,9 +53,11 @@ class Accounts:
         issuer = self.provider.issuer
         subject = id_token["sub"]
         person = Person(issuer, subject, "", int(self._wall()), {}, {}, tokens.refresh_token)
-        person = self._with_claims(replace(person, has_older_token=not tokens.refresh_token), tokens, id_token, policy)
+        person = replace(person, has_older_token=not tokens.refresh_token)
+        person = self._with_claims(person, tokens, id_token, policy)
         claims = person.claims
         id_ = person.id
+
         with self.people.lock(id_):
             before = None
             names = self.leases.owner_names()
@@ -66,8 +70,10 @@ class Accounts:
                 is_usable = before.has_session and not before.is_frozen
                 refresh_token = tokens.refresh_token or (before.refresh_token if is_usable else None)
                 person = replace(person, refresh_token=refresh_token, join_tokens=before.join_tokens)
-            if policy.allows(claims) or before is not None or id_ in names:  # Nothing is stored about strangers.
+            is_known = before is not None or id_ in names
+            if policy.allows(claims) or is_known:  # Nothing is stored about strangers.
                 self._apply(self.people.save(person), policy, is_confirmed=True)
+
         if not policy.allows(claims):
             _log.info("refused %s, who has the claims %a", name, claims)
             if claims.get("stated_address", "").lower() in policy.emails:
@@ -81,7 +87,8 @@ class Accounts:
         """Check one person outside a round, and update her machines. None if she has none, and is forgotten."""
         if (answer := self.ask(id_, policy)) is None:
             return None
-        self.record(answer, verdict := verdict_of(answer, has_anybody_passed=False))
+        verdict = verdict_of(answer, has_anybody_passed=False)
+        self.record(answer, verdict)
         person = self.apply(id_, verdict, policy)
         if answer.error is not None and verdict is Verdict.UNKNOWN:
             raise LocalError(answer.error.code, answer.error.message, answer.error.hint)
@@ -95,8 +102,11 @@ class Accounts:
             if not has_machines and person.signed_in + DAY < self._wall() and not self.leases.leased(person):
                 self.people.remove(id_)
                 return None
+            if not person.refresh_token:
+                return Answer(person)
+
             try:
-                return Answer(self._refresh(person, person.refresh_token, policy) if person.refresh_token else person)
+                return Answer(self._refresh(person, person.refresh_token, policy))
             except SmegError as error:
                 person = self.people.get(id_) or person
                 # The token is tried for one more lease, so that a wrong refusal heals.
@@ -123,11 +133,15 @@ class Accounts:
 
     def make_room(self, policy: Policy) -> None:
         """If the peers run out of room, remove the devices of people who are long gone."""
-        for id_ in self.people.ids() if self.leases.device_pool(policy).low_room() else ():
+        if not self.leases.device_pool(policy).low_room():
+            return
+        for id_ in self.people.ids():
             with self.people.lock(id_), suppress_codes("person-damaged"):  # The check of that person reports it.
-                if (person := self.people.get(id_)) is not None and _is_refused(person, policy):
-                    for name in self.leases.remove_stale_devices(person):
-                        _log.info("removed the expired device %s of %s", name, person.name)
+                person = self.people.get(id_)
+                if person is None or not _is_refused(person, policy):
+                    continue
+                for name in self.leases.remove_stale_devices(person):
+                    _log.info("removed the expired device %s of %s", name, person.name)
 
     def _refresh(self, person: Person, refresh_token: str, policy: Policy) -> Person:
         if person.issuer != self.provider.issuer:  # Another provider must not get the token.
@@ -144,7 +158,10 @@ class Accounts:
         info = read_claims(self.provider.user_info(tokens, person.subject), policy.groups_claim)
         if person.user_info_claim == policy.groups_claim:
             info.setdefault("groups", [])
-        from_token = only_in(person.id_claims, info) if id_token is None else read_claims(id_token, policy.groups_claim)
+        if id_token is None:
+            from_token = only_in(person.id_claims, info)
+        else:
+            from_token = read_claims(id_token, policy.groups_claim)
         person = replace(person, user_info_claim=policy.groups_claim if "groups" in info else "")
         return replace(person, claims=combined(from_token, info), id_claims=only_in(from_token, info))
 
@@ -158,14 +175,18 @@ class Accounts:
             if seen is None or not self.leases.are_current(seen, tags, policy):
                 self.leases.extend(person, policy)
             return self._update(person, replace(person, tags=tags))
+
         if _is_refused(person, policy) and not person.is_shortened:
             self.leases.shorten(person, policy)
             by = "policy" if person.has_session else "provider"
             _log.info("shortened the leases of %s, whom the %s has refused", person.name, by)
             person = self.people.save(replace(person, is_shortened=True))
+
         if person.tags is None or person.tags - tags:
             self.leases.restrict_tags(person, policy)
-            person = self.people.save(replace(person, tags=tags if person.tags is None else person.tags & tags))
+            remaining_tags = tags if person.tags is None else person.tags & tags
+            person = self.people.save(replace(person, tags=remaining_tags))
+
         if person.is_frozen and not person.is_asked:
             self.leases.ask_to_sign_in(person)
             _log.warning("froze the leases of %s, whom the provider has rejected with most others", person.name)
@@ -206,7 +227,8 @@ class Accounts:
         if not (label := as_label(name)):
             raise LocalError("bad-argument", "the name needs a Latin letter or a digit", "choose one such as phone")
         # A browser's session outlasts the account, and would undo `evict-owner`.
-        if (answer := self.ask(id_, self.policy())) and answer.code in REJECTIONS:
+        answer = self.ask(id_, self.policy())
+        if answer and answer.code in REJECTIONS:
             raise _signed_out()
         with self._accepted(id_) as (person, policy):
             files = self.leases.add_device(person, policy, label, is_android)
@@ -240,11 +262,13 @@ def _after(verdict: Verdict, person: Person, now: float) -> Person:
         case Verdict.REFUSED:
             return replace(person, has_session=False, is_frozen=False, rejected_since=rejected_since)
         case Verdict.STRIKE if person.has_session:
-            return replace(person, has_session=person.strikes + 1 < STRIKES, strikes=person.strikes + 1)
+            strikes = person.strikes + 1
+            return replace(person, has_session=strikes < STRIKES, strikes=strikes)
         case Verdict.FROZEN:
             return replace(person, is_frozen=True, rejected_since=rejected_since)
     return person
 
 
 def _free_name(wanted: str, id_: str, names: Mapping[str, str]) -> str:
-    return f"{wanted}-{id_[-5:]}" if wanted == "self" or wanted in names.values() else wanted
+    is_taken = wanted == "self" or wanted in names.values()
+    return f"{wanted}-{id_[-5:]}" if is_taken else wanted

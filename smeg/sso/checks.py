@@ -48,6 +48,8 @@ class Report(Struct):
 
 
 class Checks:
+    """Runs the rounds of checks. Each refreshes all tokens, judges the answers together, and updates the leases."""
+
     def __init__(self, accounts: Accounts, folder: Path) -> None:
         self._accounts = accounts
         self._file = folder / _REPORT
@@ -72,7 +74,9 @@ class Checks:
             self._check_people(policy, report)
             report.interval = policy.check_interval
             self._accounts.make_room(policy)
-        report.checked, report.problems = int(time.time()), list(dict.fromkeys(report.problems))
+
+        report.checked = int(time.time())
+        report.problems = list(dict.fromkeys(report.problems))
         for problem in report.problems:
             _log.warning("%a", str(problem))
         try:
@@ -88,8 +92,10 @@ class Checks:
         people: dict[str, Person] = {}
 
         def ask(id_: str) -> None:
+            if self._stopping.is_set():
+                return
             with report.collecting():
-                if not self._stopping.is_set() and (answer := accounts.ask(id_, policy, id_ in machines)):
+                if answer := accounts.ask(id_, policy, id_ in machines):
                     answers.append(answer)
 
         self._judge.begin(time.time(), policy.check_interval)
@@ -97,23 +103,28 @@ class Checks:
             list(pool.map(ask, accounts.people.ids()))
         if self._stopping.is_set():
             return  # A part of the answers cannot be judged.
+
         verdicts = self._judge.judge(answers, time.time())
         for answer in answers:
             with report.collecting():
                 accounts.record(answer, verdicts[answer.person.id])
+
         # Refusals come before the extensions, which may take long.
         for id_ in sorted(verdicts, key=lambda id_: verdicts[id_] is Verdict.CONFIRMED):
+            if self._stopping.is_set():
+                break
             with report.collecting():
-                if not self._stopping.is_set() and (
-                    person := accounts.apply(id_, verdicts[id_], policy, machines.get(id_, ()))
-                ):
+                if person := accounts.apply(id_, verdicts[id_], policy, machines.get(id_, ())):
                     people[id_] = person
+
         errors = {each.person.id: each.error for each in answers if each.error}
-        known = (people.get(each.person.id, each.person) for each in answers)
         failed = errors.keys() | (verdicts.keys() - people)
-        if any(people.get(each.person.id, each.person).is_shortened != each.person.is_shortened for each in answers):
+        before = [each.person for each in answers]
+        after = [people.get(each.id, each) for each in before]
+        if any(old.is_shortened != new.is_shortened for old, new in zip(before, after, strict=True)):
             machines = accounts.leases.by_owner()
-        rows = person_rows(known, machines, failed, policy, time.time())
+
+        rows = person_rows(after, machines, failed, policy, time.time())
         report.people = [row for row in rows if row.id in verdicts]
         report.problems += (errors[row.id] for row in rows if row.state == FAILED and row.id in errors)
         report.failed = sorted(failed)

@@ -28,31 +28,46 @@ class Claims(TypedDict, total=False):
 
 def read_claims(raw: Mapping[str, object], groups_claim: str) -> Claims:
     claims = Claims()
-    if (groups := raw.get(groups_claim)) is not None:  # Zitadel's roles are the keys of an object.
-        claims["groups"] = [
-            each for each in (groups if isinstance(groups, list | dict) else [groups]) if isinstance(each, str)
-        ]
-    if isinstance(email := raw.get("email"), str):
+    groups = raw.get(groups_claim)
+    if groups is not None:
+        # Zitadel's roles are the keys of an object.
+        listed = groups if isinstance(groups, list | dict) else [groups]
+        claims["groups"] = [each for each in listed if isinstance(each, str)]
+
+    email = raw.get("email")
+    if isinstance(email, str):
+        is_verified = raw.get("email_verified") in (True, "true")
         # Some characters, such as the Kelvin sign, become ASCII in lower case.
-        claims["email"] = email.lower() if raw.get("email_verified") in (True, "true") and email.isascii() else ""
-    if isinstance(domain := raw.get("hd"), str) and domain.isascii():
+        claims["email"] = email.lower() if is_verified and email.isascii() else ""
+
+    domain = raw.get("hd")
+    if isinstance(domain, str) and domain.isascii():
         claims["hd"] = domain.lower()
-    if name := raw.get("preferred_username") or claims.get("email") or raw.get("name"):
-        claims["name"] = as_label(str(name).partition("@")[0])
-    if "@" in (stated := str(raw.get("email") or raw.get("preferred_username"))) and stated.isprintable():
+
+    name = raw.get("preferred_username") or claims.get("email") or raw.get("name")
+    if name:
+        local_part = str(name).partition("@")[0]
+        claims["name"] = as_label(local_part)
+
+    stated = str(email or raw.get("preferred_username"))
+    if "@" in stated and stated.isprintable():
         claims["stated_address"] = stated[:_MAX_ADDRESS]
     return claims
 
 
 def address_of(claims: Claims) -> str:
+    """The person's email address, for display. It may be empty."""
+    if verified := claims.get("email"):
+        return verified
     stated = claims.get("stated_address")
-    return claims.get("email") or (f"unverified: {stated}" if stated else "")
+    return f"unverified: {stated}" if stated else ""
 
 
 def combined(id_token: Claims, user_info: Claims) -> Claims:
     """The groups of UserInfo win, because some providers repeat the first ID token at each refresh."""
     groups = sorted(set(user_info.get("groups", id_token.get("groups", []))))
-    return {**user_info, **id_token, "groups": groups, "email": id_token.get("email") or user_info.get("email", "")}
+    email = id_token.get("email") or user_info.get("email", "")
+    return {**user_info, **id_token, "groups": groups, "email": email}
 
 
 def only_in(id_token: Claims, user_info: Claims) -> Claims:

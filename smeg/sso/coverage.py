@@ -50,24 +50,36 @@ def person_rows(
 ) -> list[PersonRow]:
     """`machines` are by owner. `failed` has the ids of the people whose last check got no usable answer."""
     known = {person.id: person for person in people}
+    signed_in_owners = {owner for owner in machines if owner.startswith(owners.SIGNED_IN)}
     rows = []
-    for id_ in sorted({*known, *(each for each in machines if each.startswith(owners.SIGNED_IN))}):
+    for id_ in sorted(known.keys() | signed_in_owners):
         person = known.get(id_)
         owned = machines.get(id_, ())
-        state = _state(person, policy, id_ in failed) if person else _UNKNOWN
-        is_out = person is not None and person.is_shortened and not is_accepted(person, policy)
-        if is_out and any((each["ends"] or inf) > now + policy.grace for each in owned):
-            state = _OUTLASTS
+        if person is None:
+            name = owned[0]["owner"]
+            address = ""
+            state = _UNKNOWN
+        else:
+            name = person.name
+            address = address_of(person.claims)
+            state = _state(person, policy, id_ in failed)
+            is_refused = person.is_shortened and not is_accepted(person, policy)
+            if is_refused and any((each["ends"] or inf) > now + policy.grace for each in owned):
+                state = _OUTLASTS
+
         if state in _REMEDIES:
             state = _excuse(owned, policy, now, state) or state
-        name, address = (person.name, address_of(person.claims)) if person else (owned[0]["owner"], "")
         rows.append(PersonRow(id_, name, state, address))
     return rows
 
 
 def unchecked_problems(rows: Sequence[PersonRow]) -> list[Problem]:
-    names = {state: abridged_list([row.name for row in rows if row.state == state]) for state in _REMEDIES}
-    return [Problem("unchecked", f"{names[state]}: {state}", hint) for state, hint in _REMEDIES.items() if names[state]]
+    problems = []
+    for state, remedy in _REMEDIES.items():
+        names = abridged_list([row.name for row in rows if row.state == state])
+        if names:
+            problems.append(Problem("unchecked", f"{names}: {state}", remedy))
+    return problems
 
 
 def _state(person: Person, policy: Policy, has_failed: bool) -> str:
@@ -87,17 +99,33 @@ def _excuse(owned: Sequence[OwnedMachine], policy: Policy, now: float, state: st
     running = [each for each in owned if each["ends"] is None or each["ends"] > now]
     if not running:
         return "" if owned and state == _FROZEN else "not checked, and has no access"
-    if all(owners.NEEDS_SIGN_IN in m["tags"] and 0 < (m["ends"] or 0) <= now + policy.grace for m in running):
+    if all(_awaits_sign_in(machine, policy, now) for machine in running):
         return "" if state == _FROZEN else "has to sign in again"
-    extenders = (_other_service(each, policy, now) for each in running)
-    return next((f"extended by {name}" for name in extenders if name), "")
+    for machine in running:
+        if extender := _other_service(machine, policy, now):
+            return f"extended by {extender}"
+    return ""
+
+
+def _awaits_sign_in(machine: OwnedMachine, policy: Policy, now: float) -> bool:
+    """Whether the machine is marked as needing a sign-in, and its lease ends within the grace period."""
+    if owners.NEEDS_SIGN_IN not in machine["tags"]:
+        return False
+    ends = machine["ends"]
+    return ends is not None and 0 < ends <= now + policy.grace
 
 
 def _other_service(machine: OwnedMachine, policy: Policy, now: float) -> str:
     """The online admin that has given a machine a whole lease, unless the next extension is overdue."""
     grant = machine.get("granted")
     ends = machine["ends"]
-    if grant is None or ends is None or grant["self"] or not grant["online"] or owners.NEEDS_SIGN_IN in machine["tags"]:
+    if grant is None or ends is None:
         return ""
-    is_lease = abs(ends - grant["at"] - policy.lease) <= policy.check_interval
-    return grant["name"] if is_lease and ends > now + policy.renewal_threshold - 2 * policy.check_interval else ""
+    is_from_other_online_admin = not grant["self"] and grant["online"]
+    if not is_from_other_online_admin or owners.NEEDS_SIGN_IN in machine["tags"]:
+        return ""
+
+    granted_seconds = ends - grant["at"]
+    is_whole_lease = abs(granted_seconds - policy.lease) <= policy.check_interval
+    is_overdue = ends <= now + policy.renewal_threshold - 2 * policy.check_interval
+    return grant["name"] if is_whole_lease and not is_overdue else ""

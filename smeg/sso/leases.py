@@ -58,6 +58,8 @@ def unmet_conditions(ask: Ask, mesh: str) -> list[LocalError]:
 
 
 class Leases:
+    """Manages people's machines in one mesh through the daemon. A *lease* is the time until a machine's access ends."""
+
     def __init__(self, ask: Ask, mesh: str, wall: Callable[[], float]) -> None:
         self.mesh = mesh
         self._ask = ask
@@ -112,6 +114,7 @@ class Leases:
         listed = self._ask(MEMBERS({"mesh": self.mesh}))
         if any(row["name"] == name for row in listed["statics"]):
             raise LocalError("name-taken", f"there is a device called {name}", "remove it, or choose another name")
+
         files = self._place_device(name, tags, policy, is_android)
         # The apps name a tunnel after its file.
         files["file_name"] = file_name(listed["mesh"]["name"])
@@ -124,17 +127,16 @@ class Leases:
         reason = "no suitable one is online"
         for peer in pool.primaries():
             for spare in pool.spares_for(peer):
+                options: DeviceOptions = {**pool.options, "name": name, "peer": peer, "spare": spare}
                 try:
-                    return self._add_with_lease(
-                        {**pool.options, "name": name, "peer": peer, "spare": spare}, tags, policy.lease, is_android
-                    )
+                    return self._add_with_lease(options, tags, policy.lease, is_android)
                 except LocalError as error:
                     if error.problem.code not in _PEER_UNFIT:
                         raise
                     reason = error.problem.message
                     _log.warning("a peer has not taken %s: %a", name, reason)
                     if error.problem.code != "bad-spare":
-                        break
+                        break  # Try the next peer.
         raise LocalError("no-peer", f"no peer can take the device: {reason}", "ask an admin to run `smeg-sso status`")
 
     def _add_with_lease(self, options: DeviceOptions, tags: list[str], lease: int, is_android: bool) -> NewFiles:
@@ -151,7 +153,8 @@ class Leases:
     def remove_stale_devices(self, person: Person) -> list[str]:
         """Remove a refused person's devices that expired long ago. Returns their names."""
         oldest = self._wall() - KEPT_DAYS * DAY
-        stale = [row for row in self.machines(person) if row["device"] and row["ends"] and row["ends"] < oldest]
+        devices = [row for row in self.machines(person) if row["device"]]
+        stale = [row for row in devices if row["ends"] and row["ends"] < oldest]
         for row in stale:
             self._ask(EVICT({"mesh": self.mesh, "node": row["id"], "reason": "expired, and its peer needs the room"}))
         return [row["name"] for row in stale]
@@ -226,6 +229,7 @@ class Leases:
 
 
 def _from_policy(machine: OwnedMachine) -> set[str]:
+    """The tags that the policy has given. Each has a *marker*: a second tag with the prefix `FROM_GROUP`."""
     return {tag.removeprefix(owners.FROM_GROUP) for tag in machine["tags"] if tag.startswith(owners.FROM_GROUP)}
 
 

@@ -85,22 +85,25 @@ def setup(
 
     if (certificate is None) != (key is None):
         raise click.UsageError("give both --certificate and --key, or neither")
+
     cli = CliSettings(socket)
     url = service_url(url)
+    converged = cli.ask(CONVERGE({"mesh": mesh or only_mesh(cli)}))
     settings = Settings(
         url=url,
-        mesh=cli.ask(CONVERGE({"mesh": mesh or only_mesh(cli)}))["mesh"]["id"],
+        mesh=converged["mesh"]["id"],
         socket=str(cli.control_socket.absolute()),
         issuer=issuer.strip(),
         client_id=client_id.strip(),
         client_secret=read_secret(secret_file),
-        port=port or (PROXY_PORT if certificate is None else urlsplit(url).port or 443),
+        port=port or _default_port(url, certificate),
         scope=scope,
         certificate=str(certificate.absolute()) if certificate else None,
         key=str(key.absolute()) if key else None,
     )
     click.echo(f"Redirect URI: {settings.redirect_uri}")
     _exit_on("error", list(find_problems(cli.ask, settings)), FAILED)
+
     if install(cli, settings, folders):
         report("done", "smeg-sso is running, and will start at boot")
     else:
@@ -110,6 +113,12 @@ def setup(
         report("next", f"let a reverse proxy forward {url} to 127.0.0.1:{settings.port}")
     for warning in find_warnings(cli.ask, settings, folders):
         report("warning", warning)
+
+
+def _default_port(url: str, certificate: Path | None) -> int:
+    if certificate is None:  # A reverse proxy serves the URL.
+        return PROXY_PORT
+    return urlsplit(url).port or 443
 
 
 @main.command()

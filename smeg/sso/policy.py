@@ -109,7 +109,8 @@ def _remedy(misspelling: Misspelling) -> str:
 def load_policy(file: Path) -> Policy:
     """Like `read_policy`, for callers that ignore `misspellings`: an allow list with nothing else is an error."""
     policy = read_policy(file)
-    if len(policy.misspellings) >= len(policy.groups | policy.emails | policy.google_domains) > 0:
+    entry_count = len(policy.groups | policy.emails | policy.google_domains)
+    if entry_count and len(policy.misspellings) >= entry_count:
         problem = misspelling_problems(file, policy)[0]
         raise LocalError(problem.code, problem.message, problem.hint)
     return policy
@@ -125,13 +126,15 @@ def read_policy(file: Path) -> Policy:
 
 
 def _duration(text: str) -> int:
-    if not 1 <= (seconds := read_duration(text)) <= 90 * DAY:
+    seconds = read_duration(text)
+    if not 1 <= seconds <= 90 * DAY:
         raise ValueError("is out of range")
     return round(seconds)
 
 
 def _count(text: str) -> int:
-    if (count := read_whole_number(text)) < 1:
+    count = read_whole_number(text)
+    if count < 1:
         raise ValueError("is less than 1")
     return count
 
@@ -184,26 +187,36 @@ _TAG_MAPS = {
 
 
 def _misspellings(key: str, node: Node) -> Iterator[Misspelling]:
-    for item in node.value if isinstance(node, SequenceNode) else [node]:
-        if isinstance(item, ScalarNode) and not is_empty(item):
-            is_bare = item is node and not item.style
-            yield from filter(None, [find_misspelling(line_of(item), key, item.value.strip(), is_bare)])
+    items = node.value if isinstance(node, SequenceNode) else [node]
+    for item in items:
+        if not isinstance(item, ScalarNode) or is_empty(item):
+            continue
+        is_bare = item is node and not item.style  # Neither in a list nor in quotes.
+        if misspelling := find_misspelling(line_of(item), key, item.value.strip(), is_bare):
+            yield misspelling
 
 
 def _misspelt_tags(node: Node | None) -> Iterator[tuple[int, str]]:
-    if isinstance(node, MappingNode):
-        for key, tags in node.value:
-            if isinstance(key, ScalarNode) and ", " in key.value and not key.style:
-                yield line_of(key), f"{key.value[:80]!r} is read as one group. If it is one, put it in quotes"
-            elif isinstance(key, ScalarNode) and node.flow_style and is_empty(tags):
-                yield line_of(key), f"{key.value[:80]!r} is read as a group without tags"
+    if not isinstance(node, MappingNode):
+        return
+    for key, tags in node.value:
+        if not isinstance(key, ScalarNode):
+            continue
+        is_quoted = bool(key.style)
+        if ", " in key.value and not is_quoted:
+            yield line_of(key), f"{key.value[:80]!r} is read as one group. If it is one, put it in quotes"
+        elif node.flow_style and is_empty(tags):
+            yield line_of(key), f"{key.value[:80]!r} is read as a group without tags"
 
 
 class _Reader(YamlReader):
+    """Parses the file into `policy`, and collects every error with its line number."""
+
     def __init__(self, text: str) -> None:
         super().__init__(text)
         entries = self._mapping(self._root(_MAX_TEXT, "YAML"), "file", ("allow", *_TAG_MAPS, *_SCALARS, *_DEVICE_LISTS))
         nodes = {key: node for key, (_, node) in entries.items()}
+
         values: dict[str, Any] = {"misspellings": (), "misspelt_tags": tuple(_misspelt_tags(nodes.get("tags")))}
         for key in _SCALARS.keys() & nodes.keys():
             name, expected, parse = _SCALARS[key]
@@ -216,6 +229,7 @@ class _Reader(YamlReader):
         for key in _DEVICE_LISTS.keys() & nodes.keys():
             values[key] = self._items(nodes[key], key, _DEVICE_LISTS[key], str)
         values |= {name: self._tag_map(nodes.get(key), key, form) for key, (name, form) in _TAG_MAPS.items()}
+
         self.policy = Policy(**values)
         if self.policy.lease < 8 * self.policy.check_interval:
             line, _ = entries.get("lease") or entries["checkInterval"]
@@ -229,9 +243,8 @@ class _Reader(YamlReader):
             if form and not form.fullmatch(name):
                 expected = "one whole address" if form is ADDRESS else "a domain such as example.com"
                 self.add_mistake(line, key, f"has the key {shown_key(text)}", expected)
-            found[name] = self._list(tags, shown_key(text), "a list such as [dev, ops]", _tag).union(
-                found.get(name, ())
-            )
+            listed = self._list(tags, shown_key(text), "a list such as [dev, ops]", _tag)
+            found[name] = listed.union(found.get(name, ()))
         return found
 
     def _check_file_options(self, entries: Entries) -> None:
@@ -250,7 +263,8 @@ class _Reader(YamlReader):
 
     def _mapping(self, node: Node | None, path: str, keys: tuple[str, ...] = ()) -> Entries:
         entries = {} if node is None or is_empty(node) else self._entries(node, path, "a mapping")
-        for key in entries.keys() - set(keys) if keys else ():
+        unknown_keys = entries.keys() - set(keys) if keys else ()
+        for key in unknown_keys:
             line, _ = entries.pop(key)
             self.add_mistake(line, path, f"has the unknown key {shown_key(key)}", f"one of {', '.join(keys)}")
         return entries
@@ -259,7 +273,12 @@ class _Reader(YamlReader):
         return frozenset(self._items(node, path, expected, parse))
 
     def _items(self, node: Node, path: str, expected: str, parse: Callable[[str], str]) -> tuple[str, ...]:
-        items = node.value if isinstance(node, SequenceNode) else [] if is_empty(node) else [node]
+        if isinstance(node, SequenceNode):
+            items = node.value
+        elif is_empty(node):
+            items = []
+        else:
+            items = [node]
         return tuple(value for item in items for value in self._scalar(item, path, expected, parse))
 
     def _scalar(self, node: Node, path: str, expected: str, parse: Callable[[str], _T]) -> list[_T]:

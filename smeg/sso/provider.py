@@ -74,10 +74,13 @@ class Tokens:
 
 
 class Provider:
+    """The OpenID Connect client (relying party) of one identity provider. It caches the discovery document."""
+
     def __init__(self, settings: Settings) -> None:
         self.issuer = settings.issuer
         self._settings = settings
         self._cached: tuple[float, _Metadata] | None = None
+        """The monotonic time at which the metadata expires, and the metadata."""
 
     def check(self) -> None:
         """Test the metadata, the keys and the client's secret. Providers reject a made-up code in many ways."""
@@ -86,10 +89,11 @@ class Provider:
             self.exchange(secrets.token_urlsafe(), Attempt())
 
     def scope(self) -> str:
+        if self._settings.scope:
+            return self._settings.scope
         wanted = ("profile", "email", "groups", "offline_access")
-        return self._settings.scope or " ".join(
-            ["openid", *(s for s in wanted if s in self._metadata().scopes_supported)]
-        )
+        supported = self._metadata().scopes_supported
+        return " ".join(["openid", *(scope for scope in wanted if scope in supported)])
 
     def authorization_url(self, attempt: Attempt) -> str:
         # Google has no scope for offline access.
@@ -123,7 +127,10 @@ class Provider:
             expected = {"nonce": nonce, "client_id": self._settings.client_id, "access_token": tokens.access_token}
             claims = CodeIDToken(token.claims, token.header, {"iss": {"value": self.issuer}}, expected)
             claims.validate(leeway=_CLOCK_SKEW)
-            if not isinstance(claims["sub"], str) or not claims["sub"] or subject not in (None, claims["sub"]):
+
+            stated_subject = claims["sub"]
+            has_subject = isinstance(stated_subject, str) and bool(stated_subject)
+            if not has_subject or subject not in (None, stated_subject):
                 raise ValueError("it has the wrong subject")
             return claims
 
@@ -188,16 +195,23 @@ def _checked(action: str, response: requests.Response, is_refresh: bool) -> requ
         body = msgspec.json.decode(response.content, type=_TokenError)
     if status < 400 and not body.error:
         return response
+
+    is_endpoint_unavailable = status in (404, 405, 408, 429) or status > 500 or body.error in _TRANSIENT
+    may_be_about_token = is_refresh and bool(body.error)
+    is_about_client = bool(_ABOUT_CLIENT.search(body.error)) or (status == 401 and not may_be_about_token)
+
     code = "provider-failed"
     hint = _RETRY_HINT
-    if status in (404, 405, 408, 429) or status > 500 or body.error in _TRANSIENT:
+    if is_endpoint_unavailable:
         pass
     elif body.error == "invalid_grant":
         code = GRANT_REFUSED
-    elif _ABOUT_CLIENT.search(body.error) or (status == 401 and not (is_refresh and body.error)):
+    elif is_about_client:
         hint = "run `smeg-sso setup` with a valid client id and secret"
-    elif status == 500 or body.error:
-        code = REFRESH_CRASHED if status == 500 else REFRESH_REJECTED
+    elif status == 500:
+        code = REFRESH_CRASHED
+    elif body.error:
+        code = REFRESH_REJECTED
     reason = ": ".join(filter(None, (f"HTTP status {status}", body.error, body.error_description)))
     raise LocalError(code, f"{action} failed: {reason[:400]}", hint)
 

@@ -66,7 +66,8 @@ def verdict_of(answer: Answer, has_anybody_passed: bool) -> Verdict:
 
 
 class Judge:
-    """Remembers the previous round. Times are in seconds since 1970."""
+    """Turns each round of token refreshes into verdicts. It remembers the previous round, to recognise an outage of
+    the provider. Times are in seconds since 1970."""
 
     def __init__(self, now: float) -> None:
         self._last_round = now
@@ -75,6 +76,7 @@ class Judge:
         self._frozen = 0
         """How many people the previous round froze. A fault can begin or end within a round, so both count."""
         self._has_waited = False
+        """Whether the previous round put off its verdict on some rejections."""
 
     def begin(self, now: float, interval: int) -> None:
         """A missed round, as after a suspend or with a broken policy, is an outage too."""
@@ -116,6 +118,7 @@ class Judge:
         return verdicts
 
     def _are_most(self, some: Sequence[Answer], everybody: Sequence[Answer], minimum: int) -> bool:
+        """Whether `some` are a majority of at least `minimum`. Those frozen in the previous round count too."""
         count = len(some) + self._frozen
         total = len(everybody) + self._frozen
         return count >= minimum and 2 * count > total
