@@ -84,27 +84,33 @@ def read_seconds(text: str) -> float:
 def _duration_error(normalized: str) -> str:
     if _is_number(normalized):
         return f"has no unit ({_join_with_or(f'{normalized}{unit}' for unit in 'smhd')})"
+
     if clock := re.fullmatch(r"([0-9]+):([0-9]+)(?::([0-9]+))?", normalized):
         first, second, third = clock.groups()
         if third:
             return f"has colons (did you mean {int(first)}h{int(second)}m{int(third)}s?)"
         return f"could be minutes or hours (write {int(first)}m{int(second)}s or {int(first)}h{int(second)}m)"
+
     if re.fullmatch(r"[0-9]+,[0-9]+ *[a-z]+", normalized):
         groups_thousands = re.match(r"[1-9][0-9]{0,2},[0-9]{3} *m(s|illi)", normalized)
-        return f"has a comma (did you mean {normalized.replace(',', '' if groups_thousands else '.')}?)"
+        corrected = normalized.replace(",", "" if groups_thousands else ".")
+        return f"has a comma (did you mean {corrected}?)"
     if re.fullmatch(r"[0-9.]+ *M", normalized):
         return f"could be minutes or months (write {normalized[:-1].rstrip()}m, or how many days)"
     if normalized != normalized.lower() and re.fullmatch(DURATION_PATTERN, normalized.lower()):
         return f"has a unit in upper case (did you mean {normalized.lower()}?)"
+
     units = re.findall(r"[^\W\d_]+", normalized)
     unknown = next((unit for unit in units if unit not in _UNIT_OF), None)
     if unknown is not None and normalized[:1].isdecimal():
         return f"has the unit {short_repr(unknown)}; units are {_join_with_or(SECONDS_PER_UNIT)}"
+
     bare_end = re.fullmatch(rf"(?P<start>.*?(?P<unit>[a-z]+)) *{_AMOUNT}", normalized)
     if bare_end and re.fullmatch(DURATION_PATTERN, bare_end["start"]):
         next_smaller = dict(pairwise(SECONDS_PER_UNIT)).get(_UNIT_OF[bare_end["unit"]])
         if next_smaller is not None:
             return f"ends without a unit (did you mean {normalized}{next_smaller}?)"
+
     if len(units) > 1 and not _PARTS.sub("", normalized).strip():
         return "must have each unit once, from the largest to the smallest"
     return "is not a duration"
@@ -117,11 +123,15 @@ def duration_text(value: float) -> str:
     parts = []
     for unit in ("d", "h", "m"):
         whole, microseconds = divmod(microseconds, int(SECONDS_PER_UNIT[unit]) * 1_000_000)
-        parts += [f"{whole}{unit}"] if whole else []
-    if 0 < microseconds < 1_000_000 and not parts and microseconds % 1000 == 0:
+        if whole:
+            parts.append(f"{whole}{unit}")
+
+    is_below_a_second = not parts and 0 < microseconds < 1_000_000
+    if is_below_a_second and microseconds % 1000 == 0:
         return f"{sign}{microseconds // 1000}ms"
     if microseconds or not parts:
-        parts.append(f"{microseconds / 1_000_000:.6f}".rstrip("0").rstrip(".") + "s")
+        seconds = f"{microseconds / 1_000_000:.6f}".rstrip("0").rstrip(".")
+        parts.append(f"{seconds}s")
     return sign + "".join(parts)
 
 
@@ -138,10 +148,11 @@ def read_size(text: str, unit: int = 1) -> int:
 def read_whole_number(text: str) -> int:
     """Read a whole number. Leading zeros are ignored."""
     normalized = single_spaced(text)
-    if len(normalized) <= _MAX_NUMBER_LENGTH and _DECIMAL.fullmatch(normalized):
-        return int(normalized.removesuffix(".0").replace("_", ""))
-    if len(normalized) <= _MAX_NUMBER_LENGTH and _OTHER_BASE.fullmatch(normalized) and not normalized.endswith("_"):
-        return int(normalized.replace("_", ""), 0)
+    if len(normalized) <= _MAX_NUMBER_LENGTH:
+        if _DECIMAL.fullmatch(normalized):
+            return int(normalized.removesuffix(".0").replace("_", ""))
+        if _OTHER_BASE.fullmatch(normalized) and not normalized.endswith("_"):
+            return int(normalized.replace("_", ""), 0)
     raise ValueError(f"{short_repr(text)} is not a whole number{_ungrouped_suggestion(normalized)}")
 
 

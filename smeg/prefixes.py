@@ -68,7 +68,13 @@ def is_within(network: Network, others: Iterable[Network]) -> bool:
 
 
 def disjoint_from(networks: Iterable[Network], avoided: Collection[Network]) -> list[Network]:
-    return [each for each in networks if not any(other[0] in each or each[0] in other for other in avoided)]
+    """The networks that overlap none of the `avoided` ones."""
+    disjoint = []
+    for network in networks:
+        overlaps = any(other[0] in network or network[0] in other for other in avoided)
+        if not overlaps:
+            disjoint.append(network)
+    return disjoint
 
 
 def without_holes(network: Network, holes: Iterable[Network]) -> list[Network]:

@@ -44,7 +44,8 @@ def one_line_problem(text: str) -> str:
 
 def short_line(text: str, max_characters: int) -> str:
     """Sanitise untrusted text for display: one truncated line without control characters."""
-    return " ".join("".join(each if each.isprintable() else " " for each in text[:max_characters]).split())
+    printable = "".join(each if each.isprintable() else " " for each in text[:max_characters])
+    return " ".join(printable.split())
 
 
 def character_name(character: str) -> str:
@@ -65,4 +66,6 @@ def is_visible(text: str) -> bool:
     """Whether every character of a text can be seen, or shapes one that can. A character that is newer than this
     Python's Unicode counts as visible."""
     legible_text = without_shaping(text)
-    return legible_text.isprintable() or all(each.isprintable() or category(each) == "Cn" for each in legible_text)
+    if legible_text.isprintable():
+        return True
+    return all(each.isprintable() or category(each) == "Cn" for each in legible_text)  # Cn: unassigned.

@@ -50,8 +50,13 @@ class _DeviceZone(Zone):
             return found
         if name[0] in self._own.dns_records.labels:
             return found  # An admin has defined this name in the device's own mesh, even if it has no address now.
-        candidates = [(name[0], label, *self.apex) for label in self.mesh_ids_by_label()]
-        existing = [each for each in candidates if (result := Zone.find(self, each)) and result.records]
+
+        existing: list[Name] = []
+        for mesh_label in self.mesh_ids_by_label():
+            candidate = (name[0], mesh_label, *self.apex)
+            result = super().find(candidate)
+            if result and result.records:
+                existing.append(candidate)
         return LookupResult(found.apex, cname=existing[0]) if len(existing) == 1 else found
 
 
@@ -111,6 +116,7 @@ class NamesForDevices:
         own = self._latest_of(mesh, m.MeshStarted)
         if own is None:
             return None
+
         meshes = (own, *self._bridged_to(mesh))
         visible = self._visible.get(mesh)
         if visible is None or visible.meshes != meshes:
@@ -125,7 +131,9 @@ class NamesForDevices:
         own = self._latest_of(mesh, m.AdvertisementsChanged)
         selected = self._latest_of(mesh, m.RoutesChanged)
         routes = (*selected.routes, *selected.own_routes) if selected else ()
-        reached = [*(own.advertisements if own else ()), *(route.prefix for route in routes)]
+        reached = [*own.advertisements] if own else []
+        reached += [route.prefix for route in routes]
+
         for other in sorted(self._latest.keys() - {mesh}):
             started = self._latest_of(other, m.MeshStarted)
             prefix = overlay_prefix(other)

@@ -65,6 +65,7 @@ def hidden_meshes(zone: Zone, users_mesh: str | None = None, *also_visible: str)
     reverse_zones = {".".join(reverse_zone(overlay_prefix(mesh_id))) for mesh_id in hidden_ids}
     search_domain = ".".join((SHORT_LABEL, *zone.apex))
     zones = tuple(map(dns.name.from_text, sorted({*mesh_zones, *reverse_zones, search_domain})))
+
     if all(mesh_id == users_mesh for mesh_id in zone.external.accepted.values()):
         return HiddenMeshes(zones, networks)
 
@@ -118,11 +119,13 @@ def read_query(
         return None
     if dns.opcode.from_flags(flags) != dns.opcode.QUERY:
         return raw[:2] + error_header(flags, dns.rcode.NOTIMP)[2:]
+
     try:
         query = dns.message.from_wire(raw)
         (question,) = query.question
     except (dns.exception.DNSException, ValueError):
         return raw[:2] + error_header(flags, dns.rcode.FORMERR)[2:]
+
     if question.rdclass != RdataClass.IN or question.rdtype in (RdataType.AXFR, RdataType.IXFR):
         return empty_response(query, dns.rcode.REFUSED).to_wire()
     if hidden.has_name(question.name) and not is_own(query):
@@ -167,8 +170,11 @@ def _leaks_hidden_mesh(query: dns.message.Message, answer: bytes, hidden: Hidden
         rrsets = dns.message.from_wire(answer, continue_on_error=True).answer
     except (dns.exception.DNSException, ValueError):
         return False
+
     # The type of a record does not say what it contains: in another class than IN, an A record has no IP address.
     records = [record for rrset in rrsets for record in rrset]
     targets = [record.target for record in records if isinstance(record, PTR | CNAME)]
     addresses = [ip_address(record.address) for record in records if isinstance(record, A | AAAA)]
-    return any(map(hidden.has_name, targets)) or any(each in net for each in addresses for net in networks)
+    if any(map(hidden.has_name, targets)):
+        return True
+    return any(address in network for address in addresses for network in networks)

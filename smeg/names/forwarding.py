@@ -118,7 +118,8 @@ class ToSplitDns(Struct, frozen=True):
 
     def _rewrite_rrsets(self, sets: Iterable[dns.rrset.RRset]) -> Iterator[dns.rrset.RRset]:
         for rrset in sets:
-            if records := [each for each in map(self._rewrite_record, rrset) if each is not None]:
+            records = [each for each in map(self._rewrite_record, rrset) if each is not None]
+            if records:
                 yield dns.rrset.from_rdata_list(rrset.name, rrset.ttl, records)
 
     def _rewrite_record(self, record: Rdata) -> Rdata | None:
@@ -139,6 +140,8 @@ ForwardedQuery = ToSplitDns | ToUpstream | ToResolvers | ToDeviceDns | ToPublicD
 def _without_address_hints(record: SVCBBase) -> Rdata:
     params = {key: value for key, value in record.params.items() if key not in _ADDRESS_HINTS}
     mandatory = params.pop(ParamKey.MANDATORY, None)
-    if mandatory is not None and (keys := [key for key in mandatory.keys if key not in _ADDRESS_HINTS]):
-        params[ParamKey.MANDATORY] = MandatoryParam(keys)
+    if mandatory is not None:
+        keys = [key for key in mandatory.keys if key not in _ADDRESS_HINTS]
+        if keys:
+            params[ParamKey.MANDATORY] = MandatoryParam(keys)
     return type(record)(record.rdclass, record.rdtype, record.priority, record.target, params)

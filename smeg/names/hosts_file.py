@@ -9,7 +9,7 @@ by its comment, or because this daemon has written that name with that address, 
 meshes together with a name in its zone that the daemon publishes or that has the form `LABEL.MESH.ZONE`. Everything
 else in the file is *foreign*, and stays as it is.
 
-Releases 0.1 and 1.1 wrote their lines without `OWN_COMMENT`, between the comments `BEGIN` and `END`.
+Versions 0.1 and 1.1 wrote their lines without `OWN_COMMENT`, between the comments `BEGIN` and `END`.
 """
 
 from __future__ import annotations
@@ -72,14 +72,21 @@ def with_names(
     long_names = list(long_names)
     own = _OwnNames(meshes or {}, {name.encode() for name, _ in long_names}, rewritten=written - own_pairs(file))
     foreign_parts = _foreign_parts(lines, own)
-    foreign_names = (name.decode("latin-1") for line in foreign_parts for name in line.partition(b"#")[0].split()[1:])
-    taken = {*_RESERVED_NAMES, hostname.partition(".")[0].lower(), *map(str.lower, foreign_names)}
+
+    taken = {*_RESERVED_NAMES, hostname.partition(".")[0].lower()}
+    for line in foreign_parts:
+        without_comment = line.partition(b"#")[0]
+        for foreign_name in without_comment.split()[1:]:
+            taken.add(foreign_name.decode("latin-1").lower())
+
     wanted = []
     for label, mesh, addresses in names:
         short = "" if label in taken or label in resolvable else f" {label}"
         taken.add(label)
         wanted += [_line(address, f"{label}.{mesh}.{zone}{short}") for address in addresses]
-    wanted += [_line(address, name) for name, addresses in long_names if name not in taken for address in addresses]
+    for name, addresses in long_names:
+        if name not in taken:
+            wanted += [_line(address, name) for address in addresses]
     return _merge(list(zip(lines, foreign_parts, strict=True)), wanted)
 
 
@@ -92,6 +99,7 @@ def _merge(parts: list[tuple[bytes, bytes]], wanted: list[bytes]) -> bytes:
     # A reverse lookup finds the first line with an address. If that line is new, the other lines have to follow it.
     first_by_address = {words[0]: words for words in reversed(unplaced)}  # Earlier lines overwrite later ones.
     may_stay = {words for words in unplaced if first_by_address[words[0]] in existing}
+
     kept = bytearray()
     for (line, foreign), words in zip(parts, own_words, strict=True):
         if words in may_stay and words in unplaced:
@@ -131,11 +139,17 @@ def _unmarked_pairs(file: bytes) -> set[bytes]:
 
 def may_be_written(address: Address) -> bool:
     """Whether an address may go into the file: only the private addresses that a mesh can have."""
-    return address.packed[0] == 0xFD if address.version == 6 else any(address in network for network in PRIVATE)
+    if address.version == 6:
+        return address.packed[0] == 0xFD  # A unique local address, in fd00::/8.
+    return any(address in network for network in PRIVATE)
 
 
 def writable_addresses(addresses: Iterable[Address], clashing: Collection[Network]) -> tuple[Address, ...]:
-    return tuple(each for each in addresses if may_be_written(each) and not any(each in net for net in clashing))
+    writable = []
+    for address in addresses:
+        if may_be_written(address) and not any(address in network for network in clashing):
+            writable.append(address)
+    return tuple(writable)
 
 
 def writable_entries(networks: Collection[Network], names: Iterable[HostEntry]) -> list[HostEntry]:
@@ -183,18 +197,25 @@ def _foreign_part(line: bytes, in_block: bool, own: _OwnNames, short: _ShortForm
         return line
     if b" ".join(line.split()) in (BEGIN, END):
         return b""
+
     text, hash_sign, comment = line.partition(b"#")
     words = text.split()
     is_marked_as_own = in_block or comment.strip().lower() == OWN_COMMENT
     if is_marked_as_own and _is_own_format(words):
         return b""
+
     address, fqdns, subdomains = _names_in_zone(text, own.meshes)
     # Another tool may have joined lines with the same address, or given each name a line of its own.
     own_names = fqdns | set(map(_first_label, fqdns)) | short.get((address, comment.strip()), set())
     own_names |= {name for name in subdomains if is_marked_as_own or name in own.published}
-    foreign = [name for name in words[1:] if name.lower() not in own_names and (words[0], name) not in own.rewritten]
+    foreign = []
+    for name in words[1:]:
+        is_own = name.lower() in own_names or (words[0], name) in own.rewritten
+        if not is_own:
+            foreign.append(name)
     if foreign == words[1:]:
         return line
+
     kept = [words[0], *foreign] if foreign else []
     if hash_sign and not is_marked_as_own:
         kept.append(hash_sign + comment.rstrip())

@@ -115,23 +115,33 @@ def route_query(raw: bytes, requester: Requester) -> Choice:
             return _for_device(raw, requester)
         case Container():
             return _for_container(raw, requester)
+    return _for_member(raw, requester)
+
+
+def _for_member(raw: bytes, requester: ThisHost | OtherMember) -> Choice:
     zone = requester.zone
     is_accepted = zone.external.accepted and zone.mesh_of_external_name(query_name(raw)) is not None
-    if not is_accepted or (query := parse_standard_query(raw)) is None:
+    query = parse_standard_query(raw) if is_accepted else None
+    if query is None:
         return FromZone()
     if isinstance(requester, OtherMember):
         return _error(query, dns.rcode.REFUSED)
-    choice = None if is_check_name(query_name(raw)) else _in_accepted_domain(query, zone)
-    return choice or FromZone()
+    if is_check_name(query_name(raw)):
+        return FromZone()
+    return _in_accepted_domain(query, zone) or FromZone()
 
 
 def _for_exit_user(raw: bytes, user: ExitUser) -> Choice:
     query = read_query(raw, user.hidden, user.exit_id)  # The parsed query, or else the final reply.
     is_ordinary = isinstance(query, dns.message.Message) and query.flags & dns.flags.RD
     direct_query = None if is_ordinary else query_for_original_server(raw)
-    if direct_query is not None and (server := user.original_server()) is not None:
-        return ToOriginalServer(direct_query, server=server)
-    return ToResolvers(query, user.hidden) if isinstance(query, dns.message.Message) else Reply(query)
+    if direct_query is not None:
+        server = user.original_server()
+        if server is not None:
+            return ToOriginalServer(direct_query, server=server)
+    if isinstance(query, dns.message.Message):
+        return ToResolvers(query, user.hidden)
+    return Reply(query)
 
 
 def _for_container(raw: bytes, container: Container) -> Choice:
@@ -154,6 +164,7 @@ def _for_device(raw: bytes, device: Device) -> Choice:
     query = read_query(raw, hidden, device.peer_id, device.names.has)
     if not isinstance(query, dns.message.Message):
         return Reply(query)
+
     choice = _in_accepted_domain(query, device.names.zone)
     if isinstance(choice, Reply | ToSplitDns):
         return choice
@@ -161,6 +172,7 @@ def _for_device(raw: bytes, device: Device) -> Choice:
         return FromZone()
     if _is_mdns_name(query):
         return _error(query, dns.rcode.NXDOMAIN)
+
     has_record = choice is not None and choice.has_record
     if device.is_mesh_only:
         return ToPublicDns(query, hidden, has_record)
@@ -170,7 +182,9 @@ def _for_device(raw: bytes, device: Device) -> Choice:
     if must_use_exit_node:
         # The kill switch blocks the query. That gives the same SERVFAIL as a resolver that does not answer.
         return Reply(final_answer(query, answer=None, hidden=hidden))
-    return ToDeviceDns(query, hidden, has_record) if device.has_device_dns else ToResolvers(query, hidden, has_record)
+    if device.has_device_dns:
+        return ToDeviceDns(query, hidden, has_record)
+    return ToResolvers(query, hidden, has_record)
 
 
 def _in_accepted_domain(query: dns.message.Message, zone: Zone) -> Reply | ToSplitDns | ToUpstream | None:
@@ -183,7 +197,9 @@ def _in_accepted_domain(query: dns.message.Message, zone: Zone) -> Reply | ToSpl
         return None
     if question.rdclass != RdataClass.IN or question.rdtype in (RdataType.AXFR, RdataType.IXFR):
         return _error(query, dns.rcode.REFUSED)
-    mesh, record = zone.started.get(mesh_id), zone.external.find(name)  # No mesh while it is starting.
+
+    mesh = zone.started.get(mesh_id)  # None while it is starting.
+    record = zone.external.find(name)
     has_loaded_records = mesh_id in zone.external.dns_records
     if record is None and has_loaded_records:
         if _is_mdns_name(query):
@@ -192,6 +208,7 @@ def _in_accepted_domain(query: dns.message.Message, zone: Zone) -> Reply | ToSpl
     if record is None or mesh is None:
         # The name may be private, so it must not go upstream before the mesh has started.
         return _error(query, dns.rcode.SERVFAIL)
+
     if not record.is_forwarded and question.rdtype in _ADDRESS_TYPES:
         return None
     if (split_domain := mesh.dns_records.forwarded(f"{name}.")) is not None:

@@ -98,7 +98,9 @@ class Zone(ZoneMeshes):
             return self._find_by_name(name[: -len(self.apex)])
         if name[-len(_REVERSE_IPV6) :] == _REVERSE_IPV6:
             return self._reverse_ipv6(name[: -len(_REVERSE_IPV6)])
-        return self._reverse_ipv4(name) if name[-len(_REVERSE_IPV4) :] == _REVERSE_IPV4 else None
+        if name[-len(_REVERSE_IPV4) :] == _REVERSE_IPV4:
+            return self._reverse_ipv4(name)
+        return None
 
     def reverse_zones(self, mesh: str) -> tuple[str, ...]:
         """The zones with the names of a mesh's addresses. Other networks may have the same private IPv4 addresses, so
@@ -126,6 +128,7 @@ class Zone(ZoneMeshes):
                 return LookupResult(self.apex)
             case (label, last) if last == SHORT_LABEL:
                 return self._short_name(label)
+
         in_mesh = name[:-1]
         mesh_label = name[-1]
         if (mesh := self._mesh_named(mesh_label)) is None:
@@ -146,6 +149,7 @@ class Zone(ZoneMeshes):
         record = mesh.dns_records.covering(key) if len(name) > 1 else None
         if record is not None and (record.is_exact or not found.exists):
             found = self._with_addresses(mesh.addresses_of(record.target))
+
         sites = (site for site, _ in mesh.facts.sites.ranges)  # The locations of the subnets that have 1:1 NAT.
         if not found.exists and (key in mesh.dns_records.parents or key in sites):
             # Resolvers take NXDOMAIN to mean that there are no names below, either (RFC 8020).
@@ -176,7 +180,8 @@ class Zone(ZoneMeshes):
             case (host, label):
                 if address := mesh.subnet_host_address(host, site=label):
                     return LookupResult(self.apex, records={"A": (address,)})
-                return self._with_addresses(mesh.device_addresses(index.devices_of(host, index.members_named(label))))
+                devices = index.devices_of(host, index.members_named(label))
+                return self._with_addresses(mesh.device_addresses(devices))
             case (service, protocol, label):
                 return self._service_records(mesh, index.members_named(label), (service, protocol), ("SRV", "TXT"))
         return LookupResult(self.apex, exists=False)
@@ -186,7 +191,8 @@ class Zone(ZoneMeshes):
 
     def _member_records(self, mesh: NamedMesh, keys: tuple[NodeKey, ...]) -> LookupResult:
         records = _address_records(mesh.member_addresses(keys))
-        descriptions = [text.encode() for key in keys if (text := mesh.index.members[key].record.profile.description)]
+        profiles = (mesh.index.members[key].record.profile for key in keys)
+        descriptions = [profile.description.encode() for profile in profiles if profile.description]
         if descriptions:
             records["TXT"] = tuple(Texts(_txt_strings(text)) for text in dict.fromkeys(descriptions))
         return LookupResult(self.apex, records=records)
@@ -198,12 +204,16 @@ class Zone(ZoneMeshes):
         services = [(key, each) for key, each in offered if (f"_{each.name}", f"_{each.protocol}") == labels]
         if not services:
             return LookupResult(self.apex, exists=False)
+
         zone = (self._mesh_label(mesh), *self.apex)
         targets = {key: (label, *zone) for key, label in mesh.index.canonical_labels(dict(services)).items()}
+        texts = []
+        for _, service in services:
+            strings = tuple(text.encode() for text in service.text)
+            texts.append(Texts(strings or (b"",)))  # A service without texts has one empty text (RFC 6763, 6.1).
         records: dict[str, tuple[Data, ...]] = {
             "SRV": tuple(ServiceLocation(each.port, targets[key]) for key, each in services),
-            # A service without texts has one empty text (RFC 6763, 6.1).
-            "TXT": tuple(dict.fromkeys(Texts(tuple(t.encode() for t in each.text) or (b"",)) for _, each in services)),
+            "TXT": tuple(dict.fromkeys(texts)),
         }
         additional = {target: mesh.index.members[key].address for key, target in targets.items()}
         return LookupResult(self.apex, records={kind: records[kind] for kind in kinds}, additional=additional)
@@ -215,10 +225,13 @@ class Zone(ZoneMeshes):
             return None
         if len(name) == _PREFIX_LABELS:
             return LookupResult(apex, records={"NS": (Target(self.nameserver_name),)})
-        if len(name) > _ADDRESS_LABELS or not all(len(label) == 1 and label in "0123456789abcdef" for label in name):
+        is_hex_digits = all(len(label) == 1 and label in "0123456789abcdef" for label in name)
+        if len(name) > _ADDRESS_LABELS or not is_hex_digits:
             return LookupResult(apex, exists=False)
+
         number = int("".join(reversed(name)), 16)
-        if missing_bits := 4 * (_ADDRESS_LABELS - len(name)):
+        missing_bits = 4 * (_ADDRESS_LABELS - len(name))
+        if missing_bits:
             # An address prefix has no records, but exists if any address begins with it.
             addresses = (*(member.address for member in mesh.index.members.table.values()), *mesh.index.devices)
             return LookupResult(apex, exists=any(int(each) >> missing_bits == number for each in addresses))
@@ -241,12 +254,16 @@ class Zone(ZoneMeshes):
             address = IPv4Address(dotted(name[: -len(_REVERSE_IPV4)][::-1]))
         except ValueError:
             return None
-        return next(filter(None, (self._ptr_record(mesh, address, apex) for mesh in meshes)), None)
+        for mesh in meshes:
+            if found := self._ptr_record(mesh, address, apex):
+                return found
+        return None
 
     def _ptr_record(self, mesh: NamedMesh, address: IPv4Address | IPv6Address, apex: Name) -> LookupResult | None:
         if not (labels := mesh.labels_at(address)):
             return None
-        return LookupResult(apex, records={"PTR": (Target((*labels, self._mesh_label(mesh), *self.apex)),)})
+        target = Target((*labels, self._mesh_label(mesh), *self.apex))
+        return LookupResult(apex, records={"PTR": (target,)})
 
 
 @lru_cache(maxsize=64)

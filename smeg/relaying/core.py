@@ -36,6 +36,8 @@ SYSCTL_CHECK_EVERY = 0.5
 
 
 class Relay:
+    """Forwards one mesh's relayed packets in userspace, and keeps the kernel's offloaded flows up to date."""
+
     def __init__(self, mesh: str, own: bytes, open_port: Callable[[int], WireGuardPort] | None) -> None:
         """`own`: the public key of the interface. Without `open_port`, nothing is relayed."""
         self._mesh = mesh
@@ -70,7 +72,8 @@ class Relay:
         """Why the kernel does not forward the packets that this host relays."""
         if self._port is None:
             return ()
-        if self._flows and (refusal := self._port.last_offload.problem) is not None:
+        refusal = self._port.last_offload.problem if self._flows else None
+        if refusal is not None:
             return (refusal,)
         return (self._failing_pairs_note(),) if self._failing_pairs else ()
 
@@ -92,7 +95,8 @@ class Relay:
             case m.Readable() if self._port is not None:
                 self._forward(self._port, list(self._port.received()), now)
             case m.PortOpened() if self._open_port is not None:
-                self._use_port(self._open_port(message.port), message.flows if self._port is None else (), now)
+                is_first_port = self._port is None
+                self._use_port(self._open_port(message.port), message.flows if is_first_port else (), now)
             case m.EndpointsRead():
                 self._endpoints.update(message, now)
                 self._apply_endpoints(now)
@@ -104,8 +108,10 @@ class Relay:
                 self._proxies = frozenset(Endpoint(LOCALHOST, port) for port in message.all().values())
                 if self._port is not None and self._flows:
                     self._offload(self._port, now)
-            case m.PairLeftRelay() if len(ends := self._endpoints.wireguard_keys(message.one, message.other)) == 2:
-                self.end_sessions(ends[0], ends[1], now)
+            case m.PairLeftRelay():
+                ends = self._endpoints.wireguard_keys(message.one, message.other)
+                if len(ends) == 2:
+                    self.end_sessions(ends[0], ends[1], now)
 
     def _use_port(self, port: WireGuardPort, flows: Collection[Flow], now: float) -> None:
         """Take over the port of a newly opened interface, with the flows that the previous daemon has offloaded."""
@@ -149,11 +155,14 @@ class Relay:
             has_new_sessions |= packet[:4] == RESPONSE
             if packet[:4] == INITIATION:
                 self._endpoints.note_handshake(now)
+
         if has_new_sessions:
             # The socket filter has to accept the new sessions before their responses let data follow.
             self._update_filter(port, now)
         port.send_all(out)
-        if (changes := (self._table.flow_changes, addresses.changes)) != self._changes:
+
+        changes = self._table.flow_changes, addresses.changes
+        if changes != self._changes:
             self._changes = changes
             self._offload_at = min(self._offload_at, now)
         addresses.trim(self._table.knows)
@@ -167,12 +176,15 @@ class Relay:
             self._update_filter(self._port, schedule.now)
             if self._flows:
                 self._offload(self._port, schedule.now)
+
         paused_until = self._offloaded_at + (1 + OFFLOAD_PAUSE_FACTOR) * self._port.last_offload.seconds
         if schedule.is_due(max(self._offload_at, paused_until)):
             self._offload_at = self._table.next_offload(schedule.now)
             self._offload(self._port, schedule.now)
         self._watch_sysctls(self._port, schedule)
-        self._failing_pairs = failing = self._table.failing_in_kernel(schedule.now)
+
+        failing = self._table.failing_in_kernel(schedule.now)
+        self._failing_pairs = failing
         if failing:
             schedule.wake_at(min(failing.values()))
         return self._endpoints.request(bool(self._table.held), schedule)
@@ -189,6 +201,7 @@ class Relay:
         has_flow_to_proxy = any(flow.to in self._proxies for flow in due_flows)
         self._sysctl_check_at = due_by + SYSCTL_CHECK_EVERY if has_flow_to_proxy else None
         self._offloads_to_proxies = has_flow_to_proxy and port.can_offload_to_proxies()
+
         proxies = self._proxies if self._offloads_to_proxies else ()
         flows = frozenset(
             replace(flow, local=port.local_addresses.latest(flow.to), is_to_proxy=flow.to in proxies)

@@ -25,6 +25,8 @@ MAX_NON_MEMBERS = 4096
 
 
 class LocalAddresses:
+    """Remembers at which local address each endpoint's packets arrive, so that replies leave from that address."""
+
     def __init__(self, sources_for: Callable[[Endpoint], Iterable[str]] = lambda _: ()) -> None:
         """`sources_for` lists the addresses of this host that can send to an endpoint, the default one first."""
         self._sources_for = sources_for
@@ -43,7 +45,8 @@ class LocalAddresses:
         known = self._by_endpoint.get(key, ())
         if known == (local,):
             return
-        self.changes += self.latest(source) not in (local, DEFAULT_SOURCE)
+        if self.latest(source) not in (local, DEFAULT_SOURCE):
+            self.changes += 1
         earlier = () if in_session else (each for each in known if each != local)
         self._by_endpoint[key] = (local, *earlier)[:MAX_CANDIDATES]
         self._by_host[source.host] = (local,)
@@ -56,7 +59,8 @@ class LocalAddresses:
 
     def latest(self, to: Endpoint) -> str:
         """The source address for data packets: where the receiver's last packet arrived."""
-        return (self._by_endpoint.get((to.host, to.port)) or self._by_host.get(to.host) or (DEFAULT_SOURCE,))[0]
+        known = self._by_endpoint.get((to.host, to.port)) or self._by_host.get(to.host)
+        return known[0] if known else DEFAULT_SOURCE
 
     def candidates(self, to: Endpoint) -> Sequence[str]:
         """The source addresses for relayed handshakes and for answers to probes."""

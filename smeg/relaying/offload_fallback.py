@@ -44,6 +44,8 @@ class _Fallback(Struct):
 
 
 class OffloadFallbacks:
+    """Tracks the pairs that have fallen back to forwarding in userspace, with an exponential backoff for each."""
+
     def __init__(self) -> None:
         self._pairs: dict[frozenset[bytes], _Fallback] = {}
 
@@ -64,7 +66,8 @@ class OffloadFallbacks:
     def note_daemon_failed(self, ends: frozenset[bytes], now: float) -> None:
         """The pair has also lost a session that the daemon forwarded. So the cause is not the kernel."""
         if (pair := self._pairs.get(ends)) is not None:
-            pair.failures, pair.seconds = 0, 0.0
+            pair.failures = 0
+            pair.seconds = 0.0
             pair.until = min(pair.until, now + FIRST_FALLBACK)
 
     def note_offload(self, ends: frozenset[bytes], now: float) -> None:

@@ -26,6 +26,8 @@ class Probes(Protocol):
 
 
 class SharedPort:
+    """Sends and receives on WireGuard's UDP port, and keeps the responses to this node's own handshakes."""
+
     def __init__(
         self,
         own: bytes,
@@ -72,6 +74,7 @@ class SharedPort:
         handshake or the reply to a probe was among them. Only 1.6.0 needed `now`."""
         if self._port is None:
             return False
+
         answered_before = len(self._probes.answered)
         has_own_handshake = False
         answers: list[Outgoing] = []
@@ -86,6 +89,7 @@ class SharedPort:
                 has_own_handshake = True
                 if kind != INITIATION:
                     self._own_responses.append((source, packet))
+
         self._port.send_all(answers)
         self._port.local_addresses.trim(self._is_member)
         return has_own_handshake or len(self._probes.answered) > answered_before

@@ -150,10 +150,13 @@ class RelayTable:
         possible_relays = {endpoint for key, endpoint in known.items() if key not in relayed}
         relayed = {key for key in relayed if key not in known or known[key] in possible_relays}
         self._update_former_neighbours(tunnels, relayed, now)
+
         before = self._current_endpoints
         self._current_endpoints = {key: endpoint for key, endpoint in known.items() if key not in relayed}
         self._note_moves(before, now)
-        self._endpoints = {key: to for key, (to, _) in self._former_neighbours.items()} | self._current_endpoints
+
+        former_endpoints = {key: to for key, (to, _) in self._former_neighbours.items()}
+        self._endpoints = former_endpoints | self._current_endpoints
         # A client that has just become a neighbour still has the endpoint of its former relay, whose sessions go on.
         unmoved = {at: key for at, key in self._neighbours.items() if self._current_endpoints.get(key) == at}
         self._neighbours = {endpoint: key for key, endpoint in self._endpoints.items()} | unmoved
@@ -177,6 +180,7 @@ class RelayTable:
             endpoint = tunnels[key].endpoint if key in tunnels else None
             if endpoint is not None and endpoint in self._neighbours:
                 self._next_hops[key] = self._neighbours[endpoint]
+
         new = {key: mac_key(key) for key in self._next_hops if key not in self._mac1_keys}
         self._mac1_keys = new | {key: mac for key, mac in self._mac1_keys.items() if key in self._next_hops}
 
@@ -233,10 +237,13 @@ class RelayTable:
             transfer.last_at = now
             return
         if run is None or run.to != to or run.packet_bytes != size:
-            run = self._large_packet_runs[sender] = _PacketRun(to, size)
+            run = _PacketRun(to, size)
+            self._large_packet_runs[sender] = run
         run.count += 1
         run.last_at = now
-        if run.count >= TRANSFER_PACKETS and (transfer is None or now >= transfer.last_at + TRANSFER_PAUSE_SECONDS):
+        if run.count < TRANSFER_PACKETS:
+            return
+        if transfer is None or now >= transfer.last_at + TRANSFER_PAUSE_SECONDS:
             self._bulk_transfers[sender] = self._large_packet_runs.pop(sender)
             self.flow_changes += 1
 
@@ -253,6 +260,7 @@ class RelayTable:
         self._mark_recent(sender)
         if now >= self._last_sweep_at + EXPIRE_EVERY:
             self.expire(now)
+
         neighbour = self._next_hops[member]
         key = neighbour, packet[4:8]
         # A packet that comes again is in a loop of relays that disagree about the path. A copied index would end
@@ -267,14 +275,17 @@ class RelayTable:
     def take_misdirected(self) -> list[HeldPacket]:
         """After `set_endpoints`: the unanswered initiations whose receivers have moved. `route` takes them again."""
         found = []
-        for key, each in list(self._initiations.items()):
-            hop = self._next_hops.get(each.responder)
-            source = self._endpoints.get(each.from_neighbour)
-            if hop is not None and source is not None and self._endpoints[hop] != each.sent_to:
-                each.sent_to = self._endpoints[hop]
-                if hop == key[0]:  # Otherwise the response may still come from the former next hop.
-                    del self._initiations[key]
-                found.append(HeldPacket(source, each.packet, each.at))
+        for key, initiation in list(self._initiations.items()):
+            hop = self._next_hops.get(initiation.responder)
+            source = self._endpoints.get(initiation.from_neighbour)
+            if hop is None or source is None or self._endpoints[hop] == initiation.sent_to:
+                continue
+
+            initiation.sent_to = self._endpoints[hop]
+            former_hop, _ = key
+            if hop == former_hop:  # Otherwise the response may still come from the former next hop.
+                del self._initiations[key]
+            found.append(HeldPacket(source, initiation.packet, initiation.at))
         return found
 
     def _find_receiver(self, packet: bytes) -> bytes | None:
@@ -282,10 +293,11 @@ class RelayTable:
         tried, so recent ones come first: retries, renewals and popular hosts then cost few hashes."""
         signed = packet[:-32]
         mac = packet[-32:-16]
-        member = next((member for member, key in reversed(self._mac1_keys.items()) if mac1(signed, key) == mac), None)
-        if member is not None:
-            self._mark_recent(member)
-        return member
+        for member, key in reversed(self._mac1_keys.items()):
+            if mac1(signed, key) == mac:
+                self._mark_recent(member)
+                return member
+        return None
 
     def _mark_recent(self, member: bytes) -> None:
         if member in self._mac1_keys:
@@ -310,6 +322,7 @@ class RelayTable:
         if initiation is None or (initiation.from_neighbour, index) in self._sessions:
             return None
         del self._initiations[key]
+
         for earlier in self._initiations.values():
             if (earlier.responder, earlier.from_neighbour) == (initiation.responder, initiation.from_neighbour):
                 earlier.blocks_until = now
@@ -317,6 +330,7 @@ class RelayTable:
         ends = frozenset({initiation.responder, self._find_receiver(packet) or initiation.from_neighbour})
         replaced = [each for each in self._sessions.values() if each.ends == ends]
         self._judge_replacement(ends, replaced, now)
+
         is_renewal = any(each.offload_at <= now for each in replaced)
         until = now + RELAYED_SESSION_LIFETIME
         offload_at = now + RENEWAL_OFFLOAD_AFTER if is_renewal else inf
