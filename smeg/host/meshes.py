@@ -37,6 +37,8 @@ _ALL_INPUTS = frozenset({m.RoutesChanged, m.DevicesServed, m.ForwardingNeeded, m
 
 
 class _Mesh(Struct):
+    """What the other actors have reported about one mesh so far."""
+
     on_host: MeshOnHost
     members: Members
     used_exits: tuple[NodeKey, ...] = ()
@@ -68,6 +70,8 @@ class _Mesh(Struct):
 
 
 class HostMeshes:
+    """The host's settings, the state of each mesh, and the state of the kill switch."""
+
     def __init__(self, settings: HostSettings, had_kill_switch: bool) -> None:
         self.settings = settings
         self.has_kill_switch = had_kill_switch  # As the previous daemon left it.
@@ -99,7 +103,8 @@ class HostMeshes:
                 self._meshes.pop(message.mesh, None)
             case m.FactsChanged(mesh_id, facts):
                 mesh = self._mesh(mesh_id)
-                mesh.members, mesh.annexes = facts.members, facts.annexes
+                mesh.members = facts.members
+                mesh.annexes = facts.annexes
             case m.MeshStarted():
                 self._mesh(message.mesh).name = message.name
             case m.Ipv4MtusChanged():
@@ -141,15 +146,24 @@ class HostMeshes:
             self.has_kill_switch = False
         elif not self.has_kill_switch:
             self.has_kill_switch = self._requires_exit or self._has_exit() or self._knows_withheld_exit()
-        meshes = self._meshes.values()
-        names = (mesh.members[key].record.name for mesh in meshes for key in mesh.used_exits if key in mesh.members)
-        self.last_exit = min(names, default=self.last_exit) if self.has_kill_switch else ""
+
+        if not self.has_kill_switch:
+            self.last_exit = ""
+            return
+        names: list[str] = []
+        for mesh in self._meshes.values():
+            names += [mesh.members[key].record.name for key in mesh.used_exits if key in mesh.members]
+        self.last_exit = min(names, default=self.last_exit)
 
     def on_host(self) -> tuple[MeshOnHost, ...]:
         """The meshes that have an interface."""
-        ready = (mesh for _, mesh in sorted(self._meshes.items()) if mesh.on_host.interface)
-        found = (replace(mesh.on_host, has_legacy_exit=mesh.has_legacy_exit()) for mesh in ready)
-        return tuple(replace(each, answers_dns=each.interface in self.dns.interfaces) for each in found)
+        found = []
+        for _, mesh in sorted(self._meshes.items()):
+            interface = mesh.on_host.interface
+            if interface:
+                answers_dns = interface in self.dns.interfaces
+                found.append(replace(mesh.on_host, has_legacy_exit=mesh.has_legacy_exit(), answers_dns=answers_dns))
+        return tuple(found)
 
     def tunnel_packets(self) -> TunnelPackets:
         """Sample WireGuard packets to the exit nodes in use and the hash rings' first peers (possibly this node)."""
@@ -183,12 +197,13 @@ class HostMeshes:
 
     def _knows_withheld_exit(self) -> bool:
         """Whether an acceptable exit node exists, but withholds its default route because of a fault."""
-        return any(
-            self.settings.routes.of(id_, mesh.name).accepts_member_as_exit(key, mesh.members)
-            for id_, mesh in self._meshes.items()
-            for key, offers in withheld_offers(mesh.members, mesh.annexes).items()
-            if mesh.name and DEFAULT_ROUTE in offers
-        )
+        for mesh_id, mesh in self._meshes.items():
+            for key, offers in withheld_offers(mesh.members, mesh.annexes).items():
+                if not mesh.name or DEFAULT_ROUTE not in offers:
+                    continue
+                if self.settings.routes.of(mesh_id, mesh.name).accepts_member_as_exit(key, mesh.members):
+                    return True
+        return False
 
     def _has_exit(self) -> bool:
         return any(mesh.used_exits for mesh in self._meshes.values())

@@ -66,7 +66,9 @@ def changed_elements(table: str, before: Filter, after: Filter) -> str:
         return ""
     script = ""
     for name, elements in after.sets.items():
-        for verb, changed in (("delete", before.sets[name] - elements), ("add", elements - before.sets[name])):
+        deleted = before.sets[name] - elements
+        added = elements - before.sets[name]
+        for verb, changed in (("delete", deleted), ("add", added)):
             if changed:
                 script += f"{verb} element inet {table} {name} {{ {', '.join(sorted(changed))} }}\n"
     return script
@@ -103,7 +105,10 @@ class DualStackTable:
         self._rendered: dict[tuple[str, int], list[str]] = {}
 
     def add_chain(self, name: str, hook: str, rules: Iterable[str]) -> None:
-        if expanded := [each for rule in rules if rule for each in self._for_each_family(rule)]:
+        expanded: list[str] = []
+        for rule in filter(None, rules):
+            expanded += self._for_each_family(rule)
+        if expanded:
             self._chains.append(chain(name, expanded) if hook == NO_HOOK else base_chain(name, hook, expanded))
 
     def text(self) -> str:
@@ -119,9 +124,12 @@ class DualStackTable:
         if not references:
             yield rule
             return
+
+        required_sets = [name for _, negated, name in references if not negated]
         limited_to = [each for each in FAMILIES if rule.startswith(only_ipv(each))]
         for family in limited_to or FAMILIES:
-            if all(self._elements(name, family) for _, negated, name in references if not negated):
+            can_match = all(self._elements(name, family) for name in required_sets)
+            if can_match:
                 yield self._for_family(rule.removeprefix(f"{only_ipv(family)} "), family)
 
     def _for_family(self, rule: str, family: int) -> str:

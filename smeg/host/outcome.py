@@ -55,6 +55,8 @@ class ApplyResult(Struct, frozen=True):
 
 
 class Outcome(Struct, frozen=True, dict=True):
+    """One attempt to set up the host, with the problems and reports that follow from it."""
+
     layout: Layout
     plan: HostPlan
     applied: ApplyResult
@@ -71,16 +73,19 @@ class Outcome(Struct, frozen=True, dict=True):
         yield from self._table_problems()
         yield from self._resolver_problems()
         yield from self.plan.clashes.values()  # A *clash*: a mesh's IPv4 network overlaps one of the host.
+
         if applied.sysctl_problem is not None:
             yield applied.sysctl_problem
         for mesh in self.layout.meshes:
             yield from filter(None, (self._sysctl_off_problem(mesh, 4), self._sysctl_off_problem(mesh, 6)))
         yield from applied.blocked_openings.values()
+
         if (self.layout.is_exit or self.layout.devices) and self.dns_problem is not None:
             yield self.dns_problem
         if self.layout.devices and applied.table_error:
             yield device_dns_problem(applied.table_error)
-        if self.layout.settings.answers_containers and (error := applied.table_error):
+        error = applied.table_error
+        if self.layout.settings.answers_containers and error:
             message = f"containers cannot resolve names, because nftables rejected a table: {error}"
             yield CONTAINER_DNS_UNUSABLE.problem(message, nft_remedy(error))
 
@@ -104,7 +109,8 @@ class Outcome(Struct, frozen=True, dict=True):
         layout = self.layout
         servers = [each for each in layout.facts.resolvers if each != _SYSTEMD_RESOLVED_STUB]
         is_blocking = layout.sends_dns_to_exit and not layout.settings.exit.or_direct  # No fallback without the exit.
-        if is_blocking and servers and all(each.version == 6 and each.is_link_local for each in servers):
+        are_all_link_local = all(each.version == 6 and each.is_link_local for each in servers)
+        if is_blocking and servers and are_all_link_local:
             message = f"queries for this host's DNS server {servers[0]} cannot go through the exit node"
             yield RESOLVER_LINK_LOCAL.problem(message)
 
@@ -115,9 +121,11 @@ class Outcome(Struct, frozen=True, dict=True):
         if error and needs_guard:
             message = f"hosts on the LAN can reach services on this host's mesh addresses: {error}"
             yield kinds.MESH_ADDRESSES_EXPOSED.problem(message, nft_remedy(error))
+
         needs_nat = layout.is_exit or layout.own_subnets or layout.device_networks or any(layout.service_addresses())
         if error and needs_nat:
             yield _nat_problem(error)
+
         if error := self.applied.owned_table_error:
             message = f"after a reload of the firewall, smegmesh's tables are missing for a moment: {error}"
             yield kinds.TABLES_NOT_OWNED.problem(message, owned_table_remedy(error))
@@ -127,10 +135,12 @@ class Outcome(Struct, frozen=True, dict=True):
         outward = forwarding.to_other_networks(mesh, family)
         if not outward and not forwarding.between_members(mesh, family):
             return None
+
         outside = [link.name for link in forwarding.outer_links(6)] if family == 6 else forwarding.enabled_interfaces(4)
         interfaces = [mesh.interface, *outside] if outward else [mesh.interface]
         if all(forwards(self.applied.sysctls, name, family) for name in interfaces):
             return None
+
         between = "its networks and the mesh" if outward else f"members that reach each other through {mesh.interface}"
         message = f"this host does not forward IPv{family} packets between {between}"
         return kinds.NO_FORWARDING.problem(message, "ipv4" if family == 4 else DEFAULT_REMEDY)

@@ -102,12 +102,13 @@ def packet_path(layout: Layout) -> str:
         _redirect_to_exit_dns, _redirect_containers, _mark_arriving, _mark_own, _filter_for_exit, _filter,
         _translate_sources, _kill_switch, loop_chains, _count_traffic,
     )  # fmt: skip
-    for name, hook, rules in (chain for step in steps for chain in step(layout)):
-        assert name.startswith("exit_") == (name in EXIT_CHAINS), f"EXIT_CHAINS is wrong about {name}"
-        if name not in EXIT_CHAINS or layout.ipv4_uses_exit:
-            table.add_chain(name, hook, rules)
-        elif layout.exit_families and any(rules):  # Only IPv6 uses an exit node, so IPv4 skips the chain.
-            table.add_chain(name, hook, [f"{only_ipv(4)} accept", *rules])
+    for step in steps:
+        for name, hook, rules in step(layout):
+            assert name.startswith("exit_") == (name in EXIT_CHAINS), f"EXIT_CHAINS is wrong about {name}"
+            if name not in EXIT_CHAINS or layout.ipv4_uses_exit:
+                table.add_chain(name, hook, rules)
+            elif layout.exit_families and any(rules):  # Only IPv6 uses an exit node, so IPv4 skips the chain.
+                table.add_chain(name, hook, [f"{only_ipv(4)} accept", *rules])
     return table.text()
 
 
@@ -124,6 +125,7 @@ def _guard_addresses(layout: Layout) -> Chains:
         hidden = layout.addresses_hidden_from(mesh)
         rules += (f'{FAMILIES[each.version]} daddr {each} iifname "{mesh.interface}" drop' for each in hidden)
     yield "guard", "filter hook prerouting priority raw", rules
+
     # Devices and the users of an exit can send packets to addresses that this host has in private networks.
     drop = f"daddr @not_internet daddr != @own daddr != @offered {_FROM_MESH} {REQUEST} fib daddr type local drop"
     rules = [f"{_QUERY} accept", drop] if layout.is_exit else [f"saddr @devices {drop}"]
@@ -135,6 +137,7 @@ def _remember_requests(layout: Layout) -> Chains:
     through_mesh = f"saddr @shared {_FROM_MESH} {REQUEST} ct mark set {_EXIT}"
     directly = f"saddr @shared {_FROM_OUTSIDE} {REQUEST} ct mark 0 ct mark set {_DIRECT}"
     yield "requests", "filter hook prerouting priority mangle + 1", [through_mesh, directly]
+
     # On an ephemeral port, only a SYN counts as an incoming request. Otherwise the next packet of an open download, or
     # a datagram forged by a neighbour, would count, and the rest of that connection would bypass the exit node.
     starts = (
@@ -186,10 +189,12 @@ def _redirect_to_exit_dns(layout: Layout) -> Chains:
         ("exit_arriving_queries", "nat hook prerouting priority dstnat + 10", _FROM_OUTSIDE),
         ("exit_own_queries", "nat hook output priority -90", 'oifname != "lo"'),
     ):
-        yield name, hook, [
-            f"{only_ipv(each.version)} {query} {interfaces} dnat {FAMILIES[each.version]} to {each}"
-            for query in queries for each in EXIT_DNS_IPS
-        ]  # fmt: skip
+        rules = []
+        for query in queries:
+            for server in EXIT_DNS_IPS:
+                family = server.version
+                rules.append(f"{only_ipv(family)} {query} {interfaces} dnat {FAMILIES[family]} to {server}")
+        yield name, hook, rules
 
 
 def _redirect_containers(layout: Layout) -> Chains:
@@ -214,6 +219,7 @@ def _mark_arriving(layout: Layout) -> Chains:
         f"daddr @shared daddr != @local {REQUEST} meta mark set {_SHARED}",  # A local network wins over a shared one.
     ]
     yield "arriving", "filter hook prerouting priority dstnat + 30", rules
+
     rules = [
         _REPLY_DIRECTLY,
         f"daddr @offered {_FROM_MESH} {REQUEST} {_GO_DIRECT}",  # Members reach this host's subnets without its exit.
@@ -231,6 +237,7 @@ def _mark_own(layout: Layout) -> Chains:
     """Mark the packets of local processes. All use the exit node, except replies, local traffic and the underlay's."""
     reply_through_mesh = f"daddr @shared {REPLY} ct mark {_EXIT} meta mark 0 meta mark set {_SHARED}"
     yield "own", "route hook output priority mangle + 1", [f"daddr @shared {_REPLY_DIRECTLY}", reply_through_mesh]
+
     gossip = f"dscp {GOSSIP_DSCP} meta skuid {layout.facts.user}"
     users = layout.excepted_users
     has_exceptions = bool(users or layout.excepted_networks)
@@ -259,6 +266,7 @@ def _mark_own(layout: Layout) -> Chains:
         _USE_EXIT,
     ]
     yield "exit_own", "route hook output priority mangle", rules
+
     # Replies on connections that predate this table, such as ssh sessions. `MIDSTREAM` is TCP without SYN or RST.
     yield "exit_serving", NO_HOOK, [f"{REPLY} {_STAY_DIRECT}", f"ct state new {MIDSTREAM} {_STAY_DIRECT}"]
 
@@ -298,6 +306,7 @@ def _filter_for_exit(layout: Layout) -> Chains:
         f"{_QUERY} {REQUEST} {_USE_EXIT}" if layout.sends_dns_to_exit else "",
     ]
     yield "exit_forwarded", "filter hook forward priority mangle", rules
+
     # Only step 8 knows a packet's final route, but nftables cannot reject there, so it marks the connection as stale.
     rules = [
         'oifname "lo" accept',
@@ -329,6 +338,7 @@ def _filter(layout: Layout) -> Chains:
         'iifname @opened drop comment "this host is no router between its own networks"',
     ]
     yield "passing", "filter hook forward priority filter - 10", forwarded
+
     out_of_meshes = [
         f"{REPLY} accept",
         'ct status dnat accept comment "ranges, and published ports"',  # A range is a mapped subnet.
@@ -340,6 +350,7 @@ def _filter(layout: Layout) -> Chains:
         "reject",
     ]
     yield "out_of_meshes", NO_HOOK, out_of_meshes
+
     into_meshes = [
         _CLAMP_MSS,
         f"{REPLY} accept",
@@ -368,13 +379,16 @@ def _reject_unroutable(layout: Layout) -> Iterator[str]:
 
 def _reject_forbidden(mesh: MeshOnHost, layout: Layout) -> Iterator[str]:
     """Reject traffic from a mesh to the subnets, or the internet, that this node may not advertise in that mesh."""
-    allowed = [each for each in layout.routed_subnets if each not in mesh.forbidden]
-    if mesh.forbidden:
-        arriving = f'iifname "{mesh.interface}"'
-        yield from (f"{arriving} {FAMILIES[each.version]} daddr {each} accept" for each in allowed)
-        forbidden = (each for each in mesh.forbidden if each.prefixlen)
-        yield from (f"{arriving} {FAMILIES[each.version]} daddr {each} reject" for each in forbidden)
-        yield f"{arriving} reject" if DEFAULT_ROUTE in mesh.forbidden else ""
+    if not mesh.forbidden:
+        return
+    arriving = f'iifname "{mesh.interface}"'
+    for subnet in layout.routed_subnets:
+        if subnet not in mesh.forbidden:
+            yield f"{arriving} {FAMILIES[subnet.version]} daddr {subnet} accept"
+    for forbidden in mesh.forbidden:
+        if forbidden.prefixlen:
+            yield f"{arriving} {FAMILIES[forbidden.version]} daddr {forbidden} reject"
+    yield f"{arriving} reject" if DEFAULT_ROUTE in mesh.forbidden else ""
 
 
 def _translate_sources(layout: Layout) -> Chains:
@@ -386,6 +400,7 @@ def _translate_sources(layout: Layout) -> Chains:
         f"{_TO_MESH} meta mark {_EXIT} masquerade",
     ]
     yield "exit_sources", "nat hook postrouting priority srcnat - 10", rules
+
     as_mapped = (
         f'oifname "{mesh.interface}" iifname != {MESHES} snat ip prefix to ip saddr map {{ {share.network} : {to} }}'
         for mesh, share, to in layout.mapped_subnets()
@@ -422,8 +437,9 @@ def _kill_switch(layout: Layout) -> Chains:
 
 
 def _count_traffic(layout: Layout) -> Chains:
-    for hook in ("input", "output") if layout.meshes else ():
-        yield from dropped_packets.counting_chains(hook)
+    if layout.meshes:
+        yield from dropped_packets.counting_chains("input")
+        yield from dropped_packets.counting_chains("output")
     if any(ForwardingPlan(layout, is_filtered=True).openings()):  # Accept rules that foreign firewalls need.
         yield from dropped_packets.counting_chains("forward")
     if layout.is_exit:

@@ -61,11 +61,17 @@ def plan_host(
     usable, clashes = without_clashes(meshes, facts)
     layout = Layout(settings, tuple(usable), facts, has_kill_switch)
     forwarding = ForwardingPlan(layout, is_filtered)
+
     # An owned table (nftables `flags owner`) survives a reload of the host's firewall.
     is_router = layout.is_exit or bool(layout.own_subnets or layout.exit_devices)
     needs_owned_copy = has_kill_switch or has_rules or is_router or any(layout.service_addresses())
     serves_container_dns = settings.answers_containers
     needs_table = has_kill_switch or serves_container_dns or bool(usable or facts.mesh_addresses)
+
+    openings = [*forwarding.openings()]  # The accept rules that foreign firewalls need.
+    if serves_container_dns and is_filtered:
+        openings.append(FOR_CONTAINERS)
+
     return layout, HostPlan(
         has_kill_switch=has_kill_switch,
         packet_path=Filter(packet_path(layout), has_owned_copy=needs_owned_copy) if needs_table else None,
@@ -75,8 +81,7 @@ def plan_host(
         rules=frozenset(routing_rules(layout, gossip_ports)),
         sysctls=forwarding.sysctls(),
         persistent_sysctls=forwarding.persistent_sysctls(),
-        # The accept rules that foreign firewalls need.
-        openings=(*forwarding.openings(), *([FOR_CONTAINERS] if serves_container_dns and is_filtered else [])),
+        openings=tuple(openings),
         clashes=clashes,
         exit_override=settings.exit_override,
     )
@@ -92,16 +97,20 @@ def without_clashes(meshes: Iterable[MeshOnHost], facts: HostFacts) -> tuple[lis
     for mesh in sorted(meshes, key=lambda mesh: (not mesh.has_ipv4_exit, mesh.id)):
         if mesh.address is None:
             result.append(_without_ipv4(mesh))
-        elif _contains_any(network := mesh.address.network, taken):
+            continue
+
+        network = mesh.address.network
+        if _contains_any(network, taken):
             shadowed = [each for each in taken if each.prefixlen >= network.prefixlen]
             clashes[mesh.interface] = ipv4_clash(network, shadowed)
             result.append(_without_ipv4(mesh))
-        else:
-            if mesh.device_network is not None and _contains_any(mesh.device_network, taken):
-                # Only the network of `export --static` clashes. Other devices use the last quarter of the mesh's.
-                mesh = replace(mesh, device_network=last_quarter(network) if mesh.routed_devices else None)
-            taken.append(network)
-            result.append(mesh)
+            continue
+
+        if mesh.device_network is not None and _contains_any(mesh.device_network, taken):
+            # Only the network of `export --static` clashes. Other devices use the last quarter of the mesh's.
+            mesh = replace(mesh, device_network=last_quarter(network) if mesh.routed_devices else None)
+        taken.append(network)
+        result.append(mesh)
     return result, clashes
 
 
@@ -117,7 +126,8 @@ def _contains_any(network: IPv4Network, others: Iterable[IPv4Network]) -> bool:
 def _boot_table(layout: Layout) -> Filter | None:
     """The kill switch to load at boot, even if it is paused now. It names no local network, as those may change."""
     exit_setting = layout.settings.exit
-    if not layout.has_kill_switch and not (exit_setting.paused_until and exit_setting.use):
+    is_paused = exit_setting.paused_until and exit_setting.use
+    if not layout.has_kill_switch and not is_paused:
         return None
     facts = HostFacts(first_ephemeral_port=layout.facts.first_ephemeral_port, user=layout.facts.user)
     return Filter(packet_path(replace(layout, meshes=(), facts=facts, has_kill_switch=True)))
@@ -126,9 +136,11 @@ def _boot_table(layout: Layout) -> Filter | None:
 def _ipv4_routes(layout: Layout) -> Iterator[HostRoute]:
     """Shared subnets and the exit node are in `UNMARKED_TABLE`, which WireGuard's own, marked packets skip."""
     interface_of = _interface_by_remote_network(layout)
-    yield from (HostRoute(UNMARKED_TABLE, network, interface, METRIC) for network, interface in interface_of.items())
+    for remote, interface in interface_of.items():
+        yield HostRoute(UNMARKED_TABLE, remote, interface, METRIC)
     for mesh in layout.meshes:
-        yield from (HostRoute(MAIN_TABLE, each, mesh.interface, METRIC) for each in _own_networks(mesh))
+        for network in _own_networks(mesh):
+            yield HostRoute(MAIN_TABLE, network, mesh.interface, METRIC)
         yield from _mtu_routes(mesh, interface_of)
     for mesh, address in layout.own_mapped_addresses():  # The addresses that 1:1 NAT translates to this host.
         yield HostRoute(LOCAL_TABLE, IPv4Network(address), mesh.interface, METRIC, "local")
@@ -155,7 +167,10 @@ def _mtu_routes(mesh: MeshOnHost, interface_of: Mapping[Network, str]) -> Iterat
 
 
 def _own_networks(mesh: MeshOnHost) -> Iterator[IPv4Network]:
-    return filter(None, (mesh.address.network if mesh.address is not None else None, mesh.device_network))
+    if mesh.address is not None:
+        yield mesh.address.network
+    if mesh.device_network is not None:
+        yield mesh.device_network
 
 
 def _kill_switch_routes(layout: Layout) -> Iterator[HostRoute]:

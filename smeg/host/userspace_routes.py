@@ -16,6 +16,8 @@ Destinations = list[tuple[str, Address]]
 
 
 class UserspaceRoutes:
+    """Follows the running meshes, and maps addresses and names to their interfaces. `zone` is the DNS suffix."""
+
     def __init__(self, zone: str) -> None:
         self._zone = Zone((), tuple(zone.split(".")))
         self._interfaces: dict[str, m.InterfaceReady] = {}
@@ -47,32 +49,50 @@ class UserspaceRoutes:
 
     def by_address(self, addresses: Iterable[Address]) -> Destinations:
         """A mesh's own networks come before another mesh's routes. Addresses outside all meshes are left out."""
-        found, meshes = [], [mesh for _, mesh in sorted(self._zone.started.items())]  # As with a TUN interface.
+        meshes = [mesh for _, mesh in sorted(self._zone.started.items())]  # As with a TUN interface.
+        found: Destinations = []
         for address in addresses:
-            routed = (mesh for has in (_is_inside, NamedMesh.has_route_to) for mesh in meshes if has(mesh, address))
-            if (mesh := next(routed, None)) is not None:
+            mesh = _mesh_for(address, meshes)
+            if mesh is not None:
                 found.append((mesh.interface, address))
         return found
 
     def is_in_zone(self, host: str) -> bool:
         """Whether a name is below the meshes' DNS suffix, even if this node has left that mesh."""
-        return f".{host.lower().removesuffix('.')}".endswith("." + ".".join(self._zone.apex))
+        name = host.lower().removesuffix(".")
+        suffix = ".".join(self._zone.apex)
+        return name == suffix or name.endswith(f".{suffix}")
 
     def by_name(self, host: str) -> Destinations | None:
         """None unless the meshes define this name. A single label that two meshes have leads nowhere."""
         zone = self._zone
         name = tuple(host.lower().removesuffix(".").split("."))
         if "." not in host:
-            meshes = [mesh for mesh in zone.started.values() if mesh.label_addresses(name[0])]
-            if len(meshes) != 1:
-                return [] if meshes else None
-            return [(meshes[0].interface, address) for address in meshes[0].label_addresses(name[0])]
-        if (found := zone.find(name)) is None or found.apex == zone.apex:
+            return self._by_label(name[0])
+        found = zone.find(name)
+        if found is None or found.apex == zone.apex:
             return None
+
         # Two meshes may have the same IPv4 network, so the name chooses the mesh.
-        mesh_id = zone.mesh_of_external_name(name) or zone.mesh_ids_by_label().get(found.apex[0], found.apex[0])
+        mesh_label = found.apex[0]
+        mesh_id = zone.mesh_of_external_name(name) or zone.mesh_ids_by_label().get(mesh_label, mesh_label)
         records = (each for kind in ("AAAA", "A") for each in found.records.get(kind, ()))
         return [(zone.started[mesh_id].interface, each) for each in records if isinstance(each, Address)]
+
+    def _by_label(self, label: str) -> Destinations | None:
+        meshes = [mesh for mesh in self._zone.started.values() if mesh.label_addresses(label)]
+        if not meshes:
+            return None
+        if len(meshes) > 1:
+            return []
+        return [(meshes[0].interface, address) for address in meshes[0].label_addresses(label)]
+
+
+def _mesh_for(address: Address, meshes: list[NamedMesh]) -> NamedMesh | None:
+    for mesh in meshes:
+        if _is_inside(mesh, address):
+            return mesh
+    return next((mesh for mesh in meshes if mesh.has_route_to(address)), None)
 
 
 def _is_inside(mesh: NamedMesh, address: Address) -> bool:

@@ -46,6 +46,7 @@ def former_peers(
         address = overlay_address(mesh, former.wireguard)
         if members.at(address) is not None:
             continue  # A member has that address now.
+
         former_prefix = host_prefix(address)
         current_prefix = host_prefix(member.address)
         # A client's relay has the whole overlay prefix, which includes the relay's own address.
@@ -55,6 +56,7 @@ def former_peers(
             endpoint = _former_endpoint(member, current.endpoint, former.port, hops.relayed, direct_candidates)
             changed[former.wireguard] = WgPeer(former.wireguard, (former_prefix,), endpoint, current.keepalive)
             continue
+
         # An older relay decrypts and routes this member's packets, so it gets those to the former address, too.
         next_hop = members.get(hops.to.get(key, key))
         relay = peer(next_hop.certified.wireguard) if next_hop is not None else None
@@ -72,4 +74,6 @@ def _former_endpoint(
     if member.key in relayed:
         return current
     is_published = member.key not in hole_punched and bool(member.direct_endpoints)
-    return Endpoint(current.host, port) if is_published and current is not None and port else None
+    if not is_published or current is None or not port:
+        return None
+    return Endpoint(current.host, port)

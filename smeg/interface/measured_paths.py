@@ -62,11 +62,13 @@ class _EchoHistory:
             return
         in_order = sorted({**self._by_number, number: seconds}.items())
         self._by_number = dict(in_order[-ECHOES_AVERAGED:])
+
         losses = [each is None for each in self._by_number.values()]
         gaps = sum(is_gap for is_gap, _ in groupby(losses))
-        if sum(losses) <= RECOVERED_ECHOES or all(losses):
+        lost = sum(losses)
+        if lost <= RECOVERED_ECHOES or all(losses):
             self._is_lossy = False
-        elif sum(losses) >= LOSSY_ECHOES and gaps >= LOSSY_GAPS:
+        elif lost >= LOSSY_ECHOES and gaps >= LOSSY_GAPS:
             self._is_lossy = True
 
     def quality(self, size: int) -> Quality | None:
@@ -79,7 +81,8 @@ class _EchoHistory:
             return None
         round_trip = median_high(times[-ROUND_TRIPS_AVERAGED:])
         is_silent = _ends_in_outage(results)
-        return Quality(round_trip, 1 - len(times) / len(results), size, self._is_lossy, is_silent)
+        loss = 1 - len(times) / len(results)
+        return Quality(round_trip, loss, size, self._is_lossy, is_silent)
 
 
 def _since_last_outage(results: list[float | None]) -> list[float | None]:
@@ -95,6 +98,8 @@ def _ends_in_outage(results: list[float | None]) -> bool:
 
 
 class _Path(Struct):
+    """The state of the measurement of one path: its MTU search, and its open and past echo requests."""
+
     search: PathMtuSearch
     used_at: float
     begins_at: float
@@ -123,6 +128,7 @@ class _Path(Struct):
             return []
         if schedule.now >= self.used_at + ECHO_INTERVAL and not self.search.is_searching:
             return []
+
         sizes = self.search.take_due(schedule)
         if schedule.is_due(self.echo_at) or SMALL_PROBE in sizes:
             # All paths share these times, so that one wake-up serves them.
@@ -212,6 +218,9 @@ class MeasuredPaths:
         """The quality of the paths in use. Members that answer no request are missing."""
         qualities = {}
         for key, path in self._paths.items():
-            if not path.is_idle and (quality := path.history.quality(path.search.size)) is not None:
+            if path.is_idle:
+                continue
+            quality = path.history.quality(path.search.size)
+            if quality is not None:
                 qualities[key] = quality
         return qualities

@@ -60,6 +60,8 @@ IDLE_FACTOR = 3
 
 
 class TunnelMonitor:
+    """Schedules the polls of WireGuard's counters, and passes them to the parts that probe and repair tunnels."""
+
     def __init__(
         self,
         interval: float,
@@ -132,6 +134,7 @@ class TunnelMonitor:
             if any(key in outdated for key in self._planner.view.by_tcp):
                 self._prober.update(now)
             self._diagnoser.initiator.forget(outdated)
+
         match message:
             case m.MembersChanged():
                 self._meter.members_changed(message.members)
@@ -143,7 +146,8 @@ class TunnelMonitor:
                 # A member may have begun to send its packets over TCP.
                 self.poll_soon(now)
             case m.LivenessChanged():
-                if (self._daemon_down - message.down) & self._reports.last_report.silent.keys():
+                restarted = self._daemon_down - message.down
+                if restarted & self._reports.last_report.silent.keys():
                     self._restarted_member_until = now + RETURN_GRACE
                     self._poll_fast_while_connecting(now)
                 self._daemon_down = message.down
@@ -207,7 +211,8 @@ class TunnelMonitor:
         in_use = [key for key in view.direct_candidates if view.agreed_hops.get(key) == key]
         endpoints = {}
         for key, wireguard in self._planner.wireguard_keys(in_use).items():
-            if wireguard in stats and (endpoint := stats[wireguard].endpoint) is not None:
+            endpoint = stats[wireguard].endpoint if wireguard in stats else None
+            if endpoint is not None:
                 endpoints[key] = endpoint
         return endpoints
 
@@ -225,20 +230,25 @@ class TunnelMonitor:
         self._searches.set_peers(self._interface.planned, relayed)
         self._prober.update(now)
         self._latency.update(self._daemon_down)
-        if interface_is_new or (not self._reports.has_reported_traffic and planner.view.is_client):
+
+        client_owes_report = not self._reports.has_reported_traffic and planner.view.is_client
+        if interface_is_new or client_owes_report:
             # Members that want a tunnel with a client have to know its addresses. A new peer may have to find clients.
             self._poll_by(now + WAKE_DELAY)
         elif self.handshakes.former_relays.is_monitored:  # Some tunnel has just left its relay.
             self._poll_by(now + FAST_POLL)
         self._poll_fast_while_connecting(now)
+
         # After a move between UDP and TCP, the other end learns from a packet where to answer.
         before = self._tcp_in_last_plan
         after = planner.view.by_tcp
         moved = [key for key in {**before, **after} if before.get(key) != after.get(key)]
         self.handshakes.schedule_keepalives(planner.wireguard_keys(moved).values(), now)
         self._tcp_in_last_plan = after
+
         wait = WAIT_AFTER_START if interface_is_new else HIGHER_KEY_WAIT
-        self._expect_handshakes(self.handshakes.plan_applied(added if self._interval else (), wait, now), now)
+        started = self.handshakes.plan_applied(added if self._interval else (), wait, now)
+        self._expect_handshakes(started, now)
 
     def relays_changed(self, before: Mapping[NodeKey, NodeKey], now: float) -> None:
         """`before`: member → its former relay."""
@@ -249,11 +259,18 @@ class TunnelMonitor:
 
     def _expect_handshakes(self, keys: Iterable[bytes], now: float) -> None:
         planned = self._interface.planned
-        endpoints = {key: at for key in keys if key in planned and (at := planned[key].endpoint) is not None}
-        if endpoints:
-            self._udp_tests.handshake_started(now)
-            missing = self._udp_tester.in_missing_family(endpoints.values())
-            self._searches.begin(endpoints, now, unreachable=[key for key, at in endpoints.items() if at in missing])
+        endpoints: dict[bytes, Endpoint] = {}
+        for key in keys:
+            endpoint = planned[key].endpoint if key in planned else None
+            if endpoint is not None:
+                endpoints[key] = endpoint
+        if not endpoints:
+            return
+
+        self._udp_tests.handshake_started(now)
+        missing = self._udp_tester.in_missing_family(endpoints.values())
+        unreachable = [key for key, endpoint in endpoints.items() if endpoint in missing]
+        self._searches.begin(endpoints, now, unreachable=unreachable)
 
     def poll_soon(self, now: float) -> None:
         self._set_idle(wake_on=None)
@@ -271,6 +288,7 @@ class TunnelMonitor:
         is_moving = self._prober.may_prove_direct_path(report.direct_works) or (has_left_relay and not self._is_idle)
         expects_handshake = now < self._restarted_member_until or self._devices.is_connecting(now)
         awaits_tcp = any(key in report.silent for key in by_tcp) if by_tcp else report.udp_blocked
+
         if is_moving or expects_handshake or awaits_tcp:
             self._poll_by(now + FAST_POLL)
         elif has_left_relay:
@@ -307,7 +325,10 @@ class TunnelMonitor:
         """The WireGuard keys of the first and the last relay of a tunnel. None if it has no relay."""
         members = self._planner.view.members
         member = members.with_wireguard(wireguard)
-        if member is None or (first := self._planner.relayed.get(member.key)) is None:
+        if member is None:
+            return None
+        first = self._planner.relayed.get(member.key)
+        if first is None:
             return None
         last = next((key for key in member.record.via[:1] if key in members), first)
         return members[first].certified.wireguard, members[last].certified.wireguard
@@ -320,30 +341,37 @@ class TunnelMonitor:
         if stats is None:
             self._retry_read_at = now + FAST_POLL
             return []
+
         self.port.receive()
         addresses = self._underlay.recent_addresses(interface.name)
         active = members_at(addresses, view)
         in_use = active | next_hops_to(addresses, view)
         self._meter.note_traffic(in_use, addresses, now)
         self._meter.follow_uplink(in_use, addresses, stats, now)
+
         answered = self._update_searches(stats, active, in_use, now, has_traffic=bool(addresses))
         self._retry_and_test_udp(stats, now)
         self._correct_drift(stats, now)
         self._sources.set_paths(self._hole_punched_endpoints(stats))
         devices = self._devices.update(stats, now)
+
         if active:
             self._set_idle(wake_on=None)
         elif not self._searches.is_busy:
             self._set_idle(wake_on=self._underlay.traffic_descriptor())
+
         proven = self._prober.use_answers()
-        if self._udp_tests.udp_blocked and any(view.agreed_hops.get(key, key) != key for key in proven):
+        proven_beside_detour = any(view.agreed_hops.get(key, key) != key for key in proven)
+        if self._udp_tests.udp_blocked and proven_beside_detour:
             # The direct path beside a detour has answered a probe. So UDP works, if not with the members on TCP.
             self._udp_tests.handshake_completed(now)
+
         polled = self._reports.evaluate(stats, interface.planned, proven, now)
         test_steps = self._diagnoser.poll(stats, polled, in_use, now)
         udp_blocked = self._udp_tests.udp_blocked
         diagnoses = self._diagnoses()
         polled = replace(polled, udp_restored=self._udp_restored, udp_blocked=udp_blocked, diagnoses=diagnoses)
+
         out = [m.PeerStatsRead(self._mesh, stats), *self._reports.publish(polled), *test_steps, *devices]
         out += self._reports.publish_traffic(active)
         out += self.relay_feed.report(stats, now)
@@ -377,10 +405,13 @@ class TunnelMonitor:
         corrections = self.handshakes.former_relays.poll_drifted(stats, planned, now)
         # A new relay forwards only sessions whose handshake it has seen.
         relayed = corrections.keys() & self._planner.relayed_keys() if corrections else ()
-        self._interface.send_keepalives({key: corrections.pop(key) for key in sorted(relayed)}, restart=True)
+        to_restart = {key: corrections.pop(key) for key in sorted(relayed)}
+        self._interface.send_keepalives(to_restart, restart=True)
+
         corrections |= drift.former_keys_at_stale_relays(view, stats, planned)  # Keys from before a rotation.
         corrections |= drift.drifted_to_relay(view, self._planner.relayed, stats, planned)
         self._interface.send_keepalives(corrections)
+
         # Only a handshake makes the other end accept packets over TCP again.
         self._interface.send_keepalives(drift.drifted_from_tcp(view, stats), restart=True)
 
@@ -389,8 +420,15 @@ class TunnelMonitor:
         ping the relay: that tells it this node's endpoint, and without a reply its tunnel is suspected."""
         planner = self._planner
         self.handshakes.restart(planner.endpoints.try_next(searches, planner.relayed, planner.view, now))
-        failing = (planner.view.members.with_wireguard(key) for key, search in searches.items() if search.retries > 1)
-        for relay in sorted({planner.relayed[each.key] for each in failing if each and each.key in planner.relayed}):
+
+        relays = set()
+        for key, search in searches.items():
+            if search.retries <= 1:
+                continue
+            member = planner.view.members.with_wireguard(key)
+            if member and member.key in planner.relayed:
+                relays.add(planner.relayed[member.key])
+        for relay in sorted(relays):
             self._meter.ping_host(relay, now)
 
     def _paths_changed(self, now: float) -> None:
@@ -399,14 +437,17 @@ class TunnelMonitor:
         self._meter.paths_changed()
         self._udp_tests.set_tcp_members(by_tcp, now)
         self._udp_restored &= by_tcp.keys()
+
         # The other end may have asked for a relay, although the direct tunnel seems to work from here. So test it.
         relayed = {key for key, hop in planner.view.agreed_hops.items() if key != hop}
         untested = self._decrypted_by_relays(relayed - self._relayed_by_agreement - by_tcp.keys())
         self._relayed_by_agreement = relayed
         self._searches.suspect(self._interface.peers.keys() & planner.wireguard_keys(untested).values(), now)
+
         new_by_tcp = planner.wireguard_keys(by_tcp.keys() - self._tcp_in_last_plan.keys())
         self._interface.reset_peers(new_by_tcp.values())
         self._searches.restart({wireguard: by_tcp[key] for key, wireguard in new_by_tcp.items()}, now)
+
         # A client's idle tunnel with its standby relay needs a new handshake before it can become a direct path.
         self._prober.restart_standby_tunnel()
 

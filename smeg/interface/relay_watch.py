@@ -22,6 +22,8 @@ WATCH_FOR = 6.0
 
 
 class RelayWatch:
+    """Runs a `RelayComparer` for the current relay and standby while this client has relayed traffic."""
+
     def __init__(self, planner: InterfacePlanner, send: Callable[[NodeKey, int], None]) -> None:
         """`send` sends a small echo request with this number to this member."""
         self._planner = planner
@@ -49,6 +51,7 @@ class RelayWatch:
             out += self._compare(*peers, schedule)
         elif self._comparer is not None:
             self._comparer.stop()
+
         watched = m.RelayWatched(self._mesh, standby=peers[1] if peers else None)
         if watched != self._reported:
             self._reported = watched
@@ -73,7 +76,9 @@ class RelayWatch:
             comparer = self._comparer = RelayComparer(relay, standby, self._numbers)
         if self.wanted.trial == standby:
             comparer.begin_trial(schedule.now)
+
         is_metered = view.members[view.own].record.client == METERED
-        for key, number in comparer.take_due(schedule, METERED_WATCH_INTERVAL if is_metered else WATCH_INTERVAL):
+        interval = METERED_WATCH_INTERVAL if is_metered else WATCH_INTERVAL
+        for key, number in comparer.take_due(schedule, interval):
             self._send(key, number)
         return [m.RelayCompared(self._mesh, result) for result in comparer.take_results()]

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Container, Mapping
 from collections.abc import Set as AbstractSet
-from itertools import islice
 
 from smeg import messages as m
 from smeg.core import Message
@@ -32,7 +31,9 @@ MAX_UDP_SAMPLES = 32
 
 
 class TunnelReports:
-    """`own_endpoints` gives the endpoints of the interface on the networks of this host."""
+    """Builds a `TunnelsPolled` from each poll, and publishes it only if it differs enough from the last one.
+
+    `own_endpoints` gives the endpoints of the interface on the networks of this host."""
 
     def __init__(
         self, planner: InterfacePlanner, searches: EndpointSearches, own_endpoints: Callable[[], tuple[Endpoint, ...]]
@@ -55,11 +56,13 @@ class TunnelReports:
         view = self._planner.view
         last = self.last_report
         silent = planner.endpoints.silences(self._searches.silent, planner.relayed, view)
+
         # A tunnel that uses a relay answers. Only the probes show whether it would without the relay.
         unproven_relayed = ({*view.agreed_hops, *view.silent_peers} - proven) & planner.relayed.keys()
         for key in sorted(unproven_relayed):
             if not self._try_pin_tcp(view.members[key], stats):
                 silent[key] = last.silent.get(key) or m.Silence(since=now, tried=())
+
         # A path in use needs no proof. If it kept one, that could be taken for the proof of the next path.
         unrelayed = planner.wireguard_keys(view.being_probed - planner.relayed.keys())
         with_handshake = {key for key, wg in unrelayed.items() if wg in stats and stats[wg].age is not None}
@@ -110,7 +113,8 @@ class TunnelReports:
         """Report the members with which this host exchanges packets, if this node may need agreements with them."""
         view = self._planner.view
         negotiates = view.is_client or bool(view.direct_candidates or view.agreed_hops)
-        if not negotiates or (not active and self.has_reported_traffic):  # The first report is sent even if empty.
+        has_news = bool(active) or not self.has_reported_traffic  # The first report is sent even if empty.
+        if not negotiates or not has_news:
             return []
         self.has_reported_traffic = True
         return [m.TunnelsUsed(view.mesh, active, self._own_endpoints())]
@@ -121,20 +125,25 @@ def _differs_enough(report: m.TunnelsPolled, last: m.TunnelsPolled) -> bool:
     before = last.silent
     if replace(report, silent=before) != last or silent.keys() != before.keys():
         return True
-    return len(silent) <= MAX_DETAILED and any(silent[key].tried != before[key].tried for key in silent)
+    if len(silent) > MAX_DETAILED:
+        return False
+    return any(silent[key].tried != before[key].tried for key in silent)
 
 
 def udp_reach(
     stats: Mapping[bytes, PeerStats], planned: Mapping[bytes, WgPeer], silent: Container[bytes]
 ) -> m.UdpReach:
     """Whether any working tunnel over UDP leads to the internet, or all of them only to private addresses."""
-    working = (
-        tunnel.endpoint
-        for key, tunnel in stats.items()
-        if tunnel.age is not None and tunnel.endpoint is not None and not is_by_tcp(tunnel.endpoint)
-        if key not in silent and key in planned and not is_by_tcp(planned[key].endpoint)
-    )
-    hosts = [endpoint.host for endpoint in islice(working, MAX_UDP_SAMPLES)]
+    hosts: list[str] = []
+    for key, tunnel in stats.items():
+        if tunnel.age is None or tunnel.endpoint is None or is_by_tcp(tunnel.endpoint):
+            continue
+        if key in silent or key not in planned or is_by_tcp(planned[key].endpoint):
+            continue
+        hosts.append(tunnel.endpoint.host)
+        if len(hosts) == MAX_UDP_SAMPLES:
+            break
+
     if not hosts:
         return m.UdpReach.NONE
     return m.UdpReach.PRIVATE if all(map(is_private, hosts)) else m.UdpReach.INTERNET

@@ -58,6 +58,7 @@ class UdpTester:
         endpoints = self._planner.endpoints.resolved_published(member, now)
         if used is not None and used not in endpoints and not is_by_tcp(used):
             endpoints = (*endpoints, used)
+
         if key in self._planner.view.by_tcp or not self._port.is_usable:
             self._underlay.send_from_other_port(packet, endpoints)
         else:
@@ -69,7 +70,9 @@ class UdpTester:
     def in_missing_family(self, endpoints: Iterable[Endpoint]) -> set[Endpoint]:
         """The endpoints among these in whose family this host has no address. Empty if none of its own is known."""
         families = {_is_ipv6(own) for own in self._underlay.own_endpoints(self._planner.view.listen_port)}
-        return {at for at in endpoints if families and not is_by_tcp(at) and _is_ipv6(at) not in families}
+        if not families:
+            return set()
+        return {at for at in endpoints if not is_by_tcp(at) and _is_ipv6(at) not in families}
 
     def take_own_responses(self) -> list[tuple[Endpoint, bytes]]:
         """The answers to any test packets since the last call, with their sources."""
@@ -79,13 +82,18 @@ class UdpTester:
         """Make each member use (`pin`) the endpoint that has answered. If UDP is blocked, all tunnels are silent."""
         view = self._planner.view
         was_blocked = self._tests.udp_blocked
-        self._note_handshakes(stats, {source for source, _ in answers if not is_by_tcp(source)}, now)
+        udp_sources = {source for source, _ in answers if not is_by_tcp(source)}
+        self._note_handshakes(stats, udp_sources, now)
+
         for endpoint, packet in answers:
             key = self._tests.receive(packet, now)
-            if key is not None and key in view.members:
-                self._planner.endpoints.pin(view.members[key], endpoint)
-                if key not in view.by_tcp:
-                    self._searches.note_response_from(view.members[key].certified.wireguard, endpoint, now)
+            if key is None or key not in view.members:
+                continue
+            member = view.members[key]
+            self._planner.endpoints.pin(member, endpoint)
+            if key not in view.by_tcp:
+                self._searches.note_response_from(member.certified.wireguard, endpoint, now)
+
         self._tests.update(now)
         if self._tests.udp_blocked:
             if not was_blocked and view.is_client:

@@ -32,7 +32,7 @@ class _Limit(Struct, frozen=True):
 
 
 class UplinkMtus:
-    """`mtu_to` is `Underlay.mtu_to`. Times are monotonic seconds."""
+    """Remembers the limit of each path. `mtu_to` is `Underlay.mtu_to`. Times are monotonic seconds."""
 
     def __init__(self, mtu_to: Callable[[Endpoint], int | None]) -> None:
         self._mtu_to = mtu_to

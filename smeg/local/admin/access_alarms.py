@@ -22,6 +22,8 @@ from smeg.schedule import Schedule
 
 
 class AccessAlarms(Behaviour):
+    """On an admin, checks each new inventory of access once, and keeps the problems that it has found."""
+
     def __init__(self, context: MeshContext) -> None:
         self._context = context
         self._mesh = context.directory.mesh_name
@@ -32,7 +34,10 @@ class AccessAlarms(Behaviour):
         if not self._context.authority.is_admin():
             self._checked = None
             self._problems = []
-        elif (inventory := self._context.directory.inventory) is not self._checked:
+            return []
+
+        inventory = self._context.directory.inventory
+        if inventory is not self._checked:
             self._checked = inventory
             self._problems = [*self._admins_with_expiry(inventory), *self._owner_conflicts(inventory)]
         return []
@@ -53,12 +58,18 @@ class AccessAlarms(Behaviour):
         # This is much cheaper than merging the tags of every machine.
         if not any(name.startswith(tags.PREFIX) and state.derive(_names_two_owners) for name, state in states.items()):
             return
-        owners = ((entry, inventory.owners_in(inventory.tags_of(entry))) for entry in inventory.machines)
-        contested = sorted(((entry, each) for entry, each in owners if len(each) > 1), key=lambda pair: pair[0].name)
+
+        contested: list[Entry] = []
+        texts = []
+        for entry in sorted(inventory.machines, key=lambda each: each.name):
+            owners = inventory.owners_in(inventory.tags_of(entry))
+            if len(owners) > 1:
+                owner_names = " and ".join(owner.name for owner in owners)
+                contested.append(entry)
+                texts.append(f"{entry.name} ({owner_names})")
         if contested:
-            texts = [f"{entry.name} ({' and '.join(owner.name for owner in each)})" for entry, each in contested]
             message = f"in {self._mesh}, these machines have the access of several owners: {abridged_list(texts)}"
-            yield OWNER_CONFLICT.problem(message, mesh=self._mesh, node=_short_id(contested[0][0]))
+            yield OWNER_CONFLICT.problem(message, mesh=self._mesh, node=_short_id(contested[0]))
 
 
 def _names_two_owners(state: MergedState) -> bool:

@@ -44,7 +44,8 @@ def _token_rows(context: MeshContext) -> Iterator[OwnedToken]:
 def _former_owners_roles(inventory: Inventory) -> Iterator[OwnedRole]:
     """A present owner needs no row: the eviction of her machine ends its role."""
     for node, roles in inventory.admin_roles.items():
-        if (entry := inventory.nodes.get(node)) is None:
+        entry = inventory.nodes.get(node)
+        if entry is None:
             continue
         present_tags = inventory.tags_of(entry)
         former_owners = [owner for owner in inventory.owners_of_role(node) if owner.id not in present_tags]
@@ -58,22 +59,31 @@ def _rows(context: MeshContext, wanted: str | None, with_departed: bool) -> Iter
     directory = context.directory
     holders = ((admin, directory.member_of(admin)) for admin in directory.admins)
     admins = {certificate: member for admin, member in holders for certificate in directory.certificates_of(admin)}
-    entries = (entry for entry in inventory.machines if with_departed or not entry.state.is_departed)
-    owned = ((entry, owner) for entry in entries for owner in inventory.owners_in(inventory.tags_of(entry)))
-    for entry, owner in owned:
-        if wanted not in (None, owner.id):
+
+    for entry in inventory.machines:
+        if entry.state.is_departed and not with_departed:
             continue
         tags = inventory.tags_of(entry)
-        limit = inventory.limit_of(entry)
-        row = OwnedMachine(
-            id=entry.id, name=entry.name, device=isinstance(entry, DeviceEntry), owner=owner.name,
-            owner_id=owner.id, tags=sorted(tags), ends=limit.ends, state=entry.state.value,
-        )  # fmt: skip
-        if limit.ends is not None and (admin := admins.get(_limit_signer(inventory, entry))):
-            is_own = admin.key == directory.own
-            is_online = is_own or directory.is_up(admin.key)
-            row["granted"] = ExpiryGrant(name=admin.record.name, self=is_own, online=is_online, at=limit.since)
-        yield row
+        for owner in inventory.owners_in(tags):
+            if wanted not in (None, owner.id):
+                continue
+            limit = inventory.limit_of(entry)
+            row = OwnedMachine(
+                id=entry.id,
+                name=entry.name,
+                device=isinstance(entry, DeviceEntry),
+                owner=owner.name,
+                owner_id=owner.id,
+                tags=sorted(tags),
+                ends=limit.ends,
+                state=entry.state.value,
+            )
+            admin = admins.get(_limit_signer(inventory, entry)) if limit.ends is not None else None
+            if admin:
+                is_own = admin.key == directory.own
+                is_online = is_own or directory.is_up(admin.key)
+                row["granted"] = ExpiryGrant(name=admin.record.name, self=is_own, online=is_online, at=limit.since)
+            yield row
 
 
 def _limit_signer(inventory: Inventory, entry: Entry) -> bytes:

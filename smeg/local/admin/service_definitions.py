@@ -34,7 +34,9 @@ def define_service(context: MeshContext, name: str, arguments: AddServiceAddress
     check_path = arguments.get("check") or ""
     _check_path(check_path, ports)
     _check_is_no_site(context.facts, name)
-    providers = {member.key: member for member in (_find_provider(context, each) for each in arguments["providers"])}
+
+    named = [_find_provider(context, text) for text in arguments["providers"]]
+    providers = {member.key: member for member in named}
     if not 0 < len(providers) <= MAX_PROVIDERS:
         message = f"a service needs 1 to {MAX_PROVIDERS} providers"
         raise LocalError("bad-argument", message, "name each one with --served-by")
@@ -48,7 +50,8 @@ def service_warnings(context: MeshContext, service: ServiceAddress) -> Iterator[
     members = context.directory.all_members()
     if service.check_port is None:
         yield "without a TCP port there is no health check, so it fails over only when a provider's host fails"
-    for member in (members[key] for key in service.providers):
+    for key in service.providers:
+        member = members[key]
         if member.key in context.facts.members.metered:
             yield f"{member.record.name} has a metered link, so it takes minutes to detect that its host has failed"
         if member.limit.ends is not None:
@@ -70,6 +73,7 @@ def _read_ports(texts: Iterable[str]) -> tuple[PortRange, ...]:
             if each.protocol == "icmp" or each.first == 0:
                 raise LocalError("bad-argument", f"{text.strip()} is a protocol, not a port", _PORT_HINT)
             ports.append(PortRange(each.protocol, each.first, each.last))
+
     distinct = tuple(dict.fromkeys(ports))
     if not 0 < len(distinct) <= MAX_PORT_RANGES:
         message = f"a service needs 1 to {MAX_PORT_RANGES} ports or port ranges, counting TCP and UDP separately"
@@ -96,7 +100,8 @@ def _check_is_no_site(facts: MeshFacts, name: str) -> None:
 
 
 def _find_provider(context: MeshContext, text: str) -> Member:
-    if (member := member_at(context, text)) is not None:
+    member = member_at(context, text)
+    if member is not None:
         return member
     found = find_node_or_device(context, text)
     if isinstance(found, FoundDevice):
@@ -134,6 +139,7 @@ def _choose_address(facts: MeshFacts, name: str) -> IPv4Address:
     taken = {each.address for key, each in services.items() if key != name}
     if name in services and services[name].address not in taken:
         return services[name].address
+
     subnet = max((each.subnet for each in services.values()), default=None) or _highest_free_subnet(facts)
     # The providers of a service that was just removed may still offer its address.
     taken |= {mapped[0] for share, mapped in facts.ranges.items() if _is_service(facts, share) and share.site != name}

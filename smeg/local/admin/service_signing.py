@@ -35,7 +35,7 @@ _Signed = Change[Changed]
 
 
 class ServiceSigner:
-    """Handles one request. All methods raise `LocalError`."""
+    """Signs the service entries and permissions that one request changes. All methods raise `LocalError`."""
 
     def __init__(self, context: MeshContext, renewer: CertificateRenewer) -> None:
         self._context = context
@@ -50,9 +50,12 @@ class ServiceSigner:
         lacking = [key for key in service.providers if not _allows(self._grant_of(members[key]), service.network)]
         granted_before = _granted(self._entries.values())
         granted = tuple(key for key in service.providers if key in lacking or (key, service.network) in granted_before)
+
         entries = {**self._still_needed(service.name), (service.name, write): replace(service, granted=granted)}
         to_revoke = self._ended_permissions(entries)
-        if (previous := self._context.facts.settings.service_addresses.get(service.name)) is not None:
+
+        previous = self._context.facts.settings.service_addresses.get(service.name)
+        if previous is not None:
             # A provider that has these entries, but not the new record yet, must go on serving.
             previous_write = self._context.facts.settings.merged_names.writes[service.name].change
             entries[service.name, previous_write] = replace(previous, granted=())
@@ -62,8 +65,10 @@ class ServiceSigner:
         """Drop the lapsed entries, and that of the record `rewritten`, which is being changed or removed."""
         entries = self._still_needed(rewritten)
         to_revoke = self._ended_permissions(entries)
-        is_worth_signing = bool(to_revoke) or (rewritten is not None and entries != self._entries)
-        return self._sign(entries, set(), to_revoke) if is_worth_signing else Change()
+        rewrite_drops_entries = rewritten is not None and entries != self._entries
+        if to_revoke or rewrite_drops_entries:
+            return self._sign(entries, set(), to_revoke)
+        return Change()
 
     def is_granted(self, service: ServiceAddress) -> bool:
         members = self._directory.all_members()
@@ -106,12 +111,15 @@ class ServiceSigner:
             revoked = [network for node, network in to_revoke if node == key and self._is_revocable(member, network)]
             if not added and not revoked:
                 continue
+
             grant = self._changed_grant(member, added, revoked)
-            documents += self._sign_limit(member, grant, _request([*added, *revoked], revoke=bool(revoked)))
+            request = _request([*added, *revoked], revoke=bool(revoked))
+            documents += self._sign_limit(member, grant, request)
             if added:
                 required.append((member, grant))
             elif key in members:
                 optional.append((member, grant))
+
         # An offered certificate cannot be rolled back, so this comes after everything that may refuse the command.
         self._offer(required, optional)
         return Change(documents=tuple(documents), waits_for_annexes=bool(required or optional))

@@ -45,6 +45,8 @@ def stale_device_warnings(directory: MemberDirectory, device: Device) -> list[Pr
 
 
 class _StaleReferences:
+    """Finds what still refers to the `removed` members. Its hints name a successor with the same name, if any."""
+
     def __init__(self, directory: MemberDirectory, removed: Sequence[Member]) -> None:
         self._directory = directory
         self._mesh = directory.mesh_name
@@ -57,6 +59,7 @@ class _StaleReferences:
         signed = rules_of(self._settings.rules.setting)
         if not signed.names:
             return
+
         hosts = [each for each in known_entities(facts) if each.kind in (Kind.MEMBER, Kind.DEVICE)]
         hosts += expired_hosts(self._directory.inventory)
         # `via` has the nodes through which a host is reached: a member itself, or the peers of a device.
@@ -64,9 +67,11 @@ class _StaleReferences:
         stale = stale_names(signed, staying)
         if stale == stale_names(signed, hosts):
             return
+
         taken = {name for each in staying for name in (each.name, each.alias)}
         command = f"`{command_to_rebind(self._mesh)}`"
-        if missing := ", ".join(name for name in stale if name not in taken):
+        missing = ", ".join(name for name in stale if name not in taken)
+        if missing:
             edit = f"`smeg-cli rules edit {self._mesh}`"
             hint = f"remove {missing} from the rules with {edit}; or, once a replacement has joined, run {command} here"
         else:
@@ -76,10 +81,12 @@ class _StaleReferences:
 
     def tags(self) -> Iterator[Problem]:
         for old in self._removed.values():
-            new = self._staying.get(name := old.record.name)
-            if new is not None and (
-                lost := sorted(without_owner(self._settings.tags_of(old)) - self._settings.tags_of(new))
-            ):
+            name = old.record.name
+            new = self._staying.get(name)
+            if new is None:
+                continue
+            lost = sorted(without_owner(self._settings.tags_of(old)) - self._settings.tags_of(new))
+            if lost:
                 command = f"smeg-cli grant {self._mesh} {name} --tag {' --tag '.join(lost)}"
                 message = f"the new {name} lacks tags that the old one had: {', '.join(lost)}"
                 yield Problem("stale-tags", message, f"to give it these tags, run `{command}` here")
@@ -87,8 +94,10 @@ class _StaleReferences:
     def dns_records(self) -> Iterator[Problem]:
         for record in self._settings.dns_records.by_key.values():
             hosts = (each.host for each in record.servers if not isinstance(each.host, SubnetHost))
-            if not (old := [self._removed[key].record.name for key in hosts if key in self._removed]):
+            old = [self._removed[key].record.name for key in hosts if key in self._removed]
+            if not old:
                 continue
+
             name = full_name(record.key, f"{self._mesh}.{DEFAULT_ZONE}") if "." in record.key else record.key
             kind = "split DNS domain" if record.is_forwarded else "DNS record"
             command = f"`{self._command_to_replace(record, name)}`"
@@ -102,8 +111,10 @@ class _StaleReferences:
     def _command_to_replace(self, record: DnsRecord, name: str) -> str:
         first, *others = (each.text(self._name_of) for each in record.servers)
         words = ["smeg-cli", "name", "forward" if record.is_forwarded else "add", self._mesh, name, first]
-        words += ["--second", *others] if others else []
-        words += ["--site", record.forwarding.site] if record.forwarding.site else []
+        if others:
+            words += ["--second", *others]
+        if record.forwarding.site:
+            words += ["--site", record.forwarding.site]
         return shlex.join((*words, "--replace"))
 
     def _name_of(self, key: NodeKey) -> str:

@@ -50,12 +50,15 @@ class PendingCode(NamedTuple):
 
 @reads_bytes(LABEL_PREFIX, otherwise=PendingCode(0, b""), cached=0)
 def read_body(body: bytes) -> PendingCode:
-    if (expires := int.from_bytes(body[:_TIME_BYTES])) >= NEVER:
+    expires = int.from_bytes(body[:_TIME_BYTES])
+    if expires >= NEVER:
         raise ValueError("the code does not expire")
     return PendingCode(expires, body[_TIME_BYTES:])
 
 
 class PublishedCodes(Behaviour):
+    """Publishes and withdraws this node's boxes. On a peer, it also hands all admins' boxes to the Gossip actor."""
+
     def __init__(self, context: MeshContext) -> None:
         self._context = context
         self._own: dict[str, bytes | None] = {}
@@ -78,7 +81,7 @@ class PublishedCodes(Behaviour):
         peers = better_peers(self._context.directory, own, can_serve=bool(own.gossip))
         upgraded = [each for each in peers if each.record.protocol >= Since.LONG_CODES and each.record.gossip]
         name = next((each.record.name for each in upgraded or peers), "")
-        endpoints = [str(endpoint) for each in upgraded[:1] for endpoint in each.record.gossip]
+        endpoints = [str(endpoint) for endpoint in upgraded[0].record.gossip] if upgraded else []
         return Change(response={"name": name, "endpoints": endpoints})
 
     @method_handles(PUBLISH_CODE)
@@ -91,10 +94,12 @@ class PublishedCodes(Behaviour):
         box = from_base64_or_empty(arguments["box"])
         if not tokens or not box:
             raise LocalError("bad-argument", "a code needs a valid token and its box", "use `smeg-cli invite --code`")
+
         label = next((each for each in _LABELS if each not in self._own), None)
         if label is None or len(self._pending()) == MAX_PENDING:
             message = f"there are already {MAX_PENDING} valid codes"
             raise LocalError("too-many-codes", message, f"wait until one is used or has expired, or {_USE_TOKEN}")
+
         body = PendingCode(tokens[0]["expires"], box).body()
         if not annexes.fits(label, body):
             raise LocalError("code-failed", "this invitation is too large for a code", _USE_TOKEN)
@@ -114,10 +119,15 @@ class PublishedCodes(Behaviour):
         before = self._served
         self._is_outdated = False
         self._withdraw_ended()
-        self._next_expiry = schedule.now + pending[0].expires + 1 - context.wall() if pending else None
+
+        self._next_expiry = None
+        if pending:
+            self._next_expiry = schedule.now + pending[0].expires + 1 - context.wall()
         schedule.wake_at(self._next_expiry)
+
         own = context.directory.members.get(context.directory.own)
-        self._served = tuple(each.box for each in reversed(pending)) if own and own.role is Role.PEER else ()
+        is_peer = own is not None and own.role is Role.PEER
+        self._served = tuple(each.box for each in reversed(pending)) if is_peer else ()
         return [] if self._served == before else [m.CodeBoxes(context.mesh, self._served)]
 
     def _withdraw_ended(self) -> None:
@@ -127,7 +137,8 @@ class PublishedCodes(Behaviour):
             return  # The mesh's documents have not been loaded yet.
         for label, invitation in list(self._own.items()):
             tokens = usable_tokens(self._context, directory.issuers if invitation is None else [invitation])
-            if read_body(annexes.body(label)).expires not in (token["expires"] for token in tokens):
+            expires = read_body(annexes.body(label)).expires
+            if not any(token["expires"] == expires for token in tokens):
                 del self._own[label]
                 annexes.set(label, b"")
 
@@ -135,7 +146,12 @@ class PublishedCodes(Behaviour):
         """The admins' valid codes, the oldest first."""
         directory = self._context.directory
         wall = self._context.wall()
-        annexes = (each for label in _LABELS for each in annexes_with_label(directory.facts.annexes, label).values())
-        valid = [(each.node, code) for each in annexes if (code := read_body(each.body)).expires >= wall]
+        valid = []
+        for label in _LABELS:
+            for annex in annexes_with_label(directory.facts.annexes, label).values():
+                code = read_body(annex.body)
+                if code.expires >= wall:
+                    valid.append((annex.node, code))
+
         admins = directory.admin_nodes() if valid else ()
         return sorted(code for node, code in valid if node in admins)[:MAX_PENDING]

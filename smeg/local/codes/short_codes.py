@@ -78,12 +78,15 @@ def is_code(text: str) -> bool:
 
 def parse_code(text: str) -> Code:
     """The code in `text`. Raises `LocalError` (`code-unreadable`), also if a word is not in the lists."""
-    found = _CODE.fullmatch(re.sub(r"\s*([@,])\s*", r"\1", _normalise(text)))
+    without_gaps = re.sub(r"\s*([@,])\s*", r"\1", _normalise(text))
+    found = _CODE.fullmatch(without_gaps)
     if found is None:
         reason = "is not a code" if "@" in text else "lacks the address of the machine that created the code"
         raise LocalError("code-unreadable", f"{text.strip()!r} {reason}", _HINT)
+
     typed = re.split(r"[-\s]+", found["words"])
-    lists, port = ((FIRST, SECOND), DEFAULT_PORT) if found["number"] else (_LONG_CODE_LISTS, DEFAULT_GOSSIP_PORT)
+    is_short = bool(found["number"])
+    lists = (FIRST, SECOND) if is_short else _LONG_CODE_LISTS
     if len(typed) != len(lists):
         message = f"{text.strip()!r} is not a code, which has a number and two words, or six words"
         raise LocalError("code-unreadable", message, _HINT)
@@ -92,11 +95,14 @@ def parse_code(text: str) -> Code:
             similar = get_close_matches(word, words, 1)
             suggestion = f" (did you mean {similar[0]}?)" if similar else ""
             raise LocalError("code-unreadable", f"{word!r} is not a word of a code{suggestion}", _HINT)
-    endpoint, *lan = (_parse_address(each, port) for each in found["addresses"].split(","))
+
+    default_port = DEFAULT_PORT if is_short else DEFAULT_GOSSIP_PORT
+    endpoint, *lan = (_parse_address(each, default_port) for each in found["addresses"].split(","))
     if len(lan) > 1:
         raise LocalError("code-unreadable", f"{text.strip()!r} names more than two addresses", _HINT)
-    kind = Code if found["number"] else LongCode
-    return kind(int(found["number"] or 0), "-".join(typed), endpoint, *lan)
+    if is_short:
+        return Code(int(found["number"]), "-".join(typed), endpoint, *lan)
+    return LongCode(0, "-".join(typed), endpoint, *lan)
 
 
 def _normalise(text: str) -> str:
@@ -135,11 +141,13 @@ class ActiveCodes:
         if len(self._codes) >= MAX_CODES:
             message = f"there are already {MAX_CODES} valid codes"
             raise LocalError("too-many-codes", message, "wait until some have expired")
+
         taken = {*self._codes, *self._recent_numbers}
         start = int(self._wall())
         candidates = ((start + step) % MAX_NUMBER + 1 for step in range(MAX_NUMBER))
         number = next(candidate for candidate in candidates if candidate not in taken)
         self._recent_numbers.append(number)
+
         first, second = self._entropy(2)
         words = f"{FIRST[first]}-{SECOND[second]}"
         self._codes[number] = ActiveCode(words, token, expires_at)
@@ -169,7 +177,9 @@ def lan_endpoint(endpoints: list[Endpoint], published: Endpoint) -> Endpoint | N
     if is_private(published.host):
         return None
     lan = [each for each in endpoints if is_dialable(each.host) and is_private(each.host)]
-    return next((each for each in lan if (":" in each.host) == (":" in published.host)), None)
+    is_ipv6 = ":" in published.host
+    same_family = (each for each in lan if (":" in each.host) == is_ipv6)
+    return next(same_family, None)
 
 
 def easiest_endpoint(endpoints: list[Endpoint]) -> Endpoint | None:

@@ -119,9 +119,11 @@ class Reachability:
             case m.LivenessChanged():
                 self._testers.pruned = message.pruned
         self._fallback.update(now)
+
         soon = max(now + FIRST_ROUND_AFTER, self._no_round_before)
         if self._next_round_at is None and self._testers.has_peer():
             self._next_round_at = soon
+
         # A new peer may be the first one outside this node's network.
         looks_for_tester = self.enabled and not self._had_outside_tester
         if looks_for_tester and self._testers.poll_new_peers():
@@ -148,7 +150,10 @@ class Reachability:
 
     def act(self, schedule: Schedule) -> list[Message]:
         if self._round is not None:
-            return self._end_round(self._round, schedule.now) if schedule.is_due(self._round.ends_at) else []
+            if schedule.is_due(self._round.ends_at):
+                return self._end_round(self._round, schedule.now)
+            return []
+
         if not self.enabled:
             return []
         if self.outcome is not Outcome.DIALLABLE:
@@ -200,6 +205,7 @@ class Reachability:
             return Outcome.DIALLABLE
         if port_forwarded:
             return Outcome.PRIVATE
+
         majority = majority_outcome(ended.results.values())
         if outside:
             return majority
@@ -212,6 +218,7 @@ class Reachability:
         outside = [key for key, result in ended.results.items() if result.outside]
         port_forwarded = [] if outside else self._testers.port_forwarded_among(ended.results)
         outcome = self._outcome_of(ended, outside, port_forwarded)
+
         self._testers.beyond_lan = outside or port_forwarded
         counts_as_outside = bool(self._testers.beyond_lan)
         self._had_outside_tester |= counts_as_outside
@@ -220,15 +227,23 @@ class Reachability:
         if counts_as_outside and outcome not in (None, Outcome.DIALLABLE):
             # A peer that is reachable from other networks is alive, so this node can be a client again.
             self._fallback.end()
+
         if self.enabled:
-            wait = self._hysteresis.count_round(outcome, now, from_outside=counts_as_outside)
-            if self._ends_untested_state(ended, outcome):
-                self._is_untested = False
-            needs_first_answer = self._is_untested and outcome is None
-            if needs_first_answer or (ended.inconclusive and not counts_as_outside):
-                wait = min(wait, self._retry_backoff.failed(now))
-            self._next_round_at = now + wait * self._random.uniform(1.0, 1.1)
+            self._count_round(ended, outcome, counts_as_outside, now)
         self._update_nat_address(ended, outcome)
+
+    def _count_round(self, ended: Round, outcome: Outcome | None, from_outside: bool, now: float) -> None:
+        """Count the round towards a role change, and schedule the next one."""
+        wait = self._hysteresis.count_round(outcome, now, from_outside=from_outside)
+        if self._ends_untested_state(ended, outcome):
+            self._is_untested = False
+
+        needs_first_answer = self._is_untested and outcome is None
+        is_inconclusive = bool(ended.inconclusive) and not from_outside
+        if needs_first_answer or is_inconclusive:
+            wait = min(wait, self._retry_backoff.failed(now))
+        jitter = self._random.uniform(1.0, 1.1)
+        self._next_round_at = now + wait * jitter
 
     def _ends_untested_state(self, ended: Round, outcome: Outcome | None) -> bool:
         if outcome is None:

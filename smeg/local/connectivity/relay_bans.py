@@ -11,6 +11,7 @@ from smeg.documents.keys import NodeKey
 from smeg.schedule import Schedule
 
 FIRST_BAN = 120.0
+"""In seconds. Each further ban is `BAN_FACTOR` times as long, up to `LONGEST_BAN`."""
 BAN_FACTOR = 4
 LONGEST_BAN = 3600.0
 BAN_JITTER = 0.2
@@ -28,6 +29,8 @@ class _Ban(Struct):
 
 
 class RelayBans:
+    """Exponential backoff for each relay. It remembers the last ban after its end, to make the next one longer."""
+
     def __init__(self, own: NodeKey) -> None:
         self._random = Random(own)  # The jitter only has to differ between clients.
         self._last: dict[NodeKey, _Ban] = {}
@@ -44,13 +47,16 @@ class RelayBans:
     def add(self, relay: NodeKey, served: float, now: float, *, is_degraded: bool) -> None:
         """Ban the relay that the client leaves after `served` seconds."""
         seconds = FIRST_BAN
-        if (last := self._last.get(relay)) is not None:
+        last = self._last.get(relay)
+        if last is not None:
             # Loss comes and goes with the load, so only a long time without it shows that the cause is gone.
             forgiven_after = LONGEST_BAN if last.is_degraded else SILENCE_FORGIVEN_AFTER
             if served < forgiven_after:
                 seconds = min(LONGEST_BAN, BAN_FACTOR * last.seconds)
             is_degraded |= relay in self.degraded
-        self._last[relay] = _Ban(seconds, is_degraded, now + seconds * self._random.uniform(1 - BAN_JITTER, 1))
+
+        jitter = self._random.uniform(1 - BAN_JITTER, 1)
+        self._last[relay] = _Ban(seconds, is_degraded, until=now + seconds * jitter)
 
     def lift(self, peer: NodeKey) -> None:
         """End a ban early. The next one is still longer."""
@@ -60,7 +66,8 @@ class RelayBans:
     def expire(self, members: Container[NodeKey], pruned: Container[NodeKey], schedule: Schedule) -> None:
         """A prune explains a silence, and ends its ban. A lossy peer is often pruned by mistake, so its ban stays."""
         for key, ban in list(self._last.items()):
-            if key not in members or (key in pruned and not ban.is_degraded):
+            is_explained_by_prune = key in pruned and not ban.is_degraded
+            if key not in members or is_explained_by_prune:
                 del self._last[key]
             elif schedule.is_due(ban.until):
                 ban.until = None

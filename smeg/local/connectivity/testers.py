@@ -19,6 +19,8 @@ REQUESTERS_PER_NEW_PEER = 8
 
 
 class TesterSelector:
+    """Tracks which members can test the node `own`, and samples them. The caller updates `members` and `pruned`."""
+
     def __init__(self, own: NodeKey, random: Random) -> None:
         self._own = own
         self._random = random
@@ -26,7 +28,8 @@ class TesterSelector:
         self.pruned: frozenset[NodeKey] = frozenset()
         self.beyond_lan: Collection[NodeKey] = ()
         """The last round's testers that show that the mesh extends beyond the LAN: outside or port-forwarded ones."""
-        self._polled_members, self._polled_pruned = self.members, self.pruned
+        self._polled_members = self.members
+        self._polled_pruned = self.pruned
         self._known_peers: set[NodeKey] = set()
         """The eligible peers and newcomers as of the last `poll_new_peers`."""
         self._new_peers: frozenset[NodeKey] = frozenset()
@@ -55,13 +58,19 @@ class TesterSelector:
         """Record the peers that are new since the last call. Returns whether to start a round with them now, which in a
         large mesh only a few random nodes do."""
         changed = self.members.changed_since(self._polled_members) | (self._polled_pruned ^ self.pruned)
-        self._polled_members, self._polled_pruned = self.members, self.pruned
+        self._polled_members = self.members
+        self._polled_pruned = self.pruned
+
         testers = (key for key in changed if self.members.is_peer(key) or self._is_newcomer(key))
         eligible = frozenset(self._eligible(testers))
         new = eligible - self._known_peers
         self._known_peers -= changed
         self._known_peers |= eligible
-        if not new or self._random.random() >= REQUESTERS_PER_NEW_PEER / len(self._known_peers):
+        if not new:
+            return False
+
+        probability = REQUESTERS_PER_NEW_PEER / len(self._known_peers)
+        if self._random.random() >= probability:
             return False
         self._new_peers = new
         return True
@@ -71,8 +80,11 @@ class TesterSelector:
         new peers, then with any. A fleet behind one NAT would otherwise mostly test itself."""
         peers = list(self._eligible(self.members.peers))
         peers += [key for key in self._newcomers() if not self.members.is_peer(key)]
-        chosen = [key for key in peers if key in self.beyond_lan][: TESTERS_PER_ROUND - 1]
-        chosen = chosen or self._sample(self._on_other_networks(peers), ())[: TESTERS_PER_ROUND - 1]
+
+        outside = [key for key in peers if key in self.beyond_lan]
+        if not outside:
+            outside = self._sample(self._on_other_networks(peers), ())
+        chosen = outside[: TESTERS_PER_ROUND - 1]
         chosen += self._sample([key for key in peers if key in self._new_peers], chosen)
         chosen += self._sample(peers, chosen)
         self._new_peers = frozenset()
@@ -96,7 +108,9 @@ class TesterSelector:
     def _on_other_networks(self, peers: list[NodeKey]) -> list[NodeKey]:
         """If this node has private IPv4 addresses, the peers that have none in the same networks."""
         own = _private_networks(self.members[self._own].record) if self._own in self.members else set()
-        return [key for key in peers if own.isdisjoint(_private_networks(self.members[key].record))] if own else []
+        if not own:
+            return []
+        return [key for key in peers if own.isdisjoint(_private_networks(self.members[key].record))]
 
     def _sample(self, candidates: Iterable[NodeKey], chosen: Collection[NodeKey]) -> list[NodeKey]:
         """Random candidates to fill up a round that has the testers `chosen` already."""

@@ -34,6 +34,8 @@ _AT_ONCE = 0.0
 
 
 class ServedDevices(Behaviour):
+    """Reports the devices that need tunnels (`DevicesServed`), and publishes their epochs and handshake times."""
+
     def __init__(self, context: MeshContext) -> None:
         self._context = context
         self._directory = context.directory
@@ -60,14 +62,17 @@ class ServedDevices(Behaviour):
         context = self._context
         self._own_devices = own
         self._is_outdated = False
+
         backed_up = self._devices_to_back_up()
         context.backup_devices = tuple(backed_up[:MAX_BACKUP_DEVICES])
         keys = {device.wireguard for device in (*own, *context.backup_devices)}
         limited = (context.facts.settings.disabled_past_end(device, context.wall()) for device in own)
         enabled = (device for device in limited if device.details is None or not device.details.disabled)
         self._served = m.DevicesServed(context.mesh, (*enabled, *context.backup_devices), self._standby_devices(keys))
+
         self._problems = [*self._key_conflicts(), *self._role_problems()]
-        if (count := len(backed_up)) > MAX_BACKUP_DEVICES:
+        count = len(backed_up)
+        if count > MAX_BACKUP_DEVICES:
             message = f"{count} devices have this node as their spare, and it takes only {MAX_BACKUP_DEVICES}"
             self._problems.append(TOO_MANY_DEVICES.problem(message))
         self._update_at = _AT_ONCE if keys or self._reports else None
@@ -82,11 +87,12 @@ class ServedDevices(Behaviour):
 
     def _standby_devices(self, keys: set[bytes]) -> dict[bytes, int]:
         """The devices among `keys` for which this node is on standby, each with the epoch of its active peer."""
-        return {
-            device.wireguard: published_report(self._directory.facts.annexes, peer, device.wireguard).epoch
-            for peer, device in self._context.facts.devices.values()
-            if device.wireguard in keys and peer != self._directory.own and self._is_peer_of(device)
-        }
+        epochs = {}
+        for active_peer, device in self._context.facts.devices.values():
+            key = device.wireguard
+            if key in keys and active_peer != self._directory.own and self._is_peer_of(device):
+                epochs[key] = published_report(self._directory.facts.annexes, active_peer, key).epoch
+        return epochs
 
     def _is_peer_of(self, device: Device) -> bool:
         return device.details is not None and self._directory.own in (device.primary_peer, device.details.spare)
@@ -106,7 +112,9 @@ class ServedDevices(Behaviour):
         self._update_at = None
         before = {key: self._last_report(key) for key in keys}
         current = {key: self._advance(key, last, wall, now) for key, last in before.items()}
-        self._reports = current if any(_is_worth_publishing(before[key], current[key]) for key in keys) else before
+        has_news = any(_is_worth_publishing(before[key], current[key]) for key in keys)
+        self._reports = current if has_news else before
+
         listed = {device.wireguard for device in devices if device.is_listed}
         for label, body in handshake_reports.bodies(self._reports, listed).items():
             self._context.publisher.annexes.set(label, body)
@@ -128,6 +136,7 @@ class ServedDevices(Behaviour):
                 epoch = min(active_epoch + 1, MAX_EPOCH)
             else:
                 self._schedule_update(now + TAKEOVER_INTERVAL_SECONDS)
+
         at = self._seen.handshakes.get(key, last.at)  # In Unix seconds; 0 if there was no handshake.
         remaining = at + DISCONNECTED_AFTER_SECONDS - wall if 0 < at <= wall else 0
         if remaining > 0:
@@ -154,12 +163,15 @@ class ServedDevices(Behaviour):
         for device in self._own_devices:
             claims = context.facts.listings.get(device.wireguard, [])  # Each peer that publishes this key.
             competitors = [peer for peer, _ in claims if peer != directory.own]
-            found = valid_listing(context.mesh, claims, context.facts.members) if competitors else None
-            if competitors and (found is None or found[0] != directory.own):
+            if not competitors:
+                continue
+            winner = valid_listing(context.mesh, claims, context.facts.members)
+            if winner is None or winner[0] != directory.own:
                 name = directory.members[competitors[0]].record.name
                 message = f"members do not reach the device {device.name}, because {name} lists its key, too"
                 yield DEVICE_KEY_CONFLICT.problem(message, name=name)
 
 
 def _is_worth_publishing(old: HandshakeReport, new: HandshakeReport) -> bool:
-    return (old.epoch, old.connected) != (new.epoch, new.connected) or abs(new.at - old.at) >= REFRESH_SECONDS
+    has_new_state = old.epoch != new.epoch or old.connected != new.connected
+    return has_new_state or abs(new.at - old.at) >= REFRESH_SECONDS

@@ -111,12 +111,15 @@ def exported_device_address(mesh: str, wireguard: bytes) -> IPv4Address:
 def resolve_numbers(published: Mapping[NodeKey, int], members: Members, annexes: Annexes) -> dict[NodeKey, int]:
     """The host numbers of members after conflict resolution. `published` is the result of `published_numbers`."""
     found = {node: published[node] for node in sorted(filter(members.__contains__, published))}
-    if len(set(found.values())) == len(found):
+    are_all_distinct = len(set(found.values())) == len(found)
+    if are_all_distinct:
         return found
+
     claimants: dict[int, list[NodeKey]] = {}
     for node, number in found.items():
         claimants.setdefault(number, []).append(node)
-    winners = _break_ties({number: nodes for number, nodes in claimants.items() if len(nodes) > 1}, members, annexes)
+    conflicts = {number: nodes for number, nodes in claimants.items() if len(nodes) > 1}
+    winners = _break_ties(conflicts, members, annexes)
     return {node: number for node, number in found.items() if winners.get(number, node) == node}
 
 
@@ -135,11 +138,14 @@ def _break_ties(conflicts: Mapping[int, list[NodeKey]], members: Members, annexe
 
 def published_numbers(annexes: Annexes) -> dict[NodeKey, int]:
     """The numbers that nodes have published, including non-members and the losers of conflicts."""
-    return {
-        node: number
-        for node, of_node in annexes.items()
-        if LABEL in of_node and (number := _read_number(of_node[LABEL].body))
-    }
+    numbers = {}
+    for node, by_label in annexes.items():
+        if LABEL not in by_label:
+            continue
+        number = _read_number(by_label[LABEL].body)
+        if number:
+            numbers[node] = number
+    return numbers
 
 
 def encode_number(number: int) -> bytes:
@@ -157,8 +163,10 @@ def choose_number(node: NodeKey, previous: int, taken: Collection[int]) -> int:
     its key. `taken` are the numbers of other members. 0 if all are taken."""
     if previous and previous not in taken:
         return previous
-    if (first := _hashed_number(node, 0)) and first not in taken:
+    first = _hashed_number(node, 0)
+    if first and first not in taken:
         return first
+
     drawn = (_hashed_number(node, attempt) for attempt in range(1, _DRAWS))
     in_order = ((first + step) % _HOST_NUMBERS for step in range(_HOST_NUMBERS))
     unavailable = {0, *taken}

@@ -73,6 +73,8 @@ class _RequestFields(Struct):
 @reads_json(LABEL, _RequestFields, otherwise=None)
 def read_request(fields: _RequestFields) -> KeyRequest | None:
     request = KeyRequest(from_base64(fields.wireguard), from_base64(fields.proof), fields.port, fields.overlap)
-    lengths = len(request.wireguard), len(request.proof)
+    is_valid_key = len(request.wireguard) == KEY_BYTES and any(request.wireguard)
     is_in_bounds = 0 <= request.port <= 65535 and 0 <= request.overlap <= MAX_OVERLAP
-    return request if is_in_bounds and lengths == (KEY_BYTES, PROOF_BYTES) and any(request.wireguard) else None
+    if is_valid_key and is_in_bounds and len(request.proof) == PROOF_BYTES:
+        return request
+    return None

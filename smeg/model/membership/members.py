@@ -147,8 +147,9 @@ class Members(Mapping[NodeKey, Member]):
         result = Members()
         # The roles depend on the summary of the records, and the indexes depend on the roles.
         result._summarise_records(self, changed, part_of)
-        with_roles = {**changed, **result._role_changes(changed, self)} if part_of is None else changed
-        result._fill_indexes(self, with_roles)
+        if part_of is None:
+            changed = {**changed, **result._role_changes(changed, self)}
+        result._fill_indexes(self, changed)
         return result
 
     def _summarise_records(
@@ -161,7 +162,9 @@ class Members(Mapping[NodeKey, Member]):
         self._possible_peers -= sum(member.may_be_peer for member in old)
         self._protocols = before._protocols + Counter(member.record.protocol for member in new)
         self._protocols -= Counter(member.record.protocol for member in old)
-        self._oldest_protocol = min((self if part_of is None else part_of)._protocols, default=VERSION)
+        whole_mesh = self if part_of is None else part_of
+        self._oldest_protocol = min(whole_mesh._protocols, default=VERSION)
+
         self._declared_clients = _update_set(before._declared_clients, changed, _declares_client)
         self.decrypting_relays = _update_set(before.decrypting_relays, changed, _must_decrypt)
         self._unbalanced = _update_set(before._unbalanced, changed, _lacks_balancing)
@@ -176,13 +179,16 @@ class Members(Mapping[NodeKey, Member]):
         added = [key for key, member in changed.items() if member is not None and key not in old]
         removed = [key for key, member in changed.items() if member is None and key in old]
         self.ranks = before.ranks.change(added, removed)
+
         self._by_curve = _reindex(before._by_curve, lambda each: each.certified.curve, changed, old, new)
         self._by_wireguard = _reindex(before._by_wireguard, lambda each: each.certified.wireguard, changed, old, new)
         self._by_address = _reindex(before._by_address, lambda each: each.address, changed, old, new)
+
         self._clients = _update_set(before._clients, changed, lambda each: each.role is not Role.PEER)
         if self.all_support_idle_epochs:
             to_check = changed if before.all_support_idle_epochs else new
             self.metered = _update_set(before.metered, to_check, _is_metered)
+
         has_same_roles = self.ranks is before.ranks and self._clients is before._clients
         has_same_roles &= self._unbalanced is before._unbalanced
         self._rings = before._rings
@@ -284,9 +290,9 @@ class Members(Mapping[NodeKey, Member]):
             clients = tuple(filter(self._clients.__contains__, keys)) if self._clients else ()
             peers = tuple(filterfalse(self._clients.__contains__, keys)) if clients else keys
             upgraded = self._clients - self._unbalanced if self._unbalanced else self._clients
-            self._rings = Rings.of(
-                peers, clients, self._rings, upgraded if self._unbalanced <= self._clients else NOBODY
-            )
+            are_all_peers_upgraded = self._unbalanced <= self._clients
+            balanced = upgraded if are_all_peers_upgraded else NOBODY
+            self._rings = Rings.of(peers, clients, self._rings, balanced)
             self._rings_are_current = True
         return self._rings
 
@@ -326,7 +332,11 @@ def _update_set(
     before: frozenset[NodeKey], changed: Mapping[NodeKey, Member | None], belongs: Callable[[Member], bool]
 ) -> frozenset[NodeKey]:
     """A set of members, updated after a change. It is the same object if it has the same members."""
-    toggled = {key for key, member in changed.items() if (member is not None and belongs(member)) != (key in before)}
+    toggled = set()
+    for key, member in changed.items():
+        belongs_now = member is not None and belongs(member)
+        if belongs_now != (key in before):
+            toggled.add(key)
     return before ^ toggled if toggled else before
 
 

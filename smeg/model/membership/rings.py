@@ -70,6 +70,7 @@ def sorted_differences(one: tuple[NodeKey, ...], other: tuple[NodeKey, ...]) -> 
         return [], []
     if min(len(one), len(other)) <= _FEW_KEYS:
         return sorted(set(one).difference(other)), sorted(set(other).difference(one))
+
     middle = len(one) // 2
     at = bisect_left(other, one[middle])
     low_in_one, low_in_other = sorted_differences(one[:middle], other[:at])
@@ -118,10 +119,12 @@ def _build_rings(keys: tuple[NodeKey, ...], width: int, before: tuple[NodeKey, .
         return rings
     if not keys:
         return ()
+
     removed, added = sorted_differences(before, keys)
     if len(added) + len(removed) > len(before) * _REBUILD_FRACTION:
         rows = [ring_positions(key) for key in keys]
         return tuple(_Ring.of(keys, [row[number] for row in rows]) for number in range(width))
+
     positions = {key: ring_positions(key) for key in (*added, *removed)}
 
     def on_ring(number: int, ring_keys: list[NodeKey]) -> list[tuple[int, NodeKey]]:
@@ -157,8 +160,10 @@ class Rings:
         self.clients = clients
         self.balanced = balanced
         """The clients whose upstream are chosen by their `probes`."""
-        old_peers, old_rings = (similar.peers, similar._rings) if similar else ((), ())
-        old_clients, old_client_rings = (similar.clients, similar._client_rings) if similar else ((), ())
+        old_peers = similar.peers if similar else ()
+        old_rings = similar._rings if similar else ()
+        old_clients = similar.clients if similar else ()
+        old_client_rings = similar._client_rings if similar else ()
         self._rings: _RingSet = _build_rings(peers, RINGS, old_peers, old_rings)
         self._client_rings: _RingSet = _build_rings(clients, CLIENT_PEERS, old_clients, old_client_rings)
         self._index_cache: dict[NodeKey, tuple[int, ...]] = {}
@@ -166,9 +171,12 @@ class Rings:
         self._preferred_cache: tuple[dict[NodeKey, tuple[NodeKey, ...]], ...] = ({}, {})
         """For two rings, and each client that was asked about: the peers that it prefers if none is skipped."""
         self._assignments: dict[NodeKey, _Assignment] = {}
+
         # These caches depend only on the peers. They are reset when they have collected many former clients.
-        cached_keys = max(len(similar._index_cache), len(similar._preferred_cache[0])) if similar else 0
-        if similar is not None and similar.peers == peers and cached_keys <= 2 * (len(peers) + len(clients)):
+        if similar is None or similar.peers != peers:
+            return
+        cached_keys = max(len(similar._index_cache), len(similar._preferred_cache[0]))
+        if cached_keys <= 2 * (len(peers) + len(clients)):
             self._index_cache = similar._index_cache
             self._preferred_cache = similar._preferred_cache
             self._assignments = similar._assignments
@@ -242,10 +250,10 @@ class Rings:
     def neighbouring_peers(self, key: NodeKey, skip: Container[NodeKey] = NOBODY) -> list[NodeKey]:
         if not self.is_peer(key):
             return self.upstream(key, skip)
-        own = self._indexes(key)[:FLOOD_RINGS]
-        adjacent = [
-            walk(ring, index, skip, key) for ring, index in enumerate(own) for walk in (self._after, self._before)
-        ]
+        adjacent: list[NodeKey | None] = []
+        for ring, index in enumerate(self._indexes(key)[:FLOOD_RINGS]):
+            adjacent.append(self._after(ring, index, skip, key))
+            adjacent.append(self._before(ring, index, skip, key))
         return _distinct(adjacent)
 
     def upstream(self, key: NodeKey, skip: Container[NodeKey] = NOBODY) -> list[NodeKey]:
@@ -255,7 +263,8 @@ class Rings:
             return _distinct([*first, *self._preferred_on(1, key, skip)])[:CLIENT_PEERS]
         peers: list[NodeKey] = []
         for ring, index in enumerate(self._indexes(key)[:CLIENT_PEERS]):
-            if (peer := self._after(ring, index, skip, key, *peers)) is not None:
+            peer = self._after(ring, index, skip, key, *peers)
+            if peer is not None:
                 peers.append(peer)
         return peers
 
@@ -280,18 +289,23 @@ class Rings:
         ring = self._rings[number]
         size = len(ring.keys)
         distances: dict[NodeKey, int] = {}
+
+        def nearness(peer: NodeKey) -> tuple[int, NodeKey]:
+            return distances[peer], peer
+
         for probe in probes(client):
             start = bisect_left(ring.positions, probe)
             for index in range(start, start + size):
                 peer = ring.keys[index % size]
                 distance = (ring.positions[index % size] - probe) % _RING_LENGTH
                 if len(distances) == count and distance >= max(distances.values()):
-                    break
+                    break  # The rest of the ring is even farther from this probe.
                 if peer not in skip and distance < distances.get(peer, _RING_LENGTH):
                     distances[peer] = distance
                     if len(distances) > count:
-                        del distances[max(distances, key=lambda key: (distances[key], key))]
-        return tuple(sorted(distances, key=lambda key: (distances[key], key)))
+                        farthest = max(distances, key=nearness)
+                        del distances[farthest]
+        return tuple(sorted(distances, key=nearness))
 
     def clients_of(self, peer: NodeKey, skip: Container[NodeKey] = NOBODY) -> list[NodeKey]:
         """The clients whose `upstream` has this peer, sorted."""
@@ -310,9 +324,9 @@ class Rings:
             last = _Assignment(dead, NOBODY, NOBODY)
         if last.among is not self.balanced:
             added = (key for key in self.balanced - last.among if peer in self.upstream(key, dead))
-            last = self._assignments[peer] = _Assignment(
-                dead, self.balanced, (last.clients & self.balanced).union(added)
-            )
+            remaining = last.clients & self.balanced
+            last = _Assignment(dead, self.balanced, remaining.union(added))
+            self._assignments[peer] = last
         return last.clients
 
     def _clients_in_arcs(self, peer: NodeKey, skip: Container[NodeKey]) -> set[NodeKey]:
@@ -329,7 +343,9 @@ class Rings:
         return found
 
     def _previous_live_peer(self, ring: int, peer: NodeKey, skip: Container[NodeKey]) -> NodeKey | None:
-        return self._before(ring, self._rings[ring].index(ring_positions(peer)[ring], peer), skip, peer)
+        position = ring_positions(peer)[ring]
+        index = self._rings[ring].index(position, peer)
+        return self._before(ring, index, skip, peer)
 
     def _arc(self, ring: int, peer: NodeKey, skip: Container[NodeKey]) -> list[NodeKey]:
         """The clients whose first live peer on a ring is this peer. There has to be another live peer."""
