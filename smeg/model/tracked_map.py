@@ -16,6 +16,7 @@ K = TypeVar("K")
 V = TypeVar("V")
 
 KEPT_STEPS = 32
+"""The length of the change log."""
 
 
 class _LogEntry(Struct, Generic[K], frozen=True, eq=False):
@@ -38,9 +39,14 @@ class TrackedMap(Mapping[K, V]):
 
     def change(self, changed: Mapping[K, V | None]) -> Self:
         """A copy with these entries set, or removed if their value is None. The same object if nothing differs."""
-        keys = tuple(key for key, new in changed.items() if (old := self.table.get(key)) is not new and old != new)
+        keys = []
+        for key, new in changed.items():
+            old = self.table.get(key)
+            if old is not new and old != new:
+                keys.append(key)
         if not keys:
             return self
+
         table = self.table.mutate()
         for key in keys:
             value = changed[key]
@@ -48,9 +54,10 @@ class TrackedMap(Mapping[K, V]):
                 del table[key]
             else:
                 table[key] = value
+
         result = type(self)()
         result.table = table.finish()
-        result._log = (*self._log[1 - KEPT_STEPS :], _LogEntry(keys))
+        result._log = (*self._log[1 - KEPT_STEPS :], _LogEntry(tuple(keys)))
         return result
 
     def keys_touched_since(self, other: TrackedMap[K, V]) -> set[K] | None:
@@ -95,4 +102,11 @@ def changed_keys(before: Mapping[K, V], after: Mapping[K, V]) -> set[K]:
         after = after.table
     if touched is None:
         touched = {*before, *after}
-    return {key for key in touched if (old := before.get(key)) is not (new := after.get(key)) and old != new}
+
+    changed = set()
+    for key in touched:
+        old = before.get(key)
+        new = after.get(key)
+        if old is not new and old != new:
+            changed.add(key)
+    return changed

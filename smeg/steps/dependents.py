@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 
 from smeg.answers.shared.wording import first_few
-from smeg.commands.members import MemberList
+from smeg.commands.members import MemberList, MemberRow
 from smeg.commands.shares import ServiceAddressRow
 
 
@@ -16,23 +16,40 @@ def dependency_warnings(member_list: MemberList) -> Iterator[str]:
     if own is None:
         return
     others = [row for row in member_list["members"] if not row["self"] and row["state"] != "pruned"]
-    # The first entry of `via` is a client's relay. `statics` lists the devices, and `spare` is a device's backup peer.
-    if clients := [row["name"] for row in others if row["via"] and row["via"][0]["node"] == own["node"]]:
-        has_other_peer = any(row["role"] == "peer" and row["state"] == "alive" for row in others)
-        consequence = "they have to move to another peer" if has_other_peer else "no other peer is online"
-        yield f"clients in {mesh} use this machine as their relay, and {consequence}: {first_few(clients)}"
-    devices = [row for row in member_list["statics"] if row["peer"] == own["node"] and not row["disabled"]]
-    if without_backup := [row["name"] for row in devices if not row["spare"]]:
-        yield f"devices reach {mesh} only through this machine: {first_few(without_backup)}"
-    if with_backup := [row["name"] for row in devices if row["spare"]]:
-        yield f"devices in {mesh} have to switch to their spare tunnel: {first_few(with_backup)}"
+
+    yield from _relay_warnings(mesh, own, others)
+    yield from _device_warnings(mesh, own, member_list)
+
     shared_by_others = {network for row in others for network in row["shares"]}
-    if networks := set(own["shares"]) - shared_by_others:
-        yield f"{mesh} reaches subnets only through this machine: {first_few(networks)}"
+    shared_only_here = set(own["shares"]) - shared_by_others
+    if shared_only_here:
+        yield f"{mesh} reaches subnets only through this machine: {first_few(shared_only_here)}"
+
     if own["exit"]:
         users = "members that have chosen it" if any(row["exit"] for row in others) else "its users"
         consequence = f"{users} lose internet access unless they have set --or-direct"
         yield f"this machine is an exit node of {mesh}, and {consequence}"
+
+
+def _relay_warnings(mesh: str, own: MemberRow, others: Sequence[MemberRow]) -> Iterator[str]:
+    # The first entry of `via` is a client's relay.
+    relayed = [row for row in others if row["via"]]
+    clients = [row["name"] for row in relayed if row["via"][0]["node"] == own["node"]]
+    if clients:
+        has_other_peer = any(row["role"] == "peer" and row["state"] == "alive" for row in others)
+        consequence = "they have to move to another peer" if has_other_peer else "no other peer is online"
+        yield f"clients in {mesh} use this machine as their relay, and {consequence}: {first_few(clients)}"
+
+
+def _device_warnings(mesh: str, own: MemberRow, member_list: MemberList) -> Iterator[str]:
+    # `statics` lists the devices, and `spare` is a device's backup peer.
+    devices = [row for row in member_list["statics"] if row["peer"] == own["node"] and not row["disabled"]]
+    without_backup = [row["name"] for row in devices if not row["spare"]]
+    with_backup = [row["name"] for row in devices if row["spare"]]
+    if without_backup:
+        yield f"devices reach {mesh} only through this machine: {first_few(without_backup)}"
+    if with_backup:
+        yield f"devices in {mesh} have to switch to their spare tunnel: {first_few(with_backup)}"
 
 
 def last_provider_warnings(services: Iterable[ServiceAddressRow], own: str) -> Iterator[str]:

@@ -36,9 +36,13 @@ def plan_files(
     Raises `LocalError` if the request cannot be met."""
     options = read_options(request, device["options"])
     endpoints = _endpoints(device, options)
-    addresses = {each: parse_networks([each.host]) or parse_networks(resolve(each.host)) for each in endpoints}
+    addresses = {}
+    for endpoint in endpoints:
+        literal = parse_networks([endpoint.host])
+        addresses[endpoint] = literal or parse_networks(resolve(endpoint.host))
     uses_exit = request.get("exit", device["exit"])
     plan = FilePlan(device, peer, host, options, uses_exit, endpoints, addresses, request, is_remote)
+
     if not plan.uses_exit:
         for network in parse_networks(options.networks):
             plan.check_routable(network)
@@ -53,8 +57,10 @@ def _endpoints(device: PreparedDevice, options: FileOptions) -> list[Endpoint]:
     if options.endpoint:
         chosen = parse_public_endpoint(options.endpoint)
         own = Endpoint(chosen.host, chosen.port or own.port)
-    backup = [best_endpoint(map(parse_endpoint, device["spare"]["endpoints"]))] if "spare" in device else []
-    return [own, *map(parse_endpoint, backup)]
+    if "spare" not in device:
+        return [own]
+    backup = best_endpoint(map(parse_endpoint, device["spare"]["endpoints"]))
+    return [own, parse_endpoint(backup)]
 
 
 class FilePlan(Struct, frozen=True, dict=True):
@@ -149,6 +155,7 @@ class FilePlan(Struct, frozen=True, dict=True):
         on_peer = parse_networks((peer["ipv4_network"], *peer["private_ipv6"], *peer["shared_here"]))
         via_members = parse_networks((*peer["networks"], *peer["shared_elsewhere"]))
         is_reachable = str(network) == ALL_MESHES or is_within(network, collapse_networks([*on_peer, *via_members]))
+
         if not is_reachable:
             reason = f"{peer['name']} neither shares this network nor reaches it through a member"
             hint = "`smeg-cli shares` lists the shared subnets; for the internet, use --exit"
@@ -181,7 +188,8 @@ class FilePlan(Struct, frozen=True, dict=True):
         if the user has chosen `RANGES`, or if an endpoint lies in `fd00::/8`."""
         candidates = [] if RANGES in self.options.networks else [ip_network(ALL_MESHES)]
         all_meshes = disjoint_from(candidates, self.endpoint_addresses)
-        own = [each for each in self.requested_networks if is_within(ip_network(self.peer["address"]), [each])]
+        peer_address = ip_network(self.peer["address"])
+        own = [each for each in self.requested_networks if is_within(peer_address, [each])]
         return [*(all_meshes or collapse_networks(own)), ip_network(self.peer["ipv4_network"])]
 
     @cached_property
@@ -213,19 +221,26 @@ class FilePlan(Struct, frozen=True, dict=True):
 
         A device that is added remotely needs a second server whenever a peer or spare with 1.7.0 offers no exit.
         """
+        if self.options.dns:
+            return ""
         host = self.host
         public_server = self._public_dns_server()
-        may_bypass = not (host["runs_dns_server"] or host["has_device_dns"] or host["has_outside_domains"])
+        has_own_dns_rules = host["has_device_dns"] or host["has_outside_domains"]
+        may_bypass = not (host["runs_dns_server"] or has_own_dns_rules)
+
         if self.must_resolve_offline and not self.resolves_only_mesh:
-            return public_server if may_bypass and not (self.options.dns or self.uses_exit) else ""
+            return public_server if may_bypass and not self.uses_exit else ""
         if self.is_remote:
-            would_bypass = host["offers_exit"] and (host["has_device_dns"] or host["has_outside_domains"])
-            return "" if self.options.dns or self.uses_exit or would_bypass else public_server
-        if self.options.dns or not (self.is_behind_nat or self.has_host_name) or not may_bypass:
+            would_bypass = host["offers_exit"] and has_own_dns_rules
+            return "" if self.uses_exit or would_bypass else public_server
+
+        is_likely_to_fail = self.is_behind_nat or self.has_host_name
+        if not is_likely_to_fail or not may_bypass:
             return ""
         # Use only the first resolver: a later one may be an unfiltered last resort.
         remote = [each for each in parse_networks(host["resolvers"]) if not (each.is_loopback or each.is_link_local)]
-        return next((str(server.network_address) for server in disjoint_from(remote[:1], self.allowed_ips)), "")
+        outside_tunnel = disjoint_from(remote[:1], self.allowed_ips)
+        return str(outside_tunnel[0].network_address) if outside_tunnel else ""
 
     def _public_dns_server(self) -> str:
         """Only the address is kept of the peer's text, because an IPv6 scope id may contain any character."""
@@ -241,7 +256,9 @@ class FilePlan(Struct, frozen=True, dict=True):
         host_domains = [each for each in self.host["search_domains"] if not f".{each}".endswith(zone)]
         routes_peer_lan = any(subnet.overlaps(routed) for subnet in shared for routed in self.allowed_ips)
         mesh_domains = [domain] if MESH_DNS in self.dns_servers else []
-        return (*mesh_domains, *host_domains[:MAX_SEARCH_DOMAINS]) if routes_peer_lan else tuple(mesh_domains)
+        if not routes_peer_lan:
+            return tuple(mesh_domains)
+        return (*mesh_domains, *host_domains[:MAX_SEARCH_DOMAINS])
 
     @property
     def fqdn(self) -> str:

@@ -26,7 +26,8 @@ def private_endpoint_warning(endpoint: Endpoint) -> str:
 
 def default_endpoint_warning(device: PreparedDevice, command: str) -> str:
     """A warning if the device may not reach its default endpoint, else empty. `command` adds it on another peer."""
-    endpoint, peer = parse_endpoint(device["endpoint"]), device.get("better_peer")  # A publicly reachable peer.
+    endpoint = parse_endpoint(device["endpoint"])
+    peer = device.get("better_peer")  # A publicly reachable peer.
     if not peer:
         return private_endpoint_warning(endpoint)
     if is_private(endpoint.host):
@@ -38,8 +39,10 @@ def default_endpoint_warning(device: PreparedDevice, command: str) -> str:
 
 def endpoint_warnings(plan: FilePlan) -> Iterator[str]:
     """The reasons why the device may not connect at all. The user should see them before the device is added."""
-    if not plan.options.endpoint and (warning := default_endpoint_warning(plan.device, _command_to_add(plan))):
-        yield _about_peer(plan, warning)
+    if not plan.options.endpoint:
+        warning = default_endpoint_warning(plan.device, _command_to_add(plan))
+        if warning:
+            yield _about_peer(plan, warning)
     for endpoint in plan.endpoints[1:]:  # That of the backup ("spare") peer, if there is one.
         if is_private(endpoint.host):
             yield f"the spare peer at {endpoint} is reached only from its own network; set `publicEndpoint` there"
@@ -55,12 +58,18 @@ def _about_peer(plan: FilePlan, text: str) -> str:
 
 def _command_to_add(plan: FilePlan) -> str:
     """The `device add` command to run on another peer, with the options that do not depend on this peer."""
-    expires, tags = (plan.request.get("expires"), plan.request.get("tags", [])) if plan.request else (None, [])
+    expires = plan.request.get("expires") if plan.request else None
+    tags = plan.request.get("tags", []) if plan.request else []
+
     words = ["smeg-cli", "device", "add", plan.peer["mesh"]["name"], plan.device["name"]]
-    words += ["--exit"] if plan.uses_exit else []
-    words += ["--expires", duration_text(expires)] if expires else []
-    words += [word for tag in tags for word in ("--tag", tag)]
-    words += ["--dns", ",".join(plan.options.dns)] if plan.options.dns else []
+    if plan.uses_exit:
+        words.append("--exit")
+    if expires:
+        words += ["--expires", duration_text(expires)]
+    for tag in tags:
+        words += ["--tag", tag]
+    if plan.options.dns:
+        words += ["--dns", ",".join(plan.options.dns)]
     return shlex.join(words)
 
 
@@ -70,6 +79,7 @@ def other_warnings(plan: FilePlan) -> Iterator[str]:
     yield from device["warnings"]
     if others := " and of ".join(device["namesakes"]):  # The other machines with the same name.
         yield f"{device['name']} is also the name of {others}; to reach this device, use {plan.fqdn}"
+
     if not plan.host["forwards_ipv6"]:
         yield _about_peer(
             plan,
@@ -80,6 +90,7 @@ def other_warnings(plan: FilePlan) -> Iterator[str]:
         yield _about_peer(
             plan, f"the MTU {plan.mtu} is above this node's {plan.peer['mtu']}, so large packets may be lost"
         )
+
     if plan.resolves_only_mesh and plan.dns_servers == (MESH_DNS,):
         yield f"{plan.peer['name']} is no exit node, so the device resolves only mesh names; see `--dns mesh,ADDRESS`"
     if plan.spare_resolves_only_mesh and plan.dns_servers == (MESH_DNS,):
@@ -90,7 +101,8 @@ def other_warnings(plan: FilePlan) -> Iterator[str]:
 
 def notes(plan: FilePlan) -> Iterator[str]:
     """Advice on ports, routes, DNS, and what happens while the tunnel is down."""
-    if (peer := plan.device.get("better_peer")) and not plan.options.endpoint:
+    peer = plan.device.get("better_peer")
+    if peer and not plan.options.endpoint:
         command = f"smeg-cli device remove {plan.peer['mesh']['name']} {plan.device['name']}"
         yield f"before you add the device on {peer}, remove it here with `{command}`"
     yield _port_note(plan)
@@ -123,18 +135,29 @@ def _port_note(plan: FilePlan) -> str:
 def _routing_notes(plan: FilePlan) -> Iterator[str]:
     # Subnets that the file may route by their real addresses, and not by a mapped subnet (1:1 NAT, or "range").
     real_subnets = parse_networks((*plan.peer["shared_here"], *plan.peer["without_range"], *plan.options.networks))
-    if clashing := [each for each in real_subnets if each.version == 4 and is_within(each, plan.extra_networks)]:
+    real_ipv4 = [each for each in real_subnets if each.version == 4]
+    clashing = [each for each in real_ipv4 if is_within(each, plan.extra_networks)]
+    if clashing:
         yield (
             f"the file routes {_as_text(clashing)}: on another LAN with the same addresses, local machines are "
             "unreachable and wg-quick may not start; `--networks ranges` avoids that"
         )
+
     missing = [each for each in plan.requested_networks if not is_within(each, plan.allowed_ips)]
-    if looping := [each for each in missing if any(is_within(host, [each]) for host in plan.endpoint_addresses)]:
+    looping = []
+    excess = []
+    for network in missing:
+        contains_endpoint = any(is_within(address, [network]) for address in plan.endpoint_addresses)
+        if contains_endpoint:
+            looping.append(network)
+        else:
+            excess.append(network)
+    if looping:
         yield (
             f"the file leaves out {_as_text(looping)}, because an endpoint of the device is there; `smeg-cli shares` "
             "shows whether it has a mapped subnet"
         )
-    if excess := [each for each in missing if each not in looping]:
+    if excess:
         yield f"a file holds {MAX_NETWORKS} networks, so it leaves out {_as_text(excess)}; --exit routes all"
 
 
@@ -152,11 +175,13 @@ def _dns_notes(plan: FilePlan) -> Iterator[str]:
             "a DNS server listens on port 53 of this host, but devices use the servers in /etc/resolv.conf; to use "
             "that server, such as a Pi-hole, set `deviceDns` to its address and run `smeg-cli reload`"
         )
+
     shared = parse_networks((*plan.peer["shared_elsewhere"], *plan.peer["shared_here"]))
     forwarded_by_peer = [*parse_networks([plan.peer["ipv4_network"]]), *shared, *plan.requested_networks]
     for server in parse_networks(plan.options.dns):
         is_reached = is_within(server, plan.allowed_ips) and is_within(server, forwarded_by_peer)
-        if is_private(address := str(server.network_address)) and not is_reached:
+        address = str(server.network_address)
+        if is_private(address) and not is_reached:
             yield f"the tunnel has no route to the DNS server {address}; see `smeg-cli share` and --networks"
 
 
@@ -175,6 +200,7 @@ def _android_remarks(plan: FilePlan) -> Iterator[str]:
 def _outage_notes(plan: FilePlan) -> Iterator[str]:
     if plan.is_behind_nat:
         yield "inside the peer's own network the tunnel needs a router with hairpin NAT; otherwise turn it off there"
+
     host = plan.endpoint.host
     if plan.has_host_name:
         yield f"the WireGuard apps resolve {host} only once: when its address changes, turn the tunnel off and on"
@@ -182,7 +208,8 @@ def _outage_notes(plan: FilePlan) -> Iterator[str]:
         yield f"if the address {host} changes, the device needs a new file; --endpoint takes a host name"
     if plan.uses_exit:
         yield "while the tunnel is on but broken, the device has no internet"
-    elif not plan.is_remote and (server := plan.fallback_dns_server):
+    elif not plan.is_remote and plan.fallback_dns_server:
+        server = plan.fallback_dns_server
         where = ", which answers only in its own network" if is_private(server) else ""
         yield (
             f"while the tunnel is broken, the device asks the DNS server {server}{where}, except on Linux with "

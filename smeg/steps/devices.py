@@ -139,17 +139,23 @@ def new_device(
         if is_android:
             plan = plan.for_android()
         private_key, arguments = _request_with_key(options, plan, public_key)
+
     backup_remarks = _backup_peer_remarks(ask, plan)
     if warnings := list(endpoint_warnings(plan)):
         warn(warnings)
-    replaces = plan.device.get("wireguard")
-    added = peer.ask(RENEW_DEVICE({**arguments, "replaces": replaces}) if renew else ADD_DEVICE(arguments))
+
+    if renew:
+        added = peer.ask(RENEW_DEVICE({**arguments, "replaces": plan.device.get("wireguard")}))
+    else:
+        added = peer.ask(ADD_DEVICE(arguments))
+
     try:
         with peer.parsing():
             files = _build_files(plan, added, private_key)
         files["warnings"] += unrouted
         files["remarks"] += [*unrouted, *backup_remarks]
-        _explain_access(files, added, is_temporary=bool(lasts or (options.get("owner") and options.get("expires"))))
+        is_temporary = bool(lasts or (options.get("owner") and options.get("expires")))
+        _explain_access(files, added, is_temporary)
         if added.get("guest"):
             await_guest_tag(peer, mesh, added["name"])
         if lasts:
@@ -281,7 +287,8 @@ def _seed_in_bucket_of_peer(template: FileTemplate) -> Secret:
     wanted = part_of(IPv6Address(template["address"]))
     while True:
         seed = new_secret(os.urandom)
-        if part_of(overlay_address(template["mesh"]["id"], x25519_public(device_key(seed)))) == wanted:
+        address = overlay_address(template["mesh"]["id"], x25519_public(device_key(seed)))
+        if part_of(address) == wanted:
             return seed
 
 
@@ -316,7 +323,9 @@ def _backup_peer_remarks(ask: Ask, plan: FilePlan) -> list[str]:
 def _checked_key(text: str) -> str:
     """Validate a public key. The `LocalError` does not quote the text, which may be a private key."""
     with suppress(ValueError):
-        if any(key := from_wireguard_text(text.strip())):
+        key = from_wireguard_text(text.strip())
+        is_all_zeros = not any(key)
+        if not is_all_zeros:
             return wireguard_text(key)
     hint = "copy the public key from the app: 44 characters, of which the last is ="
     raise LocalError("bad-argument", "this is not a WireGuard public key", hint)
@@ -335,6 +344,7 @@ def _build_files(plan: FilePlan, added: AddedDevice, private_key: str | None) ->
         warnings.append(
             f"{peer['name']} has many devices, so these members need version 1.8.0 to see this one: {older}"
         )
+
     files: NewFiles = {
         "name": name,
         "dns_name": plan.fqdn,
@@ -353,7 +363,8 @@ def _build_files(plan: FilePlan, added: AddedDevice, private_key: str | None) ->
     }
     if backup := added.get("spare", plan.device.get("spare")):
         endpoint = best_endpoint(map(parse_endpoint, backup["endpoints"]))
-        files["spare"], files["spare_file_name"] = backup["name"], file_name(name, BACKUP_SUFFIX)
+        files["spare"] = backup["name"]
+        files["spare_file_name"] = file_name(name, BACKUP_SUFFIX)
         files["spare_configuration"] = file.text(backup["name"], backup["wireguard"], backup["address"], endpoint)
     return files
 
@@ -365,11 +376,19 @@ def remove_device(ask: Ask, mesh: str, text: str) -> RemovedDevice:
     _refuse_shared_name(ask, mesh, name, rows)
     if removed := _try_remove_own(ask, mesh, name):
         return removed
-    if not any(name in _identifiers(row) for row in rows) and (removed := _try_evict_absent(ask, mesh, name)):
-        return removed
+
+    is_listed = any(name in _identifiers(row) for row in rows)
+    if not is_listed:
+        removed = _try_evict_absent(ask, mesh, name)
+        if removed:
+            return removed
+
     row = _find_device(rows, name)
-    if row["added_here"] and (removed := _try_remove_own(ask, mesh, row["name"])):
-        return removed
+    if row["added_here"]:
+        removed = _try_remove_own(ask, mesh, row["name"])
+        if removed:
+            return removed
+
     name = row["name"]
     address = row["address"]
     peer = row["first_peer"]
@@ -385,13 +404,15 @@ def locate_device(ask: Ask, mesh: str, text: str, peer: str | None = None) -> tu
     have such a device, this raises `LocalError` on an admin. On other nodes, the name means their own device."""
     if peer:
         return choose_peer(ask, {"mesh": mesh, "peer": peer}), label_or_text(text.partition(".")[0])
-    here = DevicePeer(ask), own_device_name(ask, mesh, text)
+
+    own_name = own_device_name(ask, mesh, text)
     name = _canonical_identifier(ask, mesh, text)
     rows = ask(LIST_DEVICES({"mesh": mesh}))["devices"]
     _refuse_shared_name(ask, mesh, name, rows)
-    others = [row for row in rows if name in _identifiers(row) and not row["added_here"] and "first_peer_id" in row]
-    if not others or not may_be_admin(ask, mesh) or _is_own(ask, mesh, here[1]):
-        return here
+    named = [row for row in rows if name in _identifiers(row)]
+    others = [row for row in named if not row["added_here"] and "first_peer_id" in row]
+    if not others or not may_be_admin(ask, mesh) or _is_own(ask, mesh, own_name):
+        return DevicePeer(ask), own_name
     row = _find_device(others, name)
     return DevicePeer(ask, row["first_peer_id"]), row["name"]
 
@@ -404,7 +425,8 @@ def _refuse_shared_name(ask: Ask, mesh: str, name: str, rows: Iterable[DeviceRow
     if any(row["added_here"] for row in found):
         raise _ambiguous_name_error(name, _distinct_names(found))
     if _is_own(ask, mesh, name):  # It is not listed, for example because this node is a client now.
-        own = f"{found[0]['name']}.{ask(DEVICE_TEMPLATE({'mesh': mesh}))['name']}"
+        own_peer = ask(DEVICE_TEMPLATE({"mesh": mesh}))["name"]
+        own = f"{found[0]['name']}.{own_peer}"
         raise _ambiguous_name_error(name, [own, *_distinct_names(found)])
 
 
@@ -461,9 +483,12 @@ def _try_evict_absent(ask: Ask, mesh: str, name: str) -> RemovedDevice | None:
 
     A device in the state `removed` counts too, because a peer that was rolled back may only be hiding it.
     """
-    rows = [row for row in ask(MEMBERS({"mesh": mesh, "all": True})).get("absent", ()) if "peer" in row]
-    if not (named := [row for row in rows if name in (row["id"], row["name"], f"{row['name']}.{row['peer']}")]):
+    absent = ask(MEMBERS({"mesh": mesh, "all": True})).get("absent", ())
+    devices = [row for row in absent if "peer" in row]
+    named = [row for row in devices if name in (row["id"], row["name"], f"{row['name']}.{row['peer']}")]
+    if not named:
         return None
+
     unserved = [row for row in named if row["state"] != "removed"]
     if not unserved and not _is_admin(ask, mesh):
         hint = "a backup or an upgrade of its peer may bring it back; to ban its key, run this on an admin"
@@ -472,8 +497,9 @@ def _try_evict_absent(ask: Ask, mesh: str, name: str) -> RemovedDevice | None:
     if len(found) > 1:
         hint = f"choose one of {', '.join(row['id'] for row in found)}"
         raise LocalError("ambiguous-node", f"several absent devices are called {name}", hint)
+
     row = found[0]
-    evicted = ask(EVICT({"mesh": mesh, "node": found[0]["id"]}))
+    evicted = ask(EVICT({"mesh": mesh, "node": row["id"]}))
     return RemovedDevice(
         name=row["name"], evicted=True, address=row["id"], peer=row["peer"], changed=evicted["changed"]
     )

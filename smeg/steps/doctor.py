@@ -55,6 +55,7 @@ def run_checks(ask: Ask, config_file: Path | None) -> Checkup:
     except LocalError as error:
         config = default_config()
         results = [Finding("config", State.WRONG, error.problem.message, error.problem.hint)]
+
     facts = _gather_facts(ask, config)
     facts = replace(facts, tests=_run_port_tests(ask, facts.daemon))
     results += check_host(_with_firewalls(facts, config), config)
@@ -89,6 +90,7 @@ def _gather_facts(ask: Ask, config: Config, invitation_port: int = 0) -> Facts:
         daemon = _daemon_facts(config, status, member_lists)
         names = [] if config.proxy else _endpoint_hosts(member_lists)  # The proxy resolves them.
         facts = collect_facts(config, daemon, daemon_error=None, names=names)
+
     program = find_program(choose_program(config.wireguard_program))
     slow = slow_version(config.wireguard_program, facts.daemon.wireguard_versions if facts.daemon else ())
     return replace(facts, program=program, slow_wireguard_go=slow, invitation_port=invitation_port)
@@ -136,16 +138,23 @@ def _endpoint_hosts(member_lists: list[MemberList]) -> list[str]:
 def _daemon_facts(config: Config, status: Status, member_lists: list[MemberList]) -> DaemonFacts:
     meshes = status.get("meshes", [])
     by_mesh = [(mesh, each.get("members", [])) for mesh, each in zip(meshes, member_lists, strict=True)]
+    problems = status.get("problems", ())
+    hints_by_code = {each.get("code"): each["hint"] for each in problems}
+
     dns = status.get("names")
-    dns_addresses, zones = (tuple(dns["served"]), dns.get("zones", [])) if dns else ((), [])
+    dns_addresses = tuple(dns["served"]) if dns else ()
+    zones = dns.get("zones", []) if dns else []
+
     other_members = (row for _, rows in by_mesh for row in rows if not row.get("self"))
     member_ports = {endpoint.rpartition(":")[2] for row in other_members for endpoint in row.get("endpoints", ())}
     lan_only = (lan_only_warning(str(mesh.get("name")), rows, config) for mesh, rows in by_mesh)
-    hints_by_code = {each.get("code"): each["hint"] for each in status.get("problems", ())}
+    wireguard_versions = (mesh.get("wireguard_version") for mesh in meshes)
+    own_wireguard_ports = (mesh.get("port") for mesh in meshes)
+
     return DaemonFacts(
         version=str(status.get("version", "")),
         gossip_port=status["gossip"]["port"] if "gossip" in status else 0,
-        problems=tuple((each["message"], each["hint"]) for each in status.get("problems", ())),
+        problems=tuple((each["message"], each["hint"]) for each in problems),
         notes=tuple((each["message"], each["hint"]) for each in status.get("notes", ())),
         backends=frozenset(str(mesh["backend"]) for mesh in meshes if mesh.get("backend")),
         dns_addresses=dns_addresses,
@@ -157,9 +166,9 @@ def _daemon_facts(config: Config, status: Status, member_lists: list[MemberList]
         zone=zones[0] if dns_addresses and zones else "",
         meshes={str(mesh.get("interface")): str(mesh.get("id", "")) for mesh in meshes},
         privileges=status.get("rights"),
-        wireguard_versions=tuple(str(found) for mesh in meshes if (found := mesh.get("wireguard_version"))),
+        wireguard_versions=tuple(str(version) for version in wireguard_versions if version),
         lan_only_warnings=tuple(filter(None, lan_only)),
-        code_ports=tuple(port for mesh in meshes if (port := mesh.get("port")) and is_code_pending(port)),
+        code_ports=tuple(port for port in own_wireguard_ports if port and is_code_pending(port)),
         forwarding_hint=hints_by_code.get(NO_FORWARDING.code, ""),
     )
 

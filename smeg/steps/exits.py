@@ -64,6 +64,7 @@ def use_exit(
     check_not_withheld(exit_list, node)
     require_kernel(ask, "using an exit node")
     chosen = _matching_exits(exit_list, node)
+
     ipv6_only = " and ".join(str(row["name"]) for row in chosen if not row.get("ipv4"))
     if ipv6_only and not or_direct:
         hint = "run `smeg-cli exit offer` there; or add --or-direct to let IPv4 bypass the exit node"
@@ -75,12 +76,15 @@ def use_exit(
     if exit_list.get("offers"):
         hint = "choose an exit node that does not route through this host, or run `smeg-cli exit offer --stop` first"
         check_no_loop(exit_list, str(ask(STATUS({}))["node"]), [row["node"] for row in chosen], hint)
+
     request = UseExitRequest(use=True, node="", or_direct=or_direct, local_names=local_names)  # "" is any exit node.
     if node:
-        request["node"], request["name"] = chosen[0]["node"], chosen[0]["name"]
+        request["node"] = chosen[0]["node"]
+        request["name"] = chosen[0]["name"]
     if exceptions:
         request["exceptions"] = list(exceptions)
     saved = ask(EXIT_USE(request))
+
     # The daemon has replaced the names of users with their ids.
     in_force = ask(EXITS({}))["exceptions"] if exceptions else []
     test = _wait_until_it_works(ask, seconds)
@@ -105,7 +109,7 @@ def _wait_until_it_works(ask: Ask, seconds: float) -> ExitTest:
             result = ask(EXIT_CHECK({}))
         except LocalError as error:
             if error.problem.code == "unknown-command":
-                break  # A daemon of release 1.2 has no such check.
+                break  # A daemon of version 1.2 has no such check.
             if error.problem.code != "timeout":
                 raise
             result = {"works": False, "problem": problem_row(_CHECK_TIMED_OUT), "notes": []}
@@ -166,6 +170,7 @@ def advertise_exit(ask: Ask) -> bool:
     node = str(ask(STATUS({}))["node"])
     hint = "run `smeg-cli exit off` here or on one of these first"
     check_no_loop(exit_list, node, exit_list.get("uses_exits", ()), hint)
+
     grant_results = [try_grant(ask, mesh["id"], node, exit_=True) for mesh in meshes if not mesh["may_offer"]]
     if not any(grant_results) and not any(mesh["may_offer"] for mesh in meshes):
         hint = grant_hint(ask, meshes[0]["id"], meshes[0]["name"], node, "--exit")
@@ -176,10 +181,13 @@ def advertise_exit(ask: Ask) -> bool:
 def check_not_withheld(exit_list: ExitList, node: str | None) -> None:
     """Raises `LocalError` if every exit node that matches `node` (None matches all) withholds its route."""
     named_ids = _exit_ids_named(exit_list, node or "")
-    is_available = any(not node or row["node"] in named_ids for row in exit_list["exits"])
-    others = [row for row in exit_list.get("withheld", ()) if row["state"] != "self"]
-    if not is_available and (withheld := [row for row in others if not node or row["node"] in named_ids]):
-        name = withheld[0]["name"]
-        reason = withheld[0]["reason"]
-        hint = f"run `smeg-cli status` on {name}, and this command again when that is fixed"
-        raise LocalError("no-exit", f"{name} is not available as an exit node: {reason}", hint)
+
+    def matches(row: Advertiser) -> bool:
+        return not node or row["node"] in named_ids
+
+    if any(matches(row) for row in exit_list["exits"]):
+        return
+    for row in exit_list.get("withheld", ()):
+        if row["state"] != "self" and matches(row):
+            hint = f"run `smeg-cli status` on {row['name']}, and this command again when that is fixed"
+            raise LocalError("no-exit", f"{row['name']} is not available as an exit node: {row['reason']}", hint)

@@ -112,17 +112,20 @@ def plan_guest(ask: Ask, request: GuestRequest) -> GuestPlan:
     if not owner or not request["reach"]:
         raise LocalError("bad-argument", "a guest's rule needs --owner and --reach", "add both, as in --owner priya")
     reach = [read_reach(each) for each in request["reach"]]
+
     if not may_be_admin(ask, mesh):
         raise LocalError("not-an-admin", "only an admin can use --reach", "run this on an admin")
     _check_daemon(ask, mesh)
     current = ask(RULES({"mesh": mesh}))
     _check_settled(current)
+
     owned = list_owned(ask, mesh)
     names = _names_in_rules(owned, owner_tag(owner))
     prefixes, bridged = _behind_bridges(ask, mesh)
     text = first_rules(prefixes) if current["text"] is None else current["text"]
     tags = with_guest_tag(map(label_or_text, request.get("tags", ())))
     draft = draft_guest_rule(text, names, tags, reach)
+
     checked = _check(ask, mesh, draft.text)
     _check_enforceable(checked)
     warnings = _check_own_lines(ask, mesh, text, names[0], reach)
@@ -168,11 +171,13 @@ def _check_own_lines(ask: Ask, mesh: str, text: str, source: str, reach: Sequenc
     for each in reach:
         if each.destination not in groups:
             own_lines, _ = with_rule(own_lines, source, each.destination, ())
+
     checked = ask(RULES_CHECK({"mesh": mesh, "text": own_lines}))
     _check_no_mistakes(checked)
     if moved := checked["moved"]:
         message = f"in the current rules, these names stand for others than those who have them now: {', '.join(moved)}"
         raise LocalError("bad-rules", message, f"nothing was changed; to update them, run `{command_to_rebind(mesh)}`")
+
     # It is normal that she has no machine yet.
     messages = (each["message"] for each in checked["warnings"] if not each["message"].startswith(f"{source}:"))
     return [Problem("rules-warning", message, "see `smeg-cli rules show`") for message in messages]
@@ -198,7 +203,8 @@ def _check_enforceable(checked: CheckedRules) -> None:
         message = f"nothing was changed, because these members need version 1.9.0 for `{NON_GUESTS}`: {_names(older)}"
         raise LocalError("old-version", message, UPGRADE_HINT)
     _check_no_mistakes(checked)
-    if unable := [row for row in checked["unable"] if row["alive"]]:
+    unable = [row for row in checked["unable"] if row["alive"]]
+    if unable:
         reasons = "; ".join(f"{row['name']}: {row['problem']}" for row in unable)
         message = f"nothing was changed, because not all online members can enforce rules: {reasons}"
         raise LocalError("rules-not-enforced", message, "see `smeg-cli rules status`")
@@ -210,6 +216,7 @@ def _names_in_rules(owned: OwnedMachines, id_: str) -> list[str]:
     known |= {row["owner_id"]: row["owner"] for row in owned["tokens"]}
     name = known.get(id_, id_.removeprefix(NAMED))
     namesakes = sorted(each for each in known if known[each] == name and each != id_)
+
     # The daemon refuses these invitations too, but only after the rule was signed.
     if id_ not in known and id_.startswith(SIGNED_IN):
         raise LocalError("unknown-owner", f"no owner has the id {id_}", "give the person's name to see the id")
@@ -239,6 +246,7 @@ def _behind_bridges(ask: Ask, mesh: str) -> tuple[list[str], list[str]]:
     # The path of a route begins with this mesh. The offers are the routes for which this node is the bridge.
     paths = [(row["prefix"], row["path"][1:]) for row in listed["routes"]]
     paths += [(row["prefix"], row["path"]) for row in listed["offers"]]
+
     prefixes = set()
     meshes = set()
     for prefix, path in paths:

@@ -42,7 +42,10 @@ def inventory(ask: Ask, mesh: str) -> dict[str, Any]:
         variables[name] = {"ansible_host": row["address"], "smeg_tags": tags, **exported}
         for group in (f"state_{row['state']}", f"role_{row['role']}", *(f"tag_{tag}" for tag in tags)):
             groups.setdefault(group.replace("-", "_"), []).append(name)
-    return {**{group: {"hosts": names} for group, names in sorted(groups.items())}, "_meta": {"hostvars": variables}}
+
+    output: dict[str, Any] = {group: {"hosts": names} for group, names in sorted(groups.items())}
+    output["_meta"] = {"hostvars": variables}
+    return output
 
 
 def as_inventory_file(output: dict[str, Any]) -> dict[str, Any]:
@@ -58,11 +61,15 @@ def targets(ask: Ask, mesh: str, port: int | None, service: str | None, tags: Co
         raise LocalError("bad-argument", "give either a port or a service", "for example, the port of metricsListen")
     mesh_name, hosts = _hosts(ask, mesh)
     wanted = set(map(label_or_text, tags))
-    return [
-        {"targets": [f"[{row['address']}]:{target_port}"], "labels": _labels(mesh_name, name, row)}
-        for name, row in hosts.items()
-        if wanted.issubset(_tags(row)) and (target_port := port or _port_of(row, service or ""))
-    ]
+
+    groups: list[TargetGroup] = []
+    for name, row in hosts.items():
+        if not wanted.issubset(_tags(row)):
+            continue
+        target_port = port or _port_of(row, service or "")
+        if target_port:
+            groups.append({"targets": [f"[{row['address']}]:{target_port}"], "labels": _labels(mesh_name, name, row)})
+    return groups
 
 
 def _hosts(ask: Ask, mesh: str) -> tuple[str, dict[str, MemberRow]]:
@@ -74,9 +81,11 @@ def _hosts(ask: Ask, mesh: str) -> tuple[str, dict[str, MemberRow]]:
 
     def unique_name(row: MemberRow) -> str:
         name = row["name"]
-        if counts[name] == 1 and name not in _RESERVED_NAMES and is_label(name) and label_or_text(name) == name:
+        is_unambiguous = counts[name] == 1 and name not in _RESERVED_NAMES
+        if is_unambiguous and is_label(name) and label_or_text(name) == name:
             return name
-        return f"{re.sub('[^a-z0-9]+', '-', name.lower()).strip('-')}_{row['node'][:SHORT_ID_LENGTH]}"
+        ascii_name = re.sub("[^a-z0-9]+", "-", name.lower()).strip("-")
+        return f"{ascii_name}_{row['node'][:SHORT_ID_LENGTH]}"
 
     return member_list["mesh"]["name"], {unique_name(row): row for row in sorted(rows, key=unique_name)}
 
@@ -92,6 +101,7 @@ def _port_of(row: MemberRow, service: str) -> int | None:
 
 def _labels(mesh: str, name: str, row: MemberRow) -> dict[str, str]:
     """A target's labels. Prometheus drops `__meta_` labels after relabelling, so a new state starts no new series."""
-    fields = {field: str(value).lower() for field in _EXPORTED_FIELDS if (value := row.get(field)) is not None}
+    values = {field: row.get(field) for field in _EXPORTED_FIELDS}
+    fields = {field: str(value).lower() for field, value in values.items() if value is not None}
     fields |= {"mesh": mesh, "tags": f",{','.join(_tags(row))},"}
     return {"instance": name, **{f"__meta_smegmesh_{field}": value for field, value in fields.items()}}

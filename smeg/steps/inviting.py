@@ -58,13 +58,17 @@ def create_code(ask: Ask, permissions: AdmissionArguments, control_socket: Path 
     if advertised is None:
         hint = "set publicEndpoint in the configuration, or create a token with `smeg-cli invite --output FILE`"
         raise LocalError("no-endpoint", "this node does not know an address where others can reach it", hint)
+
     created = create_token(ask, {**permissions, "uses": 1, "expires": CODE_TOKEN_SECONDS})
     lan = lan_endpoint(endpoints, advertised)
     listening = lan or advertised
     group = group_of(control_socket or default_socket())
     number, words = offer_token(created["token"], CODE_SECONDS, listening.port, group)
-    if is_private(listening.host) and _uses_port_mapping(ask) and (mapped := request_port_mapping(listening.port)):
-        return Code(number, words, endpoint=mapped, lan=listening), created
+
+    if is_private(listening.host) and _uses_port_mapping(ask):
+        mapped = request_port_mapping(listening.port)
+        if mapped:
+            return Code(number, words, endpoint=mapped, lan=listening), created
     return Code(number, words, endpoint=advertised, lan=lan), created
 
 

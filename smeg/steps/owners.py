@@ -62,6 +62,8 @@ def access_of(ask: Ask, mesh: str, owner: str) -> OwnerAccess:
     machines = [row for row in listed["machines"] if is_called(Owner(row["owner_id"], row["owner"]), name)]
     tokens = [row for row in listed["tokens"] if is_called(Owner(row["owner_id"], row["owner"]), name)]
     roles = [row for row in listed.get("admin_roles", ()) if is_called(Owner(row["owner_id"], row["owner"]), name)]
+
+    # For each matching owner, something of hers by which the user can tell her from a namesake.
     examples = {row["owner_id"]: f"the token {row['id']}" for row in tokens}
     examples |= {row["owner_id"]: row["name"] for row in roles}
     examples |= {row["owner_id"]: row["name"] for row in machines}
@@ -107,9 +109,11 @@ def end_access(ask: Ask, mesh: str, access: OwnerAccess, reason: str) -> Evicted
             cancelled.append(ask(CANCEL_TOKEN({"mesh": mesh, "token": token["id"]}))["id"])
         except LocalError as error:
             failures.append(failure_row(f"the token {token['id']}", error))
+
     listed = ask(OWNED_MACHINES({"mesh": mesh, "owner": access.id, "departed": True}))["machines"]
     machines = {each["id"]: each for each in (*access.machines, *listed)}
     result = evict_machines(ask, mesh, list(machines.values()), reason)
+
     removed = []
     for admin, name in _remaining_roles(ask, mesh, access, machines):
         try:
@@ -118,12 +122,14 @@ def end_access(ask: Ask, mesh: str, access: OwnerAccess, reason: str) -> Evicted
             failures.append(failure_row(f"the admin role of {name}", error))
     result["failures"] += failures
     result["warnings"] += map(problem_row, _remaining_tokens(ask, mesh))
+
     rules = []
     try:
         rules = rules_naming(ask, mesh, access)
     except LocalError as error:  # The evictions are done, and must be reported.
         result["warnings"].append(problem_row(error.problem))
     result["warnings"] += map(problem_row, remaining_rules(rules))
+
     changed = result["changed"] or bool(cancelled or removed)
     return {**result, "cancelled_tokens": cancelled, "removed_admins": removed, "rules": rules, "changed": changed}
 
@@ -175,6 +181,7 @@ def evict_machines(ask: Ask, mesh: str, machines: Sequence[OwnedMachine], reason
                 evictions.append(ask(EVICT({"mesh": mesh, "node": machine["id"], "reason": reason})))
         except LocalError as error:
             failures.append(failure_row(machine["name"], error))
+
     if any(machine["owner_id"].startswith(SIGNED_IN) for machine in machines):
         message = "this person can join again while the provider and the sign-on policy accept them"
         warnings.append(problem_row(Problem("may-sign-in", message, "disable the account at the provider")))

@@ -49,13 +49,17 @@ def probe_port(ask: Ask, connection: Connection, verdict: Allowed) -> PortProbeR
     port = connection.get("port")
     if not port or (source and not _is_this_node(_trace(ask, source))):
         return result
+
     trace = _trace(ask, connection["destination"])
     # `interface` comes from a kernel route lookup. A daemon without interfaces, or an older one, omits it.
-    overlay = Overlay(ask if trace is not None and "interface" not in trace else None)
-    if trace is None or not ("interface" in trace or overlay.proxy_socket):
+    may_need_proxy = trace is not None and "interface" not in trace
+    overlay = Overlay(ask if may_need_proxy else None)
+    if trace is None or (may_need_proxy and not overlay.proxy_socket):
         return result
+
     notes = [*result.get("notes", ())]
-    if (number := _single_tcp_port(port)) is None:
+    number = _single_tcp_port(port)
+    if number is None:
         notes.append("nothing was sent, because only a single TCP port can be tested")
     elif not overlay.proxy_socket and not shares_namespace_with_daemon(ask(LIST_MESHES({}))["meshes"]):
         notes.append("nothing was sent, because smeg-cli sees no mesh interface")
@@ -65,13 +69,16 @@ def probe_port(ask: Ask, connection: Connection, verdict: Allowed) -> PortProbeR
             result["tried"] = list(pool.map(lambda address: _try_connect(overlay, address, number), addresses))
         # Trace again, because the attempts may have revealed that the tunnel is down.
         trace = _trace(ask, connection["destination"]) or trace
+
     if not trace["reached"]:
         return {**result, "notes": notes + trace["notes"], "problem": trace["problem"], "hint": trace.get("hint", "")}
     if all(each["result"] == "answers" for each in result["tried"]):
         return {**result, "notes": notes}
+
     is_member = all(step["mesh"] for step in trace["steps"])  # No hop leaves the meshes.
     # For a member, a note already names the cause: the kernel routes one of its addresses outside the mesh.
-    hint = "" if is_member and trace["notes"] else _failure_hint(overlay, verdict, result["tried"], is_member)
+    has_known_cause = is_member and bool(trace["notes"])
+    hint = "" if has_known_cause else _failure_hint(overlay, verdict, result["tried"], is_member)
     return {**result, "notes": notes + trace["notes"], "hint": hint}
 
 
@@ -88,7 +95,10 @@ def _is_this_node(trace: Trace | None) -> bool:
 
 def _single_tcp_port(text: str) -> int | None:
     tcp = [each for each in read_service(text) if each.protocol == "tcp"]
-    return tcp[0].first if len(tcp) == 1 and tcp[0].first == tcp[0].last else None
+    if len(tcp) != 1:
+        return None
+    ports = tcp[0]
+    return ports.first if ports.first == ports.last else None
 
 
 def _try_connect(overlay: Overlay, address: str, port: int) -> ConnectAttempt:
@@ -100,7 +110,8 @@ def _try_connect(overlay: Overlay, address: str, port: int) -> ConnectAttempt:
     except TimeoutError:
         attempt["result"] = "no answer"
     except OSError as error:
-        attempt["result"], attempt["error"] = "failed", error.strerror or str(error)
+        attempt["result"] = "failed"
+        attempt["error"] = error.strerror or str(error)
     return attempt
 
 
@@ -116,9 +127,11 @@ def _failure_hint(overlay: Overlay, verdict: Allowed, attempts: Sequence[Connect
         )
     if "unpublished" in verdict and results == {"refused"}:
         return f"{target} forwards that port to localhost, so the service has to listen on 127.0.0.1 or ::1 there"
+
     if results == {"answers", "refused"}:
         is_by_ipv6 = any(":" in each["address"] for each in attempts if each["result"] == "answers")
-        family, other = (6, "0.0.0.0") if is_by_ipv6 else (4, "::")
+        family = 6 if is_by_ipv6 else 4
+        other = "0.0.0.0" if is_by_ipv6 else "::"
         return f"the service answers only over IPv{family}; for both addresses, let it listen on `{other}` as well"
     if results == {"refused"}:
         return (
@@ -132,6 +145,7 @@ def _failure_hint(overlay: Overlay, verdict: Allowed, attempts: Sequence[Connect
             f"{target} responds at only one of its addresses; a firewall there or on this host may drop packets for "
             "the other"
         )
+
     ipv6_addresses = (each["address"] for each in attempts if ":" in each["address"])
     if is_member and any(overlay.test_tunnel(address, _PING_TIMEOUT_SECONDS) for address in ipv6_addresses):
         return (

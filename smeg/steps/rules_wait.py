@@ -26,6 +26,7 @@ def await_rules_loaded(ask: Ask, mesh: str, version: int) -> Problem | None:
         status = ask(STATUS({"mesh": mesh}))
         if (rules.get("highest") or rules["version"]) < version:  # The highest signed version may not be in force.
             continue
+
         state = next((row["state"] for row in rules.get("members", []) if row["node"] == status["node"]), None)
         failures = (row for row in status.get("problems", []) if row["code"] in _LOAD_FAILURE_CODES)
         problem = next((Problem(row["code"], row["message"], row["hint"]) for row in failures), None)
@@ -47,6 +48,7 @@ def await_rules_enforced(ask: Ask, mesh: str, version: int) -> list[EnforcingMem
             continue
         if rules["version"] != version or rules["lost"]:
             raise LocalError("rules-changed", "the rules were changed again meanwhile", hint)
+
         others = [row for row in rules["members"] if row["state"] != "enforced"]
         waiting = [row for row in others if row["alive"] or row["state"] == "not yet"]
         if not waiting:

@@ -78,10 +78,13 @@ def share_network(
     _check_no_conflict(existing["shares"], own_id, net, mapped_subnet, site_label, is_site_explicit=site is not None)
     if ip_network(net).version == 4:  # IPv6 subnets have no site.
         _check_is_no_service(existing.get("service_addresses", ()), meshes, site_label)
-    in_meshes = [row for row in existing["shares"] if any(row["mesh"] == mesh["name"] for mesh in meshes)]
-    routes = routes_to([ip_network(net)]) if shares_namespace_with_daemon(status.get("meshes", ())) else []
-    warnings = share_warnings(networks, site_label, [row for row in in_meshes if row["node"] != own_id], routes)
+
+    mesh_names = {mesh["name"] for mesh in meshes}
+    in_meshes = [row for row in existing["shares"] if row["mesh"] in mesh_names]
+    other_rows = [row for row in in_meshes if row["node"] != own_id]
     own_rows = [row for row in in_meshes if row["node"] == own_id and row["network"] == net]
+    routes = routes_to([ip_network(net)]) if shares_namespace_with_daemon(status.get("meshes", ())) else []
+    warnings = share_warnings(networks, site_label, other_rows, routes)
     is_new = not any(row["site"] == site_label or not row["site"] for row in own_rows)  # IPv6 subnets have no site.
     warn(warnings, is_new)
 
@@ -90,6 +93,7 @@ def share_network(
     is_newly_permitted = any(not mesh["may_share"] for mesh in permitted)
     request = ShareRequest(network=net, site=site_label, translated=translate, range=mapped_subnet, both_ways=both_ways)
     changed = ask(SHARE(request)).get("changed", True) or is_newly_permitted
+
     published, withheld = _await_rows(ask, _expected_fields(request, own_id), len(permitted))
     problems = _why_unpublished(ask, net, withheld) if len(published) < len(permitted) else []
     to_route = []
@@ -144,8 +148,13 @@ def _exporting_meshes(meshes: list[MeshOfShare], net: str, *, both_ways: bool) -
 def _obtain_permission(ask: Ask, meshes: list[MeshOfShare], own_id: str, networks: list[str]) -> list[MeshOfShare]:
     """Grant this node the networks where it is an admin. Returns the meshes that now allow them, at least one.
     Their `may_share` keeps its value from before the grant."""
-    if allowed := [row for row in meshes if row["may_share"] or try_grant(ask, row["id"], own_id, networks)]:
+    allowed = []
+    for mesh in meshes:
+        if mesh["may_share"] or try_grant(ask, mesh["id"], own_id, networks):
+            allowed.append(mesh)
+    if allowed:
         return allowed
+
     options = " ".join(f"--prefix {each}" for each in networks)
     hint = grant_hint(ask, meshes[0]["id"], meshes[0]["name"], own_id, options)
     raise LocalError("share-not-allowed", f"this node may not share {networks[0]} yet", hint)
@@ -172,18 +181,26 @@ def _await_rows(ask: Ask, wanted: Mapping[str, object], count: int) -> tuple[lis
         response = ask(SHARES({}))
         rows = [row for row in response["shares"] if matches(row)]
         withheld = [row for row in response.get("withheld", ()) if matches(row)]
-        if len(rows) >= count or (len(rows) + len(withheld) >= count and time.monotonic() > withheld_deadline):
+        if len(rows) >= count:
+            break
+        is_rest_withheld = len(rows) + len(withheld) >= count
+        if is_rest_withheld and time.monotonic() > withheld_deadline:
             break
     return rows, withheld
 
 
 def _why_unpublished(ask: Ask, net: str, withheld: Sequence[WithheldShare]) -> list[ProblemRow]:
     """Why the subnet is not advertised. A problem in `status` has no subnet field, so its message is searched."""
-    if found := [each for each in ask(STATUS({})).get("problems", []) if mentions_subnet(each["message"], net)]:
-        return found
+    problems = ask(STATUS({})).get("problems", [])
+    about_subnet = [each for each in problems if mentions_subnet(each["message"], net)]
+    if about_subnet:
+        return about_subnet
+
     reasons = [f"{net} is not offered in {row['mesh']}: {row['reason']}" for row in withheld]
+    if not reasons:
+        reasons = [f"{net} is not published yet"]
     hint = "see `smeg-cli status`; the subnet is advertised automatically once that is fixed"
-    return [problem_row(Problem("not-published", each, hint)) for each in reasons or [f"{net} is not published yet"]]
+    return [problem_row(Problem("not-published", each, hint)) for each in reasons]
 
 
 def mentions_subnet(message: str, subnet: str) -> bool:
@@ -193,8 +210,9 @@ def mentions_subnet(message: str, subnet: str) -> bool:
 
 def _container_problems(ask: Ask, net: str) -> list[ProblemRow]:
     status = ask(STATUS({}))
-    is_blocked = net in status.get("blocked_subnets", ())
-    return [each for each in status["problems"] if each["code"] == CONTAINERS_BLOCKED.code] if is_blocked else []
+    if net not in status.get("blocked_subnets", ()):
+        return []
+    return [each for each in status["problems"] if each["code"] == CONTAINERS_BLOCKED.code]
 
 
 def _router_routes(
@@ -203,7 +221,9 @@ def _router_routes(
     """The static routes that the subnet's router needs via this host: into each mesh, and to its other sites."""
     shared = ip_network(request["network"])
     # Skip the subnet's first address, which may be a broadcast address that `connect` refuses.
-    via = str(source_address(Endpoint(str(shared[min(1, shared.num_addresses - 1)]), _ANY_PORT)) or "")
+    some_host = shared[min(1, shared.num_addresses - 1)]
+    via = str(source_address(Endpoint(str(some_host), _ANY_PORT)) or "")
+
     own_subnets = [request["network"], *(row["network"] for row in shares if row["node"] == own_id)]
     routes: list[RouterRoute] = []
     for mesh in meshes:

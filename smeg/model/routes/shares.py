@@ -67,8 +67,15 @@ class Share:
 
     def fields(self) -> dict[str, object]:
         range_ = self.range if isinstance(self.range, int) else str(self.range)
-        fields = {"network": str(self.network), "site": self.site, "range": range_, "translated": self.translated}
-        return {**fields, **({"both_ways": True} if self.both_ways else {})}
+        fields: dict[str, object] = {
+            "network": str(self.network),
+            "site": self.site,
+            "range": range_,
+            "translated": self.translated,
+        }
+        if self.both_ways:
+            fields["both_ways"] = True
+        return fields
 
 
 Range = int | IPv4Network
@@ -158,11 +165,13 @@ def allowed_shares(members: Members, annexes: Annexes) -> dict[NodeKey, tuple[Sh
         grant = members.table[node].certified.grant
         allowed = tuple(each for each in read_annex(annexes[node][LABEL].body) if may_share(grant, each))
         allowed = tuple(replace(each, tenure=tenure_of(members[node])) for each in allowed)
-        if allowed and seniority.LABEL in annexes[node] and seniority.is_supported(members):
+        if not allowed:
+            continue
+
+        if seniority.LABEL in annexes[node] and seniority.is_supported(members):
             seconds = (seniority.held_for(annexes[node], seniority.range_claim(each.range)) for each in allowed)
             allowed = tuple(replace(each, held_for=held) for each, held in zip(allowed, seconds, strict=True))
-        if allowed:
-            found[node] = allowed
+        found[node] = allowed
     return found
 
 
@@ -193,6 +202,7 @@ def allocate_ranges(
     for number, location in holders.items():
         if isinstance(number, int):
             ranges.setdefault(location, number)
+
     taken = {*holders, *reserved}
     found = []
     for share in sorted(wanted, key=lambda share: share.location):
@@ -226,14 +236,16 @@ def range_of(mesh: IPv4Network, share: Share) -> IPv4Network | None:
     if share.range == NO_RANGE:
         return None
     start = int(mesh.network_address) + (share.range << 8)
-    return IPv4Network((start + (int(share.network.network_address) & 0xFF), share.network.prefixlen))
+    last_octet = int(share.network.network_address) & 0xFF
+    return IPv4Network((start + last_octet, share.network.prefixlen))
 
 
 def first_sites(shared: Mapping[NodeKey, Collection[Share]]) -> dict[IPv4Network, str]:
     """For each subnet, the site to which its real addresses lead: the first in alphabetical order."""
     found: dict[IPv4Network, str] = {}
-    for each in (share for of_member in shared.values() for share in of_member):
-        found[each.network] = min(each.site, found.get(each.network, each.site))
+    for shares in shared.values():
+        for share in shares:
+            found[share.network] = min(share.site, found.get(share.network, share.site))
     return found
 
 
@@ -295,6 +307,7 @@ def _routers(
             # A range that a user has chosen takes precedence over a real subnet with the same prefix.
             if first_site[share.network] == share.site and share.network not in holders:
                 routers.setdefault(share.network, {})[node] = share
+
     for share in shared.get(own, ()):
         routers.pop(share.network, None)
         if range_ := range_of(mesh, share):

@@ -2,7 +2,7 @@
 
 The list is the annex `LABEL`, by which `status` on other nodes explains a missing route. IPv4 subnets are IPv4-mapped,
 and `::/0` is the exit node. An exit node that is listed but still advertised is degraded, and only a last resort.
-An impaired subnet is a last resort, too. It is listed under `last_resort`, which members with release 1.8 ignore: they
+An impaired subnet is a last resort, too. It is listed under `last_resort`, which members with 1.8.0 ignore: they
 would report any of the `networks` as withdrawn.
 """
 
@@ -35,7 +35,8 @@ Withheld = Mapping[IPv6Network, str]
 
 def body(withheld: Withheld, impaired: Withheld | None = None) -> bytes:
     """The body of the annex. The `impaired` subnets get the room that the `withheld` offers leave."""
-    last_resorts = _by_reason(_with_few_reasons(impaired or {}), max(0, MAX_OFFERS - len(withheld)))
+    room = max(0, MAX_OFFERS - len(withheld))
+    last_resorts = _by_reason(_with_few_reasons(impaired or {}), room)
     groups = [{"reason": why, "networks": each} for why, each in _by_reason(withheld, MAX_OFFERS).items()]
     groups += [{"reason": why, "networks": [], "last_resort": each} for why, each in last_resorts.items()]
     return orjson.dumps(groups) if groups else b""
@@ -81,9 +82,11 @@ def read_impaired(body: bytes) -> Withheld:
 
 def _parse(entries: Iterable[tuple[str, str]]) -> Withheld:
     """Drops IPv6 zone ids (`%eth0`), in which the sender could hide any text."""
-    return {
-        ipv4.parse_mapped(network.partition("%")[0]): _sanitised(why) for network, why in islice(entries, MAX_OFFERS)
-    }
+    offers = {}
+    for network, reason in islice(entries, MAX_OFFERS):
+        without_zone_id = network.partition("%")[0]
+        offers[ipv4.parse_mapped(without_zone_id)] = _sanitised(reason)
+    return offers
 
 
 def _sanitised(reason: str) -> str:
@@ -105,6 +108,7 @@ def _allowed(members: Members, annexes: Annexes, read: Callable[[bytes], Withhel
     for node in sorted(node for node in annexes_with_label(annexes, LABEL) if node in members):
         grant = members.table[node].certified.grant
         listed = read(annexes[node][LABEL].body)
-        if allowed := {prefix: reason for prefix, reason in listed.items() if may_advertise(grant, prefix)}:
+        allowed = {prefix: reason for prefix, reason in listed.items() if may_advertise(grant, prefix)}
+        if allowed:
             found[node] = allowed
     return found

@@ -83,13 +83,19 @@ def records_in(writes: Iterable[RecordWrite]) -> DnsRecords:
 
 
 def merge(concurrent: Sequence[ChangeVersion], options: OptionsByWrite) -> MergedNames:
-    versions = [(each.change, writes) for each in concurrent if (writes := unpack(each.setting.value)) is not None]
+    versions = []
+    for version in concurrent:
+        unpacked = unpack(version.setting.value)
+        if unpacked is not None:
+            versions.append((version.change, unpacked))
+
     surviving: defaultdict[str, list[RecordWrite]] = defaultdict(list)
     for _, writes in versions:
         for key, write in writes.items():
             # A write is overwritten if the signer of any version had seen it, and that version does not repeat it.
             if not any(has_seen(change.seen, write.change) and other.get(key) != write for change, other in versions):
                 surviving[key].append(_with_options(write, options))
+
     winners = {key: max(writes, key=_rank) for key, writes in surviving.items()}
     losing_writes = tuple(each for key, writes in surviving.items() for each in writes if each != winners[key])
     lost = frozenset(each.key for each in losing_writes if each.record != winners[each.key].record)
@@ -112,15 +118,20 @@ def _rank(write: RecordWrite) -> tuple[bool, int, ChangeId]:
 def pack(writes: Mapping[str, RecordWrite]) -> bytes:
     """Serialise the writes, with at most the `MAX_REMOVED` newest tombstones."""
     tombstones = sorted((each for each in writes.values() if each.record is None), key=_rank)[-MAX_REMOVED:]
+    live = [each for each in writes.values() if each.record is not None]
+
     admins: dict[bytes, int] = {}
     targets: dict[PackedTarget, int] = {}
     rows = []
-    live = [each for each in writes.values() if each.record is not None]
     for each in (*live, *tombstones):
-        (admin, version), record = each.change, each.record
-        target = None if record is None else targets.setdefault(packed_target(record.target), len(targets))
-        is_forwarded = record is not None and record.is_forwarded
-        rows.append(_Row(each.key, target, is_forwarded, admins.setdefault(admin, len(admins)), version, each.at))
+        admin, version = each.change
+        admin_index = admins.setdefault(admin, len(admins))
+        target_index = None
+        is_forwarded = False
+        if each.record is not None:
+            target_index = targets.setdefault(packed_target(each.record.target), len(targets))
+            is_forwarded = each.record.is_forwarded
+        rows.append(_Row(each.key, target_index, is_forwarded, admin_index, version, each.at))
     return zlib.compress(msgspec.json.encode(_Value(list(admins), list(targets), rows)))
 
 

@@ -134,7 +134,10 @@ def lost_changes(names: MergedNames, concurrent: Sequence[ChangeVersion]) -> set
 
 
 def union(concurrent: Sequence[ChangeVersion]) -> Entries:
-    return dict(entry for version in concurrent for entry in (unpack(version.setting.value) or {}).items())
+    entries: dict[tuple[str, ChangeId], ServiceAddress] = {}
+    for version in concurrent:
+        entries.update(unpack(version.setting.value) or {})
+    return entries
 
 
 def pack(entries: Entries) -> bytes:

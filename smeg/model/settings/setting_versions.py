@@ -141,7 +141,9 @@ def _legacy_change(setting: Setting, lower: Sequence[Version], settings: Sequenc
 
 def _legacy_vector(by: bytes, number: int, lower: Sequence[Version], cutoff: int | None) -> VersionVector:
     """Estimate a version vector. Versions with a causal context count only if they were signed by the time `cutoff`."""
-    known = [old for old in lower if cutoff is None or old.setting.causal_context is None or old.setting.at <= cutoff]
+    known = lower
+    if cutoff is not None:
+        known = [old for old in lower if old.setting.causal_context is None or old.setting.at <= cutoff]
     return join_vector([*vector_of(known).items(), (by, max(0, number - 1))])
 
 
@@ -153,7 +155,9 @@ def _rolled_back_trial(setting: Setting, lower: Sequence[Version]) -> Version | 
     trials = [each for each in before if summary(each.setting).until]
     is_trial = bool(summary(setting).until)
     is_confirmation = any(summary(each.setting).content == summary(setting).content for each in trials)
-    return None if not trials or is_trial or is_confirmation else trials[0]
+    if not trials or is_trial or is_confirmation:
+        return None
+    return trials[0]
 
 
 def _legacy_rollback(setting: Setting, lower: Sequence[Version]) -> Version | None:
@@ -161,17 +165,23 @@ def _legacy_rollback(setting: Setting, lower: Sequence[Version]) -> Version | No
     if (trial := _rolled_back_trial(setting, lower)) is None:
         return None
     signer_vector = join_vector([*trial.signer_vector.items(), (trial.setting.by, trial.number)])
+
     for former in reversed(lower):
-        if not former.is_void and former.number <= trial.number and summary(former.setting) == summary(setting):
+        is_restorable = not former.is_void and former.number <= trial.number
+        if is_restorable and summary(former.setting) == summary(setting):
             return Version(setting, former.change, signer_vector)
+
     restores_unset_state = trial.number == 1 and not setting.value
     if restores_unset_state:
         return Version(setting, None, signer_vector)
+
     may_have_displaced_original = trial.number > 1 and trial.setting.by == setting.by
     if not may_have_displaced_original:
         return None
     # Replicas keep two versions of each admin, so the trial and this version have displaced the original. Its number
     # was the one before the trial, and its time is lost (0).
     number = trial.number - 1
-    seen = _legacy_vector(setting.by, number, [each for each in lower if each.number < number], cutoff=trial.setting.at)
-    return Version(setting, replace(_change_of(setting, seen), number=number, at=0), signer_vector)
+    before_original = [each for each in lower if each.number < number]
+    seen = _legacy_vector(setting.by, number, before_original, cutoff=trial.setting.at)
+    original = replace(_change_of(setting, seen), number=number, at=0)
+    return Version(setting, original, signer_vector)

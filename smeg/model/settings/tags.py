@@ -105,19 +105,21 @@ def device_value(device: Device, state: MergedState, tags: frozenset[str]) -> by
 
 class _DeviceValue(msgspec.Struct):
     entrance: str
-    name: str = ""  # Release 1.7 and older sign none.
+    name: str = ""  # Version 1.7.0 and older sign none.
 
 
 def tagged_devices(settings: Mapping[str, MergedState]) -> Iterator[tuple[NodeKey, Device]]:
     """The devices that have tags, with their peers, as far as the settings alone describe them."""
-    return filter(None, (settings[name].derive(_tagged_device) for name in sorted(filter(is_device_setting, settings))))
+    names = sorted(filter(is_device_setting, settings))
+    return filter(None, (settings[name].derive(_tagged_device) for name in names))
 
 
 def _tagged_device(state: MergedState) -> tuple[NodeKey, Device] | None:
     with suppress(ValueError):  # A malformed setting gives nobody a tag.
         key, peer = map(_decode, state.name.removeprefix(_DEVICE_PREFIX).split(":"))
         value = msgspec.convert(parse_json(state.setting.value if state.setting else b""), _DeviceValue)
-        device = Device(value.name or "unnamed", key, NEVER, DeviceDetails(key, added=int(_decode(value.entrance))))
+        added = int(_decode(value.entrance))  # The inverse of `device_admission_id`.
+        device = Device(value.name or "unnamed", key, NEVER, DeviceDetails(key, added=added))
         if len(peer) == KEY_BYTES and tags_of_device(NodeKey(peer), device, {state.name: state}):
             return NodeKey(peer), device
     return None
@@ -126,8 +128,11 @@ def _tagged_device(state: MergedState) -> tuple[NodeKey, Device] | None:
 def device_in(setting: str, value: bytes) -> tuple[bytes, str]:
     """The key and the name of the device whose tags these are. Each is empty if it is unknown."""
     key = _decode(setting.removeprefix(_DEVICE_PREFIX).partition(":")[0]) if is_device_setting(setting) else b""
+    if not key:
+        return b"", ""
     with suppress(ValueError):
-        if key and is_label(name := msgspec.convert(parse_json(value), _DeviceValue).name):
+        name = msgspec.convert(parse_json(value), _DeviceValue).name
+        if is_label(name):
             return key, name
     return key, ""
 
@@ -164,7 +169,8 @@ def requested_tags(arguments: Mapping[str, Any]) -> frozenset[str]:
     """The `tags` of a request, and the tag for its `owner`. Raises `LocalError`."""
     owner = [owners.owner_tag(arguments["owner"])] if arguments.get("owner") else []
     found = parse_tags([*(arguments.get("tags") or ()), *owner])
-    if not arguments.get("revoke") and (owners.SELF in found or sum(map(owners.is_owner_id, found)) > 1):
+    has_several_owners = sum(map(owners.is_owner_id, found)) > 1
+    if not arguments.get("revoke") and (owners.SELF in found or has_several_owners):
         raise LocalError("bad-argument", "these tags are reserved for owners", "give one owner, with --owner")
     return found
 
@@ -176,9 +182,13 @@ def apply_change(before: Iterable[str], changed: frozenset[str], revoke: bool) -
     A new owner replaces the former one.
     """
     before = frozenset(before)
-    old_ids, new_ids = (set(filter(owners.is_owner_id, each)) for each in (before, changed))
-    if old_ids & new_ids if revoke else new_ids and old_ids - new_ids:
+    old_ids = set(filter(owners.is_owner_id, before))
+    changed_ids = set(filter(owners.is_owner_id, changed))
+    revokes_owner = revoke and bool(old_ids & changed_ids)
+    replaces_owner = not revoke and bool(changed_ids) and bool(old_ids - changed_ids)
+    if revokes_owner or replaces_owner:
         before = owners.without_owner(before)
+
     others = frozenset(tag for tag in before if label_or_text(tag) not in changed)
     return others if revoke else _check_count(others | changed)
 
@@ -202,8 +212,10 @@ def tags_of_membership(certified: CertifiedNode, settings: Mapping[str, MergedSt
 def _merged_tags(certified: CertifiedNode, settings: Mapping[str, MergedState]) -> MergedTags:
     admission_id = certified.joined_with
     own = settings.get(member_setting_name(certified.node))
-    if own is not None and (found := merge(own.concurrent, admission_id)) is not None:
+    found = merge(own.concurrent, admission_id) if own is not None else None
+    if found is not None:
         return found
+
     invited = NONE if admission_id is None else tags_of_invitation(admission_id, settings)
     # A token can reach a peer before its tags do. Without this tag, its user would be a non-guest meanwhile.
     return MergedTags.of_invitation(invited | {GUEST} if certified.joined_as_guest else invited)
@@ -225,20 +237,24 @@ def tags_of_invitation(invite: bytes, settings: Mapping[str, MergedState]) -> fr
 
 def tag_documents(admin_documents: Iterable[AdminDocument]) -> frozenset[bytes]:
     """The hashes of the documents on which the tags of members depend."""
-    return frozenset(
-        each.hash
-        for each in admin_documents
-        if isinstance(each, AdminChange) or (isinstance(each, SettingPart) and each.setting.startswith(PREFIX))
-    )
+    hashes = set()
+    for document in admin_documents:
+        is_tag_setting = isinstance(document, SettingPart) and document.setting.startswith(PREFIX)
+        if is_tag_setting or isinstance(document, AdminChange):
+            hashes.add(document.hash)
+    return frozenset(hashes)
 
 
 def member_settings(
     members: Mapping[NodeKey, Member], settings: Mapping[str, MergedState]
 ) -> Iterator[tuple[Member, MergedState]]:
     """The members that have a tag setting of their own, each with its merged state."""
-    if any(name.startswith(PREFIX) for name in settings):
-        found = ((member, settings.get(member_setting_name(key))) for key, member in members.items())
-        yield from ((member, state) for member, state in found if state is not None)
+    if not any(name.startswith(PREFIX) for name in settings):
+        return
+    for key, member in members.items():
+        state = settings.get(member_setting_name(key))
+        if state is not None:
+            yield member, state
 
 
 def overruled(member: Member, state: MergedState) -> frozenset[str]:
@@ -252,7 +268,8 @@ def legacy_value(member: Member, state: MergedState) -> bytes | None:
     tags. None if it already does. An empty value unsets the setting, so that the invitation's tags apply."""
     admission_id = member.certified.joined_with
     found = merge(state.concurrent, admission_id)
+    merged = found.tags if found is not None else None
     highest_version = state.settings[0]
-    if read_tags(highest_version.value, admission_id) == (found.tags if found is not None else None):
+    if read_tags(highest_version.value, admission_id) == merged:
         return None
-    return write_tags(found.tags, admission_id) if found is not None else b""
+    return write_tags(merged, admission_id) if merged is not None else b""

@@ -106,7 +106,10 @@ def address_behind_nat(dialled: Endpoint | None, accepted_at: Endpoint | None) -
     `publicEndpoint`, and without one it can follow address changes. The address of a jump host or of a forwarded port
     does not lead to the machine's other ports.
     """
-    if dialled is None or accepted_at is None or dialled.port != accepted_at.port or dialled.host == accepted_at.host:
+    if dialled is None or accepted_at is None:
+        return None
+    is_only_address_translated = dialled.port == accepted_at.port and dialled.host != accepted_at.host
+    if not is_only_address_translated:
         return None
     address = ip_address(dialled.host)
     return None if address.is_loopback or address.is_link_local else dialled.host
@@ -129,6 +132,8 @@ class AddRequest:
 
 
 class AddJob:
+    """Adds one machine over its open ssh connection, and collects notes for the user on the way."""
+
     def __init__(self, request: AddRequest, new_machine: NewMachine) -> None:
         self._request = request
         self._local = request.local
@@ -149,16 +154,19 @@ class AddJob:
         was_installed = self._new_machine.install()
         up = self._start_as_member() if self._is_member() else self._join()
         ipv4_changed = self._set_ipv4_address()
+
         has_replied = self._await_first_reply()
         remote_status = self._status()
         login = read_login(self._machine.connection)
         self._machine.connection.close()
+
         self._progress("testing the connection without ssh")
         member = self._await_stable_replies(remote_status, up)
         try:
             save_login(login, member["node"], address_of(self._mesh, member))
         except LocalError as error:
             self._notes.append(f"the login is not remembered for `smeg-cli upgrade`: {error}")
+
         # If the node only responded after its status was read, the symptoms (unreachable members) in it are stale.
         report = remote_status if has_replied else remote_status.without_symptoms()
         return AddResult(
@@ -192,6 +200,7 @@ class AddJob:
         token = create_token(self._local.ask, {**admission, "uses": 1, "expires": TOKEN_SECONDS, "via": via})
         for warning in token.get("warnings", ()):
             self._progress(warning["message"])
+
         is_token_used = False
         try:
             up = self._run_up("-", token=token["token"])  # "-" reads the token from standard input.
@@ -225,16 +234,20 @@ class AddJob:
         return Endpoint(host, int(self._local.ask(STATUS({}))["gossip"]["port"]))
 
     def _run_up(self, argument: str, token: str = "") -> _UpOutput:
-        arguments = ["up", "--no-invite", argument, *([f"--name={self._request.name}"] if self._request.name else [])]
+        arguments = ["up", "--no-invite", argument]
+        if self._request.name:
+            arguments.append(f"--name={self._request.name}")
         run_up = partial(self._machine.cli, _UpOutput, *arguments, stdin=token, seconds=_UP_SECONDS)
         address = self._public_endpoint()
         with suppress_codes("usage"):
+            endpoint_options = [f"--public-endpoint={address}"] if address else []
             # The new node must not ping first: the local NAT would drop that, and the tunnel would fall back to TCP.
-            up = run_up("--no-ping", *([f"--public-endpoint={address}"] if address else []))
+            up = run_up("--no-ping", *endpoint_options)
             if address:
                 self._notes.append(f"it is behind NAT, so its publicEndpoint is now {address}")
             return up
-        # Release 1.3 has neither of the two options.
+
+        # Version 1.3 has neither of the two options.
         if address:
             self._progress(f"its smeg-cli is too old to set `publicEndpoint: {address}`; add that by hand")
         return run_up()
@@ -286,6 +299,7 @@ class AddJob:
         dial_error = None if dialled is None else _dial_error(Endpoint(dialled.host, status.gossip.port))
         is_dialable = dialled is not None and dial_error is None
         stable_for = 0.0 if is_dialable else _STABLE_SECONDS
+
         last_failure = time.monotonic()
         reason = "the test was interrupted"
         for _ in poll_for(_REPLY_SECONDS + stable_for, _POLL_SECONDS):
@@ -296,10 +310,16 @@ class AddJob:
                 reason = failure
                 continue
             is_stable = time.monotonic() >= last_failure + stable_for
-            if is_stable and (member := find_member(self._local, self._mesh, status.node)):
-                self._notes += [dial_error] if dial_error else []
+            if not is_stable:
+                continue
+            if member := find_member(self._local, self._mesh, status.node):
+                if dial_error:
+                    self._notes.append(dial_error)
                 return member
-        observation = f"it has joined, but {reason}" + (f"; {dial_error}" if dial_error else "")
+
+        observation = f"it has joined, but {reason}"
+        if dial_error:
+            observation += f"; {dial_error}"
         local = convert(self._local.ask(STATUS({"mesh": self._mesh})), DaemonReport)
         raise unreachable_error(observation, status, local, self._port_advice(status, up), dial_error is not None)
 
@@ -310,7 +330,8 @@ class AddJob:
         endpoints = member["endpoints"] if member else []
         wireguard_port = parse_endpoint(endpoints[0]).port if endpoints else DEFAULT_WIREGUARD_PORT
         ports = in_words(peer_ports(remote_status.gossip.port, [wireguard_port]))
-        ports += "" if endpoints else ", unless its WireGuard uses another port"
+        if not endpoints:
+            ports += ", unless its WireGuard uses another port"
         return [f"its firewall, and that of its cloud or router, must allow {ports}", *_firewall_advice(up)]
 
     def _final_notes(self, member: MemberRow, up: _UpOutput) -> Iterator[str]:
@@ -322,7 +343,8 @@ class AddJob:
             yield f"its access ends on {utc_text(ends)}"
         if not up.at_boot:
             yield "smeg-node will not start at boot there: run `smeg-cli up` on that machine after every boot"
-        if up.already and (missing := _missing_grant_options(self._request.admission, member)):
+        missing = _missing_grant_options(self._request.admission, member) if up.already else []
+        if missing:
             mesh = self._request.mesh
             name = name_for_command(self._local.ask, mesh["id"], member["node"])
             grant = f"smeg-cli grant {mesh['name']} {name} {' '.join(missing)}"
@@ -347,11 +369,15 @@ def _missing_grant_options(wanted: AdmissionArguments, member: MemberRow) -> lis
     """The options of `smeg-cli grant` for the requested tags and permissions that the member lacks."""
     rights = member["rights"]
     owner = wanted.get("owner")
-    return [
-        *(f"--tag {tag}" for tag in wanted.get("tags", ()) if tag not in member["tags"]),
-        *(f"--prefix {prefix}" for prefix in wanted.get("prefixes", ()) if prefix not in rights["prefixes"]),
-        *(["--exit"] if wanted.get("exit") and not rights["exit"] else []),
-        *([f"--role {wanted['role']}"] if wanted.get("role", rights["role"]) != rights["role"] else []),
-        *([f"--lasts {wanted['lasts']}s"] if "lasts" in wanted else []),
-        *([f"--owner {owner}"] if owner and owner_tag(owner) not in member["tags"] else []),
-    ]
+
+    options = [f"--tag {tag}" for tag in wanted.get("tags", ()) if tag not in member["tags"]]
+    options += [f"--prefix {prefix}" for prefix in wanted.get("prefixes", ()) if prefix not in rights["prefixes"]]
+    if wanted.get("exit") and not rights["exit"]:
+        options.append("--exit")
+    if "role" in wanted and wanted["role"] != rights["role"]:
+        options.append(f"--role {wanted['role']}")
+    if "lasts" in wanted:
+        options.append(f"--lasts {wanted['lasts']}s")
+    if owner and owner_tag(owner) not in member["tags"]:
+        options.append(f"--owner {owner}")
+    return options
