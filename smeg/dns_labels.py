@@ -57,15 +57,21 @@ def readable(text: str) -> str:
 def _to_a_label(text: str) -> str:
     """The A-label, or an empty string if IDNA forbids the label. It allows letters, marks, digits and hyphens."""
     normalized = normalize("NFKC", text).lower()
-    if not all(
-        character == "-" or category(character)[0] in "LM" or category(character) == "Nd" for character in normalized
-    ):
+    if not all(map(_is_allowed_character, normalized)):
         return ""
     if normalized.isascii():
         return normalized
-    if category(normalized[0])[0] == "M" or normalized[0] == "-" or normalized[-1] == "-":
+
+    starts_with_mark = category(normalized[0]).startswith("M")
+    if starts_with_mark or normalized.startswith("-") or normalized.endswith("-"):
         return ""
-    return f"xn--{_PUNYCODE.encode(normalized)[0].decode('ascii')}"
+    punycode, _ = _PUNYCODE.encode(normalized)
+    return f"xn--{punycode.decode('ascii')}"
+
+
+def _is_allowed_character(character: str) -> bool:
+    """A hyphen, or a character of the Unicode categories letter (L), mark (M) or decimal digit (Nd)."""
+    return character == "-" or category(character).startswith(("L", "M", "Nd"))
 
 
 @lru_cache(maxsize=1024)
@@ -74,6 +80,11 @@ def _to_u_label(encoded: str) -> str:
         text = _PUNYCODE.decode(encoded.removeprefix("xn--").encode("ascii"))[0]
     except UnicodeError:
         return encoded
+
+    # A letter's Unicode name begins with its script, as in CYRILLIC SMALL LETTER A.
     all_scripts = {name(character, "?").split()[0] for character in text if character.isalpha()}
     scripts = {_SCRIPT_GROUPS.get(script, script) for script in all_scripts}
-    return text if len(scripts) == 1 and text.isprintable() and _to_a_label(text) == encoded else encoded
+    is_safe_to_show = len(scripts) == 1 and text.isprintable()
+    if is_safe_to_show and _to_a_label(text) == encoded:
+        return text
+    return encoded

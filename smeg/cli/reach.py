@@ -42,9 +42,12 @@ def reach_in_force(
     if not reach:
         yield
         return
+
     mesh = machine["mesh"]
     owner = machine.get("owner") or ""
-    plan = plan_guest(settings.ask, GuestRequest(mesh=mesh, owner=owner, reach=[*reach], tags=machine.get("tags", [])))
+    request = GuestRequest(mesh=mesh, owner=owner, reach=[*reach], tags=machine.get("tags", []))
+    plan = plan_guest(settings.ask, request)
+
     is_for_person = settings.machine_format is None
     can_ask = is_for_person and sys.stdin.isatty() and sys.stderr.isatty()
     if can_ask:
@@ -52,6 +55,7 @@ def reach_in_force(
         report("note", "waiting until the online members enforce the rules")
     else:
         check_agreed(plan, ReachOptions(accept_bridges=yes))
+
     with plan_in_force(settings.ask, mesh, plan) as warnings:
         if is_for_person:
             report("note", f"the rules let the guest {owner} reach {' and '.join(reach)}; see `smeg-cli rules show`")

@@ -26,17 +26,24 @@ class Field(NamedTuple):
 @cache
 def fields_of(typed_dict: type) -> Mapping[str, Field]:
     """The fields of a `TypedDict`, with `NotRequired` unwrapped."""
-    hints = get_type_hints(typed_dict, include_extras=True)
-    return {
-        name: Field(get_args(hint)[0], False) if get_origin(hint) is NotRequired else Field(hint, True)
-        for name, hint in hints.items()
-    }
+    fields: dict[str, Field] = {}
+    for name, hint in get_type_hints(typed_dict, include_extras=True).items():
+        if get_origin(hint) is NotRequired:
+            fields[name] = Field(get_args(hint)[0], is_required=False)
+        else:
+            fields[name] = Field(hint, is_required=True)
+    return fields
 
 
 def constraints_of(hint: Any) -> Constraints:
     """The `Constraints` of a type or of an optional type, by default none. Those of a list's items do not count."""
-    candidates = () if get_origin(hint) is list else (hint, *get_args(hint))
-    return next((get_args(each)[1] for each in candidates if get_origin(each) is Annotated), Constraints())
+    if get_origin(hint) is list:
+        return Constraints()
+    for candidate in (hint, *get_args(hint)):
+        if get_origin(candidate) is Annotated:
+            constraints: Constraints = get_args(candidate)[1]
+            return constraints
+    return Constraints()
 
 
 def choices_of(hint: Any) -> list[str]:
@@ -65,6 +72,7 @@ def validate_arguments(command: Command[A, Any], arguments: Mapping[str, object]
             if field.is_required:
                 raise _bad_argument(f"{command.name} needs the argument {name}")
             continue
+
         if isinstance(value, float) and value.is_integer():
             # JSON does not distinguish 443.0 from 443.
             value = int(value)
@@ -72,8 +80,11 @@ def validate_arguments(command: Command[A, Any], arguments: Mapping[str, object]
             valid[name] = msgspec.convert(value, field.type)
         except msgspec.ValidationError as error:
             raise _bad_argument(f"{name}: {str(error)[:80]}", choices_of(field.type)) from None
-        if isinstance(value, int | float) and (reason := range_error(constraints_of(field.type), value)):
-            raise _bad_argument(f"{name}: {value} {reason}")
+
+        if isinstance(value, int | float):
+            reason = range_error(constraints_of(field.type), value)
+            if reason:
+                raise _bad_argument(f"{name}: {value} {reason}")
     return cast("A", valid)
 
 

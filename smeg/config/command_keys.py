@@ -57,7 +57,9 @@ class ConfiguredShare(NamedTuple):
         """The entry as a mapping, without defaults."""
         values = {"network": str(self.network), "as": self.also_as, "site": self.site, "bothWays": self.both_ways}
         non_default = {name: value for name, value in values.items() if value}
-        return non_default | ({} if self.translate else {"translate": False})
+        if not self.translate:
+            non_default["translate"] = False
+        return non_default
 
 
 def share(value: str | None) -> ConfiguredShare:

@@ -24,7 +24,8 @@ def needs_kernel(feature: str) -> LocalError:
 
 
 def is_own_proxy(config: Config, proxy: Endpoint) -> bool:
-    return config.backend == "netstack" and proxy.host in ("127.0.0.1", "localhost") and proxy.port == config.socks_port
+    is_local = proxy.host in ("127.0.0.1", "localhost")
+    return config.backend == "netstack" and is_local and proxy.port == config.socks_port
 
 
 def unused_keys(config: Config) -> tuple[str, ...]:
@@ -50,9 +51,11 @@ def check_userspace(config: Config) -> None:
             message = "`publish` and `localForward` work only with userspace networking"
             raise LocalError("bad-configuration", message, "remove them, or run `smeg-cli up --userspace`")
         return
+
     if config.proxy is not None and is_own_proxy(config, config.proxy.endpoint):
         message = f"the proxy {config.proxy.endpoint} is this node's own"
         raise LocalError("bad-configuration", message, "name the proxy of your network, or none")
+
     routes = config.routes
     if routes.behind or routes.shares:
         raise needs_kernel("a subnet router or an exit node")
@@ -60,10 +63,21 @@ def check_userspace(config: Config) -> None:
         raise needs_kernel("using an exit node")
     if any(each.bridge for each in (routes.general, *routes.meshes.values())):
         raise needs_kernel("a bridge")
+    _check_ports(config)
+
+
+def _check_ports(config: Config) -> None:
     listening = [config.socks_port, *(each.local_port for each in config.local_forward)]
-    if exposed := [each.local_port for each in config.publish if each.local_port in listening]:
+    exposed = [each.local_port for each in config.publish if each.local_port in listening]
+    if exposed:
         message = f"port {exposed[0]} is the proxy or a forward, so publishing it would let others act as this node"
         raise LocalError("bad-configuration", message, "remove it from `publish`")
-    for keys, ports in (("socksPort and localForward", listening), ("publish", [each.port for each in config.publish])):
-        if twice := [port for port in ports if ports.count(port) > 1]:
-            raise LocalError("bad-configuration", f"port {twice[0]} occurs twice in {keys}", "choose another port")
+
+    _check_unique(listening, keys="socksPort and localForward")
+    _check_unique([each.port for each in config.publish], keys="publish")
+
+
+def _check_unique(ports: list[int], keys: str) -> None:
+    for port in ports:
+        if ports.count(port) > 1:
+            raise LocalError("bad-configuration", f"port {port} occurs twice in {keys}", "choose another port")

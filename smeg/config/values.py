@@ -68,21 +68,26 @@ def parse_public_endpoint(text: str) -> HostPort:
 
 def parse_host_and_port(text: str, lowest_port: int = 1) -> HostPort:
     """Like `parse_public_endpoint`, but accepts any address."""
-    if text.count(":") > 1 and not text.startswith("["):
+    is_bare_ipv6 = text.count(":") > 1 and not text.startswith("[")
+    if is_bare_ipv6:
         return HostPort(str(parse_address(text)))
+
     found = _ENDPOINT.fullmatch(text)
     if found is None:
         scheme, slashes, after_scheme = text.partition("://")
         suggestion = f" (write it without {scheme}://)" if slashes and after_scheme else ""
         raise ValueError(f"{short_repr(text)} is not an endpoint{suggestion}")
+
     digits = found["port6"] or found["port"]
     port = int(digits) if digits else None
     if port is not None and not lowest_port <= port <= 65535:
         raise ValueError(f"{short_repr(text)} has a port out of range")
+
     if found["v6"] is not None:
         if ":" not in found["v6"]:
             raise ValueError(f"{short_repr(text)} has brackets, but no IPv6 address in them")
         return HostPort(str(parse_address(found["v6"])), port)
+
     host = found["host"]
     if _looks_like_address(host):
         host = str(parse_address(host))
@@ -112,9 +117,11 @@ def parse_address(text: str) -> IPv4Address | IPv6Address:
 
 
 def _address_suggestion(text: str) -> str:
-    if re.fullmatch(r"[0-9]{1,3}(\.[0-9]{1,3}){3}", text) and all(int(part) < 256 for part in text.split(".")):
+    is_dotted_quad = re.fullmatch(r"[0-9]{1,3}(\.[0-9]{1,3}){3}", text)
+    if is_dotted_quad and all(int(part) < 256 for part in text.split(".")):
         decimal = ".".join(str(int(part)) for part in text.split("."))
         return f", as a part of it begins with 0 (did you mean {decimal}?)"
+
     before, _, last = text.rpartition(":")
     if last.isdecimal() and len(last) == 5:  # Too long for a group of an IPv6 address, so probably a port.
         with suppress(ValueError):
@@ -174,8 +181,10 @@ def label(value: str | None) -> str:
 def parse_tag(text: str) -> str:
     """A tag as a DNS label. The prefix `tag:` belongs only in access rules, and is refused here."""
     prefix, colon, name = text.strip().partition(":")
-    if colon and prefix.lower() == "tag" and dns_labels.is_label(name := dns_labels.label_or_text(name)):
-        raise ValueError(f"is {short_repr(text)} (did you mean {dns_labels.readable(name)}?)")
+    if colon and prefix.lower() == "tag":
+        name = dns_labels.label_or_text(name)
+        if dns_labels.is_label(name):
+            raise ValueError(f"is {short_repr(text)} (did you mean {dns_labels.readable(name)}?)")
     return label(text)
 
 
@@ -195,7 +204,10 @@ def accepted_domain(value: str | None) -> str:
 
 def group(value: str | None) -> str:
     """The name of a Unix group, which need not exist, or "" for `""` and `none`."""
-    if value == "" or (text := normalised_text(value)) == "none":
+    if value == "":
+        return ""
+    text = normalised_text(value)
+    if text == "none":
         return ""
     if not _GROUP.fullmatch(text):
         raise ValueError(f"is {short_repr(text)}")
@@ -218,16 +230,22 @@ def private_address(value: str | None) -> IPv4Address | IPv6Address:
     """A loopback address (RFC 1122 and 4291), or a unique local IPv6 address (RFC 4193)."""
     text = normalised_text(value)
     found = parse_address(text)
-    if not found.is_loopback and not (isinstance(found, IPv6Address) and found in _UNIQUE_LOCAL):
+    is_unique_local = isinstance(found, IPv6Address) and found in _UNIQUE_LOCAL
+    if not found.is_loopback and not is_unique_local:
         raise ValueError(f"is {short_repr(text)}, where other hosts could send queries")
     return found
 
 
 def member_ipv4(value: str | None) -> IPv4Address | None:
     """An IPv4 address, or None for `auto`, `none` and `""`. A prefix length, as wg-quick has it, is ignored."""
-    if value == "" or (text := normalised_text(value)).lower() in ("auto", "none"):
+    if value == "":
         return None
-    found = parse_address(re.sub(r"/([12]?[0-9]|3[0-2])$", "", text))
+    text = normalised_text(value)
+    if text.lower() in ("auto", "none"):
+        return None
+
+    without_length = re.sub(r"/([12]?[0-9]|3[0-2])$", "", text)
+    found = parse_address(without_length)
     if isinstance(found, IPv6Address):
         raise ValueError(f"{short_repr(text)} is an IPv6 address, and those cannot be chosen")
     return found
@@ -287,8 +305,11 @@ def prefix_rule(value: str | None) -> PrefixRule:
     if text.lower() == "none":
         raise ValueError("is 'none', which could mean all routes or no routes (leave the line out, or write \"!::/0\")")
     network = text.removeprefix("!").lstrip()
-    length = "/32" if re.fullmatch(r"([0-9]+\.){3}[0-9]+", network) else ""
-    return PrefixRule(parse_granted_prefix(network + length), not text.startswith("!"))
+    is_bare_ipv4 = re.fullmatch(r"([0-9]+\.){3}[0-9]+", network)
+    if is_bare_ipv4:
+        network += "/32"
+    permits = not text.startswith("!")
+    return PrefixRule(parse_granted_prefix(network), permits)
 
 
 def probe_target(value: str | None) -> HostPort:
@@ -379,7 +400,8 @@ def one_of(*choices: str) -> Check:
         text = normalised_text(value)
         if text.lower() not in choices:
             near = get_close_matches(text.lower(), choices, 1)
-            raise ValueError(f"is {short_repr(text)}" + (f" (did you mean {near[0]}?)" if near else ""))
+            suggestion = f" (did you mean {near[0]}?)" if near else ""
+            raise ValueError(f"is {short_repr(text)}{suggestion}")
         return text.lower()
 
     return check

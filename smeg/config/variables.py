@@ -48,23 +48,29 @@ def with_variables(config: Config, environ: Mapping[str, str]) -> Config:
         mistakes += [f"{variable}: {error}" for error in errors]
         meshes = {mesh: {**config.meshes.get(mesh, {}), **values} for mesh, values in parsed.meshes.items()}
         config = replace(config, **parsed.values, meshes={**config.meshes, **meshes})
+
     if config.state_dir == config.runtime_dir:
         mistakes.append("SMEG_RUNTIME_DIR: is the same folder as stateDir; expected a separate folder")
     if mistakes:
         hint = "correct these environment variables; `smeg-cli manual configuration` explains every key"
         raise LocalError("bad-configuration", without_passwords("\n".join(mistakes)), hint)
+
     token = environ.get(TOKEN_VARIABLE, "").strip()
-    return replace(config, token=Secret(token.encode(errors="surrogateescape"))) if token else config
+    if not token:
+        return config
+    return replace(config, token=Secret(token.encode(errors="surrogateescape")))
 
 
 def _parse_value(key: Key, text: str) -> tuple[ParsedFile, list[str]]:
     """Like `_parse_yaml`, for a value that may also be plain text or a comma-separated list."""
-    if _is_comma_separated(key) and (quoted := _QUOTED.fullmatch(text)):
+    quoted = _QUOTED.fullmatch(text)
+    if quoted and _is_comma_separated(key):
         text = quoted["inside"]  # `docker run --env-file` leaves the quotes around a value.
     if _is_yaml(key, text):
         return _parse_yaml(key.name, text)
     if mistake := one_line_problem(text):
         return read(""), [mistake]
+
     parsed, errors = _parse_yaml(key.name, _as_yaml(key, text))
     if _is_comma_separated(key) and _WRONG_SEPARATOR.search(text):
         errors = [f"{error} (separate the values by commas)" for error in errors]
@@ -73,7 +79,8 @@ def _parse_value(key: Key, text: str) -> tuple[ParsedFile, list[str]]:
 
 def _parse_yaml(name: str, value: str) -> tuple[ParsedFile, list[str]]:
     """Parse a value as a file that has only the key `name`. Also returns the errors, without their location."""
-    parsed = read(f"{name}:\n" + "".join(f"  {line}\n" for line in value.splitlines()))
+    indented = "".join(f"  {line}\n" for line in value.splitlines())
+    parsed = read(f"{name}:\n{indented}")
     return parsed, [re.sub(f"^({name}|file): ", "", error) for _, error in parsed.mistakes]
 
 
@@ -87,28 +94,35 @@ def given_variables(environ: Mapping[str, str]) -> list[str]:
 def misspelt_variable_warnings(environ: Mapping[str, str]) -> list[str]:
     """A warning for each unknown `SMEG_` variable that resembles a known one."""
     known = [*_KEYS_BY_VARIABLE, _MESHES_VARIABLE, TOKEN_VARIABLE]
-    return [
-        f"{name} is not a variable of smeg-node (did you mean {closest}?)"
-        for name in sorted(environ)
-        if name.upper().startswith("SMEG_") and name not in known
-        if (closest := _closest_variable(name, environ[name], known))
-    ]
+    warnings: list[str] = []
+    for name in sorted(environ):
+        if name in known or not name.upper().startswith("SMEG_"):
+            continue
+        closest = _closest_variable(name, environ[name], known)
+        if closest:
+            warnings.append(f"{name} is not a variable of smeg-node (did you mean {closest}?)")
+    return warnings
 
 
 def _closest_variable(variable: str, value: str, known: list[str]) -> str:
     """The known variable that an unknown one resembles, by its name or its value. Empty if there is none."""
     normalised = _normalised(variable)
     by_normalised = {_normalised(name): name for name in known}
-    if near := get_close_matches(normalised, by_normalised, 1, 0.85):
+    if near := get_close_matches(normalised, by_normalised, n=1, cutoff=0.85):
         return by_normalised[near[0]]
+
     # In a short name, one wrong letter or a transposition already falls below the cutoff above.
     for each, name in by_normalised.items():
         has_one_wrong_letter = len(each) == len(normalised) and sum(map(ne, each, normalised)) == 1
-        if has_one_wrong_letter or sorted(each) == sorted(normalised):
+        is_transposed = sorted(each) == sorted(normalised)
+        if has_one_wrong_letter or is_transposed:
             return name
+
     if TOKEN_PREFIX in value:
         return TOKEN_VARIABLE
-    return "SMEG_TOKEN_FILE" if "TOKEN" in normalised and value.startswith("/") else ""
+    if "TOKEN" in normalised and value.startswith("/"):
+        return "SMEG_TOKEN_FILE"
+    return ""
 
 
 def _normalised(variable: str) -> str:
@@ -118,7 +132,9 @@ def _normalised(variable: str) -> str:
 def _is_yaml(key: Key, text: str) -> bool:
     """Whether a value is already a quoted string, a list or a mapping in YAML. `[2001:db8::1]:51800` is not."""
     ends = text[0] + text[-1]
-    return ends in ('""', "''") or (key.max_values > 0 and (ends in ("[]", "{}") or text.startswith("- ")))
+    is_quoted = ends in ('""', "''")
+    is_collection = ends in ("[]", "{}") or text.startswith("- ")
+    return is_quoted or (is_collection and key.max_values > 0)
 
 
 def _is_comma_separated(key: Key) -> bool:
@@ -127,5 +143,8 @@ def _is_comma_separated(key: Key) -> bool:
 
 
 def _as_yaml(key: Key, text: str) -> str:
-    is_list = _is_comma_separated(key) and "," in text
-    return orjson.dumps([each.strip() for each in text.split(",") if each.strip()] if is_list else text).decode()
+    """Quote a plain value, or each item of a comma-separated list. JSON is valid YAML."""
+    if _is_comma_separated(key) and "," in text:
+        items = [each.strip() for each in text.split(",") if each.strip()]
+        return orjson.dumps(items).decode()
+    return orjson.dumps(text).decode()

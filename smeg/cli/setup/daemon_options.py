@@ -33,20 +33,26 @@ from smeg.steps.configuring import config_or_defaults, load_config
 def start_daemon(settings: CliSettings, config_values: Mapping[str, object], proxy: str | None = None) -> Running:
     """Ensure that smeg-node runs, with these values in its configuration. `proxy` is the text of that option."""
     url = parse_argument(proxy_url, proxy or "")
-    if not (is_running := daemon_answers(settings)):
+    is_running = daemon_answers(settings)
+    if not is_running:
         check_may_start()
     if url is not None:
         check_userspace(replace(config_or_defaults(), proxy=url))
+
     has_new_password = False
     if proxy is not None:
         config_values = {**config_values, "proxy": str(url or "none")}
-        if url is None or url.password or not url.user:
-            has_new_password = save_password(load_config(None).state_dir, url.password if url else "")
+        keeps_saved_password = url is not None and bool(url.user) and not url.password
+        if not keeps_saved_password:
+            password = url.password if url else ""
+            has_new_password = save_password(load_config(None).state_dir, password)
+
     if not is_running:
         if "backend" not in config_values:
             _check_ipv6(is_running=False)
         update_config(config_values)
         return ensure_running(settings)
+
     if settings.socket is None and "backend" not in config_values:
         _check_ipv6(is_running=True)
     is_updated = bool(config_values) and reconfigure(settings, config_values)
@@ -84,6 +90,7 @@ def _check_ipv6(is_running: bool) -> None:
     state = ipv6_state()
     if state == "on" or any(ipv6_state(interface) == "on" for interface in mesh_interfaces()):
         return
+
     config = load_config(None)
     may_be_enabled_later = not is_running and state != "absent" and any(config.state_dir.glob("meshes/*"))
     if config.has_interfaces and not may_be_enabled_later:

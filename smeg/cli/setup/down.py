@@ -67,6 +67,7 @@ def down(settings: CliSettings, direct: bool, keep_block: bool, yes: bool) -> No
     if has_own_daemon():
         _stop_own_daemon(settings)
         return
+
     require_root("disconnect this machine")
     config = load_config(None)
     was_down = is_down()
@@ -76,19 +77,23 @@ def down(settings: CliSettings, direct: bool, keep_block: bool, yes: bool) -> No
         _check_restartable()
     member_lists = [settings.ask(MEMBERS({"mesh": mesh["id"]})) for mesh in meshes]
     _check_not_ephemeral(member_lists)
+
     warnings = _dependency_warnings(settings, member_lists)
     for warning in warnings:
         report("warning", warning)
     if not yes and _is_login_through_mesh(member_lists):
         _confirm_losing_login(settings)
+
     # Without an option, a first `down` asks and then lifts the kill switch, and a repeated one leaves it as it is.
     lifts_kill_switch = direct or not (keep_block or was_down)
     if lifts_kill_switch and not direct and _is_kill_switch_enabled(config):
         _confirm_lifting_kill_switch(settings)
+
     # Stopping the daemon may drop this ssh session, which must not interrupt the remaining steps.
     signal.signal(signal.SIGHUP, signal.SIG_IGN)
     _write_marker()
     _stop_daemon(meshes)
+
     changed = not was_down
     if keep_block:
         changed |= _rearm_kill_switch(config)
@@ -146,8 +151,10 @@ def _rearm_kill_switch(config: Config) -> bool:
 def _check_restartable() -> None:
     """Raise `LocalError` if `up` could not start the running daemon again."""
     pid = listener_at(SOCKET).pid
-    if not pid or any(Path(word).name == NAME for word in arguments_of(1)):  # Another PID namespace gives pid 0.
+    is_in_other_pid_namespace = not pid
+    if is_in_other_pid_namespace or any(Path(word).name == NAME for word in arguments_of(1)):
         raise LocalError("not-the-service", "smeg-node is the main process of a container", "stop the container")
+
     arguments = arguments_of(pid)
     if not is_daemon_of_machine(path_option(arguments, "--config"), path_option(arguments, "--state-dir")):
         message = "smeg-node was started with its own --config or --state-dir, so `up` could not start it again"
@@ -156,7 +163,8 @@ def _check_restartable() -> None:
 
 def _dependency_warnings(settings: CliSettings, member_lists: list[MemberList]) -> list[str]:
     warnings = [sentence for member_list in member_lists for sentence in dependency_warnings(member_list)]
-    own = next((row["node"] for listed in member_lists for row in listed["members"] if row["self"]), None)
+    members = (row for member_list in member_lists for row in member_list["members"])
+    own = next((row["node"] for row in members if row["self"]), None)
     if own is not None:
         warnings += last_provider_warnings(settings.ask(SHARES({})).get("service_addresses", []), own)
     return warnings
@@ -171,8 +179,10 @@ def _check_not_ephemeral(member_lists: list[MemberList]) -> None:
 
 def _is_login_through_mesh(member_lists: list[MemberList]) -> bool:
     """Whether either end of the user's ssh connection is the mesh address of a member or of a device (`statics`)."""
-    if (login := ssh_login()) is None:
+    login = ssh_login()
+    if login is None:
         return False
+
     in_mesh = {str(each.address) for each in ipv4_addresses() if each.in_mesh}
     in_mesh |= {str(each.address) for each in ipv6_addresses() if each.in_mesh}
     for member_list in member_lists:
@@ -242,7 +252,9 @@ def _stop_daemon(meshes: list[MeshRow]) -> None:
         raise LocalError("stop-failed", message, f"stop it with `sudo kill -INT {pid}`, and run this command again")
 
     def remaining_interfaces() -> set[str]:
-        return mesh_interfaces() & {mesh["interface"] for mesh in meshes} if meshes else mesh_interfaces()
+        if not meshes:
+            return mesh_interfaces()
+        return mesh_interfaces() & {mesh["interface"] for mesh in meshes}
 
     if remaining_interfaces():
         # A daemon that was killed leaves its interfaces behind.

@@ -51,14 +51,16 @@ def postpone_forwards(values: dict[str, object]) -> Sequence[LocalForward] | Non
 
 def save_forwards(settings: CliSettings, mesh: str, forwards: Sequence[LocalForward]) -> bool:
     """Save members by their long names, which the host's resolver cannot capture. Returns whether anything changed."""
-    hosts = {host: _long_name(settings.ask, mesh, host) for host in dict.fromkeys(each.to.host for each in forwards)}
-    saved = tuple(LocalForward(each.local_port, Endpoint(hosts[each.to.host], each.to.port)) for each in forwards)
+    hosts = dict.fromkeys(each.to.host for each in forwards)
+    long_names = {host: _long_name(settings.ask, mesh, host) for host in hosts}
+    saved = tuple(LocalForward(each.local_port, Endpoint(long_names[each.to.host], each.to.port)) for each in forwards)
     return reconfigure(settings, {"localForward": saved})
 
 
 def _long_name(ask: Ask, mesh: str, host: str) -> str:
     if not is_label(host) or host == "localhost":
         return host
+
     names = list(_names_in_meshes(ask, host))
     if len(names) > 1:
         message = f"this machine is in {mesh}, but the forwards were not saved: {host} could be {' or '.join(names)}"
@@ -72,6 +74,7 @@ def _long_name(ask: Ask, mesh: str, host: str) -> str:
 
 
 def _names_in_meshes(ask: Ask, label: str) -> Iterator[str]:
+    """The full DNS name of `label` in each mesh that has such a member, alias, device (`statics`) or DNS record."""
     meshes = ask(LIST_MESHES({}))["meshes"]
     zone = config_or_defaults().dns_zone
     for mesh in meshes:
@@ -82,22 +85,28 @@ def _names_in_meshes(ask: Ask, label: str) -> Iterator[str]:
         labels |= {row["name"].removesuffix(f".{mesh['name']}.{zone}") for row in records}
         if label in labels:
             is_unique = sum(each["name"] == mesh["name"] for each in meshes) == 1
-            yield f"{label}.{mesh['name'] if is_unique else mesh['id']}.{zone}"
+            mesh_label = mesh["name"] if is_unique else mesh["id"]
+            yield f"{label}.{mesh_label}.{zone}"
 
 
 def await_local_ports(settings: CliSettings) -> LocalPorts:
     """Wait until the proxy and the forwards are open, or have failed. Raises `LocalError`."""
     config = config_or_defaults() if settings.socket is None else None
     began = time.monotonic()
-    for warning in ineffective_keys(config) if config else ():
-        report("warning", warning)
-    wanted = set(map(str, config.local_forward)) if config else set()
+    wanted: set[str] = set()
+    if config is not None:
+        for warning in ineffective_keys(config):
+            report("warning", warning)
+        wanted = set(map(str, config.local_forward))
+
     for _ in poll_for(_OPEN_SECONDS):
         status = settings.ask(STATUS({}))
         served = status.get("userspace")
         problems = [each for each in status.get("problems", ()) if each["code"] == LISTEN_FAILED.code]
-        is_open = wanted <= set(served["forwards"] if served else ()) and not problems
-        if is_open or (problems and time.monotonic() > began + _STALE_SECONDS):
+        open_forwards = set(served["forwards"] if served else ())
+        is_open = wanted <= open_forwards and not problems
+        has_failed = bool(problems) and time.monotonic() > began + _STALE_SECONDS
+        if is_open or has_failed:
             return {"socks": served["proxy"] if served else "", "port_problems": problems}
     raise LocalError("not-applied", "smeg-node has not opened the configured forwards", "run `smeg-cli reload`")
 
@@ -105,7 +114,8 @@ def await_local_ports(settings: CliSettings) -> LocalPorts:
 def show_local_ports(ports: LocalPorts) -> None:
     if proxy := ports["socks"]:
         config = config_or_defaults()
-        if config.proxy is None and (others := proxy_variables(config, os.environ, own=False)):
+        others = proxy_variables(config, os.environ, own=False) if config.proxy is None else []
+        if others:
             command = f'smeg-cli up --proxy "${others[0]}"'
             report("hint", f"{others[0]} names another proxy; to keep using it, run `{command}` before the next line")
         variables = f"http_proxy=http://{proxy} https_proxy=http://{proxy}"

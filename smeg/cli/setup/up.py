@@ -150,8 +150,11 @@ def up(
     """
     if invitation is not None and mesh is not None:
         raise click.UsageError("--mesh creates a new mesh, and cannot be used with an invitation to an existing one")
-    url = invitation if invitation and invitation.strip().lower().startswith(("https://", "http://")) else None
-    code_or_token = None if invitation is None or url else read_invitation(invitation)
+    url = _sign_on_url(invitation)
+    code_or_token = None
+    if invitation is not None and not url:
+        code_or_token = read_invitation(invitation)
+
     options = {"name": name, "role": role, "publicEndpoint": public_endpoint}
     config_values: dict[str, object] = {key: value for key, value in options.items() if value is not None}
     if userspace or publish or forward:
@@ -159,28 +162,34 @@ def up(
     forwards = postpone_forwards(config_values)
     if userspace and os.geteuid() != 0 and not has_own_daemon():
         update_config(config_values)  # From here on, no command of this user talks to root's daemon.
+
     deadline = None if settings.timeout is None else time.monotonic() + settings.timeout
-    if was_down := (settings.control_socket == SOCKET and is_down()):
+    was_down = settings.control_socket == SOCKET and is_down()
+    if was_down:
         # Imported late: it loads pyroute2, which is slow.
         from smeg.cli.setup.down import undo_down
 
         undo_down()
     service = start_daemon(settings, config_values, proxy)
+
     if url:
         # Imported late: it loads urllib and TLS.
         from smeg.cli.setup.sign_on import join_by_sign_in
 
         membership = join_by_sign_in(settings, url, deadline)
     elif code_or_token is None:
-        membership = find_or_create_mesh(settings, None if mesh is None else label_or_text(mesh), deadline)
+        mesh_name = None if mesh is None else label_or_text(mesh)
+        membership = find_or_create_mesh(settings, mesh_name, deadline)
     else:
         membership = join(settings, code_or_token, deadline)
     mesh_id = str(membership["mesh"]["id"])
+
     ipv4_fields: ChosenAddress = {}
     if ipv4_address is not None:
         is_mesh_explicit = invitation is not None or mesh is not None
         service["changed"] |= set_ipv4_address(settings, membership["mesh"], is_mesh_explicit, ipv4_address)
         ipv4_fields = await_address(settings, mesh_id, ipv4_address)
+
     has_joined = membership.get("did") == "joined"
     try:
         reached, silent = ({}, {}) if no_ping else _ping_members(settings, mesh_id, has_joined, deadline)
@@ -191,16 +200,26 @@ def up(
     is_isolated = bool(silent) and not reached
     if code_or_token is not None and not is_isolated:
         remove_cached_token(code_or_token)
+
     if ipv4_address is None:
         ipv4_fields = {"ipv4": own_ipv4(settings.ask, membership)}
     if forwards is not None:
         service["changed"] |= save_forwards(settings, membership["mesh"]["name"], forwards)
     setup: _Setup = {**membership, **service, **ipv4_fields, **await_local_ports(settings)}
     setup["changed"] |= not membership.get("already")
+
     wants_invite = not (no_invite or was_down or url)
     result = _collect_result(settings, setup, reached, silent, wants_invite)
     settings.show(result, lambda _: _show_result(result, wants_invite, settings.ask))
-    return UNHEALTHY if is_isolated or "ipv4_refusal" in result or result["port_problems"] else 0
+    is_unhealthy = is_isolated or "ipv4_refusal" in result or bool(result["port_problems"])
+    return UNHEALTHY if is_unhealthy else 0
+
+
+def _sign_on_url(invitation: str | None) -> str | None:
+    """The invitation, if it is the URL of a sign-on service."""
+    if invitation and invitation.strip().lower().startswith(("https://", "http://")):
+        return invitation
+    return None
 
 
 def _collect_result(
@@ -210,17 +229,21 @@ def _collect_result(
     mesh_id = str(setup["mesh"]["id"])
     mesh_name = str(setup["mesh"]["name"])
     has_joined = setup.get("did") == "joined"
+
     name_hints = await_names(settings, list(reached.values()), mesh_name)
     await_own_name(settings, mesh_id)
     dns_name_of = dns_names(settings, mesh_id)
     join_command, note, firewall_commands = _next_steps(settings, mesh_id, wants_invite)
+
+    is_isolated = bool(silent) and not reached
+    problems = settings.ask(STATUS({"mesh": mesh_id})).get("problems", []) if is_isolated else []
     return {
         **setup,
         "dns_name": dns_name_of.get(str(setup.get("address"))),
         "reached": list(reached.values()),
         "reached_as": [dns_name_of.get(address, name) for address, name in reached.items()],
         "silent": list(silent.values()),
-        "problems": settings.ask(STATUS({"mesh": mesh_id})).get("problems", []) if silent and not reached else [],
+        "problems": problems,
         "next": join_command,
         "note": note,
         "closed": firewall_commands,
@@ -254,13 +277,14 @@ def _ping_members(
     timeout = _FIRST_PING_TIMEOUT
     others_deadline = math.inf
     seconds = _FIRST_REPLY_TIMEOUT if deadline is None else max(deadline - time.monotonic(), _OTHERS_TIMEOUT)
+
     for _ in poll_for(seconds):
         others = _other_members(settings, mesh)
         if not others and not others_exist:
             return {}, {}
-        replied = ping_all(
-            {address: address for address in others if address not in reached}, timeout, ask=settings.ask
-        )
+
+        to_ping = {address: address for address in others if address not in reached}
+        replied = ping_all(to_ping, timeout, ask=settings.ask)
         reached |= {address: others[address] for address in replied}
         timeout = min(2 * timeout, _MAX_PING_TIMEOUT)
         if reached:
@@ -268,7 +292,9 @@ def _ping_members(
             others_deadline = min(others_deadline, time.monotonic() + _OTHERS_TIMEOUT)
             if len(reached) >= len(others) or time.monotonic() >= others_deadline:
                 break
-    return reached, {address: name for address, name in others.items() if address not in reached}
+
+    silent = {address: name for address, name in others.items() if address not in reached}
+    return reached, silent
 
 
 def _next_steps(settings: CliSettings, mesh: str, wants_invite: bool) -> tuple[str, str, list[str]]:
@@ -282,7 +308,9 @@ def _next_steps(settings: CliSettings, mesh: str, wants_invite: bool) -> tuple[s
         else:
             commands = commands_to_open_ports(settings.ask, made.local_port) if made.local_port else []
             return f"smeg-cli up {made.code}", made.note, commands
-    return "", note, commands_to_open_ports(settings.ask) if _has_public_address() else []
+
+    commands = commands_to_open_ports(settings.ask) if _has_public_address() else []
+    return "", note, commands
 
 
 def _has_public_address() -> bool:
@@ -293,9 +321,11 @@ def _has_public_address() -> bool:
 
 def _other_members(settings: CliSettings, mesh: str) -> dict[str, str]:
     """The names of up to `MAX_PINGED` other members, by address. Offline members count only if none is alive."""
-    rows = [row for row in settings.ask(MEMBERS({"mesh": mesh})).get("members", []) if row.get("self") is not True]
+    members = settings.ask(MEMBERS({"mesh": mesh})).get("members", [])
+    rows = [row for row in members if row.get("self") is not True]
     alive = [row for row in rows if row.get("state") == "alive"]
-    return {str(row.get("address")): str(row.get("name")) for row in (alive or rows)[:MAX_PINGED]}
+    candidates = alive or rows
+    return {str(row.get("address")): str(row.get("name")) for row in candidates[:MAX_PINGED]}
 
 
 def _user_needing_sudo() -> str:
@@ -319,6 +349,7 @@ def _show_membership(result: _Result) -> None:
         print_message(sanitise(f"Its IPv4 address is {result['ipv4']}"))
     if result.get("ipv4_refusal"):
         report("problem", sanitise(result["ipv4_refusal"]))
+
     if result["reached"]:
         print_message(sanitise(f"{', '.join(result['reached_as'])} answered."))
     show_local_ports(result)
@@ -353,6 +384,7 @@ def _show_next_steps(result: _Result, wants_invite: bool, ask: Ask) -> None:
         print_message(f"\nThis machine runs {firewall}. To allow the other members to connect:\n\n{commands}")
         if how_to_persist:
             report("hint", how_to_persist)
+
     if result["next"]:
         print_message(f"\nOn the next machine, within ten minutes:\n\n    {with_sudo(result['next'])}\n")
         print_message(f"`{with_sudo('smeg-cli invite --code')}` creates a code for one more.")
@@ -360,6 +392,7 @@ def _show_next_steps(result: _Result, wants_invite: bool, ask: Ask) -> None:
         report("hint", f"`smeg-cli service allow {user}` lets {user} see status and members without sudo")
     if result.get("did") == "made":
         print_message("To join an existing mesh instead, run the command that `up` prints on a member.")
+
     if result["note"]:
         report("hint", result["note"])
     elif wants_invite and not result["next"]:
