@@ -82,8 +82,13 @@ def collect_facts(
 
 def _interfaces_with(folder: Path, sysctl: str) -> tuple[str, ...]:
     """The interfaces for which this sysctl is on, and `all` if it is on for the whole host."""
-    names = (file.parent.name for file in folder.glob(f"*/{sysctl}") if read_kernel_file(file) not in ("", "0"))
-    return tuple(sorted(without_surrogates(name) for name in names if name not in ("default", "lo")))
+    names: list[str] = []
+    for file in folder.glob(f"*/{sysctl}"):
+        interface = file.parent.name
+        is_on = read_kernel_file(file) not in ("", "0")
+        if is_on and interface not in ("default", "lo"):
+            names.append(without_surrogates(interface))
+    return tuple(sorted(names))
 
 
 def _kernel_module_state(name: str) -> Literal["loaded", "installed"] | None:
@@ -115,7 +120,8 @@ def _bind_errors(config: Config) -> dict[tuple[str, int], str]:
 
 
 def _bind_error(kind: socket.SocketKind, address: str, port: int) -> str:
-    family = socket.AF_INET if "." in address or (address == "*" and ipv6_state() == "absent") else socket.AF_INET6
+    is_ipv4 = "." in address or (address == "*" and ipv6_state() == "absent")
+    family = socket.AF_INET if is_ipv4 else socket.AF_INET6
     try:
         with socket.socket(family, kind) as probe:
             if kind is socket.SOCK_STREAM:
@@ -165,7 +171,7 @@ def networkd_keeps_rules(configuration: str) -> bool:
 
 def _lookup_errors(hosts: Iterable[str]) -> dict[str, str]:
     """Why each name cannot be resolved: the end of the message "cannot resolve NAME: REASON". Empty if it can."""
-    names = [host for host in dict.fromkeys(hosts) if any(map(str.isalpha, host)) and ":" not in host]
+    names = [host for host in dict.fromkeys(hosts) if _is_name(host)]
     errors = dict.fromkeys(names[:MAX_NAMES], "")
     for name in errors:
         try:
@@ -173,6 +179,11 @@ def _lookup_errors(hosts: Iterable[str]) -> dict[str, str]:
         except LocalError as error:
             errors[name] = error.problem.message.rpartition(": ")[2]
     return errors
+
+
+def _is_name(host: str) -> bool:
+    """An IPv4 address has no letters, and an IPv6 address has colons."""
+    return any(map(str.isalpha, host)) and ":" not in host
 
 
 def _own_zone_error(daemon: DaemonFacts) -> str:
@@ -184,4 +195,6 @@ def _own_zone_error(daemon: DaemonFacts) -> str:
     except LocalError as error:
         return error.problem.message
     server_hosts = {endpoint.rpartition(":")[0].strip("[]") for endpoint in daemon.dns_addresses}
-    return "" if found & server_hosts else f"{name} is {' and '.join(sorted(found))} there"
+    if found & server_hosts:
+        return ""
+    return f"{name} is {' and '.join(sorted(found))} there"

@@ -14,11 +14,14 @@ RETRY_AFTER = 5.0
 """Seconds until the next check, if something could not be set up."""
 PAUSE_FACTOR = 20.0
 """The pause after a check, as a multiple of its duration. It rate limits the checks that foreign changes trigger."""
-PAUSE_CAP, MIN_PAUSE_FACTOR = 1.0, 4
+PAUSE_CAP = 1.0
+MIN_PAUSE_FACTOR = 4
 """The pause is cut to `PAUSE_CAP` seconds, but never to less than `MIN_PAUSE_FACTOR` times the check's duration."""
 
 
 class CheckTimes:
+    """The timer of the next check, with a rate limit for the checks that others trigger."""
+
     def __init__(self) -> None:
         self.next_at: float | None = None
         """None while no check is planned."""
@@ -39,6 +42,7 @@ class CheckTimes:
         self._last_duration = ended - began
         cap = max(PAUSE_CAP, MIN_PAUSE_FACTOR * duration)
         self._paused_until = ended + min(PAUSE_FACTOR * duration, cap)
+
         if self.next_at is not None and self.next_at <= began:
             self.next_at = None
         self.check_by(ended + interval)
@@ -51,4 +55,5 @@ def interval_after(outcome: Outcome, has_rules: bool) -> float:
     plan = outcome.plan
     has_routing = bool(plan.routes) or any(rule.priority != OWN_ADDRESS_RULE for rule in plan.rules)
     has_firewall_rules = plan.has_kill_switch or has_rules or bool(plan.openings)  # Accept rules in other firewalls.
-    return CHECK_EVERY if has_routing or has_firewall_rules or plan.sysctls else TUNNELS_ONLY_CHECK_EVERY
+    has_only_tunnels = not (has_routing or has_firewall_rules or plan.sysctls)
+    return TUNNELS_ONLY_CHECK_EVERY if has_only_tunnels else CHECK_EVERY

@@ -42,17 +42,23 @@ def with_devices(mesh: MeshOnHost, devices: Collection[Device]) -> MeshOnHost:
         yield host_prefix(overlay_address(mesh.id, device.wireguard))
         ipv4 = address_in_file(device)
         # Another peer may have written the device's config file, so its address counts only if the mesh routes it.
-        if ipv4 is not None and (network := IPv4Network(int(ipv4))) in routed:
-            yield network
+        if ipv4 is not None:
+            network = IPv4Network(int(ipv4))
+            if network in routed:
+                yield network
 
+    def addresses_of_all(chosen: Collection[Device]) -> tuple[Network, ...]:
+        return tuple(address for device in chosen for address in addresses(device))
+
+    with_details = [device for device in devices if device.details]
     with_exit = [device for device in devices if device.details and device.details.exit]
     # This host's owner has not added these. `primary_peer` is set only if it is another peer.
     foreign = [device for device in with_exit if device.primary_peer or (device.details and device.details.remote)]
     return replace(
         mesh,
-        devices=tuple(each for device in devices if device.details for each in addresses(device)),
-        exit_devices=tuple(each for device in with_exit for each in addresses(device)),
-        foreign_devices=tuple(each for device in foreign for each in addresses(device)),
+        devices=addresses_of_all(with_details),
+        exit_devices=addresses_of_all(with_exit),
+        foreign_devices=addresses_of_all(foreign),
     )
 
 
@@ -61,9 +67,12 @@ def with_ipv4_numbering(mesh: MeshOnHost, devices: Collection[Device], routing: 
     the destinations that need NAT, because their release cannot route device addresses (`legacy_ipv4`)."""
     if not devices:
         return replace(mesh, device_network=None, routed_devices=(), device_nat_destinations=())
+
     has_static_export = any(device.details is None for device in devices)
-    address = None if has_static_export else mesh.address
-    network = exported_device_network(mesh.id) if address is None else last_quarter(address.network)
+    if has_static_export or mesh.address is None:
+        network = exported_device_network(mesh.id)
+    else:
+        network = last_quarter(mesh.address.network)
     mesh = replace(mesh, device_network=network)
     if routing is None:
         return mesh
@@ -80,7 +89,10 @@ def device_services(layout: Layout, mesh: MeshOnHost, problem: Problem | None = 
     """How the devices of `mesh` reach the internet. `problem`: why their DNS queries fail."""
     uses_exit = layout.ipv4_uses_exit
     may_be_exit = DEFAULT_ROUTE not in mesh.forbidden  # The certificate or `exportRoutes` can forbid it in this mesh.
-    exit_interface = next((each.interface for each in layout.meshes if each.has_ipv4_exit and uses_exit), "")
+    exit_interface = ""
+    if uses_exit:
+        exit_interface = next((each.interface for each in layout.meshes if each.has_ipv4_exit), "")
+
     falls_back_to_direct = layout.settings.exit.or_direct and not exit_interface
     is_direct = layout.is_exit and may_be_exit and (falls_back_to_direct or not uses_exit)
     forwards_ipv6 = layout.settings.forwarding is not Mode.NONE or forwards(layout.facts.sysctls, mesh.interface, 6)
@@ -89,7 +101,10 @@ def device_services(layout: Layout, mesh: MeshOnHost, problem: Problem | None = 
 
 def blocked_problem(layout: Layout) -> Problem | None:
     for mesh in layout.meshes:
-        if mesh.exit_devices and (blocked := _why_blocked(layout, mesh)):
+        if not mesh.exit_devices:
+            continue
+        blocked = _why_blocked(layout, mesh)
+        if blocked:
             why, remedy = blocked
             message = f"devices with --exit reach the mesh through this peer, but not the internet: {why}"
             return DEVICE_EXIT_BLOCKED.problem(message, remedy)

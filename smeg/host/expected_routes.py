@@ -95,6 +95,7 @@ def _to_exit_node(layout: Layout) -> Iterator[ExpectedRoute]:
         goes_directly = any(address in each for each in bypassing)
         if address.version in layout.exit_families and not goes_directly:
             yield ExpectedRoute(f"the internet over IPv{address.version}", Packet(address, SAMPLE_PORT), Goal.EXIT)
+
     may_bypass_dead_exit = layout.settings.exit.or_direct
     if layout.sends_dns_to_exit and not may_bypass_dead_exit:
         for server in layout.facts.resolvers:
@@ -106,7 +107,8 @@ def _to_exit_node(layout: Layout) -> Iterator[ExpectedRoute]:
 def _samples(network: Network, facts: HostFacts) -> Iterator[Address]:
     """One address of the network, and one of each smaller prefix in it that a foreign rule or route names."""
     routes = (route.prefix for route in facts.routes if not route.is_own and route.kind != "local")
-    rules = (rule.destination for each in facts.foreign_rules.values() for rule in each.listed if rule.destination)
+    foreign_rules = (rule for summary in facts.foreign_rules.values() for rule in summary.listed)
+    rules = (rule.destination for rule in foreign_rules if rule.destination)
     smaller = (prefix for prefix in (*rules, *routes) if prefix.prefixlen > network.prefixlen)
     inner = (prefix for prefix in smaller if prefix.network_address in network)
     return map(sample_of, (network, *islice(inner, MAX_SAMPLES - 1)))

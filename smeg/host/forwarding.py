@@ -39,6 +39,8 @@ def forwards(sysctls: Sysctls, interface: str, family: int) -> bool:
 
 
 class ForwardingPlan(Struct, frozen=True):
+    """Decides which traffic this host forwards, and derives the sysctls and the firewall openings from that."""
+
     layout: Layout
     is_filtered: bool  # Whether the main nftables table is loaded. `share` and `exit offer` forward nothing without it.
 
@@ -51,7 +53,8 @@ class ForwardingPlan(Struct, frozen=True):
         """Whether packets from this mesh are forwarded back into a mesh. With IPv4, only devices need that."""
         if family == 6:
             return mesh.forwards_between_members
-        return mesh.device_network is not None and self.is_filtered and self.layout.settings.forwarding is not Mode.NONE
+        may_forward = self.layout.settings.forwarding is not Mode.NONE
+        return mesh.device_network is not None and self.is_filtered and may_forward
 
     def to_other_networks(self, mesh: MeshOnHost, family: int) -> bool:
         """Whether members reach networks outside the meshes through this host."""
@@ -123,7 +126,9 @@ class ForwardingPlan(Struct, frozen=True):
         return {name: value for name, value in wanted.items() if name in self._baseline}
 
     def persistent_sysctls(self) -> frozenset[str]:
-        return frozenset(dict(self._global_ipv6_sysctls()) if self._keeps_global_ipv6_on else ())
+        if not self._keeps_global_ipv6_on:
+            return frozenset()
+        return frozenset(name for name, _ in self._global_ipv6_sysctls())
 
     def _ipv6_sysctls(self) -> Iterable[tuple[str, str]]:
         if self._baseline.get(GLOBAL_FORWARDING[6]) == _ON or self.layout.settings.forwarding is Mode.NONE:
@@ -135,12 +140,14 @@ class ForwardingPlan(Struct, frozen=True):
         for mesh in self.layout.meshes:
             if self.between_members(mesh, family) or self.to_other_networks(mesh, family):
                 yield forwarding_sysctl(mesh.interface, family), _ON
-        yield from ((forwarding_sysctl(name, family), _ON) for name in self.enabled_interfaces(family))
+        for name in self.enabled_interfaces(family):
+            yield forwarding_sysctl(name, family), _ON
 
     def _global_ipv6_sysctls(self) -> Iterator[tuple[str, str]]:
         """Enable global forwarding. Set `accept_ra` to 2 first, or the host would lose its advertised default route."""
-        accepting = (name for name, value in self._baseline.items() if name.endswith("/accept_ra") and value == _ON)
-        yield from ((name, _ACCEPT_RA_AS_ROUTER) for name in accepting)
+        for name, value in self._baseline.items():
+            if name.endswith("/accept_ra") and value == _ON:
+                yield name, _ACCEPT_RA_AS_ROUTER
         yield GLOBAL_FORWARDING[6], _ON
 
     def _rp_filter_sysctls(self) -> Iterator[tuple[str, str]]:
@@ -150,10 +157,12 @@ class ForwardingPlan(Struct, frozen=True):
             if mesh.address is not None and has_foreign_sources and self._is_strict(mesh.interface):
                 # WireGuard has checked the sender already.
                 yield f"ipv4/conf/{mesh.interface}/rp_filter", str(_RP_FILTER_LOOSE)
+
         if self.layout.ipv4_uses_exit and self._baseline.get("ipv4/conf/all/src_valid_mark") != _ON:
             # The filter stays strict. With this it sees the mark of the packets that bypass the exit node.
-            strict = (link.name for link in self.layout.facts.links if self._is_strict(link.name))
-            yield from ((f"ipv4/conf/{name}/src_valid_mark", _ON) for name in strict)
+            for link in self.layout.facts.links:
+                if self._is_strict(link.name):
+                    yield f"ipv4/conf/{link.name}/src_valid_mark", _ON
 
     def _is_strict(self, interface: str) -> bool:
         modes = (int(self._baseline.get(f"ipv4/conf/{name}/rp_filter", 0)) for name in ("all", interface))
@@ -172,6 +181,7 @@ class ForwardingPlan(Struct, frozen=True):
         serves_dns = devices_need_dns or (layout.is_exit and to_other_networks)
         if not (between or to_other_networks or serves_dns):
             return None
+
         subnets_that_may_connect = layout.initiating_subnets if to_other_networks else []
         # If replies come only from subnets, smegmesh's table filters them, and foreign firewalls need no conntrack.
         routes_only_subnets = self.is_filtered and not (layout.has_kill_switch or layout.advertises_default)

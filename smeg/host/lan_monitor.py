@@ -89,6 +89,8 @@ class _Round(Struct, frozen=True):
 
 
 class _Subnet:
+    """The health check of one subnet: whom to probe, and whether it is *marked* as cut off."""
+
     def __init__(self) -> None:
         self._health = _healthy()
         self._recent: Sequence[Address] = ()
@@ -103,7 +105,8 @@ class _Subnet:
         if forwarded:
             # They take turns, because the first few may be unused addresses.
             self._turn = (self._turn + MAX_TARGETS) % len(forwarded)
-            self._recent = [*forwarded[self._turn :], *forwarded[: self._turn]][:MAX_TARGETS]
+            rotated = [*forwarded[self._turn :], *forwarded[: self._turn]]
+            self._recent = rotated[:MAX_TARGETS]
         elif self.silent is None:
             return []
         return list(dict.fromkeys((*self._known_hosts, *self._recent)))
@@ -114,8 +117,10 @@ class _Subnet:
         if not is_answered and not is_answer_expected:
             self.reset()
             return
+
         self.remember_hosts(each.address for each in probed.hosts if each in answers)
-        if self._health.record(is_answered, now):
+        has_changed = self._health.record(is_answered, now)
+        if has_changed:
             self.silent = None if self._health.reached else probed
 
     def reset(self) -> None:
@@ -150,6 +155,7 @@ class LanMonitor:
         self._subnets = {each: self._subnets.get(each) or _Subnet() for each in layout.routed_subnets}
         defaults = (route for route in layout.facts.routes if not route.prefix.prefixlen)
         self._gateways = [Neighbour(route.interface, route.gateway) for route in defaults if route.gateway is not None]
+
         addresses = [address for link in layout.facts.links for address in link.addresses]
         own_addresses = {}
         for network in self._subnets:
@@ -157,6 +163,7 @@ class LanMonitor:
             if on_lan:
                 own_addresses[_as_offer(network)] = on_lan[0]
         self.own_addresses = own_addresses
+
         if not self._subnets:
             self._rounds = {}
             self._verdict_at = None
@@ -192,9 +199,11 @@ class LanMonitor:
             candidates = in_use or self._resume_probing(network, subnet)
             destinations = subnet.destinations(candidates)
             planned = self._plan_round(network, destinations)
+
             for target in planned.targets:
                 if target not in was_sent:
                     was_sent[target] = self._lan.probe(target)
+
             if planned.targets and all(was_sent[each] for each in planned.targets):
                 self._rounds[network] = planned
             else:
@@ -226,11 +235,12 @@ class LanMonitor:
                 hosts.append(next_hop)
             else:
                 gateways.append(next_hop)
+
         # Behind a gateway only that gateway counts, because the rest of its link says nothing about the subnet.
         links = {each.interface for each in hosts}
-        gateways += [
-            each for each in self._gateways if each.interface in links and each.address.version == network.version
-        ]
+        for gateway in self._gateways:
+            if gateway.interface in links and gateway.address.version == network.version:
+                gateways.append(gateway)
         routers = self._other_routers(network, links) if links else []
         return _Round(routers=(*_first_few(gateways), *_first_few(routers)), hosts=tuple(hosts))
 

@@ -40,11 +40,13 @@ def write_hosts(
     request overwrites a busy file."""
     path, zone = request.file
     _check_file_and_zones(request, configs)
+
     names = [(label, mesh, tuple(map(_mesh_address, addresses))) for label, mesh, addresses in request.names]
     fqdns = [(name, tuple(map(_mesh_address, addresses))) for name, addresses in request.long_names]
     for name, _ in fqdns:
-        if "." not in name or not (name.endswith(f".{zone}") or closest(name, accepted())):
+        if not _is_allowed_name(name, zone, accepted):
             raise ValueError(f"root has not accepted a domain with the name {name}")
+
     meshes = {ip_network(network): zones for network, zones in request.meshes.items()}
     taken_labels = request.resolvable  # The host's resolver knows these already, so members do not get them.
     with _write_lock:
@@ -53,17 +55,28 @@ def write_hosts(
         return is_written, file.short_names, file.take_removals()
 
 
+def _is_allowed_name(name: str, zone: str, accepted: DomainReader) -> bool:
+    if "." not in name:
+        return False
+    return name.endswith(f".{zone}") or bool(closest(name, accepted()))
+
+
 def _check_file_and_zones(request: WriteHosts, configs: Sequence[Config]) -> None:
     path, zone = request.file
-    if not path or not any(zone == config.dns_zone and path == _writable_hosts_file(config) for config in configs):
+    is_configured = any(zone == config.dns_zone and path == _writable_hosts_file(config) for config in configs)
+    if not path or not is_configured:
         raise ValueError("this hosts file is not configured with this zone")
-    if not all(each.endswith(f".{zone}") for zones in request.meshes.values() for each in zones):
-        raise ValueError(f"the zone of a mesh is not below {zone}")
+    for mesh_zones in request.meshes.values():
+        if not all(each.endswith(f".{zone}") for each in mesh_zones):
+            raise ValueError(f"the zone of a mesh is not below {zone}")
 
 
 def _writable_hosts_file(config: Config) -> str:
     """The configured hosts file, or else the system's if it is the fallback for systemd-resolved. Empty for none."""
-    return config.hosts_file or (HOSTS_FILE if config.dns_address and config.dns_resolved else "")
+    if config.hosts_file:
+        return config.hosts_file
+    uses_resolved = config.dns_address and config.dns_resolved
+    return HOSTS_FILE if uses_resolved else ""
 
 
 def _mesh_address(packed: bytes) -> IPv4Address | IPv6Address:

@@ -36,6 +36,7 @@ def exposed_files(config: Config, config_file: str) -> Iterator[str]:
             # A word may be a whole script for `sh -c`.
             words = " ".join(word for command in commands for word in command.words)
             files += [(f"a file of {hook}", path) for path in _ABSOLUTE_PATH.findall(words)]
+
     state_folder = os.path.realpath(config.state_dir)
     for description, file in files:
         if not file:
@@ -51,13 +52,18 @@ def missing_access(config: Config) -> Iterator[str]:
     """A message for each capability that the helper lacks, and each path that the daemon's user could not use."""
     if missing := sorted(_HELPER_CAPABILITIES.keys() - own_capabilities(_HELPER_CAPABILITIES)):
         yield f"the service lacks the capabilities {', '.join(missing)}"
+
     needed_paths = [config.state_dir.resolve().parent, config.state_dir.absolute().parent]
     needed_paths += [Path(sys.executable).resolve(), Path(__file__).resolve().parent]
     may_use_userspace = config.backend in ("auto", "userspace")
     program = shutil.which(choose_program(config.wireguard_program)) if may_use_userspace else None
-    for path in (*needed_paths, *([Path(program).resolve()] if program else [])):
+    if program:
+        needed_paths.append(Path(program).resolve())
+
+    for path in needed_paths:
         for folder in (path, *path.parents):
             if folder.exists() and not folder.stat().st_mode & stat.S_IXOTH:
                 yield f"{folder} is closed to other users"
+
     if program and config.wireguard_program != DEFAULT_NAME and query_version(program) is None:
         yield f"wireguardProgram ({program}) is not wireguard-go"

@@ -35,6 +35,8 @@ _PROTOCOLS = ("tcp", "udp", "sctp", "icmp", "icmpv6", "icmp6", "l4proto")
 
 
 class _Rule(Struct):
+    """The parts of an iptables or nftables rule by which Docker's rules are recognised."""
+
     verdict: str = ""
     destination: Network | None = None
     interfaces: tuple[str, ...] = ()
@@ -45,14 +47,17 @@ class _Rule(Struct):
     has_other_conditions: bool = False
 
     def applies_to(self, interface: str) -> bool:
+        if not self.interfaces:
+            return True
         is_named = any(fnmatchcase(interface, each) for each in self.interfaces)
-        return not self.interfaces or is_named != self.negates_interfaces
+        return not is_named if self.negates_interfaces else is_named
 
     def may_accept(self, interface: str, destination: Network) -> bool:
         """Whether this accept rule may match. Unknown conditions are assumed to match, but a rule for one protocol
         counts only if it names an input interface."""
         overlaps = self.destination is None or self.destination.overlaps(destination)
-        return overlaps and self.applies_to(interface) and (bool(self.interfaces) or not self.has_protocol)
+        is_only_for_protocol = self.has_protocol and not self.interfaces
+        return overlaps and self.applies_to(interface) and not is_only_for_protocol
 
 
 class _Blocked(Struct, frozen=True):
@@ -88,13 +93,15 @@ class DirectAccessCheck:
 
     def _refresh(self) -> None:
         try:
-            if (current := fingerprint("raw")) == self._fingerprint:
+            current = fingerprint("raw")
+            if current == self._fingerprint:
                 return
             chains, self.unreadable = read_prerouting_chains()
         except LocalError as error:
             self._fingerprint = None
             self.unreadable = [error.problem.message]
             return
+
         self._fingerprint = None if self.unreadable else current
         self._chains = {_list_command(each): _parse_rules(each) for each in chains if each.families and each.drops}
 
@@ -119,6 +126,7 @@ def _problem(blocked: Collection[_Blocked]) -> Problem:
     commands = ", ".join(dict.fromkeys(f"`{each.list_command}`" for each in blocked))
     shown = f"{', '.join(addresses[:MAX_SHOWN])}{more} in {', '.join(subnets)}"
     message = f"the firewall drops the packets of members for {shown} before routing (see {commands})"
+
     interfaces = ":".join(dict.fromkeys(each.interface for each in blocked))
     problem = CONTAINERS_BLOCKED.problem(message, interfaces=interfaces)
     return BlockedSubnets(problem.code, problem.message, problem.hint, subnets)
@@ -133,7 +141,8 @@ def _list_command(chain: FilterChain) -> str:
 
 
 def _parse_rules(chain: FilterChain) -> list[_Rule]:
-    return [(_parse_nftables if chain.program == "nft" else _parse_iptables)(rule.text) for rule in chain.rules]
+    parse = _parse_nftables if chain.program == "nft" else _parse_iptables
+    return [parse(rule.text) for rule in chain.rules]
 
 
 def _parse_iptables(text: str) -> _Rule:
@@ -175,9 +184,11 @@ def _add_match(rule: _Rule, match: Mapping[str, Any]) -> None:
     right = match["right"]
     key = left.get("meta", {}).get("key")
     payload = left.get("payload", {})
+
     values = right.get("set", [right]) if isinstance(right, dict) else [right]
     names = [each for each in values if isinstance(each, str) and not each.startswith("@")]
     are_all_literal_names = names == values
+
     if key in ("iif", "iifname") and are_all_literal_names:
         rule.interfaces = tuple(names)
         rule.negates_interfaces = match["op"] == "!="

@@ -32,20 +32,23 @@ def active_firewalls(
     by_manager: dict[str, list[FilterChain]] = defaultdict(list)
     for chain in chains:
         by_manager[chain.manager].append(chain)
+
     found = []
     for manager, managed_chains in by_manager.items():
         incoming = [chain for chain in managed_chains if chain.hook in INCOMING and chain.drops]
         outgoing = [chain for chain in managed_chains if chain.hook in OUTGOING and chain.drops_by_default]
-        if incoming or outgoing:
-            blocking = {port: _blocking_chains(incoming, port, closed=port in closed) for port in ports}
-            firewall = Firewall(
-                name=manager,
-                drops_by_default=any(chain.hook == "input" and chain.drops_by_default for chain in incoming),
-                ports={port: _open_port_commands(manager, blocking[port], port, links) for port in ports},
-                pings={interface: _allow_pings_commands(manager, incoming, interface) for interface in meshes},
-                outgoing=_allow_outgoing_commands(manager, outgoing, remote_ports),
-            )
-            found.append(firewall)
+        if not incoming and not outgoing:
+            continue
+
+        blocking = {port: _blocking_chains(incoming, port, closed=port in closed) for port in ports}
+        firewall = Firewall(
+            name=manager,
+            drops_by_default=any(chain.hook == "input" and chain.drops_by_default for chain in incoming),
+            ports={port: _open_port_commands(manager, blocking[port], port, links) for port in ports},
+            pings={interface: _allow_pings_commands(manager, incoming, interface) for interface in meshes},
+            outgoing=_allow_outgoing_commands(manager, outgoing, remote_ports),
+        )
+        found.append(firewall)
     return tuple(found), tuple(unreadable)
 
 
@@ -53,7 +56,8 @@ def _blocking_chains(chains: Iterable[FilterChain], port: Port, closed: bool) ->
     """The chains that may drop packets to this port. Accept rules are trusted, unless it is known to be `closed`."""
     if closed:
         return list(chains)
-    return [chain for chain in chains if chain.hook == "input" and chain.drops_by_default and not chain.accepts(*port)]
+    default_deny = (chain for chain in chains if chain.hook == "input" and chain.drops_by_default)
+    return [chain for chain in default_deny if not chain.accepts(*port)]
 
 
 def _open_port_commands(manager: str, chains: list[FilterChain], port: Port, links: Iterable[str]) -> tuple[str, ...]:
@@ -64,7 +68,8 @@ def _open_port_commands(manager: str, chains: list[FilterChain], port: Port, lin
         return (f"ufw allow {number}/{protocol}",)
     if manager == "firewalld":
         zones = dict.fromkeys(zone_of(link) for link in links)
-        return tuple(command for zone in zones for command in _zone_commands(zone, f"--add-port={number}/{protocol}"))
+        change = f"--add-port={number}/{protocol}"
+        return tuple(command for zone in zones for command in _zone_commands(zone, change))
     return tuple(_port_insertion(chain, port) for chain in chains)
 
 
@@ -74,6 +79,7 @@ def _allow_pings_commands(manager: str, chains: Iterable[FilterChain], interface
         return ()
     if manager == "firewalld":
         return _zone_commands(zone_of(interface), f"--add-rich-rule='{_FIREWALLD_PING_RULE}'")
+
     nft_match = f"iifname {interface} icmpv6 type echo-request"
     iptables_match = f"-i {interface} -p icmpv6 --icmpv6-type echo-request"
     not_ipv4_only = (chain for chain in chains if chain.families != (4,))

@@ -71,7 +71,8 @@ class FilterChain(Struct, frozen=True):
     def families(self) -> tuple[int, ...]:
         """The families of the routed packets that it sees. Chains for bridges and ARP see none."""
         if self.program == "nft":
-            return {"ip": (4,), "ip6": (6,), "inet": (4, 6)}.get(self.name.partition(" ")[0], ())
+            nft_family, _, _ = self.name.partition(" ")
+            return {"ip": (4,), "ip6": (6,), "inet": (4, 6)}.get(nft_family, ())
         return (6,) if self.program.startswith("ip6") else (4,)
 
     @property
@@ -83,9 +84,10 @@ class FilterChain(Struct, frozen=True):
     def drops_by_default(self) -> bool:
         """Whether it is default-deny: it drops every packet that no rule accepts. The conditions of jumps are ignored,
         because firewalls also reach their final drop through jumps by zone or protocol."""
-        return self.policy == "drop" or any(
-            _DROPS.search(text) and not _HAS_CONDITION.search(text) for text in self.reachable_rules
-        )
+        if self.policy == "drop":
+            return True
+        dropping = (text for text in self.reachable_rules if _DROPS.search(text))
+        return any(not _HAS_CONDITION.search(text) for text in dropping)
 
     @property
     def manager(self) -> str:
@@ -123,7 +125,8 @@ def destination_ports(text: str, protocol: str) -> Iterator[range]:
     nft_ports = rf'(?:"==","left"|"key"):\{{"payload":\{{"protocol":"{protocol}","field":"dport"\}}\}}(.*?)\}}\}}'
     iptables_ports = rf"-p {protocol} .*(?<!! )--dports? (\S+)"
     for in_nft, in_iptables in re.findall(f"{nft_ports}|{iptables_ports}", text):
-        for first, last in _PORT_RANGE.findall(_REFUSED_VMAP_ENTRY.sub("", in_nft) or in_iptables):
+        listed_ports = _REFUSED_VMAP_ENTRY.sub("", in_nft) or in_iptables
+        for first, last in _PORT_RANGE.findall(listed_ports):
             yield range(int(first or last), int(last) + 1)
 
 
@@ -138,9 +141,11 @@ def read_filters(hooks: Collection[str], families: Collection[int] = (4, 6)) -> 
             unreadable.append(listing.error)
             continue
         chains += _read_iptables(program, listing.output)
-        if "nf_tables" in listing.output.partition("\n")[0]:
+        header, _, _ = listing.output.partition("\n")
+        if "nf_tables" in header:
             # iptables-nft keeps its rules in nftables, but can no longer read them after nft has changed them.
             iptables_tables.add("ip filter" if family == 4 else "ip6 filter")
+
     if find_program("nft"):
         skipped = {name for name, family in (("ip", 4), ("ip6", 6)) if family not in families}
         found, errors = _read_nftables(hooks, skipped | iptables_tables)
@@ -153,11 +158,17 @@ def _installed_iptables(families: Collection[int]) -> Iterator[tuple[str, int, s
     """Yield the name, the family and the path of the `-save` command for each variant of iptables that is in use."""
     seen: set[tuple[str, int]] = set()
     for program, family in _IPTABLES:
-        path = find_program(f"{program}-save") if family in families else None
-        if path is None or (program.endswith("-legacy") and not has_legacy_table(family, "filter")):
+        if family not in families:
             continue
+        path = find_program(f"{program}-save")
+        if path is None:
+            continue
+        if program.endswith("-legacy") and not has_legacy_table(family, "filter"):
+            continue
+
         # `iptables` may be a link to `iptables-legacy`.
-        if (variant := (os.path.realpath(path), family)) not in seen:
+        variant = (os.path.realpath(path), family)
+        if variant not in seen:
             seen.add(variant)
             yield program, family, path
 
@@ -176,10 +187,15 @@ def _list_command(chain: FilterChain) -> list[str]:
 
 def read_prerouting_chains() -> tuple[list[FilterChain], list[str]]:
     """The `prerouting` chains of nftables and of the legacy table `raw`, and the errors for unreadable ones."""
-    chains, unreadable = _read_nftables(("prerouting",), skipped=()) if find_program("nft") else ([], [])
+    chains: list[FilterChain] = []
+    unreadable: list[str] = []
+    if find_program("nft"):
+        chains, unreadable = _read_nftables(("prerouting",), skipped=())
+
     for program, listing in _legacy_listings("raw"):
         chains += (chain for chain in _read_iptables(program, listing.output) if chain.hook == "prerouting")
-        unreadable += [listing.error] if listing.error else []
+        if listing.error:
+            unreadable.append(listing.error)
     return chains, unreadable
 
 
@@ -215,13 +231,18 @@ def _read_nftables(hooks: Collection[str], skipped: Collection[str]) -> tuple[li
     chains_by_table: dict[str, list[Mapping[str, Any]]] = defaultdict(list)
     for chain in (entry["chain"] for entry in entries if "chain" in entry):
         table = f"{chain['family']} {chain['table']}"
-        if not (chain["table"].startswith(MESH_PREFIX) or chain["family"] in skipped or table in skipped):
+        is_own = chain["table"].startswith(MESH_PREFIX)
+        is_skipped = chain["family"] in skipped or table in skipped
+        if not is_own and not is_skipped:
             chains_by_table[table].append(chain)
+
     found: list[FilterChain] = []
     errors = [error] if error else []
     for table, chains in chains_by_table.items():
         filters = [chain for chain in chains if chain.get("type") == "filter" and chain["hook"] in hooks]
-        rules, error = _rules_of_table(table, chains) if filters else ({}, "")
+        if not filters:
+            continue
+        rules, error = _rules_of_table(table, chains)
         if error:
             errors.append(error)
             continue
@@ -243,10 +264,13 @@ def _rules_of_table(table: str, chains: Iterable[Mapping[str, Any]]) -> tuple[di
             if error:
                 return {}, error
             entries += more
+
     rules: dict[str, list[FilterRule]] = defaultdict(list)
     for rule in (entry["rule"] for entry in entries if "rule" in entry):
-        text = _COUNTER_VALUES.sub("", orjson.dumps(rule.get("expr") or []).decode())
-        rules[_chain_name(rule, rule["chain"])].append(FilterRule(text, rule.get("comment", ""), rule["handle"]))
+        as_json = orjson.dumps(rule.get("expr") or []).decode()
+        text = _COUNTER_VALUES.sub("", as_json)
+        chain_name = _chain_name(rule, rule["chain"])
+        rules[chain_name].append(FilterRule(text, rule.get("comment", ""), rule["handle"]))
     return rules, ""
 
 
@@ -267,15 +291,24 @@ def _chain_name(entry: Mapping[str, Any], chain: str) -> str:
 
 def _read_iptables(program: str, saved: str) -> Iterator[FilterChain]:
     rules: dict[str, list[FilterRule]] = defaultdict(list)
-    policies = dict(re.findall(r"^:(\S+) (\S+)", saved, re.MULTILINE))
     for line in saved.splitlines():
         if line.startswith("-A "):
-            comment = _COMMENT.search(line)
-            rules[line.split()[1]].append(FilterRule(line, (comment[1] or comment[2]) if comment else ""))
+            chain_name = line.split()[1]
+            rules[chain_name].append(FilterRule(line, _iptables_comment(line)))
+
+    policies = dict(re.findall(r"^:(\S+) (\S+)", saved, re.MULTILINE))  # A chain is declared as `:INPUT DROP [0:0]`.
     for name, policy in policies.items():
         if policy != "-":  # Only base chains have a policy.
             reachable_rules = _reachable_rules(name, rules, full_name=lambda target: target)
             yield FilterChain(program, name, name.lower(), policy.lower(), tuple(rules[name]), reachable_rules)
+
+
+def _iptables_comment(line: str) -> str:
+    found = _COMMENT.search(line)
+    if found is None:
+        return ""
+    quoted, bare = found.groups()
+    return quoted or bare
 
 
 def _reachable_rules(

@@ -39,25 +39,43 @@ class AcceptRule(Struct, frozen=True):
     """The IP version to which the rule is limited in a dual-stack chain."""
 
     def nftables(self) -> str:
-        words = [f"meta nfproto ipv{self.family}"] if self.family else []
-        words += [f'iifname "{self.in_interface}"'] if self.in_interface else []
-        words += [f'oifname "{self.out_interface}"'] if self.out_interface else []
-        words += [f"{'ip' if self.source.version == 4 else 'ip6'} saddr {self.source}"] if self.source else []
-        words += ["ct state established,related"] if self.established else []
+        words: list[str] = []
+        if self.family:
+            words.append(f"meta nfproto ipv{self.family}")
+        if self.in_interface:
+            words.append(f'iifname "{self.in_interface}"')
+        if self.out_interface:
+            words.append(f'oifname "{self.out_interface}"')
+        if self.source:
+            header = "ip" if self.source.version == 4 else "ip6"
+            words.append(f"{header} saddr {self.source}")
+        if self.established:
+            words.append("ct state established,related")
         if self.redirected_to:
             protocol, port = self.redirected_to
             words.append(f"{protocol} dport {port} ct status dnat")
-        return " ".join([*words, "accept", *([f'comment "{self.comment}"'] if self.comment else [])])
+
+        words.append("accept")
+        if self.comment:
+            words.append(f'comment "{self.comment}"')
+        return " ".join(words)
 
     def iptables(self) -> list[str]:
-        words = ["-i", self.in_interface.replace("*", "+")] if self.in_interface else []
-        words += ["-o", self.out_interface.replace("*", "+")] if self.out_interface else []
-        words += ["-s", str(self.source)] if self.source else []
-        words += ["-m", "conntrack", "--ctstate", "ESTABLISHED,RELATED"] if self.established else []
+        words: list[str] = []
+        if self.in_interface:
+            words += ["-i", _iptables_wildcard(self.in_interface)]
+        if self.out_interface:
+            words += ["-o", _iptables_wildcard(self.out_interface)]
+        if self.source:
+            words += ["-s", str(self.source)]
+        if self.established:
+            words += ["-m", "conntrack", "--ctstate", "ESTABLISHED,RELATED"]
         if self.redirected_to:
             protocol, port = self.redirected_to
             words += ["-p", protocol, "--dport", str(port), "-m", "conntrack", "--ctstate", "DNAT"]
-        return [*words, *(["-m", "comment", "--comment", self.comment] if self.comment else []), "-j", "ACCEPT"]
+        if self.comment:
+            words += ["-m", "comment", "--comment", self.comment]
+        return [*words, "-j", "ACCEPT"]
 
     def ufw(self) -> str:
         """The command for ufw. Empty for established connections, which ufw accepts anyway."""
@@ -67,10 +85,19 @@ class AcceptRule(Struct, frozen=True):
             return f"ufw allow in{interface} to any port {port} proto {protocol}"
         if self.established:
             return ""
-        words = [f"in on {self.in_interface.replace('*', '+')}"] if self.in_interface else []
-        words += [f"out on {self.out_interface.replace('*', '+')}"] if self.out_interface else []
-        words += [f"from {self.source}"] if self.source else []
-        return " ".join(["ufw route allow", *words])
+
+        words = ["ufw route allow"]
+        if self.in_interface:
+            words.append(f"in on {_iptables_wildcard(self.in_interface)}")
+        if self.out_interface:
+            words.append(f"out on {_iptables_wildcard(self.out_interface)}")
+        if self.source:
+            words.append(f"from {self.source}")
+        return " ".join(words)
+
+
+def _iptables_wildcard(interface: str) -> str:
+    return interface.replace("*", "+")
 
 
 class RuleChange(Struct, frozen=True):
@@ -90,12 +117,17 @@ def needed_rules(chain: FilterChain, opening: Opening) -> list[AcceptRule]:
     """Empty if the chain accepts by default, or its owner (a user or firewall manager) has rules for this traffic."""
     if opening.family not in chain.families or not chain.drops_by_default:
         return []
+
     if chain.hook == "input":
         rules = [rule for rule in _input_rules(opening) if not _owner_accepts(chain, rule)]
     else:
         owner_has_rules = any(_mentions_interface(text, opening.interface) for text in _owners_rules(chain))
         rules = [] if owner_has_rules else list(_forward_rules(chain, opening))
-    return [replace(rule, family=opening.family) for rule in rules] if len(chain.families) > 1 else rules
+
+    is_dual_stack = len(chain.families) > 1
+    if is_dual_stack:
+        return [replace(rule, family=opening.family) for rule in rules]
+    return rules
 
 
 def added_rules(chain: FilterChain) -> list[FilterRule]:
@@ -111,7 +143,8 @@ def insertions(chain: FilterChain, rules: Collection[AcceptRule]) -> list[RuleCh
     """The changes that insert these rules. If any rule uses conntrack and the chain belongs to iptables, all are
     inserted with iptables (`writable_view`), because iptables cannot read such a rule that nft has added."""
     is_stateful = any(rule.established or rule.redirected_to for rule in rules)
-    return [_insertion(chain.writable_view if is_stateful else chain, rule) for rule in rules]
+    target = chain.writable_view if is_stateful else chain
+    return [_insertion(target, rule) for rule in rules]
 
 
 def _insertion(chain: FilterChain, rule: AcceptRule) -> RuleChange:
@@ -133,7 +166,8 @@ def command_for_user(chain: FilterChain, rule: AcceptRule) -> str:
     The rule covers both families, because smegmesh adds none for either once the owner's rules name the interface."""
     if chain.manager == "ufw":
         return rule.ufw()
-    return shlex.join(_insertion(chain.writable_view, replace(rule, comment="", family=None)).command)
+    owners_rule = replace(rule, comment="", family=None)
+    return shlex.join(_insertion(chain.writable_view, owners_rule).command)
 
 
 def _comment_prefix(opening: Opening) -> str:
@@ -175,7 +209,9 @@ def _owners_rules(chain: FilterChain) -> list[str]:
 
 
 def _mentions_interface(text: str, interface: str) -> bool:
-    return any(name in text for name in (f'"{interface}"', f" {interface} ", f'"{MESH_PREFIX}*"', f" {MESH_PREFIX}+ "))
+    in_nft = (f'"{interface}"', f'"{MESH_PREFIX}*"')
+    in_iptables = (f" {interface} ", f" {MESH_PREFIX}+ ")
+    return any(spelling in text for spelling in (*in_nft, *in_iptables))
 
 
 def _owner_accepts(chain: FilterChain, rule: AcceptRule) -> bool:

@@ -50,10 +50,17 @@ class Policy:
 
         Rich rules have no comments, so leftovers are removed only if no other daemon runs on this host (`is_alone`)."""
         needed = {opening: rules_for(opening, openings) for opening in openings}
-        wanted = list(dict.fromkeys(rule for rules in needed.values() for rule in rules)) if manage else []
+        wanted: list[str] = []
+        if manage:
+            wanted = list(dict.fromkeys(rule for rules in needed.values() for rule in rules))
         present, error = self._set_rules(set(wanted[:_MAX_RULES]), remove_unknown=manage and is_alone)
-        self._missing = {opening: [rule for rule in rules if rule not in present] for opening, rules in needed.items()}
-        zone_error = self._ensure_zones({opening.interface for opening, rules in needed.items() if rules}, manage)
+
+        self._missing = {}
+        for opening, rules in needed.items():
+            self._missing[opening] = [rule for rule in rules if rule not in present]
+
+        interfaces = {opening.interface for opening, rules in needed.items() if rules}
+        zone_error = self._ensure_zones(interfaces, manage)
         return error or zone_error
 
     def _ensure_zones(self, interfaces: Collection[str], manage: bool) -> str:
@@ -61,7 +68,9 @@ class Policy:
         zoneless = [interface for interface in sorted(interfaces) if not _is_in_zone(interface)]
         errors: dict[str, str] = {}
         if manage:
-            errors = {interface: error for interface in zoneless if (error := _add_to_zone(interface))}
+            for interface in zoneless:
+                if error := _add_to_zone(interface):
+                    errors[interface] = error
             zoneless = list(errors)
         self._without_zone = set(zoneless) if zoneless and _requires_explicit_zones() else set()
         return next(iter(errors.values()), "")
@@ -80,24 +89,31 @@ class Policy:
         listing = [f"--policy={POLICY}", "--list-rich-rules"]
         listed = run(["firewall-cmd", *listing], timeout=_COMMAND_TIMEOUT)
         if not listed.worked:
+            is_policy_missing = "INVALID_POLICY" in listed.error
             if not wanted:
-                is_gone = "INVALID_POLICY" in listed.error or "not running" in listed.error
-                return set(), listed.error if self._owned and not is_gone else ""
-            if error := (_create_policy() if "INVALID_POLICY" in listed.error else listed.error):
+                is_gone = is_policy_missing or "not running" in listed.error
+                may_have_leftovers = bool(self._owned) and not is_gone
+                return set(), listed.error if may_have_leftovers else ""
+            error = _create_policy() if is_policy_missing else listed.error
+            if error:
                 return set(), error
+
         present = _parse_rules(listed.output)
         obsolete = (present & self._owned) - wanted
-        if remove_unknown and (unknown := present - self._owned - wanted):
+        unknown = present - self._owned - wanted
+        if remove_unknown and unknown:
             permanent = run(["firewall-cmd", "--permanent", *listing], timeout=_COMMAND_TIMEOUT)
             if permanent.worked:
                 obsolete |= unknown - _parse_rules(permanent.output)
+
         to_add = wanted - present
         to_keep = self._owned & wanted
         self._owned = to_add | to_keep | obsolete
         # One command cannot both add and remove rules. Adding comes first, so that no packet is dropped in between.
         if error := _change_rules("--add-rich-rule", to_add):
             return present, error
-        return present | wanted, _change_rules("--remove-rich-rule", obsolete)
+        error = _change_rules("--remove-rich-rule", obsolete)
+        return present | wanted, error
 
 
 class PolicyInHelper:
@@ -137,6 +153,8 @@ def rules_for(opening: Opening, openings: Iterable[Opening]) -> list[str]:
     if opening.beyond:  # From members to networks outside the meshes.
         pairs += product(own_networks, [None])
     pairs += product(_collapsed(opening.behind), own_networks)  # From shared subnets into the mesh.
+
+    # A rule for any destination makes the other rules for the same source redundant.
     to_anywhere = {source for source, to in pairs if to is None}
     needed = (_rich_rule(source, to) for source, to in pairs if to is None or source not in to_anywhere)
     return list(dict.fromkeys(needed))
@@ -148,8 +166,10 @@ def _collapsed(networks: Collection[Network]) -> list[Network]:
 
 
 def _change_rules(option: str, rules: Collection[str]) -> str:
+    if not rules:
+        return ""
     changes = [f"{option}={rule}" for rule in sorted(rules)]
-    return run(["firewall-cmd", f"--policy={POLICY}", *changes], timeout=_COMMAND_TIMEOUT).error if changes else ""
+    return run(["firewall-cmd", f"--policy={POLICY}", *changes], timeout=_COMMAND_TIMEOUT).error
 
 
 def _is_in_zone(interface: str) -> bool:
@@ -157,7 +177,8 @@ def _is_in_zone(interface: str) -> bool:
 
 
 def _requires_explicit_zones() -> bool:
-    return not run(["firewall-cmd", "--version"], timeout=_COMMAND_TIMEOUT).output.startswith(("0.", "1."))
+    version = run(["firewall-cmd", "--version"], timeout=_COMMAND_TIMEOUT).output
+    return not version.startswith(("0.", "1."))
 
 
 def _add_to_zone(interface: str) -> str:
@@ -188,13 +209,16 @@ def _create_policy() -> str:
         for arguments in _CREATE_POLICY_ARGUMENTS:
             if error := run(["firewall-cmd", *arguments]).error:
                 return error
+
     if _has_unsaved_changes():
         return "firewalld has to be reloaded, which would undo changes that were not made permanent"
     zones = _zones_of_interfaces()
     if error := run(["firewall-cmd", RELOAD], timeout=_COMMAND_TIMEOUT).error:
         return error
+
     # A reload forgets the zones of interfaces, unless they are permanent or NetworkManager knows them.
-    for interface, zone in sorted(zones.items() - _zones_of_interfaces().items()):
+    forgotten = zones.items() - _zones_of_interfaces().items()
+    for interface, zone in sorted(forgotten):
         if error := run(["firewall-cmd", f"--zone={zone}", f"--change-interface={interface}"]).error:
             return error
     return ""
@@ -215,19 +239,27 @@ def _has_unsaved_changes() -> bool:
         listings = list(pool.map(partial(run, timeout=_COMMAND_TIMEOUT), commands))
     if not all(listing.worked for listing in listings):
         return True
+
     zones, saved_zones, policies, saved_policies = (_parse_settings(listing.output) for listing in listings)
-    pairs = (zones, saved_zones), (policies, saved_policies)
-    return any(permanent.get(name) != each for running, permanent in pairs for name, each in running.items())
+    for running, permanent in ((zones, saved_zones), (policies, saved_policies)):
+        if any(permanent.get(name) != settings for name, settings in running.items()):
+            return True
+    return False
 
 
 def _parse_settings(listed: str) -> dict[str, list[list[str]]]:
     """The sorted settings of each zone or policy. Interfaces are omitted, because `_create_policy` restores them."""
     found = {}
     for section in re.split(r"\n(?=\S)", listed.strip()):
-        name, *lines = section.split("\n")
-        settings = [words for words in map(str.split, lines) if words and words[0] != "interfaces:"]
-        # The order of words matters in a rich rule, but not in a list such as `services: ssh dns`.
-        found[name.partition(" ")[0]] = sorted(words if words[0] == "rule" else sorted(words) for words in settings)
+        heading, *lines = section.split("\n")
+        settings: list[list[str]] = []
+        for words in map(str.split, lines):
+            if not words or words[0] == "interfaces:":
+                continue
+            # The order of words matters in a rich rule, but not in a list such as `services: ssh dns`.
+            settings.append(words if words[0] == "rule" else sorted(words))
+        name, _, _ = heading.partition(" ")
+        found[name] = sorted(settings)
     return found
 
 

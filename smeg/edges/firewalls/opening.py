@@ -77,9 +77,14 @@ class Firewalls:
         request = _Request(tuple(ordered), own_interfaces, manage, existing=frozenset(mesh_interfaces()))
         if self._retry_at is not None and time.monotonic() >= self._retry_at:
             self._invalidate()
+
         try:
-            if request != self._reconciled or (_needs_rules(request.openings) and self._refresh_chains()):
+            if request != self._reconciled:
                 self._reconcile(request)
+            elif _needs_rules(request.openings):
+                have_chains_changed = self._refresh_chains()
+                if have_chains_changed:
+                    self._reconcile(request)
         except LocalError as error:
             # The root helper has failed. Openings that were open are still open.
             self._invalidate()
@@ -104,11 +109,16 @@ class Firewalls:
         current = fingerprint("filter")
         if current == self._fingerprint:
             return False
+
         chains, unreadable = read_filters(("forward", "input"))
         # A table that was deleted while it was read is no fault.
-        self._unreadable = unreadable if unreadable and fingerprint("filter") == current else []
-        before, self._chains, self._fingerprint = self._chains, chains, current
-        return chains != before
+        is_really_unreadable = bool(unreadable) and fingerprint("filter") == current
+        self._unreadable = unreadable if is_really_unreadable else []
+
+        has_changed = chains != self._chains
+        self._chains = chains
+        self._fingerprint = current
+        return has_changed
 
     def _reconcile(self, request: _Request) -> None:
         """Change the firewalls and read them again, until they need no more changes."""
@@ -121,8 +131,14 @@ class Firewalls:
             if is_complete and not has_changed:
                 self._reconciled = request
                 break
-        self._blocked = {each: problem for each in request.openings if (problem := self._blocked_problem(each))}
+
+        blocked: dict[Opening, Problem] = {}
+        for opening in request.openings:
+            if problem := self._blocked_problem(opening):
+                blocked[opening] = problem
+        self._blocked = blocked
         self._allowed = set(request.openings) - self._blocked.keys()
+
         has_failed = self._errors or (self._unreadable and _needs_rules(request.openings))
         self._retry_at = time.monotonic() + RETRY_SECONDS if has_failed else None
 
@@ -134,12 +150,14 @@ class Firewalls:
             for opening in wanted:
                 for change in firewall_rules.insertions(chain, _missing_rules(chain, opening)):
                     self._run_change(chain, change)
+
         obsolete = [(chain, change) for chain in direct_chains for change in _removals(chain, wanted, request)]
         # After a reload, the handles in these changes could belong to foreign rules.
         are_handles_valid = not obsolete or fingerprint("filter") == self._fingerprint
         if are_handles_valid:
             for chain, change in obsolete:
                 self._run_change(chain, change)
+
         self._update_firewalld(request)
         return are_handles_valid
 
@@ -163,14 +181,17 @@ class Firewalls:
         blockers = [(chain, commands) for chain, commands in per_chain if commands]
         if not blockers:
             return None
+
         names = " and ".join(dict.fromkeys(chain.manager for chain, _ in blockers))
         forwards = any(chain.hook == "forward" for chain, _ in blockers)
         packets = "packets that this host forwards for" if forwards else "DNS queries of"
         senders = "containers" if opening == FOR_CONTAINERS else f"the members on {opening.interface}"
         message = f"the firewall ({names}) drops IPv{opening.family} {packets} {senders}"
+
         chain_errors = (self._errors.get((chain.program, chain.name)) for chain, _ in blockers)
         if errors := "; ".join(dict.fromkeys(filter(None, chain_errors))):
             message += f": {errors}"
+
         command_line = " && ".join(dict.fromkeys(command for _, commands in blockers for command in commands))
         return FIREWALL_BLOCKS_MEMBERS.problem(message, commands=command_line)
 

@@ -29,11 +29,13 @@ _RESOLVER_USER = "systemd-resolve"
 def with_exit_override(config: Config) -> Config:
     config = with_configured_exceptions(config, daemon_uid=os.geteuid())
     saved, _ = load_kill_switch(config.state_dir)
-    repeated = saved.override if saved is not None else None
+    backup = saved.override if saved is not None else None  # The saved kill switch has a copy of the override.
+
     # Without `exit use`, the kill switch comes from the configuration, and there may never have been an `exit.json`.
-    override, damage = load_exit_override(config.state_dir, is_expected=repeated is not None and repeated.use is True)
+    is_file_expected = backup is not None and backup.use is True
+    override, damage = load_exit_override(config.state_dir, is_expected=is_file_expected)
     if damage is not None:
-        override = repeated or _keeping_kill_switch(replace(config, exit=ExitOverride()))
+        override = backup or _keeping_kill_switch(replace(config, exit=ExitOverride()))
     return replace(config, exit=override or ExitOverride()).with_damage(damage)
 
 
@@ -43,7 +45,9 @@ def _keeping_kill_switch(config: Config) -> ExitOverride:
     if is_on:
         # The key `exitUse` takes precedence over this.
         return ExitOverride(use=True, node=_UNKNOWN_EXIT)
-    return ExitOverride(use=False, turned_off=config.exit_use) if config.routes.uses_exit else ExitOverride()
+    if config.routes.uses_exit:
+        return ExitOverride(use=False, turned_off=config.exit_use)
+    return ExitOverride()
 
 
 def with_configured_exceptions(config: Config, daemon_uid: int | None) -> Config:
@@ -82,6 +86,7 @@ def _look_up(entries: Collection[str], daemon_uid: int | None) -> tuple[ExitExce
             users.add(_user_id(entry.removeprefix(USER_PREFIX), daemon_uid))
         except ValueError as error:
             refusals.append(f"{entry} cannot bypass the exit node: {error}")
+
     ordered = sorted(networks, key=lambda network: (network.version, int(network.network_address), network.prefixlen))
     return ExitExceptions(tuple(ordered), tuple(sorted(users))), tuple(refusals)
 

@@ -43,15 +43,23 @@ def read_facts(ip: RouteSocket, networks: Collection[Network] = ()) -> HostFacts
         # Each container has an interface with only a link-local address, and they come and go all the time.
         if address.version == 4 or not address.is_link_local:
             addresses[index].append(address)
+
     resolvers = effective_nameservers()
     routes = routes_to({*networks, *PRIVATE, *ALWAYS_CHECKED, *map(ip_network, resolvers)})
     default_like = [route for route in routes if route.is_default_like and route.kind == "unicast" and not route.is_own]
-    defaults = [route for route in default_like if not route.prefix.prefixlen]
+    defaults = [route for route in default_like if route.prefix.prefixlen == 0]
+    gateways = [route.gateway for route in defaults if route.gateway is not None]
+
     indexes = {name: index for index, name in socket.if_nameindex()}
-    links = [link for name, index in indexes.items() if (link := _underlay_link(name, addresses[index], defaults))]
+    links: list[HostLink] = []
+    for name, index in indexes.items():
+        link = _underlay_link(name, addresses[index], defaults)
+        if link is not None:
+            links.append(link)
+
     mesh_indexes = {name: index for name, index in indexes.items() if name.startswith(MESH_PREFIX)}
     on_mesh_links = [(index, each) for index in mesh_indexes.values() for each in addresses[index]]
-    gateways = (route.gateway for route in defaults if route.gateway is not None)
+
     return HostFacts(
         links=tuple(links),
         mesh_addresses=tuple(each.ip for _, each in on_mesh_links),
@@ -87,11 +95,15 @@ def _summarize(listed: list[ForeignRule] | None, default_like: list[ListedRoute]
     full-tunnel VPN's does. `default_like` are the foreign default routes, including split ones such as 0.0.0.0/1."""
     if listed is None:
         return ForeignRuleSummary()
+
     catch_all = [rule for rule in listed if rule.is_catch_all]
     local_priority = next((rule.priority for rule in catch_all if rule.table == LOCAL_TABLE), 0)
+
+    # The interface of each table's default route. The list is reversed so that a table's first route wins.
     uplinks = {route.table: route.interface for route in reversed(default_like) if route.prefix.version == family}
     # No packet gets past the first rule that leads to a table with an uplink, or to the main table.
     final_rule = next((rule for rule in catch_all if rule.table == MAIN_TABLE or rule.table in uplinks), None)
+
     diversion = None
     if final_rule is not None and final_rule.table in uplinks:
         # A rule for the main table is a diversion, too, if it precedes smegmesh's rules for shared subnets.
@@ -99,6 +111,7 @@ def _summarize(listed: list[ForeignRule] | None, default_like: list[ListedRoute]
         if final_rule.table != MAIN_TABLE or is_before_own_rules:
             uplink = uplinks[final_rule.table]
             diversion = FullTunnelRule(final_rule.priority, final_rule.table, uplink, is_tunnel(uplink))
+
     # A final rule for another table counts, too: behind it, the rule for the main table would never be used.
     has_main_rule = final_rule is not None
     return ForeignRuleSummary(local_priority, has_main_rule, diversion, tuple(listed))

@@ -55,9 +55,11 @@ class HostRouting:
                 self._ensure_sink_interface()
         indexes = {name: index for index, name in socket.if_nameindex()}
         self._set_addresses(plan.addresses, {name: indexes[name] for name in interfaces if name in indexes})
+
         foreign = {index for name, index in indexes.items() if name.startswith(MESH_PREFIX) and name not in interfaces}
         with self._collect_errors():
             self._set_routes_and_rules(plan, indexes, foreign)
+
         if SINK_INTERFACE in indexes and not needs_sink:
             with self._collect_errors():
                 self._ip.remove_link(indexes[SINK_INTERFACE])
@@ -82,6 +84,7 @@ class HostRouting:
             is_legacy = (rule.priority, rule.table) in _EXIT_RULES_OF_RELEASE_1_2 and not rule.unmarked
             if rule.priority in EXIT_RULES or is_legacy:
                 self._ip.remove_rule(rule)
+
         # `UNMARKED_TABLE` routes all but WireGuard's own packets. Its default routes are those for the exit node.
         for route in self._ip.routes(4):
             if route.table == UNMARKED_TABLE and not route.prefix.prefixlen:
@@ -89,6 +92,7 @@ class HostRouting:
         Routes(self._ip).remove_exit_routes()
         if link := self._ip.find_link(SINK_INTERFACE):
             self._ip.remove_link(link.index)
+
         # The IPv6 rules of the mesh interfaces and devices are obsolete once their extra tables are empty.
         if all(route.table == MAIN_TABLE for route in self._ip.routes(6)):
             for rule in sorted(self._own_rules(), key=order_of_adding, reverse=True):
@@ -106,7 +110,9 @@ class HostRouting:
                     self._ip.create_link(SINK_INTERFACE, kind)
                     break
                 except LocalError as error:
-                    if error.problem.code != "no-backend" or kind == _SINK_LINK_KINDS[-1]:
+                    is_unsupported = error.problem.code == "no-backend"
+                    is_last_kind = kind == _SINK_LINK_KINDS[-1]
+                    if not is_unsupported or is_last_kind:
                         raise
         self._ip.bring_up(SINK_INTERFACE, _SINK_MTU)
 
@@ -132,7 +138,9 @@ class HostRouting:
         routes = {route for route in (*self._ip.routes(4), *own_ipv6) if route.index not in foreign}
         rules = self._own_rules()
         wanted = self._add_missing(plan, indexes, routes, rules)
-        if any(route.index in foreign and route.table != MAIN_TABLE for route in all_ipv6):
+
+        other_daemon_has_tables = any(route.index in foreign and route.table != MAIN_TABLE for route in all_ipv6)
+        if other_daemon_has_tables:
             # The other daemon needs rules for its own gossip port.
             rules = {rule for rule in rules if not _is_interface_rule(rule)}
         for rule in sorted(rules - plan.rules, key=order_of_adding, reverse=True):
@@ -148,7 +156,9 @@ class HostRouting:
         """Add the planned routes and rules that are not among `routes` and `rules`. Returns all planned routes."""
         for family in {rule.family for rule in plan.rules}:
             self._ip.check_policy_routing(family)
-        wanted = {_kernel_route(each, indexes): each for each in plan.routes if each.interface in ("", *indexes)}
+
+        possible = (each for each in plan.routes if not each.interface or each.interface in indexes)
+        wanted = {_kernel_route(each, indexes): each for each in possible}
         for route in wanted.keys() - routes:
             with self._collect_errors():
                 self._ip.add_route(route, wanted[route].interface or "the kernel")
