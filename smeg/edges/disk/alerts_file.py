@@ -57,7 +57,8 @@ class AlertsFiles:
 
 def _encode(saved: SavedAlerts) -> bytes:
     webhook = None
-    if (added := saved.added) is not None:
+    added = saved.added
+    if added is not None:
         webhook = _Webhook(added.url.secret, added.format, added.watch, added.ignore, added.after)
     services = sorted(saved.reported_services)
     contents = _Contents(webhook, dict(saved.bindings), sorted(saved.reported), saved.reported_to, services)

@@ -121,6 +121,7 @@ def encode(mesh: StoredMesh, admin_key: bytes | None = None) -> bytes:
         "admission": [base64(document) for document in mesh.admission],
         "contacts": [_contact_fields(contact) for contact in mesh.contacts],
     }
+
     if profile := mesh.profile.fields():
         body["card"] = profile  # The released name of the profile.
     if mesh.statics:
@@ -148,6 +149,7 @@ def encode(mesh: StoredMesh, admin_key: bytes | None = None) -> bytes:
         body["recentRules"] = list(map(base64, mesh.recent_rules))
     if mesh.known_at:
         body["knownAt"] = [{"host": endpoint.host, "port": endpoint.port} for endpoint in mesh.known_at]
+
     try:
         encoded = orjson.dumps(body, option=orjson.OPT_INDENT_2 | orjson.OPT_APPEND_NEWLINE)
         parse(encoded, mesh.id)
@@ -163,6 +165,7 @@ def parse(data: bytes, mesh: str) -> Description:
         raise ValueError(f"mesh.json is longer than {MAX_DESCRIPTION_BYTES} bytes")
     fields = orjson.loads(data)
     _check_required_fields(fields, mesh)
+
     overlap = _parse_overlap(fields.get("planned"))
     former = _parse_former(fields.get("former"))
     rotation_keys = {stem: fields[stem]["key"] for stem in ROTATION_KEYS if fields.get(stem) is not None}
@@ -211,7 +214,8 @@ def _check_required_fields(fields: object, mesh: str) -> None:
         }:
             if id_ != mesh:
                 raise ValueError("mesh.json belongs to another mesh")
-            if not 0 < len(name.encode()) <= 255 or not _INTERFACE.fullmatch(interface) or not _is_port(port):
+            is_valid_name = 0 < len(name.encode()) <= 255
+            if not (is_valid_name and _INTERFACE.fullmatch(interface) and _is_port(port)):
                 raise ValueError("mesh.json has an invalid name, interface or port")
             has_unknown_keys = any(stem not in PUBLIC_KEY_OF or stem in ROTATION_KEYS for stem in others)
             if has_unknown_keys or len(admission) > MAX_CERTIFICATES or len(contacts) > MAX_CONTACTS:
@@ -263,7 +267,8 @@ def _parse_former(former: object) -> _FormerKeyUse:
 
 def _decode_bytes(value: object, length: int | None = None) -> bytes:
     data = from_base64(value) if isinstance(value, str) else b""
-    if not data or (length is not None and len(data) != length):
+    has_wrong_length = length is not None and len(data) != length
+    if not data or has_wrong_length:
         raise ValueError("mesh.json has an invalid key or certificate")
     return data
 
@@ -282,8 +287,10 @@ def _contact_fields(contact: Contact) -> dict[str, object]:
     """A member's CURVE key (ZeroMQ's transport key), its published `endpoints`, and the endpoint in an invitation code
     at which it was `found`, if any. Release 1.1 ignores `found`."""
     endpoints = [{"host": endpoint.host, "port": endpoint.port} for endpoint in contact.endpoints]
-    found = {"found": {"host": contact.found.host, "port": contact.found.port}} if contact.found is not None else {}
-    return {"curve": base64(contact.curve), "endpoints": endpoints, **found}
+    fields: dict[str, object] = {"curve": base64(contact.curve), "endpoints": endpoints}
+    if contact.found is not None:
+        fields["found"] = {"host": contact.found.host, "port": contact.found.port}
+    return fields
 
 
 def _parse_contact(value: object) -> Contact:

@@ -79,6 +79,7 @@ class Store:
         self._known: dict[str, StoredMesh] = {}
         """The meshes as they were last loaded or saved, without their documents."""
         self._unloaded: set[str] = set()
+        """The meshes on disk that are not loaded, or whose last load has failed."""
         self._readable: set[str] = set()
         """The unloaded meshes that `check_damage` could read."""
         self._closed = False
@@ -100,11 +101,13 @@ class Store:
             self._load_node_keys()
             self._has_temporary_keys = bool(self._log.of(_NODE_KEYS))
             can_load = not self._has_temporary_keys and self._open_database()
-            meshes = list(filter(None, map(self._read_mesh, sorted(self._unloaded)))) if can_load else []
-            set_aside_ids = {match[1] for match in map(_DAMAGED_FOLDER.fullmatch, os.listdir(self._meshes)) if match}
+            meshes = self._read_unloaded_meshes() if can_load else []
+            set_aside_ids = self._set_aside_ids()
+
         for problem in self._log.problems():
             if problem.code == "key-file-exposed":
                 raise LocalError(problem.code, problem.message, problem.hint)
+
         with suppress(LocalError):
             # On a full disk, a node without meshes gets new keys at each start. That does no harm.
             record_host(self._folder)
@@ -114,8 +117,19 @@ class Store:
                 # Delete the documents of unfinished joins and removed meshes. After a failure, the next start retries.
                 self._documents.keep_only(self._unloaded | set_aside_ids)
             meshes = [self._attach_documents_and_record_loss(mesh, documents.get(mesh.id, ())) for mesh in meshes]
+
         identity_key, transport_key = self._keys.secrets()
         return Loaded(identity_key, transport_key, tuple(meshes), self.take_problems(), ended, self.damage)
+
+    def _read_unloaded_meshes(self) -> list[StoredMesh]:
+        """Those that can run, without their documents."""
+        meshes = (self._read_mesh(mesh) for mesh in sorted(self._unloaded))
+        return [mesh for mesh in meshes if mesh is not None]
+
+    def _set_aside_ids(self) -> set[str]:
+        """The ids of the meshes whose folders were renamed to `ID.damaged-NUMBER`."""
+        matches = map(_DAMAGED_FOLDER.fullmatch, os.listdir(self._meshes))
+        return {match[1] for match in matches if match}
 
     def load_mesh(self, mesh: str) -> StoredMesh:
         """Load one mesh again. If the database is damaged, the mesh has no documents.
@@ -126,11 +140,15 @@ class Store:
             self._require_mesh(mesh)
         with suppress(LocalError):  # If the file stays damaged, that is reported below.
             self._repair_mesh(mesh)
-        if (stored := self._read_mesh(mesh)) is None:
+
+        stored = self._read_mesh(mesh)
+        if stored is None:
             self._unloaded.add(mesh)
             self._readable.discard(mesh)
             raise self._log.of(mesh)[0].error()
-        return self._attach_documents_and_record_loss(stored, self._documents.read(mesh).get(mesh, ()))
+
+        documents = self._documents.read(mesh).get(mesh, ())
+        return self._attach_documents_and_record_loss(stored, documents)
 
     @property
     def damage(self) -> StateDamage:
@@ -159,6 +177,7 @@ class Store:
                 ensure_private_folder(self._meshes)
                 self._load_node_keys()
                 return []
+
         if not self._open_database():
             return []
         self._readable = {mesh for mesh in self._unloaded if self._read_mesh(mesh) is not None}
@@ -210,6 +229,7 @@ class Store:
         folder = self._folder_of(mesh.id)
         description = folder.describe(mesh)
         _check_sizes(mesh.documents)
+
         with store_errors(f"save mesh {mesh.id} in {folder.path}"):
             ensure_private_folder(self._meshes)
             had_folder = os.path.lexists(folder.path)  # Even a damaged mesh keeps its documents.
@@ -343,14 +363,16 @@ class Store:
             with suppress(OSError):  # `_read_mesh` reports the error.
                 clear_temporaries(folder.path)
                 if not folder.is_mesh():
-                    self._problems += filter(None, [folder.set_aside_or_remove("it has no mesh.json")])
+                    if problem := folder.set_aside_or_remove("it has no mesh.json"):
+                        self._problems.append(problem)
                     continue
             yield name
 
     def _load_node_keys(self) -> None:
         are_needed = not all(map(is_folder_of_left_mesh, os.listdir(self._meshes)))
         may_be_cloned = not are_needed and not is_last_host(self._folder)
-        self._log.record(_NODE_KEYS, self._keys.load(bool(self._unloaded), are_needed, may_be_cloned))
+        damage = self._keys.load(bool(self._unloaded), are_needed, may_be_cloned)
+        self._log.record(_NODE_KEYS, damage)
 
     def _open_database(self) -> bool:
         """False while it has a recent read error. If that lasts, the database is replaced like a damaged one."""
@@ -360,7 +382,9 @@ class Store:
             self._log.record(_DATABASE, ())
         elif self._log.of(_DATABASE):
             return False
-        if self._documents.open() and self._unloaded and not lost:
+
+        was_created = self._documents.open()
+        if was_created and self._unloaded and not lost:
             message = f"the database {self._folder / DATABASE} was missing or empty, so a new one was created"
             self._problems.append(DATABASE_DAMAGED.problem(message))
         return True
@@ -377,6 +401,7 @@ class Store:
             stored = None
             found = [Damage(DESCRIPTION.name, Fault.UNREADABLE, error.problem)]
         self._log.record(mesh, found)
+
         awaits_manifest = any(each.file == MANIFEST and each not in self._log.lost(mesh) for each in found)
         return None if awaits_manifest else stored
 
@@ -387,7 +412,10 @@ class Store:
         with suppress(LocalError):  # If a file stays damaged, it is logged below.
             self._repair_mesh(mesh)
         stored = self._read_mesh(mesh)
-        return stored is not None and bool(secret_keys(stored).keys() - secret_keys(self._known[mesh]).keys())
+        if stored is None:
+            return False
+        regained = secret_keys(stored).keys() - secret_keys(self._known[mesh]).keys()
+        return bool(regained)
 
     def _repair_mesh(self, mesh: str) -> None:
         if mesh in self._known:

@@ -57,7 +57,8 @@ def dnsmasq_upstreams(cache: Server) -> Iterator[Server]:
     for record in _records(response):
         for text in getattr(record, "strings", ()):
             with suppress(ValueError):
-                host, port = text.decode().partition(" ")[0].split("#")
+                endpoint, _, _ = text.decode().partition(" ")
+                host, port = endpoint.split("#")
                 yield str(ip_address(host)), int(port)
 
 
@@ -65,14 +66,18 @@ def _default_gateways() -> Iterator[Server]:
     """Found by a route lookup for a placeholder address of each IP version, which only a default route covers."""
     for address in EXIT_DNS_IPS:
         with suppress(OSError):
-            if (egress := egress_for(address, DIRECT_MARK)) is not None and egress.gateway is not None:
-                has_zone = egress.gateway.version == 6 and egress.gateway.is_link_local
-                yield f"{egress.gateway}%{egress.interface}" if has_zone else str(egress.gateway), PORT
+            egress = egress_for(address, DIRECT_MARK)
+            if egress is None or egress.gateway is None:
+                continue
+            has_zone = egress.gateway.version == 6 and egress.gateway.is_link_local
+            host = f"{egress.gateway}%{egress.interface}" if has_zone else str(egress.gateway)
+            yield host, PORT
 
 
 def _is_local(server: Server) -> bool:
-    address = ip_address(server[0])
-    return address.is_loopback or address.is_unspecified or read_local_networks().is_own(server[0])
+    host, _ = server
+    address = ip_address(host)
+    return address.is_loopback or address.is_unspecified or read_local_networks().is_own(host)
 
 
 def _first_answer(name: str, servers: Iterable[Server]) -> tuple[str, ...]:
@@ -80,7 +85,8 @@ def _first_answer(name: str, servers: Iterable[Server]) -> tuple[str, ...]:
         found: list[str] = []
         for kind in ("A", "AAAA"):
             with suppress(dns.exception.DNSException):
-                if (response := _query(dns.message.make_query(name, kind), server)) is None:
+                response = _query(dns.message.make_query(name, kind), server)
+                if response is None:
                     break
                 found += [record.address for record in _records(response) if isinstance(record, A | AAAA)]
         if found:
@@ -95,11 +101,14 @@ def _query(query: dns.message.Message, server: Server) -> dns.message.Message | 
         suppress(OSError, ValueError, OverflowError, dns.exception.DNSException),
         underlay_socket(family_of(host), socket.SOCK_DGRAM | socket.SOCK_NONBLOCK) as sock,
     ):
+        *_, socket_address = socket.getaddrinfo(host, port, flags=socket.AI_NUMERICHOST)[0]
         # A connected socket learns of a closed port at once.
-        sock.connect(socket.getaddrinfo(host, port, flags=socket.AI_NUMERICHOST)[0][4])
+        sock.connect(socket_address)
         return dns.query.udp(query, host, _TIMEOUT_SECONDS, port, sock=sock)
     return None
 
 
 def _records(response: dns.message.Message | None) -> list[Any]:
-    return [record for rrset in response.answer for record in rrset] if response is not None else []
+    if response is None:
+        return []
+    return [record for rrset in response.answer for record in rrset]

@@ -69,6 +69,8 @@ def is_system_resolver(configuration: Path = Path("/etc/resolv.conf"), path: Pat
 
 
 class _Link(Struct):
+    """The registration of one mesh interface, which resolved calls a link."""
+
     interface: str
     domains: tuple[str, ...]
     attempted_for: Generation | None = None
@@ -131,10 +133,12 @@ class ResolvedLinks:
         """Whether resolved runs, and a registration is running or still has to be started."""
         if self._in_progress is not None:
             return True
-        return _is_usable(self._socket) and any(
-            link.attempted_for is None or link.attempted_for != _generation(link.interface, self._socket)
-            for link in self._links.values()
-        )
+        if not _is_usable(self._socket):
+            return False
+        for link in self._links.values():
+            if link.attempted_for is None or link.attempted_for != _generation(link.interface, self._socket):
+                return True
+        return False
 
     def add(self, mesh: str, interface: str, domains: tuple[str, ...], external: tuple[str, ...] = ()) -> None:
         """Set the routing domains of a mesh's interface, for which resolved will query this daemon.
@@ -160,6 +164,7 @@ class ResolvedLinks:
             return None
         if self._drift is not None:
             self._poll_drift(self._drift, schedule)
+
         if self._links and schedule.is_due(self._check_at):
             self._poll_fallback(schedule.now)
             self._check_at = schedule.now + (POLL_EVERY if self._is_checking_fallback else CHECK_EVERY)
@@ -176,7 +181,8 @@ class ResolvedLinks:
             return []
         deadline = time.monotonic() + WITHDRAW_TIMEOUT
         links = [link for link in self._links.values() if link.external and link.attempted_for]
-        return [error for link in links if (error := _register_blocking(link, server, deadline))]
+        errors = [_register_blocking(link, server, deadline) for link in links]
+        return [error for error in errors if error]
 
     def close(self) -> None:
         if self._in_progress is not None:
@@ -187,9 +193,14 @@ class ResolvedLinks:
             self._drift.close()
 
     def _check_drift(self, server: str, now: float) -> None:
-        if self._drift is not None and self._in_progress is None and self.is_registered and now >= self._drift_check_at:
-            links = (link for link in self._links.values() if link.attempted_for and link.problem is None)
-            self._drift.check(server, {link.interface: (*link.domains, *link.external) for link in links}, now)
+        if self._drift is None or self._in_progress is not None:
+            return
+        if not self.is_registered or now < self._drift_check_at:
+            return
+
+        links = (link for link in self._links.values() if link.attempted_for and link.problem is None)
+        expected = {link.interface: (*link.domains, *link.external) for link in links}
+        self._drift.check(server, expected, now)
 
     def _poll_drift(self, drift: DriftMonitor, schedule: Schedule) -> None:
         drifted = drift.take_drifted()
@@ -209,6 +220,7 @@ class ResolvedLinks:
             commands = _start_registration(link.interface, server, link.domains, now)
             self._in_progress = _Attempt(link, commands, retry_of=error)
             return None
+
         if is_retry and not error:
             error = f"only the mesh's own zone is registered, not the accepted domains: {attempt.retry_of}"
         message = f"cannot register this node's DNS server with systemd-resolved ({link.interface}): {error}"
@@ -224,8 +236,9 @@ class ResolvedLinks:
         if self._fallback is None:
             return
         self._is_checking_fallback = not self._fallback.poll(_is_usable(self._socket), now)
-        if self._is_reverting != bool(self._fallback.depends_on_fallback):
-            self._is_reverting = not self._is_reverting
+        must_revert = bool(self._fallback.depends_on_fallback)
+        if self._is_reverting != must_revert:
+            self._is_reverting = must_revert
             for link in self._links.values():
                 link.attempted_for = None
 
@@ -235,7 +248,10 @@ class ResolvedLinks:
             if generation is None:
                 # resolved does not run, or the interface does not exist. That is not a problem.
                 link.attempted_for = link.problem = None
-            elif generation != link.attempted_for or (link.problem is not None and now >= link.retry_at):
+                continue
+
+            is_retry_due = link.problem is not None and now >= link.retry_at
+            if generation != link.attempted_for or is_retry_due:
                 link.attempted_for = generation
                 domains = _REVERT if self._is_reverting else (*link.domains, *link.external)
                 self._in_progress = _Attempt(link, _start_registration(link.interface, server, domains, now))
@@ -266,6 +282,7 @@ _start_registration = root_helper.here_or_in_helper(run_registration, _run_in_he
 def _resolvectl_commands(interface: str, server: str, domains: tuple[str, ...]) -> list[list[str]]:
     if domains == _REVERT:
         return [[PROGRAM, "revert", interface]]
+    # For resolvectl, `~DOMAIN` only routes queries, and a plain domain is a search domain as well.
     options = [domain[1:] if domain.startswith(".") else f"~{domain}" for domain in domains]
     return [
         [PROGRAM, "dns", interface, server],

@@ -41,7 +41,8 @@ class DriftMonitor:
     def check(self, server: str, expected: Registrations, now: float) -> None:
         """Start reading, if the settings may have changed. `server` is `ADDRESS:PORT`."""
         change_times = _change_times()
-        if expected and not self.is_reading and (change_times != self._change_times or now >= self._read_again_at):
+        may_have_changed = change_times != self._change_times or now >= self._read_again_at
+        if expected and may_have_changed and not self.is_reading:
             self._change_times = change_times
             self._read_again_at = now + READ_AGAIN_SECONDS
             self._running = self._executor.submit(_drifted, server, expected)
@@ -59,6 +60,7 @@ class DriftMonitor:
                 self._warn(str(error))
             drifted = []
             self._error = str(error)
+
         for interface in drifted:
             self._on_drift(interface)
         return drifted
@@ -68,13 +70,14 @@ class DriftMonitor:
 
 
 def _drifted(server: str, expected: Registrations) -> list[str]:
-    """Servers and domains that the host's owner has added are no drift."""
-    return [
-        interface
-        for interface, scope in read_link_scopes(expected).items()
-        if server not in {str(Endpoint(*each)) for each in scope.servers}
-        or not scope.domains.issuperset(domain.removeprefix(".") for domain in expected[interface])
-    ]
+    """The interfaces that lack the server or one of their domains. What the host's owner has added is no drift."""
+    drifted: list[str] = []
+    for interface, scope in read_link_scopes(expected).items():
+        servers = {str(Endpoint(*each)) for each in scope.servers}
+        expected_domains = {domain.removeprefix(".") for domain in expected[interface]}
+        if server not in servers or not scope.domains.issuperset(expected_domains):
+            drifted.append(interface)
+    return drifted
 
 
 def _change_times() -> list[int]:

@@ -77,7 +77,9 @@ class LabelLookups:
             self._mesh_networks = tuple(meshes)
             self._cache.evict_except(labels)
             self._queue_lookups(labels, now)
-            for _ in range(min(len(self._cache.waiting), MAX_LOOKUPS - self._threads)):
+
+            threads_to_start = min(len(self._cache.waiting), MAX_LOOKUPS - self._threads)
+            for _ in range(threads_to_start):
                 Thread(target=self._look_up_waiting, name="short names", daemon=True).start()
                 self._threads += 1
             return {label: result for label, (result, _) in self._cache.results.items()}
@@ -87,6 +89,7 @@ class LabelLookups:
         min_ttl = len(labels) / _MAX_LOOKUPS_PER_SECOND
         expiry = {label: when + max(self._ttl(label), min_ttl) for label, (_, when) in cache.results.items()}
         cache.current_until = min(expiry.values(), default=inf)
+
         expired = [label for label, expires_at in expiry.items() if now >= expires_at]
         missing = [label for label in labels if label not in cache.results]
         # Workers pop from the end, so missing labels go first.
@@ -106,8 +109,11 @@ class LabelLookups:
         result, when = self._cache.results[label]
         if result is not Lookup.UNCLEAR:
             return METERED_CACHE_TIME if self._is_metered else CACHE_TIME
+        if not self._is_metered:
+            return RETRY_AFTER
+        # Waiting as long again as the result has been unclear doubles the delay with each retry.
         unclear_for = when - self._cache.unclear_since[label]
-        return min(RETRY_AFTER + unclear_for, METERED_RETRY_AFTER) if self._is_metered else RETRY_AFTER
+        return min(RETRY_AFTER + unclear_for, METERED_RETRY_AFTER)
 
     def _look_up_waiting(self) -> None:
         while True:
@@ -119,12 +125,15 @@ class LabelLookups:
                     return
                 label = cache.waiting.pop()
                 cache.running.add(label)
+
             result = _look_up(label, search_domains(cache.resolv_conf), mesh_networks)
+
             with self._lock:
                 # If resolv.conf has changed meanwhile, this updates a discarded cache.
                 cache.running.discard(label)
                 now = time.monotonic()
-                cache.results[label], cache.current_until = (result, now), -inf
+                cache.results[label] = (result, now)
+                cache.current_until = -inf
                 if result is Lookup.UNCLEAR:
                     cache.unclear_since.setdefault(label, now)
                 else:
@@ -135,7 +144,8 @@ class LabelLookups:
 def search_domains(resolv_conf: str) -> tuple[str, ...]:
     """The search list by resolv.conf(5): the last `search` or `domain` line, or else the hostname's domain. The
     daemon's own search domain is omitted. This must predict glibc's lookups, so `#` within a line starts no comment."""
-    found = socket.gethostname().partition(".")[2].split()
+    _, _, host_domain = socket.gethostname().partition(".")
+    found = host_domain.split()
     for line in resolv_conf.splitlines():
         word, *domains = line.split() or [""]
         if word in ("search", "domain"):
@@ -146,12 +156,15 @@ def search_domains(resolv_conf: str) -> tuple[str, ...]:
 def _look_up(label: str, domains: tuple[str, ...], mesh_networks: tuple[Network, ...]) -> Lookup:
     """`KNOWN` if the label resolves to an address outside the meshes, and `FREE` if it certainly does not."""
     result = Lookup.FREE
-    for suffix in (*(f".{domain}." for domain in domains), "."):
+    suffixes = [f".{domain}." for domain in domains] + ["."]
+    for suffix in suffixes:
         found = addresses_of(label + suffix)
-        if foreign := {address for address in found or () if not any(address in each for each in mesh_networks)}:
+        foreign = {address for address in found or () if not any(address in each for each in mesh_networks)}
+        if foreign:
             # A random label detects resolvers that answer every name, such as wildcard zones and captive portals.
             random_label = f"smeg-{secrets.token_hex(6)}"
-            if not foreign <= set(addresses_of(random_label + suffix) or ()):
+            wildcard_addresses = set(addresses_of(random_label + suffix) or ())
+            if not foreign <= wildcard_addresses:
                 return Lookup.KNOWN
             result = Lookup.UNCLEAR
         elif found is None and suffix != ".":

@@ -57,8 +57,10 @@ class DialBackAttempt:
         self._own_key = own_key
         self.gossip, self.wireguard = _endpoints_to_test(request, resolve, now)
         timeout = max(MIN_TIMEOUT, min(MAX_TIMEOUT, request.rtt.time_for(ROUND_TRIPS)))
-        self.deadline = now + timeout if self.gossip.endpoints or request.ping_address else now
+        has_target = bool(self.gossip.endpoints or request.ping_address)
+        self.deadline = now + timeout if has_target else now
         self.probe_at = now
+
         families = {family_of(endpoint.host) for endpoint in self.wireguard.endpoints}
         with ExitStack() as opened:
             # The payload starts with `mark`, so that this ping does not count as use of the tunnel.
@@ -72,6 +74,7 @@ class DialBackAttempt:
             opened.callback(self._close_links)
             self._dial()
             self._opened = opened.pop_all()
+
         self.entropy = os.urandom(ENTROPY_BYTES)
         """Contains the sender index by which responses to the handshake initiations are recognised."""
         self.tcp_works = self.udp_works = self.ping_answered = False
@@ -81,19 +84,26 @@ class DialBackAttempt:
         self._advance_links()
         self.udp_works |= any(map(self._read_response, self.udp_sockets.values()))
         self.ping_answered |= self.echo is not None and self.echo.poll_reply()
+
         if now >= self.probe_at:
             self.probe_at = now + PROBE_EVERY
-            if not self.tcp_works:
-                with suppress(OSError):  # The first attempt was made, and a later one may be.
-                    self._dial()
-            if not self.udp_works:
-                self._send_handshakes()
-            if self.echo is not None and not self.ping_answered:
-                self.echo.send()
+            self._repeat_unanswered_probes()
+
         both_work = self.tcp_works and self.udp_works
-        if now < self.deadline and not (both_work and (self.ping_answered or self.echo is None)):
+        awaits_ping = self.echo is not None and not self.ping_answered
+        is_complete = both_work and not awaits_ping
+        if now < self.deadline and not is_complete:
             return None
         return self._report(both_work)
+
+    def _repeat_unanswered_probes(self) -> None:
+        if not self.tcp_works:
+            with suppress(OSError):  # The first attempt was made, and a later one may be.
+                self._dial()
+        if not self.udp_works:
+            self._send_handshakes()
+        if self.echo is not None and not self.ping_answered:
+            self.echo.send()
 
     def _dial(self) -> None:
         """Connect to each endpoint that has no connection. Raises `OSError` if this host cannot."""
@@ -108,18 +118,21 @@ class DialBackAttempt:
 
     def _advance_links(self) -> None:
         ready = {descriptor for descriptor, _ in self._poller.poll(0)}
-        for endpoint, link in [(endpoint, link) for endpoint, link in self._links.items() if link.descriptor in ready]:
+        ready_links = {endpoint: link for endpoint, link in self._links.items() if link.descriptor in ready}
+        for endpoint, link in ready_links.items():
             try:
                 link.advance([])
             except LinkError:
                 self._links.pop(endpoint).close()
+
         if any(link.stage is Stage.READY for link in self._links.values()):
             self.tcp_works = True
             self._close_links()
 
     def _close_links(self) -> None:
         while self._links:
-            self._links.popitem()[1].close()
+            _, link = self._links.popitem()
+            link.close()
 
     def _report(self, both_work: bool) -> m.DialledBack:
         request = self.request
@@ -167,6 +180,8 @@ def _endpoints_to_test(request: m.DialBack, resolve: Resolve, now: float) -> lis
 
 
 class DialBacks:
+    """The dial-back tests that this node is running for other members."""
+
     def __init__(self, own_key: Secret) -> None:
         self._own_key = own_key
         """This node's real CURVE key, so that the member's rate limit for non-members does not apply."""
@@ -186,7 +201,8 @@ class DialBacks:
         """Advance all attempts. Closes the finished ones and returns their results."""
         results = []
         for attempt in list(self._attempts):
-            if (result := attempt.poll(schedule.now)) is not None:
+            result = attempt.poll(schedule.now)
+            if result is not None:
                 self._attempts.remove(attempt)
                 attempt.close()
                 results.append(result)
@@ -201,4 +217,8 @@ class DialBacks:
 
 def _resolved(endpoints: Iterable[Endpoint], resolve: Resolve, now: float) -> list[Endpoint]:
     """Replace names by their addresses. Names without a known address stay as they are."""
-    return [found for endpoint in endpoints for found in resolve((endpoint,), now) or (endpoint,)]
+    resolved: list[Endpoint] = []
+    for endpoint in endpoints:
+        addresses = resolve((endpoint,), now)
+        resolved += addresses or (endpoint,)
+    return resolved

@@ -88,7 +88,10 @@ class Dialler:
     def update_endpoints(self, curve: bytes, endpoints: tuple[Endpoint, ...], now: float) -> None:
         """Update the endpoints of `curve`, and reconnect if its connection leads to none of them."""
         target = self._add_or_update_target(curve, endpoints, now)
-        if target is not None and (attempt := target.established) and attempt.endpoint not in target.endpoints:
+        if target is None:
+            return
+        attempt = target.established
+        if attempt and attempt.endpoint not in target.endpoints:
             target.position = 0
             self._close_and_retry(target, attempt, now)
 
@@ -123,6 +126,7 @@ class Dialler:
         attempt = target.attempt if target is not None else None
         if target is None or attempt is None or attempt.answered_at is None or source is None:
             return
+
         # Leave new connections alone, or two multihomed hosts would make each other reconnect forever.
         is_new = now < attempt.answered_at + self._limits.min_handshake
         if not is_new and is_private(attempt.endpoint.host) and attempt.endpoint.host != str(source):
@@ -150,10 +154,15 @@ class Dialler:
                 target.endpoints = distinct
                 target.position = 0
                 target.retry_at = min(target.retry_at, now + self._jittered(self._limits.min_backoff))
-        elif distinct and len(self._targets) >= self._limits.max_outbound:
+            return target
+
+        if not distinct:
+            return None
+        if len(self._targets) >= self._limits.max_outbound:
             self._events.append(ConnectFailed(curve, distinct[0], Reason.TOO_MANY))
-        elif distinct:
-            target = self._targets[curve] = Target(curve, distinct, retry_at=now, wanted_at=now)
+            return None
+        target = Target(curve, distinct, retry_at=now, wanted_at=now)
+        self._targets[curve] = target
         return target
 
     def _check_endpoints(self, curve: bytes, endpoints: tuple[Endpoint, ...]) -> tuple[Endpoint, ...]:
@@ -171,12 +180,16 @@ class Dialler:
     def link(self, curve: bytes) -> OutboundLink | None:
         """The established connection to this key."""
         target = self._targets.get(curve)
-        return attempt.link if target is not None and (attempt := target.established) else None
+        if target is None:
+            return None
+        attempt = target.established
+        return attempt.link if attempt else None
 
     def mark_established(self, curve: bytes, now: float) -> None:
         """Handle the reply to the hello."""
         target = self._targets[curve]
-        if (attempt := target.attempt) and attempt.answered_at is None:
+        attempt = target.attempt
+        if attempt and attempt.answered_at is None:
             target.mark_answered(attempt, now)
             target.rtt = attempt.link.round_trip()  # By now the kernel has measured several round trips.
             self._apply_keepalive(target, attempt.link)
@@ -184,7 +197,8 @@ class Dialler:
 
     def mark_used(self, curve: bytes, now: float) -> None:
         """Restart the idle timer of the connection to `curve`."""
-        if (target := self._targets.get(curve)) and target.attempt:
+        target = self._targets.get(curve)
+        if target and target.attempt:
             target.attempt.used_at = now
 
     def read(self, now: float) -> Iterator[tuple[bytes, int, list[bytes]]]:
@@ -205,14 +219,15 @@ class Dialler:
 
     def _advance(self, target: Target, attempt: Attempt, messages: list[list[bytes]], now: float) -> LinkError | None:
         link = attempt.link
-        stage = attempt.link.stage
+        stage_before = link.stage
         try:
             link.advance(messages)
         except LinkError as error:
             return error
-        if link.stage is not stage:
+
+        if link.stage is not stage_before:
             attempt.progress_at = now
-            if stage is None:
+            if stage_before is None:  # The TCP handshake has just completed.
                 attempt.rtt = target.rtt = link.round_trip()
                 target.was_accepted = True
                 self._events.append(TcpConnected(target.curve, attempt.rtt))
@@ -222,7 +237,8 @@ class Dialler:
 
     def act(self, schedule: Schedule) -> None:
         """Start attempts that are due, time out unanswered ones, and close idle connections. Call `read` first."""
-        for target in [each for each in self._targets.values() if schedule.is_due(each.deadline(self._limits))]:
+        due = [each for each in self._targets.values() if schedule.is_due(each.deadline(self._limits))]
+        for target in due:
             self._handle_deadline(target, schedule.now)
 
     def close(self) -> None:
@@ -250,15 +266,18 @@ class Dialler:
         if not self.may_dial(target.curve):
             del self._targets[target.curve]
             return
+
         timeout = target.connect_timeout(self._limits)
         try:
             link = self._connector.connect(target.curve, endpoint, self._keepalive_limits)
         except LinkError as error:
             self._fail(target, endpoint, is_redial, error.reason, now)
-            if not is_redial and target.failures % len(target.endpoints) == 0:
+            has_tried_all = not is_redial and target.failures % len(target.endpoints) == 0
+            if has_tried_all:
                 # This host may get a route in a moment, as during a boot. So a round takes as long as a timeout.
                 target.retry_at += timeout
             return
+
         target.attempt = Attempt(link, endpoint, now, timeout, target.timeout_factor, is_redial)
         self._attempts[link.descriptor] = target, target.attempt
 
@@ -280,6 +299,7 @@ class Dialler:
         if is_redial:  # An extra attempt, outside the rotation of the endpoints, does not grow the wait.
             target.retry_at = max(target.retry_at, now + self._jittered(self._limits.min_backoff))
             return
+
         target.failures += 1
         rounds, failures_in_round = divmod(target.failures, len(target.endpoints))
         wait = self._limits.min_backoff

@@ -44,14 +44,16 @@ _MAX_ANSWER_BYTES = GREETING_BYTES + NONCE_BYTES + MAX_MESHES_PER_ANSWER * BOX_B
 def seal_answer(curve: bytes, meshes: Sequence[str]) -> bytes:
     """Encrypt the public key `curve` once for each mesh id."""
     nonce = os.urandom(NONCE_BYTES)
-    return nonce + b"".join(crypto_secretbox(curve, nonce, _box_key(mesh)) for mesh in meshes[:MAX_MESHES_PER_ANSWER])
+    boxes = [crypto_secretbox(curve, nonce, _box_key(mesh)) for mesh in meshes[:MAX_MESHES_PER_ANSWER]]
+    return nonce + b"".join(boxes)
 
 
 def open_answer(answer: bytes, mesh: str) -> bytes | None:
     """The CURVE key in an answer. None if it has no box for this mesh."""
+    nonce = answer[:NONCE_BYTES]
     for offset in range(NONCE_BYTES, len(answer) - BOX_BYTES + 1, BOX_BYTES):
         with suppress(CryptoError):
-            return crypto_secretbox_open(answer[offset : offset + BOX_BYTES], answer[:NONCE_BYTES], _box_key(mesh))
+            return crypto_secretbox_open(answer[offset : offset + BOX_BYTES], nonce, _box_key(mesh))
     return None
 
 
@@ -81,7 +83,10 @@ class _Query:
                 return None
             return self._failure("does not tell its key: an older release?" if self._is_sent else Reason.UNREACHABLE)
         except OSError as error:
-            return self._failure(Reason.REFUSED if error.errno == errno.ECONNREFUSED else error.strerror or str(error))
+            if error.errno == errno.ECONNREFUSED:
+                return self._failure(Reason.REFUSED)
+            return self._failure(error.strerror or str(error))
+
         curve = open_answer(self._received[GREETING_BYTES:], self._mesh)
         if curve is None:
             return self._failure("not in this mesh, or an older release")
@@ -96,10 +101,15 @@ class _Query:
         elif self._socket is None:
             self._socket = underlay_socket(family_of(self._endpoint.host), socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
             self._socket.connect((self._endpoint.host, self._endpoint.port))
+
         if not self._is_sent:
             self._socket.send(QUERY)
             self._is_sent = True
-        while len(self._received) < _MAX_ANSWER_BYTES and (chunk := self._socket.recv(_MAX_ANSWER_BYTES)):
+
+        while len(self._received) < _MAX_ANSWER_BYTES:
+            chunk = self._socket.recv(_MAX_ANSWER_BYTES)
+            if not chunk:
+                break
             self._received += chunk
 
     def _failure(self, reason: str) -> m.KeyQueried:
@@ -136,6 +146,7 @@ class KeyQueries:
         """Advance all queries, and return the finished ones. `resolve` wraps the resolver to omit our own socket."""
         now = schedule.now
         results: list[m.KeyQueried] = []
+
         for request, deadline in list(self._unresolved.items()):
             if addresses := resolve((request.place,), now):
                 self._start_queries(request, addresses, now)
@@ -144,12 +155,15 @@ class KeyQueries:
             else:
                 continue
             del self._unresolved[request]
+
         for queries in self._running.values():
             for endpoint, query in list(queries.items()):
-                if (result := query.poll(now)) is not None:
+                result = query.poll(now)
+                if result is not None:
                     queries.pop(endpoint).close()
                     results.append(result)
         self._running = {request: queries for request, queries in self._running.items() if queries}
+
         if self._running or self._unresolved:
             schedule.wake_at(now + POLL_SECONDS)
         return results
@@ -160,7 +174,8 @@ class KeyQueries:
         new_addresses = [each for each in dict.fromkeys(addresses) if each not in queries]
         for endpoint in self._random.sample(new_addresses, min(len(new_addresses), MAX_ADDRESSES)):
             if len(queries) == MAX_ADDRESSES:
-                queries.pop(next(iter(queries))).close()
+                oldest = next(iter(queries))
+                queries.pop(oldest).close()
             queries[endpoint] = _Query(request.mesh, endpoint, now, self._proxy)
 
     def close(self) -> None:

@@ -122,7 +122,8 @@ class _Outbound(Struct):
         previous = self.beats.get(hashed_mesh)
         if previous is None or previous.beat != beat or len(self.beats) == 1:
             return False
-        return previous.submitted_at <= self.sent_at and self.sent_at > now - PIGGYBACK_TIME
+        was_sent = previous.submitted_at <= self.sent_at
+        return was_sent and self.sent_at > now - PIGGYBACK_TIME
 
 
 class HeartbeatChannel:
@@ -163,26 +164,34 @@ class HeartbeatChannel:
         # Bind only now: a WireGuard interface may want this UDP port, and by now the interfaces have their ports.
         if not self._sockets.listen(bind_to):
             return []
+
         backoff = OFFER_FIRST_WAIT
         if previous is not None:
             del self._inbound[old_key_id]
             if not previous.highest_counter:  # No datagram has arrived since the last offer.
                 backoff = min(OFFER_MAX_WAIT, 2 * previous.backoff)
+
         key_id = self._entropy(KEY_ID_BYTES)
-        inbound = self._inbound[key_id] = _Inbound(curve, self._entropy(MAC_KEY_BYTES), now, backoff)
+        inbound = _Inbound(curve, self._entropy(MAC_KEY_BYTES), now, backoff)
+        self._inbound[key_id] = inbound
         self._key_ids[curve] = key_id
         if len(self._inbound) > MAX_SENDERS:
             _, oldest = self._inbound.popitem(last=False)
             del self._key_ids[oldest.curve]
-        return [pack(PayloadKind.UDP_HEARTBEAT_OFFER, [key_id, inbound.key]), pack(PayloadKind.UDP_HEARTBEAT_SHORT, [])]
+
+        offer = pack(PayloadKind.UDP_HEARTBEAT_OFFER, [key_id, inbound.key])
+        supports_brief = pack(PayloadKind.UDP_HEARTBEAT_SHORT, [])
+        return [offer, supports_brief]
 
     def receive(self) -> list[Arrival]:
         """Drain the sockets, and return only each member's newest valid datagram, so that a backlog costs little."""
         arrivals: dict[bytes, Arrival] = {}
         for datagram, origin, age in reversed(list(self._sockets.read())):
-            if (key_id := key_id_of(datagram)) in arrivals:
+            key_id = key_id_of(datagram)
+            if key_id in arrivals:
                 continue
-            if (inbound := self._inbound.get(key_id)) is None:
+            inbound = self._inbound.get(key_id)
+            if inbound is None:
                 self.counts["dropped-datagram"] += 1
                 continue
             try:
@@ -192,19 +201,26 @@ class HeartbeatChannel:
                 continue
             if counter <= inbound.highest_counter:
                 continue
+
             inbound.highest_counter = counter
             inbound.body = body
             if origin is not None and _refreshes_return_path(counter):
                 inbound.return_path = origin.without_interface()
             count_traffic(self.counts, "in", Channel.HEARTBEAT.value, len(datagram))
-            ack = pack(PayloadKind.UDP_HEARTBEAT_ACK, [counter.to_bytes(4, "big")]) if counter <= MAX_ATTEMPTS else None
+
+            ack = None
+            is_probe = counter <= MAX_ATTEMPTS
+            if is_probe:
+                ack = pack(PayloadKind.UDP_HEARTBEAT_ACK, [counter.to_bytes(4, "big")])
             arrivals[key_id] = Arrival(inbound.curve, beats, ack, age)
         return list(reversed(arrivals.values()))
 
     def return_paths(self, curve: bytes) -> list[Destination]:
         """The return path to a member: a list of one, or empty if none is known."""
         inbound = self._inbound.get(self._key_ids.get(curve, b""))
-        return [] if inbound is None or inbound.return_path is None else [inbound.return_path]
+        if inbound is None or inbound.return_path is None:
+            return []
+        return [inbound.return_path]
 
     def negotiate(self, curve: bytes, kind: PayloadKind, items: list[bytes]) -> None:
         """Handle a member's offer, acknowledgement or announcement of brief datagrams. Raises `RemoteError`."""
@@ -217,10 +233,14 @@ class HeartbeatChannel:
             if outbound is not None:
                 outbound.brief = True
             return
+
         (counter,) = expect(items, 4)
-        if outbound and outbound.destination is None and (tried := outbound.tried.get(int.from_bytes(counter, "big"))):
+        if outbound is None or outbound.destination is not None:
+            return
+        acknowledged = outbound.tried.get(int.from_bytes(counter, "big"))
+        if acknowledged:
+            outbound.destination = acknowledged
             # Skip the counters that are reserved for probing, whose datagrams the member would acknowledge.
-            outbound.destination = tried
             outbound.counter = MAX_ATTEMPTS
             outbound.repeats = 0
 
@@ -229,14 +249,17 @@ class HeartbeatChannel:
     ) -> bool:
         """Send a heartbeat by UDP if the member has made an offer. Returns False if the caller must send it over TCP.
         `candidates` lists the destinations to probe while none is acknowledged."""
-        if (outbound := self._outbound.get(curve)) is None:
+        outbound = self._outbound.get(curve)
+        if outbound is None:
             return False
+
         hashed_mesh = mesh_hash(mesh)
         if outbound.destination is None:
             if outbound.counter < MAX_ATTEMPTS:
                 batch_size = min(MAX_ENDPOINTS, MAX_ATTEMPTS - outbound.counter)
                 self._probe(outbound, list(candidates())[:batch_size], [(hashed_mesh, beat)])
             return False
+
         was_piggybacked = outbound.was_piggybacked(hashed_mesh, beat, now)
         outbound.beats[hashed_mesh] = _LatestBeat(beat, now)
         if not was_piggybacked:
@@ -258,7 +281,8 @@ class HeartbeatChannel:
 
     def pinged(self, curve: bytes, now: float) -> None:
         """Record a ping from a member, and fall back to TCP if its pings show that the datagrams are lost."""
-        if (outbound := self._outbound.get(curve)) is None:
+        outbound = self._outbound.get(curve)
+        if outbound is None:
             return
         outbound.repeats = 0
         if outbound.loss_detector.record_ping(now):
@@ -275,6 +299,7 @@ class HeartbeatChannel:
             outbound.repeats = 0
             outbound.lag = max(HeartbeatMessage.unpack(beat).lag for _, beat in beats)
         outbound.repeats += 1
+
         brief = outbound.brief and outbound.destination is not None and outbound.repeats > FULL_REPEATS
         datagram = heartbeat_format.seal(outbound.key_id, outbound.key, outbound.counter, beats, brief)
         if isinstance(destination, Origin):

@@ -78,7 +78,9 @@ class _Proxy(Struct):
     def expires_at(self) -> float | None:
         if self.state is _State.INITIATOR:
             return None
-        return self.linger_until if self.state is _State.LINGERING else self.used_at + RESPONDER_IDLE_TIMEOUT
+        if self.state is _State.LINGERING:
+            return self.linger_until
+        return self.used_at + RESPONDER_IDLE_TIMEOUT
 
 
 class TunnelSockets:
@@ -115,7 +117,8 @@ class TunnelSockets:
         """Be the initiator for exactly `members`. `requesters` have requested TCP themselves (default: all)."""
         self._requesters[mesh] = requesters
         for key in members:
-            if (proxy := self._get_or_open(mesh, key, now)) is not None:
+            proxy = self._get_or_open(mesh, key, now)
+            if proxy is not None:
                 proxy.state = _State.INITIATOR
                 self._changed = True
         for (proxy_mesh, key), proxy in self._proxies.items():
@@ -154,6 +157,7 @@ class TunnelSockets:
         has_number = bool(items) and len(items[0]) == _SEQUENCE_NUMBER.size
         if not has_number or kind not in (PayloadKind.TUNNEL_PACKETS, PayloadKind.TUNNEL_PACKETS_ACK):
             raise RemoteError("wrong-parts", "the message holds neither WireGuard packets nor a report about them")
+
         number, *contents = items
         if kind is PayloadKind.TUNNEL_PACKETS_ACK:
             self._handle_ack(mesh, key, _SEQUENCE_NUMBER.unpack(number)[0], contents, now)
@@ -164,7 +168,8 @@ class TunnelSockets:
             self._deliver(mesh, key, contents, now)
 
     def _handle_ack(self, mesh: str, key: NodeKey, number: int, flags: list[bytes], now: float) -> None:
-        if (proxy := self._proxies.get((mesh, key))) is None:
+        proxy = self._proxies.get((mesh, key))
+        if proxy is None:
             return
         proxy.window.record_ack(number, now)
         if _NOT_INITIATOR in flags and proxy.state is _State.RESPONDER:
@@ -172,7 +177,8 @@ class TunnelSockets:
 
     def _acknowledge(self, mesh: str, key: NodeKey, number: bytes) -> None:
         proxy = self._proxies.get((mesh, key))
-        flags = () if proxy is not None and proxy.state is _State.INITIATOR else (_NOT_INITIATOR,)
+        is_initiator = proxy is not None and proxy.state is _State.INITIATOR
+        flags = () if is_initiator else (_NOT_INITIATOR,)
         self._send(mesh, key, pack(PayloadKind.TUNNEL_PACKETS_ACK, (number, *flags)))
 
     def _accept_tunnel(self, mesh: str, key: NodeKey, now: float) -> None:
@@ -198,7 +204,8 @@ class TunnelSockets:
 
     def poll(self, schedule: Schedule) -> list[m.TcpTunnels]:
         """Close expired proxies. If any proxy has changed since the last call, return the tunnels of each mesh."""
-        for proxy_key in [key for key, each in self._proxies.items() if schedule.is_due(each.expires_at)]:
+        expired = [key for key, each in self._proxies.items() if schedule.is_due(each.expires_at)]
+        for proxy_key in expired:
             self._close(proxy_key)
         if not self._changed:
             return []
@@ -236,8 +243,10 @@ class TunnelSockets:
                 self._epoll.register(udp, select.EPOLLIN)
         except OSError:
             return None
+
         self._by_descriptor[udp.fileno()] = mesh, key
-        proxy = self._proxies[mesh, key] = _Proxy(udp, now)
+        proxy = _Proxy(udp, now)
+        self._proxies[mesh, key] = proxy
         self._changed = True
         return proxy
 

@@ -39,16 +39,20 @@ def build_if_missing(announce: Callable[[str], None], warn: Callable[[str], None
     installed = _installed()
     if not all(map(is_outdated, installed)):
         return
+
     if go := shutil.which("go"):
         announce(f"building {HELPER} with Go, which may take some minutes")
         paths = _build_paths()
+        is_installation_writable = os.access(paths[0].parent, os.W_OK)
         try:
-            _build(go, paths[0] if os.access(paths[0].parent, os.W_OK) else paths[-1])
+            _build(go, paths[0] if is_installation_writable else paths[-1])
         except LocalError as error:
             if not installed:
                 raise
             warn(error.problem.message)
-    if is_outdated(program := helper_program()):
+
+    program = helper_program()
+    if is_outdated(program):
         warn(str(outdated_problem(program)))
 
 
@@ -69,8 +73,9 @@ def is_outdated(program: str) -> bool:
 
 def _installed() -> list[str]:
     """The helpers that exist, the preferred one first."""
-    names = f"{sys.prefix}/bin/{HELPER}", *map(str, _build_paths()), HELPER
-    return list(dict.fromkeys(filter(None, map(shutil.which, names))))
+    candidates = [f"{sys.prefix}/bin/{HELPER}", *map(str, _build_paths()), HELPER]
+    found = [shutil.which(candidate) for candidate in candidates]
+    return list(dict.fromkeys(path for path in found if path))
 
 
 def _source_hash() -> str:
@@ -81,7 +86,8 @@ def _source_hash() -> str:
 
 def _build_paths() -> list[Path]:
     """In the installation, or else in an ordinary user's cache."""
-    folders = Path(sys.prefix, "bin"), cache_folder(os.environ) if os.geteuid() else None
+    user_cache = cache_folder(os.environ) if os.geteuid() != 0 else None
+    folders = [Path(sys.prefix, "bin"), user_cache]
     return [folder / f"{HELPER}-{_source_hash()}" for folder in folders if folder]
 
 
@@ -98,5 +104,8 @@ def _build(go: str, program: Path) -> None:
                 raise NO_BACKEND.error(f"Go could not build {HELPER}: {reason}", "build")
             built.chmod(0o755)
             built.replace(program)
-        for outdated in set(program.parent.glob(f"{HELPER}-{'[0-9a-f]' * 12}")) - {program}:
+
+        any_hash = "[0-9a-f]" * 12
+        all_builds = set(program.parent.glob(f"{HELPER}-{any_hash}"))
+        for outdated in all_builds - {program}:
             outdated.unlink(missing_ok=True)

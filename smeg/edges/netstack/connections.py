@@ -42,6 +42,8 @@ def run_limited(slots: BoundedSemaphore, connection: socket.socket, serve: Calla
 
 
 class Connections:
+    """The open connections through the meshes. Each has a *handle*, a socket to the helper that copies its data."""
+
     def __init__(self, routes: UserspaceRoutes, warn: Callable[..., None]) -> None:
         self.routes = routes
         self.lock = RLock()
@@ -84,7 +86,14 @@ class Connections:
                 raise ConnectionAbortedError
             socket.send_fds(handle, [b"+"], [local.fileno()])
             was_member = self.routes.is_member(remote)
-            self._open[handle] = lambda: is_allowed() and (not was_member or self.routes.is_member(remote))
+
+            def may_stay() -> bool:
+                if not is_allowed():
+                    return False
+                return not was_member or self.routes.is_member(remote)
+
+            self._open[handle] = may_stay
+
         try:
             yield
             handle.recv(1)

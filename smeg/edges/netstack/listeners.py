@@ -23,11 +23,14 @@ _MAX_PER_TURN = 64
 
 
 class Listeners:
+    """The listening sockets of the local proxy and the port forwards. `uids` are the users who may connect."""
+
     def __init__(self, gateway: Gateway, uids: Collection[int | str]) -> None:
         self._gateway = gateway
         self._uids = uids
         self._slots = BoundedSemaphore(MAX_CONNECTIONS)
         self._sockets: dict[socket.socket, Endpoint | None] = {}
+        """The destination of each port forward; None for the proxy."""
 
     @property
     def descriptors(self) -> tuple[int, ...]:
@@ -51,26 +54,42 @@ class Listeners:
                     client, _address = listening.accept()
                 except (BlockingIOError, ConnectionError):
                     break
-                if ANY_USER not in self._uids and (uid := peer_uid(client)) not in self._uids:
-                    with client:
-                        if uid is not None or not _has_only_closed(client):
-                            yield uid
-                elif not run_limited(self._slots, client, partial(self._serve, client, forward_to)):
-                    message = f"a connection from this host found no free slot, of at most {MAX_CONNECTIONS}"
-                    self._gateway.report(CONNECTION_LIMIT.problem(message))
+
+                admits_all = ANY_USER in self._uids
+                uid = None if admits_all else peer_uid(client)
+                if admits_all or uid in self._uids:
+                    self._start_serving(client, forward_to)
+                    continue
+
+                with client:
+                    is_port_check = uid is None and _has_only_closed(client)
+                    if not is_port_check:
+                        yield uid
+
+    def _start_serving(self, client: socket.socket, forward_to: Endpoint | None) -> None:
+        has_started = run_limited(self._slots, client, partial(self._serve, client, forward_to))
+        if not has_started:
+            message = f"a connection from this host found no free slot, of at most {MAX_CONNECTIONS}"
+            self._gateway.report(CONNECTION_LIMIT.problem(message))
 
     def _serve(self, client: socket.socket, forward_to: Endpoint | None) -> None:
         client.settimeout(_REQUEST_SECONDS)
-        request = (
-            ProxyRequest(forward_to) if forward_to else read_request(partial(read_exactly, client), client.sendall)
-        )
-        if request is not None and request.wants_tcp and client.family == socket.AF_UNIX:
+        request: ProxyRequest | None
+        if forward_to:
+            request = ProxyRequest(forward_to)
+        else:
+            request = read_request(partial(read_exactly, client), client.sendall)
+        if request is None:
+            return
+
+        if request.wants_tcp and client.family == socket.AF_UNIX:
+            # A Unix socket cannot show a reset, so the client gets one end of a TCP connection instead.
             near, far = tcp_pair()
             with near:
                 with far:
                     socket.send_fds(client, [b"+"], [far.fileno()])
                 self._gateway.serve(near, request)
-        elif request is not None:
+        else:
             self._gateway.serve(client, request)
 
     def close(self) -> None:

@@ -23,6 +23,9 @@ def look_up(host: str, seconds: float) -> list[Address]:
 
 def is_valid_name(host: str) -> bool:
     labels = host.removesuffix(".").split(".")
-    return host.isascii() and all(
-        len(each) < 64 and each.replace("-", "").replace("_", "").isalnum() for each in labels
-    )
+    return host.isascii() and all(map(_is_valid_label, labels))
+
+
+def _is_valid_label(label: str) -> bool:
+    without_punctuation = label.replace("-", "").replace("_", "")
+    return len(label) < 64 and without_punctuation.isalnum()

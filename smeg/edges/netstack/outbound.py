@@ -24,6 +24,11 @@ _RETRY_SECONDS = 0.25
 
 
 class Outbound:
+    """Serves the requests of the local proxy and of port forwards: it dials the destination, and copies the data.
+
+    A connection into a mesh is a *handle*: a socket that stands for a connection in the helper, `smeg-netstack`.
+    """
+
     def __init__(self, connections: Connections, grace: JoinGrace, proxy: HttpProxy | None) -> None:
         self._connections = connections
         self._routes = connections.routes
@@ -32,19 +37,23 @@ class Outbound:
         self._proxy = proxy
 
     def serve(self, client: socket.socket, request: ProxyRequest) -> None:
-        if request.prefix and not is_valid_request(request.prefix):
+        is_plain_http = bool(request.prefix)
+        is_port_forward = not request.method
+        if is_plain_http and not is_valid_request(request.prefix):
             client.sendall(bad_request())
             return
+
         try:
-            with nullcontext() if request.method else self._connections.logging_failure(request.to):
+            with self._connections.logging_failure(request.to) if is_port_forward else nullcontext():
                 remote, in_mesh = self._dial(request, is_probe=client.family == socket.AF_UNIX)
         except OSError as error:
             client.sendall(request.failure(error))
-            if not request.method:
+            if is_port_forward:
                 reset_at_close(client)
             return
+
         with remote:
-            if request.prefix:
+            if is_plain_http:
                 self._serve_plain_http(client, request, remote, in_mesh)
                 return
             if reply := request.success():
@@ -62,6 +71,7 @@ class Outbound:
             remote.sendall(request.head_for_proxy(proxy.authorization) if proxy else request.prefix)
             Exchange(client, remote, request).run()
             return
+
         near, far = tcp_pair()
         with near, self._connections.carrying(remote, far, in_mesh), client:
             near.sendall(request.prefix)
@@ -69,7 +79,9 @@ class Outbound:
             near.close()
 
     def _proxy_for(self, request: ProxyRequest) -> HttpProxy | None:
-        return self._proxy if self._proxy and self._proxy.serves(request.to.host.lower()) else None
+        if self._proxy and self._proxy.serves(request.to.host.lower()):
+            return self._proxy
+        return None
 
     def _dial(self, request: ProxyRequest, is_probe: bool) -> tuple[socket.socket, Address | None]:
         """A handle with its destination, or an ordinary connection with None. A probe of `why` is never retried."""
@@ -77,9 +89,11 @@ class Outbound:
         echo_data = {PING: b"ping", PING_TEST: SELF_TEST_PREFIX}.get(request.method)
         destinations = self._destinations(to.host)
         if destinations is None and echo_data is None:
-            if (proxy := self._proxy_for(request)) and request.prefix:
+            proxy = self._proxy_for(request)
+            if proxy and request.prefix:
                 return proxy.connect(CONNECT_SECONDS), None  # Proxies seldom allow CONNECT to port 80.
             return connect_through(proxy, to, CONNECT_SECONDS), None
+
         deadline = None
         while True:
             try:
@@ -93,12 +107,16 @@ class Outbound:
 
     def _destinations(self, host: str) -> list[tuple[str, Address]] | None:
         """None for a host outside the meshes. A single label means a member only if it means nothing to this host."""
-        if (literal := parse_address(host)) is None and not is_valid_name(host):
+        literal = parse_address(host)
+        if literal is None and not is_valid_name(host):
             raise OSError(errno.EINVAL, "This is not a host name")
+
+        may_name_member = literal is None and host.lower() != "localhost"
         with self._lock:
-            by_name = None if literal or host.lower() == "localhost" else self._routes.by_name(host)
+            by_name = self._routes.by_name(host) if may_name_member else None
         if by_name is not None and "." in host:
             return by_name
+
         seconds = SHORT_NAME_SECONDS if by_name or self._proxy else CONNECT_SECONDS
         addresses = [literal] if literal is not None else look_up(host, seconds)
         if not addresses:  # After an eviction, a request for a member must not go to another proxy.
@@ -111,7 +129,8 @@ def _dial_first(destinations: Destinations, port: int, echo_data: bytes | None) 
     failure = OSError(errno.EHOSTUNREACH, "No mesh has this destination")
     for interface, address in destinations:
         try:
-            if (helper := STACKS.helpers.get(interface)) is None:
+            helper = STACKS.helpers.get(interface)
+            if helper is None:
                 raise OSError(errno.ENETDOWN, "The interface of the mesh is down")
             return helper.dial(Endpoint(str(address), port), CONNECT_SECONDS, echo_data), address
         except TimeoutError:

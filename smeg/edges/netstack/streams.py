@@ -23,6 +23,7 @@ _PAIR_SECONDS = 5.0
 
 
 def reset_at_close(connection: socket.socket) -> None:
+    """Linger for 0 seconds, so that `close` sends a TCP reset."""
     connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
 
 
@@ -50,7 +51,9 @@ def tcp_pair() -> tuple[socket.socket, socket.socket]:
 
 def receive(connection: socket.socket, half_closed: Event) -> bytes:
     """For a socket on which another thread sends. The kernel reports a reset only once, perhaps to that thread."""
-    if not (data := connection.recv(CHUNK_BYTES)):
+    data = connection.recv(CHUNK_BYTES)
+    if not data:
+        # An empty send tells a reset from an orderly end, unless this side has shut down its own sending.
         try:
             connection.send(b"")
         except BrokenPipeError:
@@ -70,6 +73,8 @@ def wait_for_events(wanted: Mapping[socket.socket, int]) -> dict[socket.socket, 
 
 @dataclass
 class _Flow:
+    """One direction of a copy. `pending` has been read from `source`, but not yet sent to `target`."""
+
     source: socket.socket
     target: socket.socket
     pending: bytes = b""
@@ -79,7 +84,8 @@ class _Flow:
         with suppress(BlockingIOError):
             self.pending = self.pending or self.source.recv(CHUNK_BYTES)
             if self.pending:
-                self.pending = self.pending[self.target.send(self.pending) :]
+                sent = self.target.send(self.pending)
+                self.pending = self.pending[sent:]
             else:
                 self.target.shutdown(socket.SHUT_WR)
                 self.has_ended = True
@@ -88,7 +94,17 @@ class _Flow:
         """Forward the data that has arrived before an error, such as an early answer to an upload."""
         with suppress(OSError):
             while data := self.pending or self.source.recv(CHUNK_BYTES):
-                self.pending = data[self.target.send(data) :]
+                sent = self.target.send(data)
+                self.pending = data[sent:]
+
+
+def _wanted_events(flows: list[_Flow]) -> dict[socket.socket, int]:
+    """A flow waits to write while it has pending data, and otherwise to read. Its target is always polled."""
+    wanted = {flow.target: POLLOUT if flow.pending else 0 for flow in flows}
+    for flow in flows:
+        if not flow.pending:
+            wanted[flow.source] = wanted.get(flow.source, 0) | POLLIN
+    return wanted
 
 
 def copy_both_ways(one: socket.socket, other: socket.socket) -> None:
@@ -97,11 +113,10 @@ def copy_both_ways(one: socket.socket, other: socket.socket) -> None:
     for each in (one, other):
         prepare_for_copying(each)
         each.setblocking(False)
+
     try:
         while running := [flow for flow in flows if not flow.has_ended]:
-            wanted = {flow.target: POLLOUT if flow.pending else 0 for flow in running}
-            wanted |= {flow.source: wanted.get(flow.source, 0) | POLLIN for flow in running if not flow.pending}
-            events = wait_for_events(wanted)
+            events = wait_for_events(_wanted_events(running))
             for flow in running:
                 flow.advance()
             if any(events[flow.target] & POLLHUP for flow in running):

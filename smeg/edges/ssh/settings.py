@@ -38,8 +38,11 @@ class MeshNames(NamedTuple):
 
 def as_options(settings: Iterable[Setting]) -> list[str]:
     """Format settings as `-o` options. For a repeated keyword, ssh uses the first value, but tries all key files."""
-    quoted = ((keyword, value.replace("\\", "\\\\").replace('"', '\\"')) for keyword, value in settings)
-    return [f'-o{keyword}="{value}"' for keyword, value in quoted]
+    options: list[str] = []
+    for keyword, value in settings:
+        escaped = value.replace("\\", "\\\\").replace('"', '\\"')
+        options.append(f'-o{keyword}="{escaped}"')
+    return options
 
 
 def key_file(path: str) -> Setting:
@@ -53,14 +56,17 @@ def login_settings(account: Account, destination: Destination, options: Sequence
     tokens = {"%h": values["hostname"], "%n": destination.host, "%p": values["port"], "%r": values["user"]}
     tokens["%k"] = values.get("hostkeyalias", destination.host)
 
-    def expanded(token: re.Match[str]) -> str:
-        return tokens[token[0]].replace("%", "%%") if token[0] in tokens else token[0]
+    def expanded(found: re.Match[str]) -> str:
+        token = found[0]
+        return tokens[token].replace("%", "%%") if token in tokens else token
 
-    return [
-        Setting(keyword, re.sub("%.", expanded, value) if keyword in IDENTITY_KEYWORDS else value)
-        for keyword, value in config
-        if keyword in _LOGIN_KEYWORDS
-    ]
+    settings: list[Setting] = []
+    for keyword, value in config:
+        if keyword in IDENTITY_KEYWORDS:
+            settings.append(Setting(keyword, re.sub("%.", expanded, value)))
+        elif keyword in _LOGIN_KEYWORDS:
+            settings.append(Setting(keyword, value))
+    return settings
 
 
 def non_default_keys(account: Account, settings: Sequence[Setting]) -> list[Setting]:
@@ -75,7 +81,9 @@ def member_settings(account: Account, names: MeshNames) -> list[Setting]:
     for_all_hosts = _settings_of(account, f"{names.node}.invalid")
     by_id = _settings_of(account, f"{names.node}.{names.zone}")
     by_name = _settings_by_name(account, names, for_all_hosts) if names.name is not None else []
-    merged = by_name + [each for each in by_id if each.keyword not in dict(by_name)]
+
+    set_by_name = {each.keyword for each in by_name}
+    merged = by_name + [each for each in by_id if each.keyword not in set_by_name]
     return _limit_host_key_checking(_differing(merged, for_all_hosts))
 
 
@@ -105,10 +113,13 @@ def knows_host_key(account: Account, destination: Destination, options: Sequence
     """Whether a `known_hosts` file has a key for the destination. Raises `LocalError`."""
     values = dict(_effective_config(account, destination, options))
     host = values["hostname"] if values["port"] == "22" else f"[{values['hostname']}]:{values['port']}"
-    # ssh separates the files by spaces, and does not quote them.
-    files = re.split(" (?=[/~])", " ".join(values.get(f"{whose}knownhostsfile", "") for whose in ("user", "global")))
-    paths = (account.user.pw_dir + file[1:] if file.startswith("~/") else file for file in files)
     host = values.get("hostkeyalias", host)
+
+    user_files = values.get("userknownhostsfile", "")
+    global_files = values.get("globalknownhostsfile", "")
+    # ssh separates the files by spaces, and does not quote them.
+    files = re.split(" (?=[/~])", f"{user_files} {global_files}")
+    paths = (account.user.pw_dir + file[1:] if file.startswith("~/") else file for file in files)
     return any(run_ssh_tool(account, ["ssh-keygen", "-F", host, "-f", path]).returncode == 0 for path in paths)
 
 
@@ -134,8 +145,13 @@ def _differing(settings: Sequence[Setting], others: Sequence[Setting]) -> list[S
 
 def _effective_config(account: Account, destination: Destination, options: Sequence[str]) -> list[Setting]:
     result = run_ssh_tool(account, ["ssh", "-G", "-T", *options, *destination.arguments()])
-    config = [Setting(key, value) for key, _, value in (line.partition(" ") for line in result.stdout.splitlines())]
-    if result.returncode or not dict(config).keys() >= {"hostname", "port", "user"}:
+    config: list[Setting] = []
+    for line in result.stdout.splitlines():
+        keyword, _, value = line.partition(" ")
+        config.append(Setting(keyword, value))
+
+    is_complete = dict(config).keys() >= {"hostname", "port", "user"}
+    if result.returncode or not is_complete:
         message = f"ssh, run by {account.user.pw_name}, does not show its settings: {result.stderr.strip()}"
         raise LocalError("ssh-failed", message, f"check that `ssh -G {destination.host}` works")
     return config

@@ -33,6 +33,7 @@ def ssh_login() -> SshLogin | None:
             if found := re.fullmatch(r"SSH_CONNECTION=(\S+) \d+ (\S+) (\d+)", variable):
                 client, server = map(parse_address, found.group(1, 2))
                 return SshLogin(client, server, int(found[3])) if client and server else None
+
         parent = re.search(r"^PPid:\s*([1-9]\d*)", read_kernel_file(f"/proc/{pid}/status"), re.MULTILINE)
         if parent is None:
             break
@@ -47,8 +48,12 @@ def arguments_of(pid: int) -> list[str]:
 
 def path_option(arguments: list[str], option: str) -> Path | None:
     """The value of `option`, given as `--option value` or `--option=value`. The last one counts, as for click."""
-    words = [part for word in arguments for part in (word.split("=", 1) if word.startswith("--") else [word])]
-    value = dict(pairwise(words)).get(option)
+    words: list[str] = []
+    for word in arguments:
+        words += word.split("=", 1) if word.startswith("--") else [word]
+
+    next_word = dict(pairwise(words))
+    value = next_word.get(option)
     return Path(value) if value else None
 
 

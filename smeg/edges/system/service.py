@@ -71,6 +71,8 @@ def _shipped_text(file: str) -> str:
 
 
 class Systemd:
+    """Controls one of smegmesh's systemd services, and installs its unit files."""
+
     def __init__(self, name: str = NAME, on_wait: OnWait = lambda text: None) -> None:
         self._name = name
         self._on_wait = on_wait
@@ -127,6 +129,11 @@ class Systemd:
                 systemctl("stop", f"{name}.service")
         if self.can_start_at_boot:
             systemctl("disable", self._unit)
+
+        self._uninstall()
+        return True
+
+    def _uninstall(self) -> None:
         for name in (self._name, *self._companions):
             for folder in (UNITS, _RUNTIME_UNITS):
                 (folder / f"{name}.service").unlink(missing_ok=True)
@@ -137,7 +144,6 @@ class Systemd:
         for generator in filter(Path.exists, self._generators):
             generator.unlink()
         systemctl("daemon-reload")
-        return True
 
     @property
     def installed(self) -> bool:
@@ -163,14 +169,17 @@ class Systemd:
         # Where /etc is read-only, no user can be added, and the daemon stays root.
         if self._name == NAME and can_write(Path("/etc/passwd")):
             make_user(NAME, "/var/lib/smegmesh")
+
         # Files in /run are lost at a reboot, so they are the second choice.
         folder = UNITS if can_write(UNITS) else _RUNTIME_UNITS
         # Never replace a unit that an administrator or a package has installed elsewhere.
         if self._unit_file() not in ("", str(folder / self._unit)):
             return
+
         texts = {folder / f"{name}.service": unit_text(name) for name in (*self._companions, self._name)}
         texts |= {folder / path: _shipped_text(file) for path, file in self._drop_ins.items()}
         texts |= {path: _shipped_text(path.name) for path in self._generators if can_write(path)}
+
         changed = {path: text for path, text in texts.items() if not path.exists() or path.read_text() != text}
         for path, text in changed.items():
             _write(path, text, 0o755 if path in self._generators else 0o644)
@@ -182,10 +191,13 @@ class Systemd:
         # After a failure, systemd restarts the service again and again.
         if self._property("SubState") not in ("failed", "auto-restart"):
             return None
+
         could_not_execute = self._property("ExecMainStatus") == _EXIT_EXEC
-        executables = (executable_path(self._name), Path(sys.executable)) if could_not_execute else ()
-        if hidden := hidden_from_service(self._name, executables):
-            return hidden
+        if could_not_execute:
+            executables = (executable_path(self._name), Path(sys.executable))
+            if hidden := hidden_from_service(self._name, executables):
+                return hidden
+
         invocation = self._property("InvocationID")
         # The journal may not have read the service's last lines yet.
         run_systemd_tool(("journalctl", "--sync"))
@@ -220,10 +232,12 @@ class Background:
         environment = dict(os.environ)
         if not os.path.isdir(environment.get("XDG_RUNTIME_DIR", "/")):  # A shell in tmux outlasts its login.
             del environment["XDG_RUNTIME_DIR"]
+
         try:
             self._log_file.parent.mkdir(mode=0o755, parents=True, exist_ok=True)
             if self._log_file.exists() and self._log_file.stat().st_size > _MAX_LOG:
                 self._log_file.replace(self._log_file.with_suffix(".log.1"))
+
             flags = os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_NOFOLLOW
             with open(os.open(self._log_file, flags, 0o640), "ab") as log:
                 self._log_size_at_start = log.tell()
@@ -262,6 +276,7 @@ class Background:
             return False
         if not pid:
             return False  # The daemon is in another PID namespace.
+
         # A slow shutdown ends by the daemon's own SIGALRM. A daemon that hangs sets no alarm, and needs SIGKILL.
         process = OtherProcess.find(pid)
         if process is None or process.signal_and_wait(how, MAX_SHUTDOWN_SECONDS):

@@ -58,11 +58,13 @@ def _superseded(listed: _Listed) -> set[IPv4Address | IPv6Address]:
     deprecated = [each.address for each in listed if each.deprecated]
     if not deprecated:
         return set()
+
     preferred = (each for each in listed if not each.deprecated and not each.tentative)
     routable = (each for each in preferred if each.is_routable and not each.in_mesh)
     successors = [str(each.address) for each in routable if not is_internal(each.interface)]
     if not successors:
         return set()
+
     if all(map(is_private, successors)):
         return {address for address in deprecated if is_private(str(address))}
     return set(deprecated)
@@ -75,6 +77,7 @@ def _publishable(listed: _Listed, source: IPv4Address | IPv6Address | None) -> l
     routable = [each for each in current if each.is_routable and not each.in_mesh]
     external = [each for each in routable if not is_internal(each.interface)]
     preferred: list[IPv4Address | IPv6Address] = [each.address for each in external]
+
     if source is not None:
         # `ipv4_addresses` has only one address per interface, so an unlisted source is fine.
         is_unlisted = all(each.address != source for each in listed)
@@ -83,8 +86,10 @@ def _publishable(listed: _Listed, source: IPv4Address | IPv6Address | None) -> l
         is_only_public = is_routable and is_public(source) and not any(map(is_public, preferred))
         if source in preferred or is_unlisted or is_only_public:
             return [source]
+
     permanent: list[IPv4Address | IPv6Address] = [each.address for each in external if not each.temporary]
-    return list(dict.fromkeys(permanent or preferred or [each.address for each in routable]))
+    last_resort = [each.address for each in routable]
+    return list(dict.fromkeys(permanent or preferred or last_resort))
 
 
 def internet_sources() -> tuple[str, ...]:
@@ -120,8 +125,10 @@ def may_be_overlay(host: str) -> bool:
         egress = egress_for(ip_address(host), DIRECT_MARK)  # WireGuard's fwmark.
         if egress is None:
             return False
-        if egress.in_mesh or not is_tun_or_tap(egress.interface):
-            return egress.in_mesh
+        if egress.in_mesh:
+            return True
+        if not is_tun_or_tap(egress.interface):
+            return False
         defaults = (egress_for(ip_address(remote), DIRECT_MARK) for remote in _ANY_INTERNET_HOST.values())
         return all(default is None or default.interface != egress.interface for default in defaults)
     except ValueError:
@@ -145,6 +152,8 @@ def source_address(endpoint: Endpoint, local: str = "") -> IPv4Address | IPv6Add
             if local:
                 probe.bind((local, 0))
             probe.connect((endpoint.host, endpoint.port))
-            return ip_address(probe.getsockname()[0].partition("%")[0])
+            scoped_source = probe.getsockname()[0]
+            source, _, _zone = scoped_source.partition("%")
+            return ip_address(source)
     except (OSError, ValueError, OverflowError):
         return None

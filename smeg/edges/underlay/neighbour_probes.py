@@ -107,9 +107,9 @@ class NeighbourProbes:
     def take_answers(self) -> set[Neighbour]:
         answers = set()
         for sock, read in ((self._arp, _read_arp_reply), (self._icmp6, _read_advertisement)):
+            if sock is None:
+                continue
             for _ in range(_MAX_ANSWERS):
-                if sock is None:
-                    break
                 try:
                     answers.add(read(sock))
                 except BlockingIOError:
@@ -192,7 +192,8 @@ def _link_address(interface: str) -> bytes | None:
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
         (flags,) = struct.unpack_from("=16xH", fcntl.ioctl(sock, _SIOCGIFFLAGS, request))
         kind, address = struct.unpack_from("=16xH6s", fcntl.ioctl(sock, _SIOCGIFHWADDR, request))
-    return bytes(address) if kind == _ARPHRD_ETHER and not flags & _IFF_NOARP else None
+    uses_arp = kind == _ARPHRD_ETHER and not flags & _IFF_NOARP
+    return bytes(address) if uses_arp else None
 
 
 def _set_elements(name: str) -> Iterator[Address]:
@@ -201,8 +202,10 @@ def _set_elements(name: str) -> Iterator[Address]:
     messages = []
     with suppress(FileNotFoundError), closing(Netlink(NETLINK_NETFILTER)) as kernel:
         messages = kernel.request(_NFT_MSG_GETSETELEM, DUMP, _FAMILY_INET + query)
+
     for message in messages:
         fields = dict(attributes(message[HEADER_BYTES + len(_FAMILY_INET) :]))
         for _, element in attributes(fields.get(_NFTA_SET_ELEM_LIST_ELEMENTS, memoryview(b""))):
             key = dict(attributes(element))[_NFTA_SET_ELEM_KEY]
-            yield ip_address(bytes(dict(attributes(key))[_NFTA_DATA_VALUE]))
+            packed = dict(attributes(key))[_NFTA_DATA_VALUE]
+            yield ip_address(bytes(packed))

@@ -22,7 +22,8 @@ _HTTP_PORT = 80
 
 
 class ServiceProbe:
-    """A `smeg.routing.service_monitor.Probe`."""
+    """One attempt of a health check (`smeg.routing.service_monitor.Probe`). `fault` is the result if the attempt
+    ended now, and is empty for a healthy service."""
 
     def __init__(self, check: m.ServiceCheck) -> None:
         self._check = check
@@ -78,6 +79,7 @@ class ServiceProbe:
         if sock.getsockname() == (str(self._check.target), self._check.port):
             # The kernel chose the service's port as the source, so it was free, and the socket has reached itself.
             raise OSError(errno.ECONNREFUSED, os.strerror(errno.ECONNREFUSED))
+
         self._is_connected = True
         if not self._check.path:
             self.fault = ""
@@ -96,10 +98,10 @@ class ServiceProbe:
             if status := _final_status(self._response):
                 self.fault = "" if 200 <= status < 400 else self._describe(f"got the HTTP status {status}")
         if _final_status(self._response) is None:
-            seen = (
-                "an answer without an HTTP status" if self._response else "no answer before the connection was closed"
-            )
-            self.fault = self._describe(f"got {seen}")
+            if self._response:
+                self.fault = self._describe("got an answer without an HTTP status")
+            else:
+                self.fault = self._describe("got no answer before the connection was closed")
         self.close()
 
     def _fail(self, error: OSError) -> None:

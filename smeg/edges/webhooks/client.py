@@ -48,6 +48,7 @@ def post(url: WebhookUrl, body_format: BodyFormat, alert: Alert, proxy: HttpProx
         connection = _open(url, proxy)
     except (OSError, LocalError) as error:
         return _not_connected(url, error)
+
     with connection:
         deadline = time.monotonic() + EXCHANGE_SECONDS
         try:
@@ -55,6 +56,7 @@ def post(url: WebhookUrl, body_format: BodyFormat, alert: Alert, proxy: HttpProx
             status, head = _read_response(connection, deadline)
         except OSError as error:
             return Attempt(f"no answer from {url.host}: {_reason(error)}")
+
     if status // 100 == 2:
         return Attempt(status=status)
     described = f"{status} {_PHRASES.get(status, '')}".strip()
@@ -96,7 +98,8 @@ def _request(url: WebhookUrl, content_type: str, body: bytes) -> bytes:
 def _send(connection: socket.socket, data: bytes, deadline: float) -> None:
     while data:
         _limit_wait(connection, deadline)
-        data = data[connection.send(data) :]
+        sent = connection.send(data)
+        data = data[sent:]
 
 
 def _read_response(connection: socket.socket, deadline: float) -> tuple[int, bytes]:

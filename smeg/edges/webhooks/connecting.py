@@ -43,6 +43,7 @@ def connect_to_webhook(endpoint: Endpoint, proxy: HttpProxy | None) -> socket.so
 def _connect_by_present_routes(endpoint: Endpoint, proxy: HttpProxy | None) -> socket.socket:
     if proxy is not None and proxy.serves(endpoint.host) and not _is_routed_into_mesh(endpoint):
         return proxy.tunnel(endpoint, PROXY_SECONDS)
+
     failures = []
     for address in _first_of_each_version(_addresses(endpoint)):
         try:
@@ -74,7 +75,8 @@ def _addresses(endpoint: Endpoint) -> list[_Address]:
 def _first_of_each_version(addresses: Sequence[_Address]) -> list[_Address]:
     chosen: list[_Address] = []
     for address in addresses:
-        if sum(other.version == address.version for other in chosen) < MAX_ADDRESSES:
+        of_same_version = sum(other.version == address.version for other in chosen)
+        if of_same_version < MAX_ADDRESSES:
             chosen.append(address)
     return chosen
 

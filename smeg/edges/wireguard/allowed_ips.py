@@ -59,16 +59,19 @@ class AllowedIps:
         if prefix in self._assigned_ipv4:
             return False
         network = unmapped(prefix)
+        if not isinstance(network, IPv4Network):
+            return False
+
         # Default routes belong to exit nodes, and private /32s to members, whoever has added them.
-        return isinstance(network, IPv4Network) and not (
-            network.prefixlen == 0 or (network.prefixlen == 32 and is_private(network))
-        )
+        is_default_route = network.prefixlen == 0
+        is_member_address = network.prefixlen == 32 and is_private(network)
+        return not is_default_route and not is_member_address
 
     def apply_as_deltas(self, operations: Iterable[SetPeer | RemovePeer]) -> list[SetPeer | RemovePeer]:
         """Apply `operations` to the cache, and return equivalent incremental ones. If sending these to WireGuard fails,
         the caller must call `invalidate`."""
         deltas: list[SetPeer | RemovePeer] = []
-        orphaned: dict[IPv6Network, None] = {}
+        orphaned: dict[IPv6Network, None] = {}  # An ordered set: the removed prefixes that no peer has taken over.
         for operation in operations:
             match operation:
                 case RemovePeer(key):
@@ -80,13 +83,18 @@ class AllowedIps:
                     new = tuple(dict.fromkeys((*old, *peer.allowed_ips))) if appends_allowed_ips else peer.allowed_ips
                     added = sorted(set(new) - set(old))
                     removed = sorted(set(old) - set(new))
-                    delta = SetPeer(replace(peer, allowed_ips=tuple(added)), appends_allowed_ips=True)
-                    deltas.append(delta if key in self._by_peer else operation)
+
+                    if key in self._by_peer:
+                        deltas.append(SetPeer(replace(peer, allowed_ips=tuple(added)), appends_allowed_ips=True))
+                    else:  # The peer's present prefixes are unknown.
+                        deltas.append(operation)
+
                     self._release(key, removed)
                     self._assign(key, new)
                     orphaned.update(dict.fromkeys(removed))
                     for prefix in new:
                         orphaned.pop(prefix, None)
+
         if orphaned:
             temporary_key = os.urandom(KEY_BYTES)
             deltas += [SetPeer(WgPeer(temporary_key, tuple(orphaned))), RemovePeer(temporary_key)]

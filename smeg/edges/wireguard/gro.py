@@ -31,10 +31,13 @@ _MAX_IFREQ_BYTES = 40
 def wireguard_uses_udp_gro() -> bool:
     """Whether any mesh interface is run by a wireguard-go that sets UDP_GRO. This is assumed for a root process, whose
     version an unprivileged daemon cannot read."""
-    return any(
-        uapi_socket(name).needs_helper() or (running_version(name) or (0, 0, 0)) >= FIRST_BATCHING_VERSION
-        for name in mesh_interfaces()
-    )
+    for name in mesh_interfaces():
+        if uapi_socket(name).needs_helper():
+            return True
+        version = running_version(name)
+        if version and version >= FIRST_BATCHING_VERSION:
+            return True
+    return False
 
 
 def may_coalesce(link: str, socket_uses_gro: bool) -> bool:
@@ -52,14 +55,21 @@ def _active_features(link: str) -> set[str]:
         blocks = (len(names) + 31) // 32
         request = struct.pack("=II", _ETHTOOL_GFEATURES, blocks) + bytes(blocks * _FEATURE_BLOCK.size)
         response = _ethtool(sock, link, request)
+
     bitmaps = [word for (word,) in _FEATURE_BLOCK.iter_unpack(response[8:])]  # After `cmd` and `size`.
-    return {name for number, name in enumerate(names) if bitmaps[number // 32] & (1 << (number % 32))}
+    active: set[str] = set()
+    for number, name in enumerate(names):
+        block, bit = divmod(number, 32)
+        if bitmaps[block] & (1 << bit):
+            active.add(name)
+    return active
 
 
 def _feature_names(sock: socket.socket) -> list[str]:
     """The names by bit number. They are the same for all links."""
     response = _ethtool(sock, "lo", struct.pack("=IIQI", _ETHTOOL_GSSET_INFO, 0, 1 << _ETH_SS_FEATURES, 0))
     *_, count = struct.unpack("=IIQI", response)  # struct ethtool_sset_info
+
     request = struct.pack("=III", _ETHTOOL_GSTRINGS, _ETH_SS_FEATURES, count) + bytes(count * _NAME_BYTES)
     names = _ethtool(sock, "lo", request)[12:]  # After `cmd`, `string_set` and `len`.
     return [names[at : at + _NAME_BYTES].rstrip(b"\0").decode() for at in range(0, len(names), _NAME_BYTES)]

@@ -109,6 +109,7 @@ class KernelBackend(HostBackend):
         interface = self._require_open()
         spec = interface.spec
         device, _ = self._get_device(spec.name)
+
         changes = b""
         if _public_key(device) != x25519_public(spec.private_key):
             changes += attribute(_PRIVATE_KEY, spec.private_key.reveal())
@@ -116,6 +117,7 @@ class KernelBackend(HostBackend):
             changes += attribute(_LISTEN_PORT, U16.pack(listen_port))
         if number_in(device, _FWMARK) != DIRECT_MARK:
             changes += attribute(_FWMARK, U32.pack(DIRECT_MARK))
+
         try:
             if changes:
                 self._set_device("set key, port and mark", changes)
@@ -198,21 +200,26 @@ def _peer_attributes(operations: Iterable[SetPeer | RemovePeer]) -> Iterator[byt
 def _encode_peer_parts(operation: SetPeer | RemovePeer) -> Iterator[bytes]:
     match operation:
         case RemovePeer(key):
-            yield nested(0, (attribute(_PEER_KEY, key), attribute(_FLAGS, U32.pack(_WGPEER_F_REMOVE_ME))))
+            remove_flag = attribute(_FLAGS, U32.pack(_WGPEER_F_REMOVE_ME))
+            yield nested(0, (attribute(_PEER_KEY, key), remove_flag))
         case SetPeer(peer, appends_allowed_ips):
             public_key = attribute(_PEER_KEY, peer.public_key)
+            flags = 0 if appends_allowed_ips else _WGPEER_F_REPLACE_ALLOWEDIPS
             header = [
                 public_key,
-                attribute(_FLAGS, U32.pack(0 if appends_allowed_ips else _WGPEER_F_REPLACE_ALLOWEDIPS)),
+                attribute(_FLAGS, U32.pack(flags)),
                 attribute(_KEEPALIVE, U16.pack(peer.keepalive)),
                 attribute(_PRESHARED_KEY, (peer.preshared or NO_KEY).reveal()),
             ]
             if peer.endpoint is not None:
                 with suppress(OSError):  # The link of a link-local endpoint may have gone.
                     header.append(attribute(_ENDPOINT, _encode_endpoint(peer.endpoint)))
+
+            # A peer without allowed IPs still needs one part.
             for start in range(0, max(len(peer.allowed_ips), 1), PREFIXES_PER_PART):
                 prefixes = peer.allowed_ips[start : start + PREFIXES_PER_PART]
-                yield nested(0, (*header, nested(_ALLOWED_IPS, map(_encode_allowed_ip, prefixes))))
+                allowed_ips = nested(_ALLOWED_IPS, map(_encode_allowed_ip, prefixes))
+                yield nested(0, (*header, allowed_ips))
                 header = [public_key]  # Further parts repeat only the key.
 
 
@@ -230,7 +237,9 @@ def _encode_endpoint(endpoint: Endpoint) -> bytes:
     port = _PORT.pack(endpoint.port)
     if isinstance(address, IPv4Address):
         return U16.pack(AF_INET) + port + address.packed + bytes(8)
-    return U16.pack(AF_INET6) + port + bytes(4) + address.packed + U32.pack(if_nametoindex(zone) if zone else 0)
+    flow_info = bytes(4)
+    scope = if_nametoindex(zone) if zone else 0
+    return U16.pack(AF_INET6) + port + flow_info + address.packed + U32.pack(scope)
 
 
 def _public_key(device: Attributes) -> bytes:
@@ -254,7 +263,10 @@ def _decode_endpoint(address: memoryview | None) -> Endpoint | None:
 
 
 def _decode_peer(key: bytes, parts: list[Attributes]) -> WgPeer:
-    prefixes = [_decode_allowed_ip(each) for part in parts for _, each in attributes(part.get(_ALLOWED_IPS, _EMPTY))]
+    prefixes: list[IPv6Network] = []
+    for part in parts:
+        prefixes += [_decode_allowed_ip(each) for _, each in attributes(part.get(_ALLOWED_IPS, _EMPTY))]
+
     first = parts[0]
     endpoint = _decode_endpoint(first.get(_ENDPOINT))
     keepalive = number_in(first, _KEEPALIVE)

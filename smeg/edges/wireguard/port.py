@@ -146,7 +146,8 @@ class WireGuardPort:
             packets = self._receiver.receive(raw)
             for source, info, packet in packets:
                 if family == socket.AF_INET:
-                    yield packet[12:16], packet[16:20], packet[(packet[0] & 0x0F) * 4 :]
+                    ip_header_bytes = (packet[0] & 0x0F) * 4
+                    yield packet[12:16], packet[16:20], packet[ip_header_bytes:]
                 else:  # IPv6 packets come without their IP header.
                     yield source[8:24], control_data(info)[:16], packet
             if len(packets) < BATCH:
@@ -158,18 +159,21 @@ class WireGuardPort:
     def send_all(self, packets: Sequence[Outgoing]) -> None:
         """Send packets with WireGuard's port as their source. Errors are treated as packet loss."""
         for family, raw in self._sockets.items():
-            own = [each for each in packets if (":" in each[1].host) == (family == socket.AF_INET6)]
+            is_ipv6 = family == socket.AF_INET6
+            own = [each for each in packets if (":" in each[1].host) == is_ipv6]
             errors = send_batch(raw, [self._datagram(*each) for each in own])
+
             # The kernel refuses an address that the host has lost. Testing that first would take five system calls.
             refused = (own[index] for index, error in errors.items() if error not in _TRANSIENT_ERRORS)
             send_batch(raw, [self._datagram(payload, to, DEFAULT_SOURCE) for payload, to, local in refused if local])
 
     def _datagram(self, payload: bytes, to: Endpoint, local: str) -> Datagram:
         header = _UDP_HEADER.pack(self._port, to.port, _UDP_HEADER.size + len(payload), 0)
-        destination, info, addresses = (
-            _send_parameters(to.host, local) if local else _routed_parameters(to.host, to.port)
-        )
-        if ":" not in to.host:
+        if local:
+            destination, info, addresses = _send_parameters(to.host, local)
+        else:
+            destination, info, addresses = _routed_parameters(to.host, to.port)
+        if ":" not in to.host:  # For IPv6, the kernel computes the checksum (`_IPV6_CHECKSUM`).
             header = header[:_CHECKSUM_OFFSET] + _checksum(addresses, header + payload)
         return destination, info, header + payload
 
@@ -190,11 +194,13 @@ def _attach_filter(raw: socket.socket, port: int, kinds: Sequence[bytes], sessio
     """Install the BPF filter, for these `kinds` of packets and the data with these receiver indices (None: all)."""
     instructions = [_SKIP_IPV4_HEADER] if raw.family == socket.AF_INET else []
     instructions += [(_LOAD_16_BITS, 0, 0, 2), (JUMP_IF_EQUAL, 1, 0, port), _DROP]  # The destination port.
+
     # The WireGuard message type, or the magic number of a probe.
     instructions += [(_LOAD_32_BITS, 0, 0, 8)]
     for kind in kinds:
         instructions += [(JUMP_IF_EQUAL, 0, 1, int.from_bytes(kind)), _ACCEPT]
     instructions += [(JUMP_IF_EQUAL, 1, 0, int.from_bytes(DATA)), _DROP]
+
     # The receiver index of a data packet.
     instructions += [(_LOAD_32_BITS, 0, 0, 12)]
     for index in sessions or ():
@@ -218,7 +224,9 @@ def split_gro_batch(payload: bytes) -> Iterator[bytes]:
 
 def _checksum(addresses: bytes, datagram: bytes) -> bytes:
     """The UDP checksum for IPv4 (RFC 768). `addresses` is the packed source address followed by the destination."""
-    data = addresses + struct.pack(">HH", socket.IPPROTO_UDP, len(datagram)) + datagram + b"\0" * (len(datagram) % 2)
+    pseudo_header = addresses + struct.pack(">HH", socket.IPPROTO_UDP, len(datagram))
+    padding = b"\0" * (len(datagram) % 2)
+    data = pseudo_header + datagram + padding
     # The sum of 16-bit words in ones' complement is the remainder modulo 65,535.
     return (0xFFFF - int.from_bytes(data) % 0xFFFF).to_bytes(2)
 
@@ -240,7 +248,8 @@ def _routed_parameters(host: str, port: int) -> tuple[bytes, bytes, bytes]:
     """The same for the source address that the kernel's routes choose."""
     source = _routed_source(host, port)
     to = ip_address(host).packed
-    return socket_address(to), b"", (source.packed if source is not None else bytes(len(to))) + to
+    packed_source = source.packed if source is not None else bytes(len(to))
+    return socket_address(to), b"", packed_source + to
 
 
 @cached_for_a_second
@@ -263,9 +272,12 @@ def _underlay_addresses() -> list[IPv4Address | IPv6Address]:
     """This host's addresses outside the meshes, public ones first."""
     try:
         with closing(RouteSocket()) as netlink:
-            names, addresses = dict(socket.if_nameindex()), netlink.all_addresses()
+            names = dict(socket.if_nameindex())
+            addresses = netlink.all_addresses()
     except (LocalError, OSError):
         return []
+
     links = {index for index, name in names.items() if not name.startswith(MESH_PREFIX) and not is_internal(name)}
     ips = (each.ip for index, each in addresses if index in links)
-    return sorted((ip for ip in ips if not (ip.is_loopback or ip.is_link_local)), key=lambda ip: not is_public(ip))
+    routable = [ip for ip in ips if not ip.is_loopback and not ip.is_link_local]
+    return sorted(routable, key=lambda ip: not is_public(ip))

@@ -103,7 +103,8 @@ def render_peers(operations: Iterable[SetPeer | RemovePeer]) -> bytes:
 def parse_status(response: bytes) -> int:
     """The errno (0 or positive) at the end of a response. Raises `LocalError` with code `uapi-garbled`."""
     with _translate_parse_errors():
-        return _parse_errno(response.decode("ascii").rstrip("\n").split("\n")[-1])
+        _, _, last_line = response.decode("ascii").rstrip("\n").rpartition("\n")
+        return _parse_errno(last_line)
 
 
 def parse_get(response: bytes, now: float) -> UapiDevice:
@@ -126,12 +127,14 @@ class DeviceReader:
         """See `parse_get`."""
         with _translate_parse_errors():
             # With a leading newline, the first line splits off like any other.
-            body, _, last = f"\n{response.decode('ascii')}".rstrip("\n").rpartition("\n")
+            text = "\n" + response.decode("ascii")
+            body, _, last = text.rstrip("\n").rpartition("\n")
             if number := _parse_errno(last):
                 raise error_for_errno(number, "read the state", "the userspace WireGuard device")
+
             head, *peer_texts = body.split("\npublic_key=")
             public_key, listen_port, fwmark = self._parse_device_lines(head)
-            self._peer_cache = {text: self._peer_cache.get(text) or _parse_peer(text) for text in peer_texts}
+            self._peer_cache = {each: self._peer_cache.get(each) or _parse_peer(each) for each in peer_texts}
             peers = {peer.public_key: peer for peer, _ in self._peer_cache.values()}
             if len(peers) != len(peer_texts):
                 raise ValueError("the same peer twice")
@@ -202,6 +205,7 @@ class UapiSocket:
             listener = listener_of(connection)
             connection.sendall(request)
             response = bytearray()
+
             # An empty line ends the response.
             while not response.endswith(b"\n\n"):
                 remaining = max(deadline - monotonic(), 0.001)
@@ -209,15 +213,17 @@ class UapiSocket:
                 try:
                     chunk = connection.recv(1 << 20)
                 except TimeoutError:
-                    if remaining > check_interval:
+                    is_before_deadline = remaining > check_interval
+                    if is_before_deadline:
                         if _is_seen_idle(listener.pid):
                             raise
                     elif extensions < MAX_EXTENSIONS and is_busy(listener.pid):
                         deadline = monotonic() + self._timeout
-                        extensions = extensions + 1
+                        extensions += 1
                     else:
                         raise
                     continue
+
                 if not chunk or len(response) + len(chunk) > MAX_RESPONSE_BYTES:
                     raise UAPI_GARBLED.error(f"the control socket of {self._name} broke off its answer")
                 response += chunk
@@ -248,7 +254,8 @@ class _UapiSocketWithHelper(UapiSocket):
     def _connect(self) -> socket.socket:
         with suppress(PermissionError):
             return super()._connect()
-        connection = socket.socket(fileno=root_helper.ask_for_descriptors(ConnectToWireGuard(self._name))[0])
+        descriptors = root_helper.ask_for_descriptors(ConnectToWireGuard(self._name))
+        connection = socket.socket(fileno=descriptors[0])
         connection.settimeout(self._timeout)
         return connection
 
@@ -279,7 +286,8 @@ def _parse_errno(line: str) -> int:
 
 
 def _parse_number(text: str, maximum: int) -> int:
-    if not (text.isascii() and text.isdigit() and len(text) <= 20 and int(text) <= maximum):
+    is_decimal = text.isascii() and text.isdigit()
+    if not is_decimal or len(text) > 20 or int(text) > maximum:
         raise ValueError("a number is malformed or out of range")
     return int(text)
 
