@@ -207,7 +207,7 @@ def _is_own_network(packet: Packet, routed: RouteLookup, culprit: _Culprit | Non
 def _tunnel_problems(facts: HostFacts, tunnels: TunnelPackets, look_up: LookUp) -> Iterator[Problem]:
     """The problems of the peers none of whose endpoints is routed to the underlay. A peer may have addresses only in a
     family that this host lacks, so a missing route to one peer is no fault."""
-    dead_ends = {"", SINK_INTERFACE, *facts.mesh_indexes}
+    dead_ends = {"", SINK_INTERFACE, *facts.mesh_indexes}  # A packet that is not sent has no interface.
     blocked: dict[str, dict[Packet, RouteLookup]] = {}
     reaches_a_peer = False
     for name, packets in tunnels.items():

@@ -50,6 +50,13 @@ def _results(layout: Layout, mesh: MeshOnHost, problems: SetupProblems) -> Itera
     for service in mesh.service_addresses:  # It leads to this host itself, so it needs no forwarding.
         yield mapped(service.network), problems.nat or problems.address
 
+    yield from _exit_results(layout, mesh, problems)
+
+
+def _exit_results(
+    layout: Layout, mesh: MeshOnHost, problems: SetupProblems
+) -> Iterator[tuple[IPv6Network, Problem | None]]:
+    """The result for the default route, if this host offers it."""
     if layout.is_exit:
         # IPv6 is optional. A host with a kill switch has a default route for it, through the exit node that it uses.
         has_ipv6 = layout.has_kill_switch or any(6 in link.default_routes for link in layout.facts.links)

@@ -91,7 +91,8 @@ class HandshakeStarter:
         for member, key in tunnels.items():
             if member not in after:
                 self._move_off_relay(key, stats.get(key), before[member], now)
-                if member in planner.view.direct_candidates and member not in planner.view.agreed_hops:
+                is_unproven = member in planner.view.direct_candidates and member not in planner.view.agreed_hops
+                if is_unproven:
                     self._keep_roamed_endpoint(key, stats.get(key))
             elif planner.view.is_client and key in self._moved and member in before:
                 # Until the peers know of the move, the other end's handshakes still come through the former relay.

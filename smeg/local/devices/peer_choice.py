@@ -58,9 +58,12 @@ def choose_peers(context: MeshContext, arguments: commands.DevicePeersRequest) -
 def peer_pool(context: MeshContext, arguments: commands.PeerPoolRequest) -> Change[commands.PeerPool]:
     directory = context.directory
     load = _Load(context)
-    members = (directory.members[key] for key in directory.members.peers)
-    reachable = (each for each in members if is_diallable_peer(each) or each.key == directory.own)
-    peers = [each for each in reachable if each.record.wireguard and _is_eligible(each)]
+    peers = []
+    for key in directory.members.peers:
+        member = directory.members[key]
+        is_reachable = is_diallable_peer(member) or key == directory.own
+        if is_reachable and member.record.wireguard and _is_eligible(member):
+            peers.append(member)
 
     if names := arguments.get("preferred"):
         preferred, unusable = _resolve(peers, names)
