@@ -149,7 +149,7 @@ def _resolve(removals: list[AdminRemoval]) -> list[AdminRemoval]:
     valid: list[AdminRemoval] = []
     while removals:
         uncontested = [removal for removal in removals if not _is_contested(removal, removals)]
-        # If each is contested by another, they form a cycle, and the most senior signer wins.
+        # If each is contested by another, there is a cycle, and the most senior signer wins.
         accepted = uncontested or removals[:1]
         valid += accepted
 

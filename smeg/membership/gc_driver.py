@@ -94,7 +94,7 @@ class GcDriver:
         if offset.is_checked and are_medians_close:
             gc.rewind_to(self._wall() - offset.estimate)  # The clocks may have been set back since the last count.
 
-        earlier_median = self._wall() - offset.upper_bound  # By this time, GC is never early.
+        earlier_median = self._wall() - offset.upper_bound  # Not the later one, so that GC is never early.
         has_horizon_moved = gc.choose_horizon(earlier_median)
         if not has_horizon_moved:
             return None
