@@ -32,7 +32,7 @@ def peer_uid(connection: socket.socket) -> int | None:
             credentials = connection.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, _CREDENTIALS.size)
             _pid, uid, _gid = _CREDENTIALS.unpack(credentials)
         else:
-            uid = _tcp_owner(connection.getpeername(), connection.getsockname())
+            uid = _tcp_owner(connection.getpeername()[:2], connection.getsockname()[:2])
         return None if uid == _uid_of_strangers() else uid
     return None
 
