@@ -46,6 +46,8 @@ class _Finished(Struct, frozen=True):
 
 
 class NotifyActor(Actor):
+    """Collects each mesh's members and liveness, and passes them to its `MeshAlerts` once they are complete."""
+
     kind = ActorKind.NOTIFY
 
     def __init__(self, runtime: Runtime, own: NodeKey, config: Config, files: Files, perform: Perform) -> None:
@@ -113,6 +115,7 @@ class NotifyActor(Actor):
         if not state.is_usable:
             self._ready.discard(mesh)
             return
+
         if mesh not in self._alerts:
             configured = next(iter(self._config.for_mesh(mesh, state.name).notify), None)
             self._alerts[mesh] = MeshAlerts(state, configured, self._files, partial(self._start, mesh), now)

@@ -29,11 +29,15 @@ from smeg.problems.kind import DEFAULT_REMEDY
 from smeg.schedule import Schedule
 
 RETRY_INTERVAL = 1.0
+"""Seconds between two attempts to listen."""
 _SHOWN_SECONDS = 3600.0
+"""How long a refused connection is shown as a problem."""
 _MAX_SHOWN = 16
 
 
 class UserspaceActor(Actor):
+    """Owns the listening sockets, and hands their connections to `Gateway`, which connects them to the meshes."""
+
     kind = ActorKind.USERSPACE
 
     def __init__(self, runtime: Runtime, config: Config) -> None:
@@ -46,6 +50,7 @@ class UserspaceActor(Actor):
         self._listeners = Listeners(self._gateway, {os.geteuid(), *config.socks_users})
         self._socket = config.runtime_dir / "proxy.sock"
         self._unopened: dict[int | Path, Endpoint | None] = {self._socket: None, config.socks_port: None}
+        """By TCP port or Unix socket that is not open yet: the target of its port forward, or None for the proxy."""
         self._unopened |= {each.local_port: each.to for each in config.local_forward}
         self._open_at: float | None = 0.0
         self._proxy = ""
@@ -89,7 +94,8 @@ class UserspaceActor(Actor):
 
     def _apply_ipv4(self) -> None:
         for interface, addresses, mtus in self._gateway.routes.ipv4():
-            if (helper := STACKS.helpers.get(interface)) is not None:
+            helper = STACKS.helpers.get(interface)
+            if helper is not None:
                 with suppress_codes("device-gone"):  # Its successor is announced by `InterfaceReady`.
                     helper.set_addressing(4, ([*addresses], [*mtus]))
 
@@ -97,25 +103,23 @@ class UserspaceActor(Actor):
         self._update_refusals(schedule)
         if not schedule.is_due(self._open_at):
             return []
+
         self._problems = []
         for at, forward_to in list(self._unopened.items()):
             try:
                 self._listeners.listen(at, forward_to)
             except OSError as error:
-                where = at if isinstance(at, Path) else f"TCP port {at}"
-                message = f"cannot listen on {where}: {os.strerror(error.errno or 0)}"
-                is_privileged = isinstance(error, PermissionError) and isinstance(at, int) and at < 1024
-                self._problems.append(LISTEN_FAILED.problem(message, "privileged" if is_privileged else DEFAULT_REMEDY))
+                self._problems.append(_listen_failed(at, error))
                 continue
             del self._unopened[at]
             if at == self._config.socks_port:
                 self._proxy = f"127.0.0.1:{at}"
         self._open_at = schedule.now + RETRY_INTERVAL if self._unopened else None
         self.address.watch(self._listeners.descriptors)
-        forwards = (str(each) for each in self._config.local_forward if each.local_port not in self._unopened)
-        return [
-            m.UserspaceServed(self._proxy, str(self._socket), tuple(map(str, self._config.publish)), tuple(forwards))
-        ]
+
+        published = tuple(map(str, self._config.publish))
+        forwards = tuple(str(each) for each in self._config.local_forward if each.local_port not in self._unopened)
+        return [m.UserspaceServed(self._proxy, str(self._socket), published, forwards)]
 
     def problems(self) -> Iterable[Problem]:
         return [*self._problems, *self._shown_until, *_outdated_helpers()]
@@ -123,6 +127,13 @@ class UserspaceActor(Actor):
     def close(self) -> None:
         self._listeners.close()
         self._gateway.close()
+
+
+def _listen_failed(at: int | Path, error: OSError) -> Problem:
+    where = at if isinstance(at, Path) else f"TCP port {at}"
+    message = f"cannot listen on {where}: {os.strerror(error.errno or 0)}"
+    is_privileged = isinstance(error, PermissionError) and isinstance(at, int) and at < 1024
+    return LISTEN_FAILED.problem(message, "privileged" if is_privileged else DEFAULT_REMEDY)
 
 
 def _outdated_helpers() -> list[Problem]:

@@ -167,29 +167,32 @@ class DnsActor(Actor):
         self._forwarded.act(schedule)
         if self._zone.external.accepted:
             self._forwarded.check_upstream(schedule)
+
         out: list[Message] = []
         if self._resolved is not None and self._servers:
             out += self._register(self._resolved, schedule)
             if self._resolved.is_registered:
                 out += self._short_names.act(schedule)
+
         # `smeg-cli name accept` prints its warnings once it sees `DomainsApplied`, so the reports come first.
         out.append(self._take_report(schedule))
         self._update_served_records(schedule.now)
         self._name_check.act(schedule)
         results = dict(self._name_check.results) if self._checks_resolver else None
         out.append(m.DnsRecordsApplied(self.kind.value, self._records.served, self._records.undecided, results))
-        if self._servers and (self._resolved is None or self._resolved.is_up_to_date):
+
+        is_registration_current = self._resolved is None or self._resolved.is_up_to_date
+        if self._servers and is_registration_current:
             out.append(m.DomainsApplied(self.kind.value, self._zone.external.accepted))
-            if self._resolved is None or not self._resolved.is_registered or self._short_names.is_up_to_date:
+            if not self._is_registered or self._short_names.is_up_to_date:
                 out += (m.MeshSetUp(mesh, self.kind.value) for mesh in self._zone.complete_meshes())
         return out
 
     def problems(self) -> Iterable[Problem]:
         registration = self._resolved.problems if self._resolved is not None else ()
         avoided = [_RESOLVED_FALLBACK_NOTE] if self._avoids_resolved else []
-        # Only then does this actor assign short names, and read a damaged file again.
-        has_short_names = self._resolved is not None and self._resolved.is_registered
-        damage = self._short_names.manager.problems() if has_short_names else []
+        # Only while it is registered does this actor assign short names, and read a damaged file again.
+        damage = self._short_names.manager.problems() if self._is_registered else []
         return (*self._bind_problems.values(), *registration, *avoided, *damage, *self._forwarded.problems())
 
     def close(self) -> None:
@@ -268,25 +271,34 @@ class DnsActor(Actor):
         """Recompute which of the admins' DNS records are served, and which domains `NameCheck` has to probe."""
         is_serving = bool(self._servers)
         assignment = self._short_names.assignment
-        is_registered = self._resolved is not None and self._resolved.is_registered
+        is_registered = self._is_registered
         inputs = self._zone.version, is_serving, assignment, is_registered, self._avoids_resolved
         if inputs == self._records.inputs:
             return
+
         records = self._zone.all_dns_records() if is_serving else ()
         served = frozenset((mesh.id, record) for mesh, record in records)
         labels = (record.key for _, record in served if "." not in record.key)
-        self._records = _ServedRecords(inputs, served, assignment.undecided(labels if is_registered else ()))
+        undecided = assignment.undecided(labels if is_registered else ())
+        self._records = _ServedRecords(inputs, served, undecided)
+
         if self._checks_resolver:
-            self._name_check.set_probes(self._probes() if is_serving and not self._avoids_resolved else {}, now)
+            should_resolve = is_serving and not self._avoids_resolved
+            self._name_check.set_probes(self._probes() if should_resolve else {}, now)
 
     def _probes(self) -> dict[str, Probe]:
         """A resolver is configured for each domain separately, so each domain is checked."""
         zone = self._zone
-        return {
-            domain: Probe(zone.started[mesh].networks)
-            for label, mesh in zone.mesh_ids_by_label().items()
-            for domain in (".".join((label, *zone.apex)), *zone.external.domains(mesh))
-        }
+        probes = {}
+        for label, mesh in zone.mesh_ids_by_label().items():
+            mesh_domain = ".".join((label, *zone.apex))
+            for domain in (mesh_domain, *zone.external.domains(mesh)):
+                probes[domain] = Probe(zone.started[mesh].networks)
+        return probes
+
+    @property
+    def _is_registered(self) -> bool:
+        return self._resolved is not None and self._resolved.is_registered
 
     @property
     def _avoids_resolved(self) -> bool:
@@ -299,7 +311,10 @@ class DnsActor(Actor):
     def _take_report(self, schedule: Schedule) -> m.DnsServed:
         """Report a change of the addresses or zones immediately, and new queries every `COUNTER_REPORT_SECONDS`."""
         endpoints = tuple(server.endpoint for server in self._servers.values())
-        zones = tuple(zone for mesh in self._zone.started for zone in self._zones_of(mesh) if not self._avoids_resolved)
+        zones: tuple[str, ...] = ()
+        if not self._avoids_resolved:
+            zones = tuple(zone for mesh in self._zone.started for zone in self._zones_of(mesh))
+
         counts = self._responder.query_count + self._non_zone_query_count, self._responder.dropped
         if counts != self._reported_counts and schedule.is_due(self._report_at):
             self._reported_counts = counts

@@ -46,12 +46,22 @@ class _FanOut:
     def collect(self, answer: bytes | None) -> None:
         self._answers.append(answer)
         is_noerror = answer is not None and rcode_of(answer) is dns.rcode.NOERROR
-        if not self._is_done and (is_noerror or len(self._answers) == self._count):
-            self._is_done = True
-            self._done(answer if is_noerror else next(filter(is_conclusive, self._answers), answer))
+        if self._is_done:
+            return
+        if is_noerror:
+            self._finish(answer)
+        elif len(self._answers) == self._count:
+            conclusive = filter(is_conclusive, self._answers)
+            self._finish(next(conclusive, answer))
+
+    def _finish(self, answer: bytes | None) -> None:
+        self._is_done = True
+        self._done(answer)
 
 
 class ForwardedQueries:
+    """Limits the queries in flight, and keeps the last upstream failure for `status`."""
+
     def __init__(self, configured: Collection[Server], own: Callable[[], Collection[Server]]) -> None:
         """`configured` is the key `dnsUpstream`. `own` returns this daemon's DNS addresses, which are never asked."""
         self.forwarder = DnsForwarder(resolvers=lambda: ())
@@ -81,7 +91,7 @@ class ForwardedQueries:
         self._upstream.act(schedule)
         self.forwarder.act(schedule)
         if schedule.is_due(self._shown_until):
-            self._failure = self._shown_until = None
+            self._forget_failure()
 
     def check_upstream(self, schedule: Schedule) -> None:
         """Keep `lacks_upstream` up to date. This is needed only while the host accepts an external domain."""
@@ -91,7 +101,7 @@ class ForwardedQueries:
 
     def reset(self) -> None:
         """Forget what was learned about the network, after suspend or roaming."""
-        self._failure = self._shown_until = None
+        self._forget_failure()
         self._upstream.forget()
         self.forwarder.split_dns_health.reset()
 
@@ -103,6 +113,10 @@ class ForwardedQueries:
     def close(self) -> None:
         self._upstream.close()
         self.forwarder.close()
+
+    def _forget_failure(self) -> None:
+        self._failure = None
+        self._shown_until = None
 
     def _ask_upstream(self, to: ToUpstream, received: ReceivedQuery, upstream: Upstream, now: float) -> None:
         """Ask all scopes of the name in parallel, as systemd-resolved does."""
@@ -129,7 +143,9 @@ class ForwardedQueries:
 
     def _no_answer_problem(self, asked: list[Scope]) -> Problem | None:
         """None if only the network's own servers were asked, because those fail whenever the host is offline."""
-        servers = [each for scope in asked for each in scope.servers if self._configured or is_on_this_host(each)]
+        servers = [each for scope in asked for each in scope.servers]
+        if not self._configured:
+            servers = [each for each in servers if is_on_this_host(each)]
         if not servers:
             return None
         shown = ", ".join(f"{host} (port {port})" for host, port in servers)

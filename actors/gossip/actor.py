@@ -88,12 +88,14 @@ class GossipActor(Actor):
 
         self._listen_problem: Problem | None = None
         self._unknown_senders = 0
-        self._last_report_at = self._next_report_at = 0.0
+        self._last_report_at = 0.0
+        self._next_report_at = 0.0
         self._queue = SendQueue(self._address_book.is_peer)
         self._barriers = FlushBarriers(self._queue)
         datagrams = HeartbeatChannel(io.heartbeat_sockets(self._log_socket_error), runtime.entropy)
         self._heartbeats = UdpHeartbeats(self._address_book, datagrams)
         self._needs_act = True
+        """Whether anything but UDP heartbeats came or went since the last `act`."""
 
     @property
     def outbox(self) -> Outbox:
@@ -119,8 +121,10 @@ class GossipActor(Actor):
         self.runtime.log("warning", "cannot open a UDP socket for heartbeats, so they use TCP", problem=str(error))
 
     def _update_watched_descriptors(self) -> None:
-        always = self.transport.descriptor(), self._tunnels.descriptor, *self._addresses.descriptors
-        self.address.watch(always if self._heartbeats.reads_after_sending else (*always, self._heartbeats.descriptor))
+        descriptors = (self.transport.descriptor(), self._tunnels.descriptor, *self._addresses.descriptors)
+        if not self._heartbeats.reads_after_sending:
+            descriptors = (*descriptors, self._heartbeats.descriptor)
+        self.address.watch(descriptors)
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:
         interruption = self._interruptions.note_wake_up(now, self.next_deadline(), self._io.suspended_seconds())
@@ -160,7 +164,8 @@ class GossipActor(Actor):
                 # Members answered at these endpoints when this node joined with a one-time code.
                 self._address_book.set_code_endpoints(message)
             case m.DialBack():
-                if error := self._dial_backs.begin(message, self._resolver.endpoints, now):
+                error = self._dial_backs.begin(message, self._resolver.endpoints, now)
+                if error:
                     self.runtime.log("warning", "cannot test a member's ports", error=error)
             case m.QueryKeys():  # Ask the nodes at an endpoint for their public keys.
                 self._key_queries.begin(message, now)
@@ -193,6 +198,7 @@ class GossipActor(Actor):
         is_deadline_far = now + TIMER_SLACK < (self.next_deadline() or now)
         if not self._needs_act and is_deadline_far and not self._has_backlog():
             return self._heartbeats.read(self.transport, now) if self._heartbeats.reads_after_sending else []
+
         # Read before `act`, so that an attempt whose answer has arrived does not time out.
         out = self._read_and_send(now)
         self._needs_act = False
@@ -203,7 +209,10 @@ class GossipActor(Actor):
         super().end()
 
     def problems(self) -> Iterable[Problem]:
-        return [*self.transport.problems(), *self._violations.problems(), *filter(None, [self._listen_problem])]
+        found = [*self.transport.problems(), *self._violations.problems()]
+        if self._listen_problem is not None:
+            found.append(self._listen_problem)
+        return found
 
     def close(self) -> None:
         self._addresses.close()
@@ -230,21 +239,29 @@ class GossipActor(Actor):
         # Keep the last arrival times of hidden members (offline ephemeral ones) too, because they may return.
         self._barriers.members_changed(message.mesh, members=message.with_hidden)
         self.transport.admit(self._address_book.curves)
+
         for curve, old in before.items():
             current = self._address_book.endpoints_of(curve)
-            if old and current and current != old and (resolved := self.outbox.resolve(current, now)):
+            has_moved = old and current and current != old
+            if not has_moved:
+                continue
+            resolved = self.outbox.resolve(current, now)
+            if resolved:
                 self.transport.update_endpoints(curve, resolved, now)
 
     def _adapt_to_role(self) -> None:
         """A client polls for heartbeats instead of waking up for each. A node behind NAT uses TCP keepalives, to notice
         a dropped mapping soon. Neither applies on a metered link, where heartbeats are rare."""
-        if (is_client := self._address_book.is_client(self._own)) is None:
+        is_client = self._address_book.is_client(self._own)
+        if is_client is None:
             return
+
         is_metered = self._address_book.is_metered(self._own)
         should_poll = is_client and not is_metered
         if self._heartbeats.reads_after_sending != should_poll:
             self._heartbeats.reads_after_sending = should_poll
             self._update_watched_descriptors()
+
         fast = self._address_book.is_undiallable(self._own) and not is_metered
         if fast != self._fast_keepalive:
             self._fast_keepalive = fast
@@ -264,7 +281,8 @@ class GossipActor(Actor):
         return [m.GossipReady(self.transport.port, self._addresses.local)]
 
     def _refresh_addresses(self, now: float) -> Iterable[Message]:
-        if gone := self._addresses.refresh(now):
+        gone = self._addresses.refresh(now)
+        if gone:
             self.transport.addresses_lost(gone, now)
         changes = self._addresses.take_changes()
         self._addresses.confirm_public_address(self.outbox, now)
@@ -289,7 +307,9 @@ class GossipActor(Actor):
         return bool(self._queue) or self._barriers.has_pending or self.transport.pending()
 
     def _send_batch(self, now: float) -> None:
-        for message in self._queue.take(self._limits.batch) if self._queue else ():
+        if not self._queue:
+            return
+        for message in self._queue.take(self._limits.batch):
             if isinstance(message, m.Spread):
                 all_sent_by_udp = self.outbox.send_to_many(message, now)
                 self._needs_act |= not all_sent_by_udp
@@ -307,6 +327,7 @@ class GossipActor(Actor):
         reply must follow all heartbeats that have arrived, so these are then read even while reading is paused."""
         out: list[Message] = []
         self._barriers.after_send(connections=self.transport.fair_queue_round(), now=now)
+
         batch = self.transport.receive(now)
         if batch.messages:
             self._links.note_traffic()
@@ -316,6 +337,7 @@ class GossipActor(Actor):
             except RemoteError:
                 self._unknown_senders += 1
         out += self._handle_events(batch.events, now)
+
         replies = self._barriers.poll_replies(batch.turns, is_more_waiting=batch.more)
         self._send_batch(now)
         read_datagrams = self._heartbeats.read_now if replies else self._heartbeats.read
@@ -350,6 +372,7 @@ class GossipActor(Actor):
         out += self._search.act(self.outbox, schedule)
         self.outbox.expire(schedule)
         self._violations.expire(schedule)
+
         if schedule.is_due(self._addresses.refresh_at):
             out += self._refresh_addresses(now)
         self._links.sample_rtts(self.transport, now)
@@ -357,6 +380,7 @@ class GossipActor(Actor):
             self._last_report_at = now
             self._next_report_at = now + QUIET_REPORT_INTERVAL
             out.append(self._counters())
+
         if self._has_backlog():
             schedule.wake_at(now)
         return [*out, *self._tunnels.poll(schedule), *self._links.rtts.take_reports()]
@@ -380,7 +404,8 @@ class GossipActor(Actor):
                     pass
                 case events.AddressReported(curve, address):
                     if curve in self._address_book.curves:
-                        out += self._on_sleep_or_move(self._interruptions.address_reported(curve, address, now), now)
+                        move = self._interruptions.address_reported(curve, address, now)
+                        out += self._on_sleep_or_move(move, now)
                     self._addresses.discovery.add_report(curve, address)
                     out += self._addresses.take_changes()
                     self._addresses.confirm_public_address(self.outbox, now)

@@ -29,6 +29,8 @@ PAUSE_SECONDS = 0.1
 
 
 class UdpHeartbeats:
+    """Moves a member's heartbeats from TCP to UDP once both ends have agreed, and limits the wake-ups for reading."""
+
     def __init__(
         self,
         address_book: AddressBook,
@@ -65,25 +67,35 @@ class UdpHeartbeats:
 
     def read(self, transport: BaseTransport, now: float) -> list[m.HeartbeatsReceived]:
         """The heartbeats in all datagrams that have arrived. Empty during a pause."""
-        return [] if self.paused_until is not None and now < self.paused_until else self.read_now(transport, now)
+        if self.paused_until is not None and now < self.paused_until:
+            return []
+        return self.read_now(transport, now)
 
     def read_now(self, transport: BaseTransport, now: float) -> list[m.HeartbeatsReceived]:
         datagrams = self._datagrams.receive()
         meshes = {mesh_hash(mesh): mesh for mesh in self._address_book.meshes()} if datagrams else {}
+
         # Equal heartbeats become one message: the senders are grouped by mesh, payload and arrival time.
         senders: dict[tuple[str, bytes, float | None], list[NodeKey]] = {}
         for each in datagrams:
             transport.mark_used(each.curve, now)
-            # The wall clock may have jumped, but the datagram cannot be older than the last reading.
-            arrived_at = min(now, max(self._read_at, now - each.age)) if self.reads_after_sending else None
+            arrived_at = None
+            if self.reads_after_sending:
+                # The wall clock may have jumped, but the datagram cannot be older than the last reading.
+                arrived_at = min(now, max(self._read_at, now - each.age))
+
             shared_mesh = None
             for hashed, beat in each.beats:
-                if hashed in meshes and (sender := self._address_book.holder(meshes[hashed], each.curve)) is not None:
+                if hashed not in meshes:
+                    continue
+                sender = self._address_book.holder(meshes[hashed], each.curve)
+                if sender is not None:
                     shared_mesh = meshes[hashed]
                     senders.setdefault((shared_mesh, beat, arrived_at), []).append(sender)
             if each.ack is not None and shared_mesh is not None:
                 transport.send(each.curve, shared_mesh, HEARTBEAT.value, each.ack)
         self._read_at = now
+
         # Once the rate limit is reached, every read is followed by a pause, until one finds no heartbeat.
         was_paused = self.paused_until is not None
         should_pause = bool(senders) and (was_paused or not self._read_limit.take(now))
@@ -108,7 +120,8 @@ class UdpHeartbeats:
         """The target's endpoints, and a client's source address. A peer's is not used: its NAT mapping may expire."""
         is_client = not self._address_book.endpoints_of(target.curve)
         literal = (each for each in resolve(target.endpoints, now) if not is_host_name(each.host))  # See `proxied.py`.
-        return [*(self._datagrams.return_paths(target.curve) if is_client else ()), *literal]
+        return_paths = self._datagrams.return_paths(target.curve) if is_client else ()
+        return [*return_paths, *literal]
 
     def disconnected(self, curve: bytes) -> None:
         self._datagrams.forget(curve)

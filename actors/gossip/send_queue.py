@@ -24,6 +24,7 @@ MAX_MESSAGES_TO_NON_MEMBERS = 1024
 MAX_BYTES_TO_NON_MEMBERS = 16 * 1024 * 1024
 """Non-members have separate limits. The full state of a mesh with thousands of members fits."""
 FEW_RECEIVERS = 32
+"""A message to more receivers than this counts as a broadcast."""
 MIN_SHARE_DIVISOR = 8
 """Each class of receivers may use at least 1/8 of a batch. Non-members never get more."""
 
@@ -41,6 +42,8 @@ class _Entry:
 
 
 class _Mailboxes:
+    """One FIFO for each receiver, with common limits on the number of messages and bytes."""
+
     def __init__(self, max_messages: int, max_bytes: int) -> None:
         self._max_messages = max_messages
         self._max_bytes = max_bytes
@@ -57,9 +60,11 @@ class _Mailboxes:
         entry.unsent = len(entry.receivers)
         for receiver in entry.receivers:
             mailbox = self._by_receiver.setdefault(receiver, {})
-            if (older := mailbox.pop(entry.dedup_key, None)) is not None:
+            older = mailbox.pop(entry.dedup_key, None)
+            if older is not None:
                 self._release(older)
             mailbox[entry.dedup_key] = entry
+
         while self.messages > self._max_messages or self._bytes > self._max_bytes:
             # Drop the newest message of the lowest priority, so that a state transfer in progress stays whole.
             lowest = next(entries for entries in self._by_priority if entries)
@@ -97,6 +102,8 @@ _Turns = OrderedDict[bytes, int]
 
 
 class SendQueue:
+    """The waiting messages, and for each class of receivers the order in which they are served."""
+
     def __init__(self, is_peer: Callable[[str, NodeKey], bool]) -> None:
         self._is_peer = is_peer
         self._for_members = _Mailboxes(MAX_MESSAGES, MAX_BYTES)
@@ -115,23 +122,27 @@ class SendQueue:
         return self._for_members.dropped + self._for_non_members.dropped
 
     def put(self, message: Outgoing) -> None:
-        self.last_number = number = self.last_number + 1
+        self.last_number += 1
+        number = self.last_number
         priority = priority_of(message)
         is_replaceable = priority is Priority.LIVENESS or (isinstance(message, m.Spread) and message.is_replaceable)
         payload_kind = message.payload[:1]
         dedup_key = (message.mesh, payload_kind) if is_replaceable else number
+
         if isinstance(message, m.SendNonMember):
             self._for_non_members.add(_Entry(message, priority, number, dedup_key, (message.to,)))
             if message.to in self._for_non_members:
                 self._non_members.setdefault(message.to, number)
             return
+
         receivers = message.to if isinstance(message, m.Spread) else (message.to,)
         if not receivers:
             return
         self._for_members.add(_Entry(message, priority, number, dedup_key, receivers))
         clients = self._clients if len(receivers) <= FEW_RECEIVERS else self._broadcast
         for receiver in receivers:
-            (self._peers if self._is_peer(message.mesh, receiver) else clients).setdefault(receiver, number)
+            turns = self._peers if self._is_peer(message.mesh, receiver) else clients
+            turns.setdefault(receiver, number)
 
     def take(self, size: int) -> list[Outgoing]:
         """Dequeue a batch of about `size` messages, in the order in which they must be sent."""
@@ -145,8 +156,13 @@ class SendQueue:
 
     def has_sent(self, number: int) -> bool:
         """Whether all messages to members up to this sequence number have left the queue."""
-        waiting = (next(iter(turns.values())) for turns in (self._peers, self._clients, self._broadcast) if turns)
-        return not self._for_members.messages or all(oldest > number for oldest in waiting)
+        if not self._for_members.messages:
+            return True
+        for turns in (self._peers, self._clients, self._broadcast):
+            oldest = next(iter(turns.values()), None)
+            if oldest is not None and oldest <= number:
+                return False
+        return True
 
     def _take_turns(self, turns: _Turns, mailboxes: _Mailboxes, size: int, taken: dict[_Entry, list[bytes]]) -> int:
         """Add about `size` messages to `taken`, and return their number."""

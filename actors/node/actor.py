@@ -58,6 +58,8 @@ STORE_FAILURE_SHOWN_FOR = 10.0
 
 
 class Node(Actor):
+    """The root of the supervision tree."""
+
     kind = ActorKind.NODE
 
     def __init__(
@@ -113,14 +115,18 @@ class Node(Actor):
             if has_left_all or schedule.is_due(self._leave_deadline):
                 self._leave_deadline = None
                 self._shut_down(problem=None)
+
         if self._shutdown is None:
             if self._has_bound_sockets() and not self._has_started_meshes:
                 self._start_saved_meshes(now)
-            out += self._duplicates.act(schedule) if self._duplicates is not None else []
+            if self._duplicates is not None:
+                out += self._duplicates.act(schedule)
+
         # A request may change the configuration, so this comes before the steps that follow from such a change.
         deferred, self._deferred = self._deferred, []
         for request in deferred:
             out += self._handle_request(request, now)
+
         if self._shutdown is None:
             self._start_daemon_actors(schedule)
             self._readiness.act(self._supervisor.slots, schedule)
@@ -132,6 +138,7 @@ class Node(Actor):
                 self._configured_join.act(schedule)
         elif self._shutdown.advance(now):  # All other actors have stopped.
             self.address.tell(m.Stop())
+
         out += self._supervisor.act(schedule)
         self._problems.act(schedule)
         return [*self._publish_state(now), *out]
@@ -139,7 +146,8 @@ class Node(Actor):
     def problems(self) -> Iterable[Problem]:
         found = [*self._damaged_files.problems(), *self._problems.all(), *self._supervisor.problems()]
         found += self._configured_join.problems()
-        found += self._duplicates.problems() if self._duplicates is not None else []
+        if self._duplicates is not None:
+            found += self._duplicates.problems()
         config = self._factory.config
         return found + self._devices.problems() + exit_off_notes(config) + refused_exception_problems(config)
 
@@ -149,8 +157,10 @@ class Node(Actor):
                 return self._handle_request(message, now)
             case m.ActorFailed():
                 return self._actor_failed(message, now)
-            case m.ActorStopped(_, actor_id) if slot := self._supervisor.slot_of(actor_id):
-                return self._supervisor.ended(slot)
+            case m.ActorStopped(_, actor_id):
+                slot = self._supervisor.slot_of(actor_id)
+                if slot is not None:
+                    return self._supervisor.ended(slot)
             case m.DiskFailed(mesh, problem):
                 self._problems.add(problem, now + STORE_FAILURE_SHOWN_FOR)
                 self._meshes.load_failed(mesh, now)
@@ -231,10 +241,14 @@ class Node(Actor):
         if self._factory.keys is not None:
             wanted += [ActorKind.GOSSIP, ActorKind.ROUTING, ActorKind.CONTROL]
             wanted += filter(self._is_needed, self._devices.optional_actors())
+
         for kind in wanted:
             restart_at = supervisor.restart_time((kind, ""))
-            if supervisor.have_ended([(kind, "")]) and (restart_at is None or schedule.is_due(restart_at)):
+            if not supervisor.have_ended([(kind, "")]):
+                continue
+            if restart_at is None or schedule.is_due(restart_at):
                 self._start_daemon_actor(kind, schedule)
+
         # A reload has turned these actors off, or the last device is gone.
         unwanted = [(kind, mesh) for kind, mesh in supervisor.slots if not mesh and kind not in wanted]
         for slot in supervisor.running().keys() & unwanted:
@@ -278,22 +292,27 @@ class Node(Actor):
             self._store_restarted(loaded)
             requests = [request for entry in self._meshes.values() for request in entry.store_requests()]
             return [*requests, *(m.DocumentsLost(mesh) for mesh in self._meshes)]
-        keys = self._factory.keys = Keys(loaded.identity, loaded.curve)
+
+        keys = Keys(loaded.identity, loaded.curve)
+        self._factory.keys = keys
         self._duplicates = DuplicateIdentityHandler(
             self.runtime, keys, self._supervisor, self._meshes, self._configured_join
         )
         self._meshes.update({stored.id: MeshEntry(stored, MeshProgress.SAVED) for stored in loaded.meshes})
+
         self._damaged_files.update(loaded.damage)
         # A loaded mesh may have lost the key of its second interface, from before a key rotation.
         self._damaged_files.remove_interfaces({*self._meshes, *loaded.damage.stopped})
         for problem in loaded.problems:
             # `documents-lost` lasts while documents are missing, so the damage itself is shown only for a day.
             self._problems.add(problem, now + DAY if problem.code == "database-damaged" else inf)
+
         # The markers name the meshes that this node has left, and must not rejoin by itself.
         self._configured_join.load_markers()
         for ended in loaded.ended:
             self._configured_join.on_mesh_ended(ended.mesh, ended.problem)
             self._meshes.show_ended(ended, now)
+
         if self._clean_up_only:
             self._damaged_files.remove_interfaces(loaded.damage.unloaded)
             self._clean_up_host(loaded.meshes)
@@ -314,8 +333,12 @@ class Node(Actor):
     def _clean_up_host(self, meshes: Iterable[StoredMesh]) -> None:
         """Start a Host actor, which removes its tables and routes at the shutdown, after the interfaces are gone."""
         if ActorKind.HOST in self._factory.environment.optional:
-            # After a key rotation, a mesh has a second interface with its `former` key.
-            names = (each.interface for mesh in meshes for each in (mesh, mesh.former) if each is not None)
+            names = []
+            for mesh in meshes:
+                names.append(mesh.interface)
+                # After a key rotation, a mesh has a second interface with its `former` key.
+                if mesh.former is not None:
+                    names.append(mesh.former.interface)
             address = self._supervisor.start(self._factory.make_daemon_actor(ActorKind.HOST))
             address.tell(m.StaleInterfacesFound(self._damaged_files.take_removed_interfaces().union(names)))
 
@@ -353,7 +376,8 @@ class Node(Actor):
             return [m.Reply(request.request_id, problem=error.problem)]
 
     def _actor_failed(self, failure: m.ActorFailed, now: float) -> list[Message]:
-        if (slot := self._supervisor.slot_of(failure.actor_id)) is None:
+        slot = self._supervisor.slot_of(failure.actor_id)
+        if slot is None:
             return []
         replies = self._supervisor.failed(slot, failure.problem, now)
         kind, mesh = slot
@@ -387,7 +411,8 @@ class Node(Actor):
 
     def end(self) -> None:
         assert self._shutdown is not None, "only `act` stops this actor"
-        if self._shutdown.leftovers is m.Leftovers.TUNNELS and (self._meshes or self._meshes.damage.unloaded):
+        has_meshes = bool(self._meshes or self._meshes.damage.unloaded)
+        if self._shutdown.leftovers is m.Leftovers.TUNNELS and has_meshes:
             self._factory.environment.remove_later()  # Removes the interfaces, unless a successor adopts them.
         super().end()
         self._finished(self._shutdown.problem)

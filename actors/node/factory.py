@@ -37,7 +37,7 @@ from smeg.routing.core import RoutingTable
 
 
 class ActorFactory:
-    """The Node actor sets the public attributes as it learns their values."""
+    """Holds what the actors' constructors need. The Node actor sets the public attributes as it learns their values."""
 
     def __init__(self, runtime: Runtime, environment: ActorEnvironment) -> None:
         self._runtime = runtime
@@ -128,6 +128,7 @@ class ActorFactory:
     def _membership_core(self, stored: StoredMesh, origin: Origin) -> Membership:
         store = self.environment.document_store(stored.id)
         own_curve = x25519_public(self._keys.curve)
+        has_other_contacts = any(contact.curve != own_curve for contact in stored.contacts)
         return Membership(
             mesh=stored.id,
             own=self._own,
@@ -138,7 +139,7 @@ class ActorFactory:
             wall=self._runtime.wall,
             repair_interval=self.config.repair_interval,
             documents=stored.documents,
-            has_others=origin is Origin.JOINED or any(contact.curve != own_curve for contact in stored.contacts),
+            has_others=origin is Origin.JOINED or has_other_contacts,
             recovery=Recovery(store, stored.name, stored.manifest),
         )
 
@@ -172,14 +173,16 @@ class ActorFactory:
     def _mesh_settings(self, stored: StoredMesh) -> MeshSettings:
         config = self.config
         mesh_config = config.for_mesh(stored.id, stored.name)
+
         discovers_address = config.ip_discovery == "peers" and not config.public_endpoint
         observed = self.observed_addresses if discovers_address else ()
         public = config.public_endpoint or tuple(map(HostPort, (*observed, *self._gossip.addresses)))
         configured_hosts = [each.host for each in config.public_endpoint]
         lan = lan_addresses(configured_hosts, self._gossip.addresses, config.gossip_address)
+
         return MeshSettings(
             name=config.name,
-            role=RoleSetting.METERED if config.metered else RoleSetting("client" if config.is_client else config.role),
+            role=_role_setting(config),
             gossip=tuple(Endpoint(each.host, each.port or self._gossip.port) for each in public),
             keepalive=config.keep_alive_wg,
             # The endpoints may still change: no member has observed this host's address, or a port mapping may come.
@@ -191,3 +194,9 @@ class ActorFactory:
             lan=tuple(Endpoint(host, self._gossip.port) for host in lan),
             published=tuple(each.port for each in config.publish) if config.backend == "netstack" else None,
         )
+
+
+def _role_setting(config: Config) -> RoleSetting:
+    if config.metered:
+        return RoleSetting.METERED
+    return RoleSetting("client" if config.is_client else config.role)

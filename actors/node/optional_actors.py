@@ -47,21 +47,27 @@ def _enabled_actors(config: Config, runtime: Runtime) -> dict[ActorKind, Optiona
     probed = (config.exit_probe, networks if config.has_interfaces else frozenset())
     is_in_use = bool(config.exit_probe or networks)
     actors[ActorKind.PROBER] = ActorOnDemand(lambda _: ProberActor(runtime, *probed), probed, is_in_use=is_in_use)
+
     if config.port_mapping:
         from actors.port_mapping import PortMappingActor
 
         actors[ActorKind.PORT_MAPPING] = OptionalActor(lambda keys: PortMappingActor(runtime, _mapping_nonce(keys)))
+
     upstream = tuple((each.host, each.port) for each in config.dns_upstream if each.port)
     if config.dns_address:
         actors[ActorKind.DNS] = _dns_actor(runtime, config, upstream)
+
     if config.metrics_listen:
         from actors.metrics import MetricsActor
 
         (endpoint,) = config.metrics_listen
         metrics = (ip_address(endpoint.host), endpoint.port or 0)
         actors[ActorKind.METRICS] = OptionalActor(lambda _: MetricsActor(runtime, *metrics), depends_on=metrics)
-    if config.hosts_file or (config.dns_address and config.dns_resolved and config.has_interfaces):
+
+    uses_resolved = config.dns_address and config.dns_resolved and config.has_interfaces
+    if config.hosts_file or uses_resolved:
         actors[ActorKind.ETC_HOSTS] = _hosts_actor(runtime, config)
+
     if config.has_interfaces:
         actors[ActorKind.HOST] = OptionalActor(lambda _: HostActor(runtime, host_settings(config), config.state_dir))
         actors[ActorKind.EXIT_DNS] = _exit_dns_actor(runtime, config)
@@ -72,6 +78,7 @@ def _enabled_actors(config: Config, runtime: Runtime) -> dict[ActorKind, Optiona
         # It caches the names that the DNS and hosts file actors report, and has to forget those of a stopped one.
         depends_on = (config.dns_zone, upstream, bool(config.dns_address), bool(config.hosts_file))
         actors[ActorKind.CONTAINER_DNS] = OptionalActor(lambda _: make(), depends_on)
+
     table_type = None if config.has_interfaces else DryRunRulesTable
     if config.backend == "netstack":
         from actors.userspace import UserspaceActor
@@ -80,6 +87,7 @@ def _enabled_actors(config: Config, runtime: Runtime) -> dict[ActorKind, Optiona
         table_type = NetstackRules
         ports = config.socks_port, config.socks_users, config.local_forward, config.publish, config.dns_zone
         actors[ActorKind.USERSPACE] = OptionalActor(lambda _: UserspaceActor(runtime, config), depends_on=ports)
+
     actors[ActorKind.RULES] = OptionalActor(lambda keys: RulesActor(runtime, node_key(keys.identity), table_type))
     actors[ActorKind.NOTIFY] = _notify_actor(runtime, config)
     return actors
@@ -106,10 +114,17 @@ def _dns_actor(runtime: Runtime, config: Config, upstream: tuple[tuple[str, int]
     file_name = short_names_file.DNS_SERVER_FILE if config.hosts_file else short_names_file.FILE
     # Without an interface, there is nothing to register with systemd-resolved, and no lookup to test.
     make = partial(
-        DnsActor, runtime, short_names_path=config.state_dir / file_name, addresses=config.dns_address,
-        port=config.dns_port, zone=config.dns_zone, is_metered=config.metered, upstream=upstream,
-        resolved=config.dns_resolved and config.has_interfaces, checks_resolver=config.has_interfaces,
-    )  # fmt: skip
+        DnsActor,
+        runtime,
+        short_names_path=config.state_dir / file_name,
+        addresses=config.dns_address,
+        port=config.dns_port,
+        zone=config.dns_zone,
+        is_metered=config.metered,
+        upstream=upstream,
+        resolved=config.dns_resolved and config.has_interfaces,
+        checks_resolver=config.has_interfaces,
+    )
     return OptionalActor(lambda _: make(), depends_on=tuple(make.keywords.values()))
 
 

@@ -44,6 +44,8 @@ class _Test(Struct, frozen=True):
 
 
 class MeshAlerts:
+    """The `Sender` of a mesh's webhook, its saved state, and the test message of a pending `notify add`."""
+
     def __init__(
         self, mesh: MeshState, configured: Subscription | None, files: Files, start: Callable[[Job], None], now: float
     ) -> None:
@@ -69,12 +71,12 @@ class MeshAlerts:
             self._sender.restart_timers(now)
 
     def act(self, schedule: Schedule) -> None:
-        if self._damage is not None and self._sender is None:
-            if schedule.is_due(self._disk_retry_at):
-                self._load(schedule.now)
-            return
-        if self._sender is not None and (job := self._sender.next_job(schedule)):
-            self._start(job)
+        if self._sender is not None:
+            job = self._sender.next_job(schedule)
+            if job is not None:
+                self._start(job)
+        elif self._damage is not None and schedule.is_due(self._disk_retry_at):
+            self._load(schedule.now)
 
     def save(self, schedule: Schedule) -> None:
         """Write what has changed. Without a webhook, that removes what a former configuration has left."""

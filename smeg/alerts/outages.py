@@ -21,6 +21,8 @@ GATHER_SECONDS = 5.0
 
 
 class Outages:
+    """Debounces outages and recoveries, and remembers which subjects were reported as offline."""
+
     def __init__(self, reported: Iterable[Subject]) -> None:
         self.reported = frozenset(reported)
         self._unconfirmed = self.reported

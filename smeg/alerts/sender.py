@@ -52,12 +52,18 @@ class MeshState(Struct, frozen=True):
     @property
     def failed(self) -> frozenset[NodeKey]:
         """A metered client leaves pruning to its peers, so without any it has only its own timeouts."""
-        return self.liveness.pruned | self.liveness.timed_out_peers if self.is_isolated else self.liveness.pruned
+        if self.is_isolated:
+            return self.liveness.pruned | self.liveness.timed_out_peers
+        return self.liveness.pruned
 
     def served(self, absent: frozenset[NodeKey]) -> frozenset[str]:
         """The services that have a healthy provider besides the `absent` members."""
         states = provider_states(self.facts.facts, absent)
-        return frozenset(name for name in states if any(each.state == "healthy" for each in states[name]))
+        served = set()
+        for name, providers in states.items():
+            if any(provider.state == "healthy" for provider in providers):
+                served.add(name)
+        return frozenset(served)
 
     @property
     def selection(self) -> Selection:
@@ -73,6 +79,8 @@ class Job(Struct, frozen=True, eq=False):
 
 
 class Sender:
+    """The delivery state of one webhook: what it watches, the attempt in flight, and the backoff after a failure."""
+
     def __init__(self, subscription: Subscription, saved: SavedAlerts, mesh: MeshState, now: float) -> None:
         self.subscription = subscription
         self._added = saved.added
@@ -123,7 +131,10 @@ class Sender:
             return None
         if schedule.now < self._retry_at:
             schedule.wake_at(self._retry_at)
-        elif changes := self._outages.due(schedule):
+            return None
+
+        changes = self._outages.due(schedule)
+        if changes:
             self._job = Job(self.subscription, self._alert(changes), changes)
             self._probed = self._outages.untimed
         elif self._outages.untimed or self._is_unreachable:
@@ -136,12 +147,14 @@ class Sender:
 
     def finished(self, job: Job, attempt: Attempt, now: float) -> None:
         self._job = None
-        if attempt.has_succeeded or attempt.status:
+        has_reached_webhook = attempt.has_succeeded or attempt.status
+        if has_reached_webhook:
             delay = max(self.subscription.after, RECONNECT_SECONDS if self._is_unreachable else 0)
             self._outages.start_timers(self._probed, now + delay)
         else:
             # This node may be the one that is offline, and then its view of the members means nothing.
             self._outages.cancel_timers()
+
         if not attempt.has_succeeded:
             self._failure = attempt
             self._retry_at = now + max(self._backoff.failed(now), attempt.retry_after)
