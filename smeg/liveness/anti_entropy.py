@@ -45,7 +45,8 @@ class Mismatches:
         if is_equal:
             self._repair_at.pop(key, None)
             return False
-        if now < self._repair_at.setdefault(key, now + wait):
+        repair_at = self._repair_at.setdefault(key, now + wait)
+        if now < repair_at:
             return False
         self._repair_at[key] = now + REPAIR_INTERVAL
         return True
@@ -55,6 +56,8 @@ class Mismatches:
 
 
 class AntiEntropy:
+    """Tracks whose digests differ from this node's, and rate-limits the repairs with each of them."""
+
     def __init__(
         self, states: MemberStates, probes: Probes, recipients: Recipients, dissemination: Dissemination
     ) -> None:
@@ -82,6 +85,7 @@ class AntiEntropy:
         wait = repair_delay(own_lag, beat.lag)
         same_replica = beat.root == self.replica_digest
         same_states = beat.states == self._states.digest
+
         if sender in self._probes.monitored:
             repair_replica = self._replica_mismatches.record_comparison(sender, same_replica, wait, now)
             states_wait = 0.0 if self._is_new_client(sender, beat) else wait
@@ -115,6 +119,8 @@ class AntiEntropy:
         return [m.ReplicasCompared(self._recipients.mesh, self.replica_digest, agreeing, online - agreeing)]
 
     def _has_same_replica(self, key: NodeKey, now: float) -> bool:
+        if key in self._replica_mismatches:
+            return False
+        is_heard_since_change = self._replica_changed_at < self._probes.monitored[key].last_seen <= now
         # Over a metered link the next heartbeat may take a minute, so an older one counts.
-        is_current = self._replica_changed_at < self._probes.monitored[key].last_seen <= now
-        return (is_current or self._probes.is_metered(key)) and key not in self._replica_mismatches
+        return is_heard_since_change or self._probes.is_metered(key)

@@ -41,7 +41,7 @@ from smeg.liveness.recipients import Recipients
 from smeg.liveness.reports import SILENCE_SECONDS, LivenessReports, Reachability
 from smeg.liveness.roll_call import SILENT_EPOCHS, RollCall
 from smeg.liveness.work_budget import Cost, WorkBudget
-from smeg.model.membership.members import Ranks
+from smeg.model.membership.members import Members, Ranks
 from smeg.model.membership.rings import NOBODY
 from smeg.model.timeouts import GracePeriods
 from smeg.schedule import Schedule, Scheduled
@@ -72,6 +72,7 @@ class Heartbeat(Scheduled):
         self._own = own
         self._has_heartbeats = has_heartbeats = detection.fast  # If False, only the roll call detects failures.
         self._random = random
+
         self._states = states = MemberStates(detection.restart_grace)
         self._roll_call = roll_call = RollCall(own, detection.interval)
         self._lag_monitor = lag_monitor = LagMonitor(mesh)
@@ -81,16 +82,19 @@ class Heartbeat(Scheduled):
         self._local_health = LocalHealth()
         self._isolation = isolation = Isolation(random)
         self._recipients = recipients = Recipients(mesh, own, states, isolation, probes, budget)
+
         self._pruner = pruner = Pruner(roll_call, states, probes)
         leadership = Leadership(own, roll_call, states, isolation, recipients, pruner, random, has_heartbeats)
         self._leadership = leadership
         self._hiding = HiddenMembers(own, detection.hide_after, dead_for, roll_call, states, recipients, random)
         self._epochs = Epochs(own, roll_call, states, leadership, recipients, probes, pruner, random, has_heartbeats)
+
         self._dissemination = Dissemination(own, roll_call, states, recipients, self._epochs)
         self._detector = FailureDetector(own, states, probes, recipients, self._dissemination, lag_monitor, budget)
         self._beats = HeartbeatSchedule(recipients, probes)
         self._anti_entropy = AntiEntropy(states, probes, recipients, self._dissemination)
         self._reports = LivenessReports(mesh, states, roll_call)
+
         self._last_topology: tuple[object, ...] = ()
         """The member list, the hash rings, the clients on metered links and the silent peers at the last update."""
         self._last_states_version: int | None = None
@@ -153,14 +157,20 @@ class Heartbeat(Scheduled):
         return () if problem is None else (problem,)
 
     def _receive_from(self, senders: Sequence[NodeKey], payload: bytes, arrived_at: float, now: float) -> list[Message]:
+        """Handle a payload that each of `senders` has sent."""
+        is_heartbeat = payload[:1] == PayloadKind.BEAT.value
+        out: list[Message] = []
         try:
-            if payload[:1] == PayloadKind.BEAT.value:
-                out = self._receive_beats(senders, payload, arrived_at, now) if self._has_heartbeats else []
-            else:
-                out = [message for sender in senders for message in self._receive(sender, payload, arrived_at, now)]
+            if not is_heartbeat:
+                for sender in senders:
+                    out += self._receive(sender, payload, arrived_at, now)
+            elif self._has_heartbeats:
+                out = self._receive_beats(senders, payload, arrived_at, now)
         except RemoteError:  # Invalid messages are dropped.
             return []
-        out += [message for sender in senders[:ASKED_MEMBERS] for message in self._hiding.ask_for_pruned(sender, now)]
+
+        for sender in senders[:ASKED_MEMBERS]:
+            out += self._hiding.ask_for_pruned(sender, now)
         return out + self._reports.member_heard(now)
 
     def _receive(self, sender: NodeKey, payload: bytes, arrived_at: float, now: float) -> list[Message]:
@@ -193,18 +203,22 @@ class Heartbeat(Scheduled):
             is_lagging = now > self._lag_monitor.read_until(now) + HEARTBEAT_INTERVAL
             if is_lagging or not self._recipients.try_spend_on(sender, Cost.PING, now):
                 return []
+
+        pong = self._recipients.send(sender, pack(PayloadKind.PONG, []))
         # The sender may have missed a heartbeat because this node is late. The barrier measures the delay.
-        return [self._recipients.send(sender, pack(PayloadKind.PONG, [])), *self._lag_monitor.send_barrier(now)]
+        return [pong, *self._lag_monitor.send_barrier(now)]
 
     def _receive_beats(self, senders: Sequence[NodeKey], data: bytes, arrived_at: float, now: float) -> list[Message]:
         beat = HeartbeatMessage.unpack(data)
         self._roll_call.validate_epoch(beat.epoch)
+
         lag = self._lag_monitor.lag(now)
-        out = list[Message]()
         if lag and self._recipients.own_clients:
             # A heartbeat also proves that this node's link works. Unlike a pong, it never queues behind others.
             self._local_health.link_confirmed(self._lag_monitor.working_time(now))
+
         own_lag = self._beats.lag_for_clients(lag)
+        out: list[Message] = []
         for sender in senders:
             out += self._epochs.heartbeat_received(sender, beat.epoch, now)
             out += self._anti_entropy.compare(sender, beat, own_lag, now)
@@ -214,53 +228,75 @@ class Heartbeat(Scheduled):
 
     def _reply_to_beat(self, sender: NodeKey, beat: HeartbeatMessage, now: float) -> list[Message]:
         out = self._dissemination.ask_to_refute(sender, now) if sender in self._states.offline else []
+
         is_metered = self._recipients.is_metered_client(sender)
         is_outdated = beat.states != self._states.digest
         if is_metered and is_outdated and self._recipients.try_spend_on(sender, Cost.HISTORY, now):
             # A client on a metered link gets no roll call, so only these answers tell it that a member is back.
             out.append(self._epochs.send_recent_answers(sender))
+
+        # A stray client sends its heartbeats here, although it belongs to other peers.
         is_stray = self._recipients.is_stray_client(sender)
         is_behind = is_outdated or beat.epoch < self._roll_call.epoch
         if is_stray and is_behind and self._recipients.try_reserve_reply(sender, now):
             # Its own peers may be alive but undiallable. With epochs and no answers, it would prune them.
             out.append(self._epochs.send_recent_answers(sender))
+
         if is_metered or (is_stray and self._recipients.try_spend_on(sender, Cost.PING, now)):
-            # Metered clients and those of other peers (strays) get no regular heartbeats. This tells them the epoch.
-            out.append(self._recipients.send(sender, self._own_beat(self._lag_monitor.lag(now))))
+            # Metered and stray clients get no regular heartbeats. This one tells them the epoch.
+            own_beat = self._own_beat(self._lag_monitor.lag(now))
+            out.append(self._recipients.send(sender, own_beat))
         return out
 
     def _set_members(self, message: m.MembersChanged, now: float) -> None:
         before = self._recipients.members
         members = message.with_hidden
-        ranks = members.ranks
-        old = before.get(self._own)
-        new = members.get(self._own)
-        self._reports.own_endpoints = new.record.gossip if new is not None else ()
-        has_moved = old is not None and new is not None and old.record.gossip != new.record.gossip
-        if has_moved or members.rings is not before.rings:
-            # Clients have to find this node's new address, and a peer that has become a client connects anew.
-            clients = (key for key in self._probes.monitored if not members.is_peer(key))
-            self._probes.grant_grace([key for key in clients if has_moved or before.rings.is_peer(key)], now)
-            if reassigned := members.rings.reassigned_since(before.rings):
-                self._probes.grace.reassign(members.peers if self._own in reassigned else reassigned, now)
+        own = members.get(self._own)
+        self._reports.own_endpoints = own.record.gossip if own is not None else ()
+        self._grant_grace_to_reconnect(before, members, now)
         self._recipients.set_members(members)
+
         # Answers to epochs are bitmaps, indexed by rank: the position in a member list that all nodes share. Older
         # releases keep the members on that list that an admin has removed with `forget`.
         forgotten = () if members.all_support_forgetting else message.forgotten
         self._states.set_forgotten(forgotten)
-        self._roll_call.set_members(ranks.change(added=[*message.expired, *forgotten], removed=()), ranks)
+        ranks = members.ranks
+        shared_list = ranks.change(added=[*message.expired, *forgotten], removed=())
+        self._roll_call.set_members(shared_list, ranks)
+
         if ranks is not before.ranks:
             self._apply_joins_and_leaves(before.ranks, ranks, now)
 
+    def _grant_grace_to_reconnect(self, before: Members, after: Members, now: float) -> None:
+        """Give members time to connect if this node's address or the hash rings have changed."""
+        old = before.get(self._own)
+        new = after.get(self._own)
+        has_moved = old is not None and new is not None and old.record.gossip != new.record.gossip
+        if not has_moved and after.rings is before.rings:
+            return
+
+        # Clients have to find this node's new address, and a peer that has become a client connects anew.
+        clients = (key for key in self._probes.monitored if not after.is_peer(key))
+        reconnecting = [key for key in clients if has_moved or before.rings.is_peer(key)]
+        self._probes.grant_grace(reconnecting, now)
+
+        reassigned = after.rings.reassigned_since(before.rings)
+        if reassigned:
+            affected = after.peers if self._own in reassigned else reassigned
+            self._probes.grace.reassign(affected, now)
+
     def _apply_joins_and_leaves(self, before: Ranks, after: Ranks, now: float) -> None:
         diff = after.since(before)
-        for key in [before.keys[rank] for rank in diff.gone]:
+        for rank in diff.gone:
+            key = before.keys[rank]
             self._states.drop_member(key)
             self._dissemination.forget(key)
             self._isolation.forget(key)
             self._recipients.forget(key)
+
         if before.keys:
-            self._probes.grace.grant([after.keys[rank] for rank in diff.added_ranks], now, self._probes.longest_lag())
+            newcomers = [after.keys[rank] for rank in diff.added_ranks]
+            self._probes.grace.grant(newcomers, now, self._probes.longest_lag())
         else:  # This is the first member list since the start.
             self._probes.grace.start(self._recipients.is_peer, now)
         self._leadership.members_changed(now)
@@ -273,32 +309,43 @@ class Heartbeat(Scheduled):
         topology = (members.ranks, members.rings, members.metered, silent_peers)
         has_same_topology = topology == self._last_topology
         if has_same_topology and self._states.version == self._last_states_version:
-            return self._report_liveness(silent_peers, now) if self._hiding.is_update_due(schedule) else []
-        pause = self._probes.scan_pause(UPDATE_PAUSE_PER_MEMBER) + (UPDATE_EVERY if has_same_topology else 0.0)
+            if self._hiding.is_update_due(schedule):
+                return self._report_liveness(silent_peers, now)
+            return []
+
+        pause = self._probes.scan_pause(UPDATE_PAUSE_PER_MEMBER)
+        if has_same_topology:  # Only states have changed, and more reports may follow.
+            pause += UPDATE_EVERY
         if not schedule.is_due(self._updated_at + pause):
             return []
-        self._last_topology, self._last_states_version = topology, self._states.version
+
+        self._last_topology = topology
+        self._last_states_version = self._states.version
         self._updated_at = now
         return self._recompute_recipients(silent_peers, now)
 
     def _recompute_recipients(self, silent_peers: frozenset[NodeKey], now: float) -> list[Message]:
         detection_times = self._reports.detection_times(self._probes.monitored, now)
-        neighbours = self._recipients.neighbours
-        observers = self._recipients.observers
+        old_neighbours = self._recipients.neighbours
+        old_observers = self._recipients.observers
+
         self._detector.update(now)
         self._recipients.update()
-        if self._recipients.is_metered and self._recipients.observers != observers:
+        if self._recipients.is_metered and self._recipients.observers != old_observers:
             self._beats.next_at = now
         self._anti_entropy.forget_unmonitored()
         self._dissemination.note_states_changed(now)
         self._leadership.update(now)
-        new_neighbours = [key for key in self._recipients.neighbours if key not in neighbours] if neighbours else []
-        return [
-            *self._dissemination.send_recent(new_neighbours, now),
-            *([m.MonitoredMembers(self._recipients.mesh, self._detector.connections)] if self._has_heartbeats else []),
-            *self._report_liveness(silent_peers, now),
-            *detection_times,
-        ]
+
+        new_neighbours: list[NodeKey] = []
+        if old_neighbours:
+            new_neighbours = [key for key in self._recipients.neighbours if key not in old_neighbours]
+        out = self._dissemination.send_recent(new_neighbours, now)
+        if self._has_heartbeats:
+            out.append(m.MonitoredMembers(self._recipients.mesh, self._detector.connections))
+        out += self._report_liveness(silent_peers, now)
+        out += detection_times
+        return out
 
     def _report_liveness(self, silent_peers: frozenset[NodeKey], now: float) -> list[Message]:
         self._hiding.update(now)
@@ -311,7 +358,9 @@ class Heartbeat(Scheduled):
         late = now - self._deadline
         self._deadline = None  # So the delay counts only once. `settle` sets the next deadline.
         self._lag_monitor.timer_was_late(late, now)
-        if late > min(PAUSE_THRESHOLD, SILENT_EPOCHS * self._roll_call.interval):
+
+        was_paused = late > min(PAUSE_THRESHOLD, SILENT_EPOCHS * self._roll_call.interval)
+        if was_paused:
             self._reports.discount_silence(late, now)
             self._roll_call.discount_pause(late)
             self._leadership.discount_pause(late, now)
@@ -331,6 +380,8 @@ class Heartbeat(Scheduled):
         out += self._reports.report_isolation(self._reachability(), schedule)
         out += self._update_recipients(schedule)
         out += self._reports.report_peer_lag(self._probes.monitored_peers)
+
+        # The timeouts run when the barrier returns (`_run_timeouts`).
         if not self._lag_monitor.awaits_barrier and self._poll_timeouts_due(schedule):
             out += self._lag_monitor.send_barrier(schedule.now)
         return out
@@ -342,6 +393,7 @@ class Heartbeat(Scheduled):
         expected_senders = members.ranks.keys if is_peer else members.peers
         if len(members) < 2 or not expected_senders:
             return Reachability.ALONE
+
         if is_peer:
             are_silent = self._isolation.is_active
         else:
@@ -360,7 +412,9 @@ class Heartbeat(Scheduled):
         self._probes.note_other_traffic(answer.heard, read_until)
         self._states.expire(read_until)
         self._pruner.prune_due(read_until, self._lag_monitor.lag(now), now)
-        return self._detector.check(read_until, self._may_be_cut_off(now), now) if self._has_heartbeats else []
+        if not self._has_heartbeats:
+            return []
+        return self._detector.check(read_until, self._may_be_cut_off(now), now)
 
     def _own_beat(self, lag: float) -> bytes:
         beat = HeartbeatMessage(self._roll_call.epoch, self._anti_entropy.replica_digest, self._states.digest, lag)
@@ -374,20 +428,29 @@ class Heartbeat(Scheduled):
         if not self._beats.is_due(schedule):
             second_half = self._beats.take_second_half(schedule)
             return self._recipients.send_all(second_half, self._own_beat(lag)) if second_half else []
-        out: list[Message] = []
-        first_half = self._beats.take_first_half((self._anti_entropy.replica_digest, self._states.digest), lag, now)
+
+        digests = (self._anti_entropy.replica_digest, self._states.digest)
+        first_half = self._beats.take_first_half(digests, lag, now)
         clients = self._beats.take_client_turn()
+
+        out: list[Message] = []
         if self._own in self._recipients.members:
             out += self._recipients.send_all(first_half, self._own_beat(lag))
-            out += self._recipients.send_all(clients, self._own_beat(self._beats.lag_for_clients(lag)))
+            beat_for_clients = self._own_beat(self._beats.lag_for_clients(lag))
+            out += self._recipients.send_all(clients, beat_for_clients)
         return out + self._check_own_health(lag, now) + self._anti_entropy.report(now)
 
     def _check_own_health(self, lag: float, now: float) -> list[Message]:
         """Check for isolation, and measure the lag even while nobody is silent."""
-        self._isolation.update(self._probes.silent_fraction(self._lag_monitor.read_until(now), SILENT_AFTER), now)
+        read_until = self._lag_monitor.read_until(now)
+        silent_fraction = self._probes.silent_fraction(read_until, SILENT_AFTER)
+        self._isolation.update(silent_fraction, now)
         if self._isolation.is_active:
             self._dissemination.alarm.suppress(now)
-        if len(self._probes.monitored) > FEW_MONITORED or (lag and self._recipients.is_peer):
+
+        monitors_many = len(self._probes.monitored) > FEW_MONITORED
+        is_lagging_peer = bool(lag) and self._recipients.is_peer
+        if monitors_many or is_lagging_peer:
             return self._lag_monitor.send_barrier(now)
         return []
 

@@ -34,6 +34,8 @@ REPORTS_PER_UNIT = 4
 
 
 class Dissemination:
+    """Merges state updates into `states`, and queues the new ones for neighbouring peers and for own clients."""
+
     def __init__(
         self, own: NodeKey, roll_call: RollCall, states: MemberStates, recipients: Recipients, epochs: Epochs
     ) -> None:
@@ -76,7 +78,10 @@ class Dissemination:
         now = schedule.now
         for update in self._damping.take_expired(schedule):
             self._apply(update, None, now)
-        out = self._flood(now) if self._queue and schedule.is_due(self._flooded_at + FLOOD_EVERY) else []
+
+        out: list[Message] = []
+        if self._queue and schedule.is_due(self._flooded_at + FLOOD_EVERY):
+            out += self._flood(now)
         if self._client_queue and schedule.is_due(self._clients_paused_until):
             out += self._flood_clients(now)
         self.alarm.update(self._recipients.members, now)
@@ -100,12 +105,14 @@ class Dissemination:
                 continue
             update = self._states.with_known_incarnation(read_update(raw))
             self._roll_call.validate_epoch(update.epoch)
-            if (refutation := self._states.refutation_of(update)) is not None:
+            refutation = self._states.refutation_of(update)
+            if refutation is not None:
                 missed_refutations.append(refutation)
             elif update.member == self._own:
                 out += self._refute(update, sender, now)
             else:
                 out += self._receive_about_other(update, sender, now)
+
         if missed_refutations and self._recipients.try_reserve_reply(sender, now):
             out += self._send([sender], missed_refutations)
         return out + self._flood(now)
@@ -117,6 +124,7 @@ class Dissemination:
             report = StateUpdate(update.member, update.incarnation, early.epoch, early.state)
             self._states.merge(report, now, outdated=self._is_outdated(report))
             return self._send([report.member], [report])
+
         if not self._is_plausible(update):
             # Older releases still send updates about members that an admin has removed with `forget`.
             self._states.merge_if_forgotten(update)
@@ -132,9 +140,11 @@ class Dissemination:
 
     def _is_plausible(self, update: StateUpdate) -> bool:
         """Whether the update is about a member, and not from an epoch so far ahead that it would beat all true ones."""
-        # A client on a metered link (paid by volume) learns of new epochs late.
-        extra = round(METERED_TIMEOUT / self._roll_call.interval) if self._recipients.is_metered else 0
-        return update.member in self._recipients.members and update.epoch <= self._roll_call.epoch + KEPT_EPOCHS + extra
+        max_epoch = self._roll_call.epoch + KEPT_EPOCHS
+        if self._recipients.is_metered:
+            # A client on a metered link (paid by volume) learns of new epochs late.
+            max_epoch += round(METERED_TIMEOUT / self._roll_call.interval)
+        return update.member in self._recipients.members and update.epoch <= max_epoch
 
     def _is_outdated(self, update: StateUpdate) -> bool:
         return self._roll_call.answered_after(update.member, update.last_epoch_alive)
@@ -163,16 +173,20 @@ class Dissemination:
         if update.state is MemberState.ALIVE:
             return []
         self.alarm.count(sender, update.raw, now)
+
         after_partition = len(self._states.offline) > PARTITION_THRESHOLD or now < self._partition_heals_until
         # An answer to a later epoch refutes the update. But the newest answer may need a whole interval to spread.
         last_answered_epoch = self._roll_call.epoch if after_partition else self._roll_call.epoch - 1
-        if last_answered_epoch > update.last_epoch_alive or update.incarnation >= MAX_INCARNATION:
+        is_already_refuted = last_answered_epoch > update.last_epoch_alive
+        if is_already_refuted or update.incarnation >= MAX_INCARNATION:
             return []
+
         epoch = max(self._roll_call.epoch, update.epoch)
         if update.state is MemberState.DEAD and after_partition:
             # One epoch, which all members answer, costs less than a flood for each of them.
             return self._epochs.enter(epoch + 1, self._own, now)
-        self._apply(StateUpdate(self._own, update.incarnation + 1, epoch, MemberState.ALIVE), None, now)
+        refutation = StateUpdate(self._own, update.incarnation + 1, epoch, MemberState.ALIVE)
+        self._apply(refutation, None, now)
         return []
 
     def ask_to_refute(self, member: NodeKey, now: float) -> list[Message]:
@@ -180,12 +194,13 @@ class Dissemination:
         if not self._recipients.try_reserve_reply(member, now):
             return []
         report = self._states.failure_reports.get(member)
-        return [*self._send([member], [] if report is None else [report]), self._epochs.send_recent_answers(member)]
+        reports = [] if report is None else [report]
+        return [*self._send([member], reports), self._epochs.send_recent_answers(member)]
 
     def _enqueue(self, update: StateUpdate, source: NodeKey | None, now: float) -> None:
         self._queue[update.member] = (update, source)
         self._expire_recent(now)
-        self._recent.pop(update.member, None)
+        self._recent.pop(update.member, None)  # The new entry has to be the last.
         self._recent[update.member] = (now, update)
         if self._states.would_prune(update):
             self._damping.note_report(update.member, now)
@@ -204,11 +219,15 @@ class Dissemination:
         queued = self._queue.values()
         self._queue = {}
         self._flooded_at = now
-        sources = {source for _, source in queued}
-        self._client_queue.update((update.member, update) for update, _ in queued)
+
+        updates = [update for update, _ in queued]
+        for update in updates:
+            self._client_queue[update.member] = update
+
         # A neighbour from which all of these updates came needs none of them.
+        sources = {source for _, source in queued}
         to = [key for key in self._recipients.flood_targets() if sources != {key}]
-        return self._send(to, [update for update, _ in queued]) + self._flood_clients(now)
+        return self._send(to, updates) + self._flood_clients(now)
 
     def _flood_clients(self, now: float) -> list[Message]:
         if now < self._clients_paused_until:
@@ -221,7 +240,9 @@ class Dissemination:
     def send_recent(self, new_neighbours: Sequence[NodeKey], now: float) -> list[Message]:
         """Send new neighbours the recent updates, because they may have had no live neighbour during the flood."""
         self._expire_recent(now)
-        return self._send(new_neighbours, [update for _, update in self._recent.values()]) if new_neighbours else []
+        if not new_neighbours:
+            return []
+        return self._send(new_neighbours, [update for _, update in self._recent.values()])
 
     @property
     def repair_cost(self) -> float:

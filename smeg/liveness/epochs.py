@@ -43,6 +43,8 @@ REQUEST_EVERY = 0.3
 
 
 class Epochs:
+    """The gossip protocol of the roll call, with its timers. The steps are those at the top of this module."""
+
     def __init__(
         self,
         own: NodeKey,
@@ -82,15 +84,22 @@ class Epochs:
         """Merge the answers that another member has collected. Raises `RemoteError`."""
         epoch, member_list_hash, answers = read(items)
         self._roll_call.validate_epoch(epoch)
+
         # Between a client and its own peers (`is_attached`) heartbeats carry the epoch, so an old one was just queued.
         tolerance = SILENT_EPOCHS if self._has_heartbeats and self._recipients.is_attached(sender) else 0
         is_outdated = epoch < self._roll_call.epoch - tolerance
+
         out = self.enter_if_new(epoch, sender, now)
         new_answers = self._roll_call.merge(member_list_hash, answers) + self._roll_call.add_answer(sender, epoch)
         self._note_new_answers(new_answers, sender, now)
+
         is_request = not answers
         if (is_outdated or is_request) and self._recipients.try_reserve_reply(sender, now):
-            return out + ([self.send_recent_answers(sender)] if is_outdated else self._send_last_two_epochs(sender))
+            if is_outdated:
+                return [*out, self.send_recent_answers(sender)]
+            return out + self._send_last_two_epochs(sender)
+
+        # A client forwards nothing that comes from its own peer, but sends it the answers that it lacks.
         may_fill_gaps = not (is_request or self._forwards(sender) or self._recipients.is_metered)
         if may_fill_gaps and self._roll_call.is_incomplete(epoch, member_list_hash, answers):
             return out + self._send_last_two_epochs(sender)
@@ -130,15 +139,19 @@ class Epochs:
         out: list[Message] = [m.EpochSeen(recipients.mesh, epoch)]
         if recipients.is_metered:
             return out
+
         # Epochs are further apart in an idle mesh. Look ahead, because it may become idle before the next one.
         until_next_epoch = self._leadership.epoch_interval(now + 2 * interval)
         if self._has_heartbeats:
             self._announce_epoch_at = now + until_next_epoch + interval
         self._request_missing_at = now + REQUEST_AFTER * self._roll_call.window
         self._has_requested_answers = False
+
         if self._forwards(source):
             self._forward_soon(epoch, now)
             out += self._send(recipients.flood_targets(), {epoch}) + self._send_to_clients()
+
+        # Clients usually get this epoch's answers together with the next epoch.
         next_epoch_is_too_late = until_next_epoch > interval or bool(self._missing_twice())
         if next_epoch_is_too_late:
             self._send_to_clients_at(now + TO_CLIENTS_AFTER * self._roll_call.window)
@@ -178,7 +191,8 @@ class Epochs:
     def _offline_bits(self) -> int:
         inputs = (self._states.version, self._roll_call.ranks)
         if self._cached_for != inputs:
-            self._cached_for, self._cached_offline_bits = inputs, self._roll_call.ranks.bits(self._states.offline)
+            self._cached_offline_bits = self._roll_call.ranks.bits(self._states.offline)
+            self._cached_for = inputs
         return self._cached_offline_bits
 
     def act(self, schedule: Schedule, hidden: frozenset[NodeKey]) -> list[Message]:
@@ -186,7 +200,9 @@ class Epochs:
         if self._recipients.is_metered:
             return []
         now = schedule.now
-        out = self.enter(self._roll_call.epoch + 1, self._own, now) if self._leadership.poll_epoch_due(schedule) else []
+        out: list[Message] = []
+        if self._leadership.poll_epoch_due(schedule):
+            out += self.enter(self._roll_call.epoch + 1, self._own, now)
         if schedule.is_due(self._forward_at):
             out += self._forward_batch(now)
         if schedule.is_due(self._clients_due_at):
@@ -230,36 +246,48 @@ class Epochs:
         if not (self._missing_twice() or self._leadership.awaits_leader()):
             self._request_missing_at = None
             return []
-        again = now + REQUEST_EVERY * roll_call.window
-        self._request_missing_at = again if again < roll_call.answers_due_at() else None
-        # A client's retry goes to all partners: two random ones may be unreachable, which would get the leader pruned.
-        asks_all = self._has_requested_answers and not self._recipients.is_peer and self._leadership.awaits_leader()
+
+        retry_at = now + REQUEST_EVERY * roll_call.window
+        self._request_missing_at = retry_at if retry_at < roll_call.answers_due_at() else None
+        is_retry = self._has_requested_answers
         self._has_requested_answers = True
-        candidates = self._recipients.roll_call_partners()
-        return self._recipients.send_all(candidates if asks_all else self._sample(candidates), roll_call.request())
+
+        # A client's retry goes to all partners: two random ones may be unreachable, which would get the leader pruned.
+        asks_all = is_retry and not self._recipients.is_peer and self._leadership.awaits_leader()
+        partners = self._recipients.roll_call_partners()
+        asked = partners if asks_all else self._sample(partners)
+        return self._recipients.send_all(asked, roll_call.request())
 
     def _announce_epoch(self, now: float) -> list[Message]:
         """No epoch has come. Send the newest one to a random neighbour, which replies if it knows a later one. This
         also connects a client to its peers, so that the roll call does not depend on heartbeats."""
         self._announce_epoch_at = now + self._leadership.epoch_interval(now)
         neighbours = self._recipients.without_metered(self._recipients.neighbours)
-        return self._send([self._random.choice(neighbours)], {self._roll_call.epoch}) if neighbours else []
+        if not neighbours:
+            return []
+        neighbour = self._random.choice(neighbours)
+        return self._send([neighbour], {self._roll_call.epoch})
 
     def _reconnect(self, schedule: Schedule, hidden: frozenset[NodeKey]) -> list[Message]:
         """Send a random offline peer the newest epoch. When each half of a mesh has pruned the other, nothing else
         would bring them together. `hiding.py` dials the long-dead ephemeral peers (`hidden`), less often."""
         offline = self._states.offline
         members = self._recipients.members
-        if len(offline) <= len(hidden):
+        are_all_hidden = len(offline) <= len(hidden)
+        if are_all_hidden:
             self._reconnect_at = None
         elif self._reconnect_at is None:
             self._reconnect_at = schedule.now + self._random.uniform(0, RECONNECT_EVERY)
         if not schedule.is_due(self._reconnect_at):
             return []
         self._reconnect_at = schedule.now + RECONNECT_EVERY
+
         peers = [key for key in offline if members.is_peer(key) and key not in hidden]
+        if not peers:
+            return []
         live_nodes = len(members) - len(offline)
-        if not peers or self._random.random() * live_nodes >= RECONNECTING_NODES * len(peers):
+        is_own_turn = self._random.random() * live_nodes < RECONNECTING_NODES * len(peers)
+        if not is_own_turn:
             return []
         return [self.send_recent_answers(self._random.choice(peers))]
 

@@ -57,6 +57,8 @@ class Suspicion(Struct, frozen=True):
 
 
 class Suspicions:
+    """The votes towards a quorum: this node's own suspicions, and those of other observers."""
+
     def __init__(self) -> None:
         self.own: dict[Suspicion, float] = {}
         """This node's suspicions, and when to send each again."""
@@ -65,7 +67,8 @@ class Suspicions:
 
     def to_resend(self, now: float) -> list[Suspicion]:
         """The suspicions that have waited longest come first."""
-        return sorted((suspicion for suspicion, at in self.own.items() if at <= now), key=self.own.__getitem__)
+        due = [suspicion for suspicion, resend_at in self.own.items() if resend_at <= now]
+        return sorted(due, key=lambda suspicion: self.own[suspicion])
 
     def is_own_fresh(self, suspicion: Suspicion, now: float) -> bool:
         """Whether this node's suspicion is fresh. If it was not repeated in time, an unread message may disprove it."""
@@ -74,7 +77,8 @@ class Suspicions:
 
     def confirmations(self, suspicion: Suspicion, now: float) -> set[NodeKey]:
         """The other observers that have this suspicion."""
-        return {key for key, at in self.received.get(suspicion, {}).items() if at > now - SUSPICION_LIFETIME}
+        received_at = self.received.get(suspicion, {})
+        return {observer for observer, at in received_at.items() if at > now - SUSPICION_LIFETIME}
 
     def drop(self, member: NodeKey) -> None:
         for state in MemberState:
@@ -87,6 +91,8 @@ class Suspicions:
 
 
 class FailureDetector:
+    """This node as an observer: it gathers its own evidence and that of the other observers, and decides."""
+
     def __init__(
         self,
         own: NodeKey,
@@ -110,15 +116,21 @@ class FailureDetector:
         self._host_probes = HostProbes()
         self._slow_restarts = SlowRestarts(states.restart_grace)
         self._paused_until = -inf
+        """No check of the timers is due before this time."""
 
     def update(self, now: float) -> None:
         """Recompute who is monitored, after the members or their states have changed."""
         before = set(self._probes.monitored)
         self._probes.update(self._recipients.members, now)
         remaining = before & self._probes.monitored.keys()
-        self._monitored_hosts = set(filter(self._states.is_down, self._monitored_hosts | (before - remaining)))
+        no_longer_monitored = before - remaining
+
+        hosts = self._monitored_hosts | no_longer_monitored
+        self._monitored_hosts = {key for key in hosts if self._states.is_down(key)}
         self._host_probes.keep_only(remaining | self._monitored_hosts)
-        self._slow_restarts.set_down(self._states.down if self._recipients.members.is_peer(self._own) else (), now)
+        is_peer = self._recipients.members.is_peer(self._own)
+        self._slow_restarts.set_down(self._states.down if is_peer else (), now)
+
         host_failures = {Suspicion(key, MemberState.DEAD) for key in self._monitored_hosts}
         self._suspicions.keep_only(lambda each: each.member in remaining or each in host_failures)
 
@@ -164,19 +176,28 @@ class FailureDetector:
             schedule.wake_at(self._paused_until)
             return False
         self._paused_until = now + self._probes.scan_pause(CHECK_PAUSE_PER_MEMBER)
-        times = self._probes.next_check_at(is_cut_off), *self._suspicions.own.values(), *self._host_probes.due_times
-        return schedule.is_due(min(*times, self._slow_restarts.next_due))
+
+        next_due = min(
+            self._probes.next_check_at(is_cut_off),
+            *self._suspicions.own.values(),
+            *self._host_probes.due_times,
+            self._slow_restarts.next_due,
+        )
+        return schedule.is_due(next_due)
 
     def check(self, read_until: float, is_cut_off: bool, now: float) -> list[Message]:
         """Ping, suspect and decide. This node has sent and read everything up to the time `read_until`."""
         timed_out = self._probes.time_out(read_until, is_cut_off)
         out = self._ping(read_until, now)
+
         for key in timed_out:
             is_host_up = self._probes.monitored[key].host_last_seen > read_until - HOST_UP_FOR
             if is_host_up and not self._probes.is_metered(key):
                 self._host_probes.start(key, now)
-            out += self._suspect(Suspicion(key, MemberState.DAEMON_DOWN if is_host_up else MemberState.DEAD), now)
+            state = MemberState.DAEMON_DOWN if is_host_up else MemberState.DEAD
+            out += self._suspect(Suspicion(key, state), now)
         out += self._probe_hosts(now)
+
         for suspicion in self._suspicions.to_resend(now):
             if self._budget.try_spend(Cost.PING, now, is_essential=True):
                 out += self._suspect(suspicion, now)
@@ -188,18 +209,24 @@ class FailureDetector:
         silent = self._probes.take_due_pings(read_until, now)
         if not silent:
             return []
+
+        is_client = not self._recipients.is_peer
         # Pongs from members that were just heard show that this node's own link works.
-        controls = self._probes.control_targets(silent, now) if self._recipients.is_peer else []
+        controls = [] if is_client else self._probes.control_targets(silent, now)
         out = self._recipients.send_all([*controls, *silent], pack(PayloadKind.PING, []))
-        if not self._recipients.is_peer and any(self._probes.monitored[key].pings == 1 for key in silent):
-            out.append(m.PeerHeartbeatMissed(self._recipients.mesh))
+        if is_client:
+            has_first_ping = any(self._probes.monitored[key].pings == 1 for key in silent)
+            if has_first_ping:
+                out.append(m.PeerHeartbeatMissed(self._recipients.mesh))
+
         for key in silent:
-            is_peer = self._recipients.members.is_peer(key)
-            if is_peer:
+            is_silent_peer = self._recipients.members.is_peer(key)
+            if is_silent_peer:
                 out += self._alert_observers(key, read_until)
             # A stalled daemon closes no connection. Without this ping, only an observer with traffic would find its
             # host up, and the two meshes of a bridge could disagree.
-            if self._recipients.is_peer or not is_peer:
+            is_client_of_silent_peer = is_client and is_silent_peer
+            if not is_client_of_silent_peer:
                 out += self._ping_host(key, now)
         return out
 
@@ -207,7 +234,8 @@ class FailureDetector:
         """Tell a silent peer's other observers, which may get no heartbeats from it. With release 0.1, all get them."""
         if not self._probes.needs_alert(peer, read_until) or self._recipients.members.has_v0_1_member:
             return []
-        milliseconds = round(1000 * self._probes.monitored[peer].silence(read_until)).to_bytes(4, "big")
+        silence = self._probes.monitored[peer].silence(read_until)
+        milliseconds = round(1000 * silence).to_bytes(4, "big")
         return self._send_to_observers(peer, pack(PayloadKind.MISSED, [peer, milliseconds]))
 
     def _ping_host(self, member: NodeKey, now: float) -> list[Message]:
@@ -216,10 +244,12 @@ class FailureDetector:
         return [m.HostProbeNeeded(self._recipients.mesh, member)] if is_allowed else []
 
     def _probe_hosts(self, now: float) -> list[Message]:
+        """Ping the hosts whose daemons are down, and suspect those that have stopped answering."""
         for key in self._slow_restarts.take_due(now):
             if key not in self._host_probes and self._own in self._observers(key):
                 self._monitored_hosts.add(key)
                 self._host_probes.start(key, now)
+
         mesh = self._recipients.mesh
         due = self._host_probes.take_due(now)
         out: list[Message] = [m.HostProbeNeeded(mesh, key) for key in due.to_probe if key in self._monitored_hosts]
@@ -262,7 +292,9 @@ class FailureDetector:
 
     def _send_to_observers(self, member: NodeKey, payload: bytes) -> list[Message]:
         """Send to the member's other observers. A client sends nothing, because the fault is more likely its own."""
-        others = [key for key in self._observers(member) if key != self._own] if self._recipients.is_peer else []
+        if not self._recipients.is_peer:
+            return []
+        others = [key for key in self._observers(member) if key != self._own]
         return self._recipients.send_all(others, payload)
 
     # The evidence of other observers.
@@ -272,20 +304,25 @@ class FailureDetector:
         key, milliseconds = expect(items, KEY_BYTES, 4)
         member = NodeKey(key)
         if self._is_monitored_peer(member) and self._is_observer(sender, member, now):
-            self._probes.note_missed_by_other(member, int.from_bytes(milliseconds, "big") / 1000, now)
+            silence = int.from_bytes(milliseconds, "big") / 1000
+            self._probes.note_missed_by_other(member, silence, now)
 
     def receive_suspicion(self, sender: NodeKey, items: list[bytes], now: float) -> list[Message]:
         """Count another observer's suspicion, or a member's own `announce_restart`. Raises `RemoteError`."""
         key, (state,) = expect(items, KEY_BYTES, 1)
         if state not in (MemberState.DAEMON_DOWN, MemberState.DEAD):
             raise RemoteError("malformed", "the suspicion has an unknown state")
+
         member = NodeKey(key)
-        if member == sender and state == MemberState.DAEMON_DOWN:
+        announces_restart = member == sender and state == MemberState.DAEMON_DOWN
+        if announces_restart:
             return self.connection_refused(member, now)
-        is_monitored = member in self._probes.monitored
-        if not (is_monitored or member in self._monitored_hosts) or not self._is_observer(sender, member, now):
+        is_monitored = member in self._probes.monitored or member in self._monitored_hosts
+        if not is_monitored or not self._is_observer(sender, member, now):
             return []
-        self._suspicions.received.setdefault(Suspicion(member, MemberState(state)), {})[sender] = now
+
+        suspicion = Suspicion(member, MemberState(state))
+        self._suspicions.received.setdefault(suspicion, {})[sender] = now
         if self._is_monitored_peer(member) and state == MemberState.DEAD:
             self._probes.note_missed_by_other(member, silence=inf, now=now)
         return self._decide(member, now)
@@ -312,6 +349,7 @@ class FailureDetector:
             return self._dissemination.declare(member, MemberState.DAEMON_DOWN, now)
         if not self._is_dead(member, now):
             return []
+
         out = self._dissemination.declare(member, MemberState.DEAD, now)
         if not self._states.is_pruned(member) and member in self._probes.monitored:
             # The member flaps, so flap damping delays the report. If the member refutes it, the timeout begins again.
@@ -329,13 +367,24 @@ class FailureDetector:
         suspecting = self._suspecting(Suspicion(member, MemberState.DEAD), now)
         if not self._has_min_suspecting(suspecting, member):
             return False
+
+        # Observers that failed recently count towards the quorum: they may have failed together with the member.
         observers = self._recent_observers(member, now)
         failed = {key for key in observers if key in self._states.offline}
-        return len(suspecting | failed) >= min(QUORUM, (len(observers) + 1) // 2)
+        half_of_observers = (len(observers) + 1) // 2
+        quorum = min(QUORUM, half_of_observers)
+        return len(suspecting | failed) >= quorum
 
     def _suspecting(self, suspicion: Suspicion, now: float) -> set[NodeKey]:
-        others = self._suspicions.confirmations(suspicion, now - self._lag_monitor.lag(now))
-        return others | {self._own} if self._suspicions.is_own_fresh(suspicion, now) else others
+        """The observers that have this suspicion, including this node."""
+        own_lag = self._lag_monitor.lag(now)
+        others = self._suspicions.confirmations(suspicion, now - own_lag)
+        if self._suspicions.is_own_fresh(suspicion, now):
+            return others | {self._own}
+        return others
 
     def _has_min_suspecting(self, suspecting: set[NodeKey], member: NodeKey) -> bool:
-        return self._own in suspecting and len(suspecting) >= min(MIN_SUSPECTING, len(self._observers(member)))
+        if self._own not in suspecting:
+            return False
+        needed = min(MIN_SUSPECTING, len(self._observers(member)))
+        return len(suspecting) >= needed

@@ -23,6 +23,8 @@ SUPPRESS_SECONDS = 30.0
 
 
 class FalseDeathAlarm:
+    """A sliding window of the reports that this node is dead. `culprit` is the member that has sent too many."""
+
     __slots__ = ("_reports", "_suppressed_until", "culprit", "problem")
 
     def __init__(self) -> None:
@@ -36,7 +38,10 @@ class FalseDeathAlarm:
         self._suppressed_until = now + SUPPRESS_SECONDS
 
     def count(self, sender: NodeKey, report: bytes, now: float) -> None:
-        if now >= self._suppressed_until and all(report != known for _, known, _ in self._reports):
+        if now < self._suppressed_until:
+            return
+        is_new = all(report != known for _, known, _ in self._reports)
+        if is_new:
             self._reports.append((now, report, sender))
 
     def update(self, members: Members, now: float) -> None:
@@ -45,10 +50,15 @@ class FalseDeathAlarm:
             self._reports.popleft()
         if self.culprit is None and len(self._reports) < FALSE_REPORTS:
             return
+
         counts = Counter(sender for _, _, sender in self._reports)
         if self.culprit in counts:
             return
-        self.culprit = next((sender for sender, count in counts.most_common(1) if count >= FALSE_REPORTS), None)
+        self.culprit = None
+        for sender, count in counts.most_common(1):
+            if count >= FALSE_REPORTS:
+                self.culprit = sender
+
         member = members.get(self.culprit) if self.culprit is not None else None
         if member is None:
             self.problem = None

@@ -21,6 +21,8 @@ HOLD_TIME = 2.0
 
 
 class FlapDamping:
+    """Counts each member's refuted reports, and holds back the next report about one that flaps."""
+
     def __init__(self) -> None:
         self._reported_dead_at: dict[NodeKey, float] = {}
         self._refuted_at: dict[NodeKey, tuple[float, ...]] = {}
@@ -38,8 +40,10 @@ class FlapDamping:
     def note_alive(self, member: NodeKey, now: float) -> None:
         """Record that the member is alive. If it was reported dead within `HOLD_TIME`, that counts as a flap."""
         self._held.pop(member, None)
-        if now <= self._reported_dead_at.pop(member, -inf) + HOLD_TIME:
-            self._refuted_at[member] = (*self._refuted_at.get(member, ()), now)[-FLAPS:]
+        reported_at = self._reported_dead_at.pop(member, -inf)
+        if now <= reported_at + HOLD_TIME:
+            times = (*self._refuted_at.get(member, ()), now)
+            self._refuted_at[member] = times[-FLAPS:]
 
     def is_flapping(self, member: NodeKey, now: float) -> bool:
         times = self._refuted_at.get(member, ())

@@ -39,6 +39,8 @@ heartbeat time to arrive."""
 
 
 class HeartbeatSchedule:
+    """The timers of this node's outgoing heartbeats. It returns their recipients, and the caller sends them."""
+
     def __init__(self, recipients: Recipients, probes: Probes) -> None:
         self._coalesce_for = 0.0
         """Seconds that a peer's heartbeat waits for another one to arrive. Random, so one peer triggers the rest."""
@@ -51,6 +53,7 @@ class HeartbeatSchedule:
         """The digests and the lag (processing delay) in the last heartbeat, and the observers at that time."""
         self._to_all_until = 0.0
         self._round = 0
+        """Counts the heartbeats, for the round-robin among clients."""
         self._announced_turns = 1
         """The `heartbeat_turns` that were last announced to the clients."""
         self._epoch = 0
@@ -76,9 +79,12 @@ class HeartbeatSchedule:
         self._note_contents((digests, ceil(lag)), now)
         # Observers that run release 0.1 expect every heartbeat.
         is_quiet = now > self._to_all_until and not self._recipients.members.has_v0_1_member
+
         planned = max(now, self.next_at or now)
         planned += self._phase_shift(planned)
-        self.next_at = planned + (METERED_INTERVAL if is_quiet and self._recipients.is_metered else HEARTBEAT_INTERVAL)
+        interval = METERED_INTERVAL if is_quiet and self._recipients.is_metered else HEARTBEAT_INTERVAL
+        self.next_at = planned + interval
+
         receivers = self._recipients.for_heartbeats(is_quiet=is_quiet)
         staggered = self._recipients.staggered_observers
         self._second_half = tuple(key for key in receivers if key in staggered)
@@ -98,13 +104,22 @@ class HeartbeatSchedule:
 
     def _phase_shift(self, planned: float) -> float:
         """The seconds by which to shift the next heartbeat towards the common phase."""
-        phase = self._epoch_began
-        if not self._recipients.is_peer:
-            on_time = (peer for peer in self._probes.monitored_peers if peer.was_heard and not (peer.pings or peer.lag))
-            phase = next((peer.last_seen + CLIENT_PHASE for peer in on_time), None)
+        phase = self._common_phase()
         if phase is None or self._recipients.is_metered:
             return 0.0
-        return max(-MAX_SHIFT_SECONDS, min(MAX_SHIFT_SECONDS, remainder(phase - planned, HEARTBEAT_INTERVAL)))
+        # `remainder` is signed, so this is the way to the nearest time that is in phase.
+        offset = remainder(phase - planned, HEARTBEAT_INTERVAL)
+        return max(-MAX_SHIFT_SECONDS, min(MAX_SHIFT_SECONDS, offset))
+
+    def _common_phase(self) -> float | None:
+        """A time with which to be in phase. A peer follows the epoch, and a client its first peer that is on time."""
+        if self._recipients.is_peer:
+            return self._epoch_began
+        for peer in self._probes.monitored_peers:
+            is_on_time = peer.was_heard and not peer.pings and not peer.lag
+            if is_on_time:
+                return peer.last_seen + CLIENT_PHASE
+        return None
 
     def _note_contents(self, contents: object, now: float) -> None:
         """Send to all observers for a while if the heartbeat's contents or the observers have changed."""
@@ -120,10 +135,15 @@ class HeartbeatSchedule:
     def take_client_turn(self) -> list[NodeKey]:
         """The clients that get this heartbeat. Before the rate drops, all clients get one that announces the drop."""
         clients = self._recipients.own_clients
-        before, self._announced_turns = self._announced_turns, heartbeat_turns(len(clients))
+        turns_before = self._announced_turns
+        self._announced_turns = heartbeat_turns(len(clients))
+        is_rate_dropping = self._announced_turns > turns_before
+        turns = 1 if is_rate_dropping else self._announced_turns
+
+        # The last byte of its key assigns each client a turn.
         self._round += 1
-        turns = 1 if self._announced_turns > before else self._announced_turns
-        return self._recipients.without_metered(key for key in clients if (key[-1] + self._round) % turns == 0)
+        in_turn = (key for key in clients if (key[-1] + self._round) % turns == 0)
+        return self._recipients.without_metered(in_turn)
 
     def lag_for_clients(self, lag: float) -> float:
         """The lag to report to clients. It is raised to announce that they get fewer heartbeats."""

@@ -34,6 +34,7 @@ DIAL_INTERVAL_SECONDS = 10.0
 DIALLING_NODES = 2
 """The number of nodes that try to reach each hidden peer in an interval, on average."""
 ASKED_MEMBERS = 4
+"""How many members a node that has just started asks for their pruned ephemeral members."""
 MAX_REQUESTERS = 1024
 """The size limit of the table of per-requester token buckets."""
 ASKING_SECONDS = 60.0
@@ -43,7 +44,9 @@ _ENTRY = struct.Struct(f">{PREFIX_BYTES}sI")
 
 
 class HiddenMembers:
-    """`dead_for` has the seconds for which members were pruned before this start, by key prefix."""
+    """Tracks how long each ephemeral member has been pruned, and so which of them are `hidden`.
+
+    `dead_for` has the seconds for which members were pruned before this start, by key prefix."""
 
     def __init__(
         self,
@@ -75,11 +78,14 @@ class HiddenMembers:
     def update(self, now: float) -> None:
         """Recompute `hidden`, after the members or their states have changed."""
         members = self._recipients.members.table
-        before = self._pruned_since
-        pruned = (key for key in self._states.offline if self._states.is_pruned(key) and key in members)
-        since = {key: before.get(key, now) for key in pruned if members[key].is_ephemeral and key != self._own}
-        hide_times = {key: at + self._hide_after for key, at in since.items()}
-        self._pruned_since = since
+        pruned_since: dict[NodeKey, float] = {}
+        for key in self._states.offline:
+            is_pruned_member = self._states.is_pruned(key) and key in members
+            if is_pruned_member and members[key].is_ephemeral and key != self._own:
+                pruned_since[key] = self._pruned_since.get(key, now)
+        self._pruned_since = pruned_since
+
+        hide_times = {key: at + self._hide_after for key, at in pruned_since.items()}
         self._hide_at = min((at for at in hide_times.values() if at > now), default=None)
         hidden = frozenset(key for key, at in hide_times.items() if at <= now)
         if hidden != self.hidden:  # An equal set keeps its identity, so that receivers can compare it cheaply.
@@ -97,11 +103,18 @@ class HiddenMembers:
         if not schedule.is_due(self._dial_at):
             return []
         self._dial_at = schedule.now + DIAL_INTERVAL_SECONDS
+        if self._recipients.is_metered:
+            return []
+
         members = self._recipients.members
         peers = [key for key in self._pruned_since if key in self.hidden and members.is_peer(key)]
-        probability = DIALLING_NODES * len(peers) / max(len(members) - len(self._states.offline), 1)
-        is_own_turn = not self._recipients.is_metered and self._random.random() < probability
-        return [self._recipients.send(self._random.choice(peers), self._roll_call.history())] if is_own_turn else []
+        live_nodes = max(len(members) - len(self._states.offline), 1)
+        probability = DIALLING_NODES * len(peers) / live_nodes
+        is_own_turn = self._random.random() < probability
+        if not is_own_turn:
+            return []
+        peer = self._random.choice(peers)
+        return [self._recipients.send(peer, self._roll_call.history())]
 
     def documents_complete(self, now: float) -> list[Message]:
         """Start asking, now that this node knows all members. Only the first call does anything."""
@@ -130,21 +143,34 @@ class HiddenMembers:
         """Handle a `PRUNED_EPHEMERALS` request, which has no items, or a reply. Raises `RemoteError`."""
         if any(len(item) != _ENTRY.size for item in items):
             raise RemoteError("malformed", "the list of dead members cannot be read")
-        if items:
-            if sender in self._asked and now < self._asking_until:
-                self._prune_listed(dict(map(_ENTRY.unpack, items)), now)
-            return []
+        if not items:
+            return self._answer_request(sender, now)
+
+        is_awaited = sender in self._asked and now < self._asking_until
+        if is_awaited:
+            dead_for = dict(_ENTRY.unpack(item) for item in items)
+            self._prune_listed(dead_for, now)
+        return []
+
+    def _answer_request(self, sender: NodeKey, now: float) -> list[Message]:
         if not self._pruned_since or not self._reply_limits.take(sender, now):
             return []
         entries = (_ENTRY.pack(key[:PREFIX_BYTES], int(now - since)) for key, since in self._pruned_since.items())
         return [self._recipients.send(sender, payload) for payload in chunks(PayloadKind.PRUNED_EPHEMERALS, entries)]
 
     def _prune_listed(self, dead_for: Mapping[bytes, float], now: float) -> None:
+        """Prune the ephemeral members in `dead_for`, backdated by its seconds, unless they have answered this epoch."""
+        if not dead_for:
+            return
         members = self._recipients.members
         last_missed = self._roll_call.epoch - 1
-        listed = [key for key in members if key[:PREFIX_BYTES] in dead_for] if dead_for else []
+        listed = [key for key in members if key[:PREFIX_BYTES] in dead_for]
         for key in listed:
-            if key != self._own and members[key].is_ephemeral and not self._roll_call.answered_after(key, last_missed):
-                self._states.prune(key, last_missed, now)
-                since = now - min(dead_for[key[:PREFIX_BYTES]], self._hide_after)
-                self._pruned_since[key] = min(since, self._pruned_since.get(key, now))
+            if key == self._own or not members[key].is_ephemeral:
+                continue
+            if self._roll_call.answered_after(key, last_missed):
+                continue
+
+            self._states.prune(key, last_missed, now)
+            since = now - min(dead_for[key[:PREFIX_BYTES]], self._hide_after)
+            self._pruned_since[key] = min(since, self._pruned_since.get(key, now))

@@ -30,6 +30,8 @@ class DueHosts(NamedTuple):
 
 
 class HostProbes:
+    """For each probed host, the time of the next ping and the number of pings lost in a row."""
+
     def __init__(self) -> None:
         self._hosts: dict[NodeKey, _Host] = {}
 

@@ -35,6 +35,8 @@ CONTACTS_KEPT_FOR = 30.0
 
 
 class Isolation:
+    """Whether this node is isolated, and the contacts that it has found since."""
+
     def __init__(self, random: Random) -> None:
         self._random = random
         self.since: float | None = None
@@ -78,6 +80,7 @@ class Isolation:
         self._ping_at = schedule.now + max(PING_EVERY, pause)
         if len(self.contacts) >= ENOUGH_CONTACTS:
             return []
+
         self._rounds += 1
         count = EAGER_PINGS if self._rounds <= EAGER_ROUNDS else LATER_PINGS
         candidates = [key for key in peers if key not in hidden and key not in self.contacts]

@@ -36,6 +36,8 @@ class _Delay(NamedTuple):
 
 
 class LagMonitor:
+    """Keeps this node's delays of the last `REMEMBERED_SECONDS`, and derives its lag and its overload from them."""
+
     def __init__(self, mesh: str) -> None:
         self._mesh = mesh
         self._barrier_sent_at: float | None = None
@@ -82,21 +84,36 @@ class LagMonitor:
 
     def update(self, now: float) -> list[Message]:
         """Forget old delays, and report when an overload begins or ends."""
-        while self._delays and self._delays[0].ended_at < now - REMEMBERED_SECONDS:
-            if self._delays.popleft().seconds >= min(self._two_longest):
-                self._two_longest = nlargest(2, [0.0, 0.0, *(delay.seconds for delay in self._delays)])
-        total = sum(delay.overload_seconds for delay in self._delays if delay.ended_at > now - OVERLOAD_WINDOW)
+        self._forget_old_delays(now)
+
+        window_start = now - OVERLOAD_WINDOW
+        total = sum(delay.overload_seconds for delay in self._delays if delay.ended_at > window_start)
         if self._barrier_sent_at is not None:
             total += now - self._barrier_sent_at - self._paused_seconds
+
         was_overloaded = self.is_overloaded
-        self.is_overloaded = total >= (OVERLOAD_ENDS if was_overloaded else OVERLOAD_BEGINS)
-        return [m.OverloadChanged(self._mesh, self.is_overloaded)] if self.is_overloaded != was_overloaded else []
+        threshold = OVERLOAD_ENDS if was_overloaded else OVERLOAD_BEGINS
+        self.is_overloaded = total >= threshold
+        if self.is_overloaded == was_overloaded:
+            return []
+        return [m.OverloadChanged(self._mesh, self.is_overloaded)]
+
+    def _forget_old_delays(self, now: float) -> None:
+        while self._delays and self._delays[0].ended_at < now - REMEMBERED_SECONDS:
+            forgotten = self._delays.popleft()
+            was_among_longest = forgotten.seconds >= min(self._two_longest)
+            if was_among_longest:
+                remaining = [delay.seconds for delay in self._delays]
+                self._two_longest = nlargest(2, [0.0, 0.0, *remaining])
 
     def lag(self, now: float) -> float:
         """The lag that this node reports in its heartbeats. Zero unless it was late within the last minute."""
         waiting = now - self.read_until(now)
-        waiting = waiting if waiting > MIN_DELAY else 0.0
-        longest, second = nlargest(2, [*self._two_longest, waiting]) if waiting else self._two_longest
+        if waiting > MIN_DELAY:  # The barrier that has not returned yet counts as a delay, too.
+            longest, second = nlargest(2, [*self._two_longest, waiting])
+        else:
+            waiting = 0.0
+            longest, second = self._two_longest
         return reported_lag(longest, second, waiting)
 
     def read_until(self, now: float) -> float:

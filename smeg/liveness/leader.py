@@ -29,6 +29,8 @@ ISOLATED_INTERVALS = (1.1, 1.3)
 
 
 class Leadership:
+    """Who leads in this node's view, and the timers for the next epoch and for a challenge to the leader."""
+
     def __init__(
         self,
         own: NodeKey,
@@ -76,6 +78,7 @@ class Leadership:
             self.leader = leader
             self._waiting_since = now
             self._challenge_epoch = None
+
         if leader != self._own:
             self._next_epoch_at = None
         elif self._next_epoch_at is None:
@@ -112,6 +115,7 @@ class Leadership:
         is_isolated_peer = self._isolation.is_active and self._recipients.is_peer
         is_late = self.leader not in (None, self._own) and now > self._timeout_at() - self._interval
         self._challenge_epoch = epoch if is_late and not is_isolated_peer else None
+
         self._waiting_since = now
         self._isolated_intervals = self._random.uniform(*ISOLATED_INTERVALS)
         if self._next_epoch_at is not None:
@@ -121,12 +125,15 @@ class Leadership:
         """When this node stops waiting for the next epoch, or for the answer to the challenge."""
         if self._challenge_epoch is not None:
             return self._waiting_since + self._roll_call.window
+
         if self._isolation.since is not None:
             # The mesh may have been idle until the isolation began, and the last epoch long ago.
             since = max(self._waiting_since, self._isolation.since - self._interval)
             intervals = self._isolated_intervals if self._recipients.is_peer else SILENT_EPOCHS
             return since + intervals * self._interval
-        skipped_while_idle = IDLE_INTERVALS - 1 if self._is_idle(self._waiting_since + self._interval) else 0
+
+        is_idle = self._is_idle(self._waiting_since + self._interval)
+        skipped_while_idle = IDLE_INTERVALS - 1 if is_idle else 0
         return self._waiting_since + (SILENT_EPOCHS + skipped_while_idle) * self._interval
 
     @property
@@ -143,10 +150,14 @@ class Leadership:
         """Act on the timeout: end a challenge, pruning a silent leader, or return True if an epoch has to start."""
         if self.leader in (None, self._own) or self.leader in self._states.offline:
             return schedule.is_due(self._next_epoch_at)
+
+        # Another node leads.
         if not schedule.is_due(self._timeout_at()):
             return False
-        if self._challenge_epoch is None:
+        if self._challenge_epoch is None:  # Its epoch is overdue.
             return True
+
+        # The time to answer the challenge is over.
         if self.awaits_leader():
             self._pruner.add([self.leader], self._challenge_epoch, self._roll_call.epoch, schedule.now)
         self._challenge_epoch = None

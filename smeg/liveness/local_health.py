@@ -18,6 +18,8 @@ MIN_DURATION = 1.0
 
 
 class LocalHealth:
+    """The first and the last time in the current run of pongs, which has no gap longer than `MAX_GAP`."""
+
     __slots__ = ("_first_pong_at", "_last_pong_at")
 
     def __init__(self) -> None:
@@ -29,4 +31,6 @@ class LocalHealth:
         self._last_pong_at = now
 
     def works(self, now: float) -> bool:
-        return self._first_pong_at + MIN_DURATION <= now <= self._last_pong_at + MAX_GAP
+        has_lasted = now >= self._first_pong_at + MIN_DURATION
+        is_unbroken = now <= self._last_pong_at + MAX_GAP
+        return has_lasted and is_unbroken

@@ -21,7 +21,9 @@ MAX_CONNECTIONS = 4096
 
 
 class MemberRtts:
-    """There is one for each daemon. `curve` is the ZeroMQ CURVE public key of the other end of a gossip connection."""
+    """The rounded RTTs of the daemon's most recently measured gossip connections, for all meshes.
+
+    `curve` is the ZeroMQ CURVE public key of the other end of a connection."""
 
     def __init__(self, address_book: AddressBook) -> None:
         self._address_book = address_book
@@ -30,7 +32,9 @@ class MemberRtts:
 
     def record(self, curve: bytes, rtt: RoundTrip) -> None:
         coarse = RoundTrip(_rounded_up(rtt.smoothed), _rounded_up(rtt.variation))
-        self._needs_report |= self._rtts.get(curve) != coarse
+        if self._rtts.get(curve) != coarse:
+            self._needs_report = True
+
         self._rtts[curve] = coarse
         self._rtts.move_to_end(curve)
         if len(self._rtts) > MAX_CONNECTIONS:
@@ -45,9 +49,11 @@ class MemberRtts:
         if not self._needs_report:
             return []
         self._needs_report = False
+
         slow = {curve: rtt for curve, rtt in self._rtts.items() if rtt.smoothed >= MIN_REPORTED_RTT}
         fastest = min(self._rtts.values(), key=lambda rtt: rtt.smoothed, default=UNKNOWN_RTT)
         estimate_for_new_links = fastest if fastest.smoothed >= MIN_REPORTED_RTT else UNKNOWN_RTT
+
         out = []
         for mesh in self._address_book.meshes():
             holders = self._address_book.members_by_curve(mesh, slow)
@@ -61,4 +67,5 @@ def _rounded_up(seconds: float) -> float:
     """The time, rounded up to the next step; 0 if it is too short to matter."""
     if seconds < MIN_REPORTED_RTT / 2:
         return 0.0
-    return 2 ** (ceil(STEPS_PER_DOUBLING * log2(seconds)) / STEPS_PER_DOUBLING)
+    steps = ceil(STEPS_PER_DOUBLING * log2(seconds))
+    return 2 ** (steps / STEPS_PER_DOUBLING)

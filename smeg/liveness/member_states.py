@@ -75,7 +75,8 @@ class StateUpdate:
         """A 32-bit hash of the member and its state. 0 for `ALIVE`, because only failures count."""
         if self.state is MemberState.ALIVE:
             return 0
-        return int.from_bytes(blake2b(self.member + bytes([self.state]), digest_size=4).digest(), "big")
+        hashed = blake2b(self.member + bytes([self.state]), digest_size=4)
+        return int.from_bytes(hashed.digest(), "big")
 
 
 # The cache lets thousands of simulated nodes share one object for each update.
@@ -90,6 +91,8 @@ def read_update(raw: bytes) -> StateUpdate:
 
 
 class _OfflineBefore(Container[NodeKey]):
+    """A view of the members that have been offline since before `time`."""
+
     def __init__(self, offline_since: dict[NodeKey, float], time: float) -> None:
         self._offline_since = offline_since
         self._time = time
@@ -99,6 +102,8 @@ class _OfflineBefore(Container[NodeKey]):
 
 
 class MemberStates:
+    """The newest update about each member, and which members are offline. All others count as alive."""
+
     def __init__(self, restart_grace: float) -> None:
         self.restart_grace = restart_grace
         self._newest: dict[NodeKey, StateUpdate] = {}
@@ -112,6 +117,7 @@ class MemberStates:
         self._pruned_in_epoch: dict[NodeKey, int] = {}
         """The members that the roll call has pruned."""
         self._down_until: dict[NodeKey, float] = {}
+        """The members that are down, and when each is pruned."""
         self._offline_since: dict[NodeKey, float] = {}
         self.offline = self._offline_since.keys()
         """A live view of the offline members."""
@@ -175,19 +181,23 @@ class MemberStates:
         return update.precedence > newest.precedence and update.incarnation <= limit
 
     def would_prune(self, update: StateUpdate) -> bool:
-        return update.state is MemberState.DEAD or (update.state is MemberState.DAEMON_DOWN and not self.restart_grace)
+        if update.state is MemberState.DAEMON_DOWN:
+            return not self.restart_grace
+        return update.state is MemberState.DEAD
 
     def merge(self, update: StateUpdate, now: float, outdated: bool) -> bool:
         """Apply an update, and return whether to forward it. It is `outdated` if the member has answered since."""
         if not self.is_newer(update):
             return False
         self._newest[update.member] = update
+
         if update.state is MemberState.ALIVE:
             self._mark_alive(update.member)
             return True
         if outdated:
             self._clear_failure(update.member)
             return False
+
         before = self.failure_reports.get(update.member)
         self._record_failure(update, now)
         return before is None or before.state is not update.state
@@ -201,16 +211,21 @@ class MemberStates:
 
     def apply_answer(self, key: NodeKey, epoch: int) -> bool:
         """Record that a member has answered an epoch. Returns whether that brings it back online."""
-        if key not in self.offline or epoch <= self._pruned_in_epoch.get(key, -1):
+        if key not in self.offline:
             return False
-        if key in self.failure_reports and epoch <= self.failure_reports[key].last_epoch_alive:
+        last_missed = self._pruned_in_epoch.get(key, -1)
+        if epoch <= last_missed:
+            return False
+        report = self.failure_reports.get(key)
+        if report is not None and epoch <= report.last_epoch_alive:
             return False
         self._mark_alive(key)
         return True
 
     def expire(self, now: float) -> None:
         """Prune the members whose daemons have been down for `restart_grace` seconds."""
-        for key in [key for key, until in self._down_until.items() if until <= now]:
+        expired = [key for key, until in self._down_until.items() if until <= now]
+        for key in expired:
             del self._down_until[key]
             self.version += 1
 
@@ -220,26 +235,37 @@ class MemberStates:
         self._newest.pop(key, None)
 
     def set_forgotten(self, forgotten: Container[NodeKey]) -> None:
-        if forgotten is not self._forgotten:
-            self._forgotten = forgotten
-            for key in [key for key in self.reports_of_forgotten if key not in forgotten]:
-                self.digest ^= self.reports_of_forgotten.pop(key).digest()
+        if forgotten is self._forgotten:
+            return
+        self._forgotten = forgotten
+        obsolete = [key for key in self.reports_of_forgotten if key not in forgotten]
+        for key in obsolete:
+            self.digest ^= self.reports_of_forgotten.pop(key).digest()
 
     def merge_if_forgotten(self, update: StateUpdate) -> None:
         """Count an update about a forgotten node in the digest, and nowhere else."""
+        if update.member not in self._forgotten:
+            return
         before = self.reports_of_forgotten.get(update.member)
-        if update.member not in self._forgotten or (before is not None and update.precedence <= before.precedence):
+        if before is not None and update.precedence <= before.precedence:
             return
         self.reports_of_forgotten[update.member] = update
-        self.digest ^= update.digest() ^ (before.digest() if before is not None else 0)
+        self._replace_in_digest(before, update)
+
+    def _replace_in_digest(self, old: StateUpdate | None, new: StateUpdate) -> None:
+        if old is not None:
+            self.digest ^= old.digest()  # XOR is its own inverse, so this takes it out.
+        self.digest ^= new.digest()
 
     def _record_failure(self, update: StateUpdate, now: float) -> None:
         key = update.member
         before = self.failure_reports.get(key)
         was_offline = key in self.offline
         was_down = self.is_down(key)
+
         self.failure_reports[key] = update
-        self.digest ^= update.digest() ^ (before.digest() if before is not None else 0)
+        self._replace_in_digest(before, update)
+
         was_reported_dead = before is not None and before.state is MemberState.DEAD
         host_is_back = was_reported_dead and key not in self._pruned_in_epoch
         if self.would_prune(update):
@@ -248,6 +274,7 @@ class MemberStates:
             # A second report that the daemon is down does not start the grace period again.
             self._down_until[key] = now + self.restart_grace
         self._offline_since.setdefault(key, now)
+
         if not was_offline or was_down != self.is_down(key):
             self.version += 1
 
@@ -259,6 +286,7 @@ class MemberStates:
         """The member stays pruned if the roll call has pruned it."""
         if key in self.failure_reports:
             self.digest ^= self.failure_reports.pop(key).digest()
+
         is_back = key in self.offline and key not in self._pruned_in_epoch
         if is_back or self.is_down(key):
             self.version += 1

@@ -64,20 +64,30 @@ class _Outage(Struct):
     def add_to_round(self, endpoint: Endpoint, outcome: Outcome) -> Endpoint | None:
         """Record an outcome. Once all endpoints have one (a round) and none accepted, return any that refused."""
         self.round_outcomes[endpoint] = outcome
-        if not self.dialled_endpoints or any(each not in self.round_outcomes for each in self.dialled_endpoints):
+        if not self.dialled_endpoints:
             return None
-        endpoints = {result: each for each, result in self.round_outcomes.items()}
+        is_round_complete = all(each in self.round_outcomes for each in self.dialled_endpoints)
+        if not is_round_complete:
+            return None
+
+        endpoint_by_outcome = {result: each for each, result in self.round_outcomes.items()}
         self.round_outcomes = {}
-        return None if Outcome.ACCEPTED in endpoints else endpoints.get(Outcome.REFUSED)
+        if Outcome.ACCEPTED in endpoint_by_outcome:
+            return None
+        return endpoint_by_outcome.get(Outcome.REFUSED)
 
 
 class _History(Struct):
+    """What this node remembers about dialling a member, from one outage to the next."""
+
     endpoint: Endpoint | None = None
     """The endpoint at which it was last reached, or its host answered."""
     dialled_at: float | None = None
 
 
 class MonitoredLinks:
+    """The monitored members of all meshes, and the redial timers of those without a connection."""
+
     def __init__(self, address_book: AddressBook, random: Random) -> None:
         self._address_book = address_book
         self._random = random
@@ -90,6 +100,7 @@ class MonitoredLinks:
         before = self._monitored.get(message.mesh, frozenset())
         self._monitored[message.mesh] = frozenset(message.members)
         self._drop_unmonitored()
+
         curves = set()
         for member in before - self._monitored[message.mesh]:
             with suppress(RemoteError):  # It is no longer a member.
@@ -112,10 +123,12 @@ class MonitoredLinks:
         """The last connection with this member has ended, and this node did not close it."""
         if curve in self._outages or not self._monitored_as(curve) or not self._address_book.endpoints_of(curve):
             return
+
         dialled_at = self._history(curve).dialled_at
         # Avoid a dial loop with a member that accepts connections and drops them at once.
         just_dialled = dialled_at is not None and now < dialled_at + RETRY_SECONDS[0]
-        self._outages[curve] = _Outage(now + self._random.uniform(*RETRY_SECONDS) if just_dialled else now)
+        delay = self._random.uniform(*RETRY_SECONDS) if just_dialled else 0.0
+        self._outages[curve] = _Outage(retry_at=now + delay)
 
     def host_moved(self) -> None:
         """Forget the last endpoints: in this host's new network, they may lead to another host or to the router."""
@@ -143,12 +156,17 @@ class MonitoredLinks:
         if outcome is Outcome.ACCEPTED and outage.quick_retries:
             outage.quick_retries -= 1
             outage.retry_at = min(outage.retry_at, now + self._random.uniform(*QUICK_RETRY_SECONDS))
+
         history = self._history(curve)
-        if history.endpoint is not None:
+        if history.endpoint is not None:  # Only the endpoint at which the member was last reached counts.
             return self._evidence(curve, outcome) if endpoint == history.endpoint else []
+
         # This node has never reached the member itself, so only a whole round of attempts is evidence.
-        history.endpoint = outage.add_to_round(endpoint, outcome)
-        return self._evidence(curve, Outcome.REFUSED) if history.endpoint is not None else []
+        refusing_endpoint = outage.add_to_round(endpoint, outcome)
+        if refusing_endpoint is None:
+            return []
+        history.endpoint = refusing_endpoint
+        return self._evidence(curve, Outcome.REFUSED)
 
     def _evidence(self, curve: bytes, outcome: Outcome) -> list[m.LinkRefused | m.LinkSilent]:
         match outcome:
@@ -160,12 +178,14 @@ class MonitoredLinks:
 
     def take_due(self, schedule: Schedule) -> list[Redial]:
         """The members to dial now. Each is due again later, until it is reached or no longer monitored."""
+        due = [curve for curve, outage in self._outages.items() if schedule.is_due(outage.retry_at)]
         found = []
-        for curve in [curve for curve, outage in self._outages.items() if schedule.is_due(outage.retry_at)]:
+        for curve in due:
             endpoints = self._address_book.endpoints_of(curve)
             if not endpoints or not self._monitored_as(curve):
                 del self._outages[curve]
                 continue
+
             self._outages[curve].retry_at = schedule.now + self._random.uniform(*RETRY_SECONDS)
             history = self._history(curve)
             history.dialled_at = schedule.now
@@ -174,14 +194,17 @@ class MonitoredLinks:
 
     def set_dialled_endpoints(self, curve: bytes, endpoints: tuple[Endpoint, ...]) -> None:
         """The endpoints that are really dialled for a `Redial`, spelled as they will be in the results."""
-        if outage := self._outages.get(curve):
-            outage.dialled_endpoints = endpoints
-            history = self._history(curve)
-            if endpoints and history.endpoint not in endpoints:
-                # The member has moved: answers at the old endpoint say nothing about it.
-                history.endpoint = None
+        outage = self._outages.get(curve)
+        if outage is None:
+            return
+        outage.dialled_endpoints = endpoints
+        history = self._history(curve)
+        if endpoints and history.endpoint not in endpoints:
+            # The member has moved: answers at the old endpoint say nothing about it.
+            history.endpoint = None
 
     def _history(self, curve: bytes) -> _History:
+        """A member's history, which is created on first use. The least recently used one makes room for it."""
         history = self._histories.setdefault(curve, _History())
         self._histories.move_to_end(curve)
         if len(self._histories) > MAX_HISTORIES:

@@ -31,6 +31,8 @@ ARRIVAL_PRECISION = 0.05
 
 
 class MonitoredMember(Struct, eq=False):
+    """When one member was last heard, and the pings and timers that have followed from its silence since."""
+
     last_seen: float
     """For a new member, this is the end of its grace period, which may be in the future."""
     timeout: float
@@ -61,11 +63,13 @@ class MonitoredMember(Struct, eq=False):
 
     def set_primary(self, is_primary: bool, now: float) -> None:
         """A new primary observer pings at once, because the member may have failed together with the former one."""
-        if is_primary and not self.is_primary:
+        is_promoted = is_primary and not self.is_primary
+        is_demoted = self.is_primary and not is_primary
+        if is_promoted:
             self.expect_answer(self.timeout, now)
             if self.waiting_since is None:
                 self.waiting_since = self.last_seen
-        elif self.is_primary and not is_primary and now < self.ping_at:
+        elif is_demoted and now < self.ping_at:
             self.waiting_since = None
             self.pings = 0
         self.is_primary = is_primary
@@ -107,9 +111,12 @@ class MonitoredMember(Struct, eq=False):
     def expect_answer(self, silence: float, now: float) -> None:
         """Start the timers, because another observer has missed the member for `silence` seconds. The member gets
         half of the timeout to answer, or more if this node has seen it since."""
-        if self.waiting_since is None and self.last_seen <= now:
-            self.waiting_since = max(self.last_seen - STAGGER, now - min(silence, MISSED_AFTER * self.timeout))
-            self.ping_at = max(now, self._first_ping_at())
+        is_in_grace_period = self.last_seen > now
+        if self.waiting_since is not None or is_in_grace_period:
+            return
+        counted_silence = min(silence, MISSED_AFTER * self.timeout)
+        self.waiting_since = max(self.last_seen - STAGGER, now - counted_silence)
+        self.ping_at = max(now, self._first_ping_at())
 
     def _first_ping_at(self) -> float:
         return self.last_seen + MISSED_AFTER * self.timeout - FIRST_PING_AHEAD

@@ -61,17 +61,22 @@ class Probes:
     def grant_grace(self, keys: list[NodeKey], now: float) -> None:
         """Give these members time to connect to their observers."""
         self.grace.grant(keys, now)
-        for member in filter(None, map(self.monitored.get, keys)):
-            if not member.timed_out:
+        for key in keys:
+            member = self.monitored.get(key)
+            if member is not None and not member.timed_out:
                 member.reset(now + NEWCOMER_GRACE)
 
     def update(self, members: Members, now: float) -> None:
         """Monitor the members that the hash rings assign to this node. Those monitored before keep their timers."""
-        metered_before, self._metered = self._metered, members.metered
+        metered_before = self._metered
+        self._metered = members.metered
         self._is_peer = members.is_peer(self._own)
+
         offline = self._states.offline
-        self.grace.grant(self._offline_at_last_update - offline, now)
+        back_online = self._offline_at_last_update - offline
+        self.grace.grant(back_online, now)
         self._offline_at_last_update = set(offline)
+
         before, self.monitored = self.monitored, {}
         for key in members.rings.subjects(self._own, offline):
             member = before.get(key)
@@ -85,6 +90,7 @@ class Probes:
                 if self.is_metered(key) != was_metered:
                     member.set_timeout(self._timeout(key))
             self.monitored[key] = member
+
         self.monitored_peers = [member for key, member in self.monitored.items() if members.is_peer(key)]
         self._pinged = {key: member for key, member in self._pinged.items() if key in self.monitored}
 
@@ -103,9 +109,11 @@ class Probes:
 
     def _is_primary_for(self, key: NodeKey, members: Members) -> bool:
         # All observers get heartbeats if a member runs release 0.1, or if either side is a client.
-        if members.has_v0_1_member or not (members.is_peer(self._own) and members.is_peer(key)):
+        are_both_peers = members.is_peer(self._own) and members.is_peer(key)
+        if members.has_v0_1_member or not are_both_peers:
             return True
-        return self._own in members.rings.observers(key, self._states.offline)[:PRIMARY_OBSERVERS]
+        observers = members.rings.observers(key, self._states.offline)
+        return self._own in observers[:PRIMARY_OBSERVERS]
 
     def is_metered(self, key: NodeKey) -> bool:
         """Whether this node or the member is on a metered link, so that heartbeats between them are rare."""
@@ -141,12 +149,19 @@ class Probes:
     def lagging_but_recently_heard(self, now: float) -> list[NodeKey]:
         """The members that report lag, but were heard so recently that no observer can have declared them dead."""
         since = now - MISSED_AFTER * self._min_timeout
-        lagging = ((key, each) for key, each in self.monitored.items() if each.lag and each.is_primary)
-        return [key for key, member in lagging if since <= member.last_seen <= now and not member.timed_out]
+        found = []
+        for key, member in self.monitored.items():
+            if not member.lag or not member.is_primary or member.timed_out:
+                continue
+            if since <= member.last_seen <= now:
+                found.append(key)
+        return found
 
     def note_missed_by_other(self, key: NodeKey, silence: float, now: float) -> None:
         """Another observer has heard nothing from this monitored member for `silence` seconds."""
         self.monitored[key].expect_answer(silence, now)
+
+        # An observer that is not primary waits for an answer only after an alert.
         alerted = [each for each in self.monitored.values() if not each.is_primary and each.waiting_since is not None]
         if len(alerted) > 1:  # Two missed members at once suggest a mass failure.
             self._start_all_timers(now)
@@ -157,39 +172,51 @@ class Probes:
             member.expect_answer(MISSED_AFTER * member.timeout, now)
 
     def next_check_at(self, is_cut_off: bool) -> float:
+        """When the next ping or timeout is due. `is_cut_off`: this node's own link may be down."""
         pings = [member.ping_at for member in self.monitored.values() if member.waiting_since is not None]
-        return min([*pings, *(member.timeout_at() for _, member in self._may_time_out(is_cut_off))], default=inf)
+        timeouts = [member.timeout_at() for _, member in self._may_time_out(is_cut_off)]
+        return min(pings + timeouts, default=inf)
 
     def take_due_pings(self, read_until: float, now: float) -> list[NodeKey]:
         """Advance the ping timers, and return the members to ping now, the longest waiting first, within the work
         budget. Once one member is missed, an answer is expected from all."""
         if read_until < self.grace.for_all_until:
             self._extend_start_grace()
+
         due = self._pings_due(read_until, now)
         if any(self.needs_alert(key, read_until) for key in due):
             self._start_all_timers(now)
             due = self._pings_due(read_until, now)
+
         due.sort(key=lambda key: self.monitored[key].ping_at)
-        due = [key for key in due if self._budget.try_spend(Cost.PING, now, is_essential=True)]
-        for key in due:
-            member = self._pinged[key] = self.monitored[key]
+        within_budget = [key for key in due if self._budget.try_spend(Cost.PING, now, is_essential=True)]
+
+        for key in within_budget:
+            member = self.monitored[key]
+            self._pinged[key] = member
             member.count_ping(read_until)
-            member.ping_at = now + self._ping_interval(key, now) if member.is_missed(now) else member.missed_at()
-        return due
+            if member.is_missed(now):
+                member.ping_at = now + self._ping_interval(key, now)
+            else:
+                member.ping_at = member.missed_at()
+        return within_budget
 
     def _extend_start_grace(self) -> None:
         """After this node's start, each first heartbeat prolongs the grace period of the members not yet heard."""
         for key, member in self.monitored.items():
-            if not member.was_heard and not member.timed_out and member.last_seen < self.grace.start_ends_at(key):
+            if member.was_heard or member.timed_out:
+                continue
+            if member.last_seen < self.grace.start_ends_at(key):
                 member.reset(self.grace.for_all_until)
 
     def _pings_due(self, read_until: float, now: float) -> list[NodeKey]:
         """The members to ping. A first ping waits until the missing heartbeat cannot be among the unread messages."""
-        return [
-            key
-            for key, member in self.monitored.items()
-            if member.ping_at <= (now if member.pings else read_until) and member.waiting_since is not None
-        ]
+        due = []
+        for key, member in self.monitored.items():
+            due_until = now if member.pings else read_until
+            if member.ping_at <= due_until and member.waiting_since is not None:
+                due.append(key)
+        return due
 
     def _ping_interval(self, key: NodeKey, now: float) -> float:
         if self.is_metered(key):
@@ -209,16 +236,23 @@ class Probes:
         member is missed."""
         if not any(self.monitored[key].is_missed(now) for key in pinged):
             return []
+
         silent = set(pinged)
-        past_grace = {key: member.last_seen for key, member in self.monitored.items() if member.last_seen <= now}
-        candidates = (key for key in past_grace if key not in silent and not self.is_metered(key))
-        return sorted(candidates, key=past_grace.__getitem__)[-CONTROL_PINGS:]
+        last_seen: dict[NodeKey, float] = {}
+        for key, member in self.monitored.items():
+            is_past_grace = member.last_seen <= now
+            if is_past_grace and key not in silent and not self.is_metered(key):
+                last_seen[key] = member.last_seen
+        oldest_first = sorted(last_seen, key=lambda key: last_seen[key])
+        return oldest_first[-CONTROL_PINGS:]
 
     def time_out(self, read_until: float, is_cut_off: bool) -> list[NodeKey]:
         """Mark and return the members whose timeout is over."""
         self._pinged = {key: member for key, member in self._pinged.items() if member.pings}
         for member in self._pinged.values():
-            member.is_unresponsive |= member.timeout_at() <= read_until
+            if member.timeout_at() <= read_until:
+                member.is_unresponsive = True
+
         found = [key for key, member in self._may_time_out(is_cut_off) if member.timeout_at() <= read_until]
         for key in found:
             self.monitored[key].timed_out = True
@@ -226,14 +260,20 @@ class Probes:
 
     def _may_time_out(self, is_cut_off: bool) -> list[tuple[NodeKey, MonitoredMember]]:
         """While this node's link may be down (`is_cut_off`), a member times out only if no other can test that link."""
-        return [
-            (key, member)
-            for key, member in self._pinged.items()
-            if member.pings and not member.timed_out and not (is_cut_off and self._has_control_target(key))
-        ]
+        candidates = []
+        for key, member in self._pinged.items():
+            if not member.pings or member.timed_out:
+                continue
+            awaits_link_test = is_cut_off and self._has_control_target(key)
+            if not awaits_link_test:
+                candidates.append((key, member))
+        return candidates
 
     def _has_control_target(self, key: NodeKey) -> bool:
-        return not self.is_metered(key) and any(other != key and not self.is_metered(other) for other in self.monitored)
+        """Whether a ping to another monitored member can test this node's link while this member is silent."""
+        if self.is_metered(key):
+            return False
+        return any(other != key and not self.is_metered(other) for other in self.monitored)
 
     @property
     def timed_out(self) -> frozenset[NodeKey]:

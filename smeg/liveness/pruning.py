@@ -29,6 +29,8 @@ class PendingPrune(Struct):
 
 
 class Pruner:
+    """Holds the members that have missed the roll call, until the decision about each is due."""
+
     def __init__(self, roll_call: RollCall, states: MemberStates, probes: Probes) -> None:
         self._roll_call = roll_call
         self._states = states
@@ -58,19 +60,28 @@ class Pruner:
         lag = max(own_lag, self._probes.longest_lag()) if due else 0.0
         for key, pending in due.items():
             is_silent = self._roll_call.is_silent_since(key, pending.first_missed)
-            member = self._probes.monitored.get(key)
-            if is_silent and member is not None and read_until < member.awaits_daemon_down_until():
-                # After this node's start, three epochs can end before the member's grace period and timeout.
-                pending.due_at = member.awaits_daemon_down_until()
+            if is_silent and self._try_postpone(key, pending, lag, read_until, now):
                 continue
-            if is_silent and lag:
-                if pending.deferred_at is None:
-                    pending.deferred_at = now
-                # The lag may grow or end meanwhile.
-                ends_at = pending.deferred_at + prune_delay(self._roll_call.window, lag)
-                if read_until < ends_at:
-                    pending.due_at = min(ends_at, now + self._roll_call.window + lag)
-                    continue
+
             del self._pending[key]
             if is_silent and key not in self._states.offline:
                 self._states.prune(key, pending.last_missed, now)
+
+    def _try_postpone(self, key: NodeKey, pending: PendingPrune, lag: float, read_until: float, now: float) -> bool:
+        """Move the decision about a silent member to later if it is too early for it. Returns whether it was moved."""
+        member = self._probes.monitored.get(key)
+        if member is not None and read_until < member.awaits_daemon_down_until():
+            # After this node's start, three epochs can end before the member's grace period and timeout.
+            pending.due_at = member.awaits_daemon_down_until()
+            return True
+        if not lag:
+            return False
+
+        if pending.deferred_at is None:
+            pending.deferred_at = now
+        ends_at = pending.deferred_at + prune_delay(self._roll_call.window, lag)
+        if read_until >= ends_at:
+            return False
+        # Look again before `ends_at`, because the lag may grow or end meanwhile.
+        pending.due_at = min(ends_at, now + self._roll_call.window + lag)
+        return True

@@ -30,6 +30,8 @@ CLIENT_CONTACTS = 4
 
 
 class Recipients:
+    """This node's place in the gossip topology: its observers, neighbours and clients, as of the last `update`."""
+
     def __init__(
         self, mesh: str, own: NodeKey, states: MemberStates, isolation: Isolation, probes: Probes, budget: WorkBudget
     ) -> None:
@@ -69,9 +71,11 @@ class Recipients:
         own = self._own
         self.own_clients = tuple(rings.clients_of(own, offline)) if self.is_peer else ()
         self._metered_clients = self.members.metered.intersection(self.own_clients)
+
         self.observers = tuple(rings.observers(own, offline))
         is_staggered = self.is_peer and len(self.observers) > PRIMARY_OBSERVERS
         self.staggered_observers = self.observers[1::2] if is_staggered else ()
+
         self._neighbouring_peers = rings.neighbouring_peers(own, offline)
         self.neighbours = [*self._neighbouring_peers, *self.own_clients]
         connected = _distinct(self.neighbours, self.observers, self._probes.monitored)
@@ -113,7 +117,9 @@ class Recipients:
 
     def roll_call_clients(self) -> list[NodeKey]:
         """The clients that get roll-call answers from this peer: its own, and those among its contacts."""
-        contacts = [key for key in self._isolation.contacts if not self.members.is_peer(key)] if self.is_peer else ()
+        contacts: list[NodeKey] = []
+        if self.is_peer:
+            contacts = [key for key in self._isolation.contacts if not self.members.is_peer(key)]
         return self.without_metered(_distinct(self.own_clients, contacts))
 
     def without_metered(self, keys: Iterable[NodeKey]) -> list[NodeKey]:
@@ -129,7 +135,10 @@ class Recipients:
 
     def try_reserve_reply(self, key: NodeKey, now: float) -> bool:
         """Whether an outdated member may be sent the history of recent epochs now. If so, the reply is counted."""
-        if key not in self.members or now < self._replied_at.get(key, -REPLY_INTERVAL) + REPLY_INTERVAL:
+        if key not in self.members:
+            return False
+        replied_at = self._replied_at.get(key, -REPLY_INTERVAL)
+        if now < replied_at + REPLY_INTERVAL:
             return False
         if not self.try_spend_on(key, Cost.HISTORY, now):
             return False
@@ -145,4 +154,5 @@ class Recipients:
 
 
 def _distinct(*groups: Iterable[NodeKey]) -> tuple[NodeKey, ...]:
+    """The keys of all groups in their order, without duplicates."""
     return tuple(dict.fromkeys(key for group in groups for key in group))

@@ -36,6 +36,8 @@ class Reachability(Enum):
 
 
 class LivenessReports:
+    """Remembers what was last reported about one mesh, and when any member was last heard."""
+
     def __init__(self, mesh: str, states: MemberStates, roll_call: RollCall) -> None:
         self._mesh = mesh
         self._states = states
@@ -58,6 +60,7 @@ class LivenessReports:
         self._heard_at = now
         if now < self._backlog_until:
             self._epoch_at_wakeup = self._roll_call.epoch
+
         if self._first_contact is not None and self._first_contact.endpoints == self.own_endpoints:
             return []
         self._first_contact = m.FirstContact(self._mesh, self.own_endpoints)
@@ -75,23 +78,34 @@ class LivenessReports:
 
     def report_isolation(self, others: Reachability, schedule: Schedule) -> list[Message]:
         """Report when this node stops hearing any member, and when it hears a member again."""
-        self._heard_at = inf if others is Reachability.ALONE else min(self._heard_at, schedule.now)
+        if others is Reachability.ALONE:
+            self._heard_at = inf
+        else:
+            self._heard_at = min(self._heard_at, schedule.now)
+
         isolated_at = self._heard_at + SILENCE_SECONDS
-        before = self._is_isolated
+        was_isolated = self._is_isolated
         if schedule.now < isolated_at:
             self._is_isolated = False
             if others is Reachability.SILENT:
                 schedule.wake_at(isolated_at)
         else:
             # Isolation lasts until a member is heard, even if new peers, whose timeouts have just begun, seem alive.
-            self._is_isolated = before or others is Reachability.SILENT
-        return [m.IsolationChanged(self._mesh, self._is_isolated)] if self._is_isolated != before else []
+            self._is_isolated = was_isolated or others is Reachability.SILENT
+
+        if self._is_isolated == was_isolated:
+            return []
+        return [m.IsolationChanged(self._mesh, self._is_isolated)]
 
     def report_peer_lag(self, peers: Iterable[MonitoredMember]) -> list[Message]:
         """Report the longest lag (processing delay) of a peer when its whole seconds change."""
-        lag = min(MAX_LAG, max((decode_announced_lag(peer.lag) for peer in peers if peer.lag), default=0.0))
-        before, self._reported_lag = self._reported_lag, int(lag)
-        return [m.PeerLagChanged(self._mesh, int(lag))] if int(lag) != before else []
+        lags = (decode_announced_lag(peer.lag) for peer in peers if peer.lag)
+        longest = max(lags, default=0.0)
+        seconds = int(min(MAX_LAG, longest))
+        if seconds == self._reported_lag:
+            return []
+        self._reported_lag = seconds
+        return [m.PeerLagChanged(self._mesh, seconds)]
 
     def report_liveness(
         self, leader: NodeKey | None, silent_peers: frozenset[NodeKey], hidden: frozenset[NodeKey]
@@ -100,12 +114,14 @@ class LivenessReports:
         pruned = self._states.pruned
         down = interned(self._states.down)
         timed_out = interned(silent_peers - pruned - down)
+
         if pruned != self._pruned:
             still_unseen = self._unseen & pruned
             # A member that was down counts as seen, because its host kept answering.
             newly_lost = pruned - self._pruned - self._down
             newly_unseen = {key for key in newly_lost if not self._roll_call.answered_after(key, self._epoch_at_wakeup)}
             self._unseen = interned(still_unseen | newly_unseen)
+
         self._pruned = pruned
         self._down = down
         return [m.LivenessChanged(self._mesh, leader, pruned, down, timed_out, hidden=hidden, unseen=self._unseen)]

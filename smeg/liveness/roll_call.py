@@ -52,6 +52,7 @@ _RANK_BYTES = 3
 class _Epoch(Struct):
     seen_at: float
     answered: int
+    """A bitmap by rank: the members whose answers this node has."""
     exempt: int = 0
     """A bitmap like `answered`: the members that had no time to answer, because they joined or came back later."""
 
@@ -86,17 +87,23 @@ class RollCall:
             return
         if ranks is not self.ranks:
             self._switch_list(ranks)
+
         joined = [members.keys[rank] for rank in members.since(self._expected_members).added_ranks]
         self._expected_members = members
-        self._expected_bits = ranks.everybody if ranks is members else ranks.since(members).translate(members.everybody)
+        if ranks is members:
+            self._expected_bits = ranks.everybody
+        else:
+            self._expected_bits = ranks.since(members).translate(members.everybody)
         if self._epochs:
             self._exempt_so_far(ranks.bits(joined))
 
     def _switch_list(self, ranks: Ranks) -> None:
         moves = ranks.since(self.ranks)  # Maps the old ranks to the new ones.
-        self._member_lists = [ranks, *[known for known in self._member_lists if known is not ranks][: KEPT_LISTS - 1]]
+        earlier_lists = [known for known in self._member_lists if known is not ranks]
+        self._member_lists = [ranks, *earlier_lists][:KEPT_LISTS]
         for each in self._epochs.values():
-            each.answered, each.exempt = moves.translate(each.answered), moves.translate(each.exempt)
+            each.answered = moves.translate(each.answered)
+            each.exempt = moves.translate(each.exempt)
 
     def exempt(self, key: NodeKey) -> None:
         """Exempt a member that is back from answering the epochs so far."""
@@ -112,7 +119,8 @@ class RollCall:
 
     def validate_epoch(self, epoch: int) -> None:
         """Raise `RemoteError` for an epoch that no honest member can be in."""
-        if epoch > (min(self.epoch + MAX_JUMP, MAX_EPOCH) if self.epoch else MAX_FIRST_EPOCH):
+        limit = min(self.epoch + MAX_JUMP, MAX_EPOCH) if self.epoch else MAX_FIRST_EPOCH
+        if epoch > limit:
             raise RemoteError("malformed", "the epoch is out of range")
 
     def enter(self, epoch: int, now: float, on_behalf_of: Iterable[NodeKey] = ()) -> None:
@@ -130,9 +138,12 @@ class RollCall:
             self._checked_epoch = self.epoch
 
     def answered_after(self, key: NodeKey, epoch: int) -> bool:
+        """Whether a member has answered any epoch later than this one."""
         rank = self.ranks.rank(key)
-        answers = (each.answered for number, each in self._epochs.items() if number > epoch)
-        return rank is not None and any(bits >> rank & 1 for bits in answers)
+        if rank is None:
+            return False
+        later_answers = (each.answered for number, each in self._epochs.items() if number > epoch)
+        return any(bits >> rank & 1 for bits in later_answers)
 
     def is_silent_since(self, key: NodeKey, epoch: int) -> bool:
         """Whether a member should have answered this epoch or a later one, and has not."""
@@ -148,16 +159,24 @@ class RollCall:
 
     def missing_twice(self) -> int:
         """The bitmap of the members that have answered neither the newest epoch nor the one before it."""
-        if (before := self._epochs.get(self.epoch - 1)) is None:
+        previous = self._epochs.get(self.epoch - 1)
+        if previous is None:
             return 0
-        return self._expected_bits & ~(before.answered | before.exempt | self._epochs[self.epoch].answered)
+        newest = self._epochs[self.epoch]
+        accounted_for = previous.answered | previous.exempt | newest.answered
+        return self._expected_bits & ~accounted_for
 
     def were_answered(self, epochs: range) -> bool:
         """Whether this node has read the answers of other members to each of these epochs. The first message about an
         epoch has only early answers, so one about a later epoch must have followed."""
+        if self._newest_readable <= epochs.start:
+            return False
         others = ~self.ranks.bits((self._own,))
-        have_answers = (epoch in self._epochs and self._epochs[epoch].answered & others for epoch in epochs)
-        return self._newest_readable > epochs.start and all(have_answers)
+        for number in epochs:
+            known = self._epochs.get(number)
+            if known is None or not known.answered & others:
+                return False
+        return True
 
     def merge(self, tag: bytes, items: Iterable[bytes]) -> list[tuple[int, int]]:
         """Merge the answers in a message. Returns the new ones as (epoch, bitmap). Raises `RemoteError`."""
@@ -167,7 +186,8 @@ class RollCall:
                 self._newest_unreadable = max(self._newest_unreadable, epoch)
                 continue
             self._newest_readable = max(self._newest_readable, epoch)
-            if new := bits & ~self._epochs[epoch].answered:
+            new = bits & ~self._epochs[epoch].answered
+            if new:
                 self._epochs[epoch].answered |= new
                 new_answers.append((epoch, new))
         return new_answers
@@ -175,14 +195,19 @@ class RollCall:
     def is_incomplete(self, epoch: int, tag: bytes, items: Iterable[bytes]) -> bool:
         """Whether a message lacks this node's answer to `epoch`, or omits a member that is known to have answered.
         Of that epoch and the previous one, either answer is enough. Raises `RemoteError`."""
-        known = listed = listed_for_epoch = 0
+        known = 0  # The answers that this node has, as a bitmap.
+        listed = 0  # Those in the message.
+        listed_for_epoch = 0
         for number, bits in self._decode(tag, items):
             if bits is not None and number in (epoch - 1, epoch):
                 known |= self._epochs[number].answered
                 listed |= bits
                 if number == epoch:
                     listed_for_epoch = bits
-        return not listed_for_epoch & self.ranks.bits((self._own,)) or bool(known & ~listed)
+
+        has_own_answer = bool(listed_for_epoch & self.ranks.bits((self._own,)))
+        omits_known_answer = bool(known & ~listed)
+        return not has_own_answer or omits_known_answer
 
     def _decode(self, tag: bytes, items: Iterable[bytes]) -> Iterator[tuple[int, int | None]]:
         """The answers to the remembered epochs, as bitmaps. They are None if their list is unknown."""
@@ -195,18 +220,24 @@ class RollCall:
                 continue
             if ranks is None:
                 yield epoch, None
-            else:
-                bits = _unpack_ranks(item[_HEAD.size :], form, ranks)
-                yield epoch, bits if ranks is self.ranks else self.ranks.since(ranks).translate(bits)
+                continue
+
+            bits = _unpack_ranks(item[_HEAD.size :], form, ranks)
+            if ranks is not self.ranks:  # The sender has an earlier list.
+                bits = self.ranks.since(ranks).translate(bits)
+            yield epoch, bits
 
     def add_answer(self, sender: NodeKey, epoch: int) -> list[tuple[int, int]]:
         """Count a member as having answered the epoch that it is in, whatever its list. Returns the same as `merge`."""
         rank = self.ranks.rank(sender)
         known = self._epochs.get(epoch)
-        if rank is None or known is None or known.answered >> rank & 1:
+        if rank is None or known is None:
             return []
-        known.answered |= 1 << rank
-        return [(epoch, 1 << rank)]
+        bit = 1 << rank
+        if known.answered & bit:
+            return []
+        known.answered |= bit
+        return [(epoch, bit)]
 
     def keys(self, bits: int) -> list[NodeKey]:
         return [self.ranks.keys[rank] for rank in ranks_in(bits)]
@@ -233,7 +264,8 @@ class RollCall:
         """When the answer window of the oldest unchecked epoch ends."""
         if self._checked_epoch == self.epoch:
             return None
-        return min(each.seen_at for epoch, each in self._epochs.items() if epoch > self._checked_epoch) + self.window
+        unchecked = (each for epoch, each in self._epochs.items() if epoch > self._checked_epoch)
+        return min(each.seen_at for each in unchecked) + self.window
 
     def take_epoch_to_check(self, now: float) -> int:
         """At `next_check_at` or later: the newest epoch whose answer window has ended."""
@@ -244,10 +276,13 @@ class RollCall:
         """The members that have answered neither this epoch, nor the two before it, nor a later one. Empty unless
         this node saw all three as they began."""
         oldest = epoch - SILENT_EPOCHS + 1
-        if any(at not in self._epochs for at in range(oldest, epoch + 1)) or not self._were_spaced_out(oldest, epoch):
+        has_seen_all = all(number in self._epochs for number in range(oldest, epoch + 1))
+        if not has_seen_all or not self._were_spaced_out(oldest, epoch):
             return []
+
         missing = self._missing_since(oldest)
-        if self._newest_unreadable >= oldest and self._has_outdated_list(answered=self._expected_bits & ~missing):
+        has_unreadable_answers = self._newest_unreadable >= oldest
+        if has_unreadable_answers and self._has_outdated_list(answered=self._expected_bits & ~missing):
             return []
         return [key for key in self.keys(missing) if key != self._own]
 
@@ -259,7 +294,9 @@ class RollCall:
     def _were_spaced_out(self, oldest: int, newest: int) -> bool:
         """Whether at least half the usual time lay between the epochs. A node that returns sees several at once,
         and a malicious member may start them so fast that nobody can answer."""
-        return self._epochs[newest].seen_at - self._epochs[oldest].seen_at >= (newest - oldest) * self.interval / 2
+        elapsed = self._epochs[newest].seen_at - self._epochs[oldest].seen_at
+        usual = (newest - oldest) * self.interval
+        return elapsed >= usual / 2
 
 
 def read(items: list[bytes]) -> tuple[int, bytes, list[bytes]]:
@@ -267,7 +304,9 @@ def read(items: list[bytes]) -> tuple[int, bytes, list[bytes]]:
     if not items or len(items) > KEPT_EPOCHS + 1:
         raise RemoteError("malformed", "the refresh has no epoch, or too many")
     (head,) = expect(items[:1], _EPOCH.size + TAG_BYTES)
-    return _EPOCH.unpack_from(head)[0], head[_EPOCH.size :], items[1:]
+    (epoch,) = _EPOCH.unpack_from(head)
+    tag = head[_EPOCH.size :]
+    return epoch, tag, items[1:]
 
 
 def ranks_in(bits: int) -> list[int]:
@@ -278,7 +317,7 @@ def ranks_in(bits: int) -> list[int]:
     while bits:
         word = bits & 0xFFFFFFFF
         while word:
-            lowest = word & -word
+            lowest = word & -word  # The lowest set bit.
             found.append(at + lowest.bit_length() - 1)
             word ^= lowest
         bits >>= 32
@@ -287,10 +326,12 @@ def ranks_in(bits: int) -> list[int]:
 
 
 def _pack_answers(epoch: int, bits: int, ranks: Ranks) -> bytes:
-    count = bits.bit_count()
-    if count * _RANK_BYTES < ranks.size:
+    """Encode an epoch's answers in the shortest form. `ranks.size` is the length of a bitmap in bytes."""
+    present = bits.bit_count()
+    absent = len(ranks) - present
+    if present * _RANK_BYTES < ranks.size:
         return _HEAD.pack(epoch, _PRESENT) + _pack_ranks(bits)
-    if (len(ranks) - count) * _RANK_BYTES < ranks.size:
+    if absent * _RANK_BYTES < ranks.size:
         return _HEAD.pack(epoch, _ABSENT) + _pack_ranks(~bits & ranks.everybody)
     return _HEAD.pack(epoch, _BITMAP) + bits.to_bytes(ranks.size, "little")
 
@@ -304,12 +345,18 @@ def _unpack_ranks(body: bytes, form: int, ranks: Ranks) -> int:
         if len(body) != ranks.size:
             raise RemoteError("malformed", "the bitmap has the wrong size")
         return int.from_bytes(body, "little") & ranks.everybody
-    if form not in (_PRESENT, _ABSENT) or len(body) % _RANK_BYTES or len(body) > ranks.size + _RANK_BYTES:
+
+    has_whole_ranks = len(body) % _RANK_BYTES == 0
+    is_too_long = len(body) > ranks.size + _RANK_BYTES
+    if form not in (_PRESENT, _ABSENT) or not has_whole_ranks or is_too_long:
         raise RemoteError("malformed", "the answers have an unknown form")
+
     bits = 0
     for at in range(0, len(body), _RANK_BYTES):
         rank = int.from_bytes(body[at : at + _RANK_BYTES], "big")
         if rank >= len(ranks):
             raise RemoteError("malformed", "the answer is from a node that is not in the list")
         bits |= 1 << rank
-    return (bits if form == _PRESENT else ~bits) & ranks.everybody
+    if form == _ABSENT:
+        bits = ~bits
+    return bits & ranks.everybody

@@ -16,10 +16,12 @@ from smeg.config.keys import DEFAULT_RESTART_GRACE
 from smeg.documents.keys import NodeKey
 
 TRUST_FOR = 25.0
-"""In seconds."""
+"""Seconds for which a host whose daemon is down counts as up without a ping."""
 
 
 class SlowRestarts:
+    """A timer for each member whose daemon is down, which says when its host has to be pinged."""
+
     def __init__(self, restart_grace: float) -> None:
         self._trust_for = TRUST_FOR if restart_grace == DEFAULT_RESTART_GRACE else inf
         self._due_at: dict[NodeKey, float] = {}

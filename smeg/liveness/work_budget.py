@@ -30,6 +30,8 @@ class Cost(IntEnum):
 
 
 class WorkBudget:
+    """The token bucket that the pings, replies and repairs of one mesh share."""
+
     def __init__(self, lag_monitor: LagMonitor) -> None:
         self._lag_monitor = lag_monitor
         self._units = TokenBucket(UNITS_PER_SECOND, BURST)
@@ -38,7 +40,10 @@ class WorkBudget:
         """Take the units if there are enough. Pings and all work for peers are essential. Other work can be skipped,
         because a later heartbeat triggers it again."""
         time = self._lag_monitor.working_time(now)
-        return self._units.has(time, units + (0.0 if is_essential else RESERVE)) and self._units.take(time, units)
+        must_remain = 0.0 if is_essential else RESERVE
+        if not self._units.has(time, units + must_remain):
+            return False
+        return self._units.take(time, units)
 
     def is_used_up(self, now: float) -> bool:
         return not self._units.has(self._lag_monitor.working_time(now), Cost.PING)
