@@ -17,8 +17,9 @@ from smeg.routing.routed_mesh import RoutedMesh
 def ambiguous_names(meshes: Collection[RoutedMesh], configured: Container[str]) -> frozenset[str]:
     """The ids of the meshes that have the same name, if the configuration has a section for that name. The section
     applies to none of them, because a mesh's creator can choose any name."""
-    names = Counter(mesh.name for mesh in meshes)
-    return frozenset(mesh.id for mesh in meshes if mesh.name and names[mesh.name] > 1 and mesh.name in configured)
+    counts = Counter(mesh.name for mesh in meshes if mesh.name)
+    ambiguous = {name for name, count in counts.items() if count > 1 and name in configured}
+    return frozenset(mesh.id for mesh in meshes if mesh.name in ambiguous)
 
 
 def bridged_by_others(meshes: Collection[RoutedMesh]) -> frozenset[tuple[str, str]]:
@@ -29,8 +30,13 @@ def bridged_by_others(meshes: Collection[RoutedMesh]) -> frozenset[tuple[str, st
     bridged = [mesh for mesh in started if mesh.policy.bridge]
     if not unbridged or len(bridged) < 2:
         return frozenset()
-    # `crossed_meshes` are those through which the routes that were received in a mesh lead.
-    return frozenset((crossed, mesh.id) for mesh in bridged for crossed in unbridged & mesh.received.crossed_meshes())
+
+    pairs = set()
+    for mesh in bridged:
+        # `crossed_meshes` are those through which the routes that were received in a mesh lead.
+        for crossed in unbridged & mesh.received.crossed_meshes():
+            pairs.add((crossed, mesh.id))
+    return frozenset(pairs)
 
 
 def with_names(advertisement: Advertisement, own_name: str, meshes: Mapping[str, RoutedMesh]) -> Advertisement:
@@ -40,7 +46,8 @@ def with_names(advertisement: Advertisement, own_name: str, meshes: Mapping[str,
     for route in advertisement.routes:
         *before, last = route.hops
         crossed = meshes[last.mesh].name if last.mesh else ""
-        routes.append(AdvertisedRoute((*before, replace(last, name=own_name[:MAX_NAME], mesh_name=crossed[:MAX_NAME]))))
+        named_hop = replace(last, name=own_name[:MAX_NAME], mesh_name=crossed[:MAX_NAME])
+        routes.append(AdvertisedRoute((*before, named_hop)))
     return Advertisement(advertisement.prefix, tuple(routes))
 
 
@@ -49,7 +56,8 @@ def hop_proofs(
 ) -> dict[tuple[str, NodeKey], tuple[bytes, ...]]:
     """By mesh and bridge: the certificates that prove to the mesh `into` that each hop is a member of its meshes."""
     proofs: dict[tuple[str, NodeKey], tuple[bytes, ...]] = {}
-    for route in (route for advertisement in advertisements for route in advertisement.routes):
+    routes = (route for advertisement in advertisements for route in advertisement.routes)
+    for route in routes:
         for mesh, node in memberships(route, into):
             if node == own:
                 proofs[mesh, node] = meshes[mesh].own_certificates
@@ -66,9 +74,17 @@ def own_chain(own: NodeKey, policy: RoutePolicy, meshes: Mapping[str, RoutedMesh
         return ExitChain()
     if not policy.general.exit:  # `general` is the policy for all meshes.
         return ExitChain(is_open=True)  # No exit node is named, so the chain may continue at any.
+
     # The configuration may give a name. If that means different nodes in different meshes, the highest id counts.
     resolved_ids = [mesh.received.configured_exit_id for mesh in meshes.values() if mesh.received.configured_exit_id]
     next_exit = max(resolved_ids, default=policy.general.exit)
-    chains = (each for mesh in sorted(meshes) for each in meshes[mesh].received.chains.items())
-    upstream_chain = next((chain for key, chain in chains if node_id(key) == next_exit), ExitChain())
-    return chain_through(node_id(own), next_exit, upstream_chain)
+    return chain_through(node_id(own), next_exit, _published_chain(next_exit, meshes))
+
+
+def _published_chain(exit_id: str, meshes: Mapping[str, RoutedMesh]) -> ExitChain:
+    """The chain that an exit node publishes, in the first mesh in which it does. Empty if it publishes none."""
+    for mesh in sorted(meshes):
+        for key, chain in meshes[mesh].received.chains.items():
+            if node_id(key) == exit_id:
+                return chain
+    return ExitChain()

@@ -38,14 +38,25 @@ def select_advertisements(
     certificates: set[bytes] = set()
     shortest_first = sorted(advertisements.values(), key=lambda each: (each.length, each.prefix))
     for advertisement in _round_robin(shortest_first, depth=1):
-        hops = (membership for route in advertisement.routes for membership in memberships(route, into))
-        needed = {membership: foreign_proofs[membership] for membership in hops if membership in foreign_proofs}
+        needed = _proofs_for(advertisement, into, foreign_proofs)
         new_certificates = set(chain.from_iterable(needed.values())) - certificates
-        if len(selected) + len(certificates) + len(new_certificates) < max_annexes:
+        annexes_used = len(selected) + len(certificates)
+        annexes_needed = 1 + len(new_certificates)
+        if annexes_used + annexes_needed <= max_annexes:
             selected[advertisement.prefix] = advertisement
             proofs |= needed
             certificates |= new_certificates
     return Selection(selected, proofs, len(advertisements) - len(selected))
+
+
+def _proofs_for(advertisement: Advertisement, into: str, foreign_proofs: Certificates) -> Certificates:
+    """The entries of `foreign_proofs` that the hops of an advertisement need."""
+    needed = {}
+    for route in advertisement.routes:
+        for membership in memberships(route, into):
+            if membership in foreign_proofs:
+                needed[membership] = foreign_proofs[membership]
+    return needed
 
 
 def _round_robin(advertisements: list[Advertisement], depth: int) -> Iterable[Advertisement]:
@@ -55,7 +66,11 @@ def _round_robin(advertisements: list[Advertisement], depth: int) -> Iterable[Ad
     branches: dict[NodeKey, list[Advertisement]] = {}
     for advertisement in advertisements:
         if advertisement.length > depth:
-            branches.setdefault(advertisement.routes[0].hops[-depth - 1].node, []).append(advertisement)
-    ordered = [_round_robin(branch, depth + 1) for _, branch in sorted(branches.items())]
-    rounds = chain.from_iterable(zip_longest(*ordered))
-    return [*ending_here, *(advertisement for advertisement in rounds if advertisement is not None)]
+            hop_beyond = advertisement.routes[0].hops[-depth - 1]
+            branches.setdefault(hop_beyond.node, []).append(advertisement)
+
+    ordered_branches = [_round_robin(branch, depth + 1) for _, branch in sorted(branches.items())]
+    interleaved: list[Advertisement] = []
+    for one_of_each_branch in zip_longest(*ordered_branches):  # A branch that has run out gives None.
+        interleaved += [advertisement for advertisement in one_of_each_branch if advertisement is not None]
+    return ending_here + interleaved

@@ -40,8 +40,11 @@ def annex_bodies(
 ) -> dict[str, bytes]:
     """This node's annexes in a mesh, by label: its signed advertisements, and the certificates for their hops.
     `foreign_proofs` maps a mesh id and a bridge to the certificates that show the bridge to be a member there."""
-    needed = chain.from_iterable(foreign_proofs.values())
-    by_label = {_CERTIFICATE_LABEL_PREFIX + base32(document_hash(raw)[:_HASH_BYTES]): raw for raw in needed}
+    by_label = {}
+    for certificate in chain.from_iterable(foreign_proofs.values()):
+        short_hash = base32(document_hash(certificate)[:_HASH_BYTES])
+        by_label[_CERTIFICATE_LABEL_PREFIX + short_hash] = certificate
+
     # Certificates come first. The annexes are written and sent in this order, and an advertisement without its
     # certificates does not count.
     found = dict(sorted(by_label.items()))
@@ -54,7 +57,8 @@ def annex_bodies(
 def _pack_within_limit(routes: list[AdvertisedRoute]) -> bytes:
     """Pack what fits into one annex, the widest routes first. `mask` has a bit for each served part of the prefix."""
     kept: list[AdvertisedRoute] = []
-    for route in sorted(routes, key=lambda route: (-route.mask.bit_count(), route.mask)):
+    widest_first = sorted(routes, key=lambda route: (-route.mask.bit_count(), route.mask))
+    for route in widest_first:
         if len(pack_routes([*kept, route])) <= MAX_ROUTE_BYTES:
             kept.append(route)
     return pack_routes(kept)
@@ -69,18 +73,21 @@ def is_for_routes(label: str) -> bool:
 
 
 def certificates(annexes: Mapping[str, Annex]) -> list[bytes]:
+    """The certificates among a member's annexes, in the order of their labels."""
     found = [(label, annex.body) for label, annex in annexes.items() if is_certificate(label) and annex.body]
     return [body for _, body in sorted(found)]
 
 
 def advertised(annexes: Mapping[str, Annex]) -> dict[IPv6Network, Annex]:
+    """The advertisements among a member's annexes, by prefix. They are neither parsed nor verified."""
     prefixes = ((advertised_prefix(label), annex) for label, annex in annexes.items() if annex.body)
     return {prefix: annex for prefix, annex in prefixes if prefix is not None}
 
 
 def advertised_prefix(label: str) -> IPv6Network | None:
-    text = label.removeprefix(_ADVERTISEMENT_LABEL_PREFIX)
-    return read_prefix(text) if text != label else None
+    if not label.startswith(_ADVERTISEMENT_LABEL_PREFIX):
+        return None
+    return read_prefix(label.removeprefix(_ADVERTISEMENT_LABEL_PREFIX))
 
 
 @reads_bytes(_ADVERTISEMENT_LABEL_PREFIX, otherwise=(), cached=0)
@@ -105,6 +112,8 @@ def originated_networks(node: NodeKey, annexes: Mapping[str, Annex]) -> list[IPv
     for prefix, annex in sorted(advertised(annexes).items()):
         with suppress(RemoteError):  # `member_advertisements.py` reports malformed advertisements.
             origin = read_advertisement(prefix, annex).routes[0].hops[0]  # Only a bridge's hop names a mesh.
-            if prefix.prefixlen > 0 and not origin.mesh and origin.node == node:
+            is_originator = not origin.mesh and origin.node == node
+            is_default_route = prefix.prefixlen == 0
+            if is_originator and not is_default_route:
                 found.append(prefix)
     return found

@@ -50,14 +50,19 @@ class _Claim(Struct):
     """The members at `since`, while the claim is tentative."""
 
     def refresh_published_age(self, age: int, competitor_age: int) -> None:
+        """Publish `age` if no real age is published, or if the published one would wrongly lose to the competitor's."""
+        has_no_real_age = self.published_age in (0, seniority.MAX_SECONDS)
         # A competitor that was offline has kept counting, while this node's published age stood still.
         is_overtaken = self.published_age <= competitor_age
         is_really_older = age > competitor_age + MARGIN
-        if self.published_age in (0, seniority.MAX_SECONDS) or (is_overtaken and is_really_older):
+        if has_no_real_age or (is_overtaken and is_really_older):
             self.published_age = age
 
     def predates(self, nodes: Collection[NodeKey]) -> bool:
-        return self.earlier_members is not None and not any(node in self.earlier_members for node in nodes)
+        """Whether all these nodes are known to have joined after the claim was made."""
+        if self.earlier_members is None:
+            return False
+        return not any(node in self.earlier_members for node in nodes)
 
     def wait_for_yield(self, now: float) -> bool:
         """Start the timeout for a competitor to yield, unless it runs. Returns whether time is left."""
@@ -123,11 +128,17 @@ class OwnClaims:
             state.published_age = 0
             state.outranked_since = None
             return True
+
+        # If any claimant is a permanent member, the temporary ones drop out.
         contenders = prefer_permanent([self._own, *conflict.competitors], lambda key: tenure_of(members[key]))
         is_first = contenders == [self._own] and state.predates(conflict.competitors)
-        if state.since is None or (self.is_tentative(conflict.claim, now) and not is_first):
+        if state.since is None:
             return False
-        ages = {key: seniority.held_for(annexes[key], conflict.claim) for key in contenders if key != self._own}
+        if self.is_tentative(conflict.claim, now) and not is_first:
+            return False
+
+        other_contenders = [key for key in contenders if key != self._own]
+        ages = {key: seniority.held_for(annexes[key], conflict.claim) for key in other_contenders}
         if self._own not in contenders:
             # A competitor without an age may be a newcomer, which is about to yield.
             state.published_age = 0
@@ -137,10 +148,14 @@ class OwnClaims:
             state.published_age = seniority.MAX_SECONDS
             state.outranked_since = None
             return True
-        senior = max(sorted(ages), key=ages.__getitem__)  # The lowest key wins a tie.
+
+        senior = max(sorted(ages), key=lambda key: ages[key])  # The lowest key wins a tie.
         state.refresh_published_age(int(now - state.since), ages[senior])
-        if ages[senior] > state.published_age or (ages[senior] == state.published_age and senior < self._own):
+        is_younger = state.published_age < ages[senior]
+        loses_tie = state.published_age == ages[senior] and senior < self._own
+        if is_younger or loses_tie:
             return False
+
         if conflict.holder is None:
             state.outranked_since = None
             return True
@@ -149,9 +164,14 @@ class OwnClaims:
 
     def published_values(self) -> dict[str, int]:
         """The values to publish: the age of each contested claim, and the start of each configured claim."""
-        claims = self._claims.items()
-        starts = {seniority.start_time_key(claim): each.configured_at for claim, each in claims if each.configured_at}
-        return starts | {claim: each.published_age for claim, each in claims if each.published_age}
+        starts: dict[str, int] = {}
+        ages: dict[str, int] = {}
+        for claim, state in self._claims.items():
+            if state.configured_at:
+                starts[seniority.start_time_key(claim)] = state.configured_at
+            if state.published_age:
+                ages[claim] = state.published_age
+        return starts | ages
 
     def next_check(self) -> float | None:
         """When to call `try_keep` again, even if nothing changes."""

@@ -25,6 +25,8 @@ BACKOFF = 2 * TENTATIVE_SECONDS
 
 
 class ConfiguredAddress:
+    """The static address that the node `own` wants in one mesh, and its backoff after a conflict over it."""
+
     def __init__(self, mesh: str, own: NodeKey) -> None:
         self._own = own
         self.address: IPv4Address | None = None
@@ -38,7 +40,8 @@ class ConfiguredAddress:
         return 0 if self.address is None else ipv4.number_of(self.address)
 
     def back_off(self, competitors: Collection[NodeKey], now: float) -> None:
-        self.retry_at = now + BACKOFF * sum(competitor < self._own for competitor in competitors)
+        lower_keys = sum(competitor < self._own for competitor in competitors)
+        self.retry_at = now + BACKOFF * lower_keys
 
     def is_free(self, taken: Collection[int], now: float) -> bool:
         return bool(self.number) and self.number not in taken and now >= self.retry_at
@@ -53,16 +56,24 @@ class ConfiguredAddress:
             return None
         if not actual and not facts.has_ipv4_for_all:
             return problems.address_unused(facts.network[self.number])
-        if not (others := facts.numbers.publishers.get(self.number, frozenset()) - {self._own}):
+
+        others = facts.numbers.publishers.get(self.number, frozenset()) - {self._own}
+        if not others:
             return None
-        conflict_winners = facts.numbers.kept
-        holder = min([node for node in others if node in conflict_winners] or others)
-        return problems.address_taken(facts.network[self.number], *self._name_and_state(holder))
+        conflict_winners = [node for node in others if node in facts.numbers.kept]
+        holder = min(conflict_winners or others)
+        name, state = self._name_and_state(holder)
+        return problems.address_taken(facts.network[self.number], name, state)
 
     def _name_and_state(self, node: NodeKey) -> tuple[str, str]:
         """The name of a node, and why it is not listed as a member. The latter is empty if it is listed."""
         nodes = self.membership
-        for state, known in (("", nodes.members), ("offline", nodes.with_hidden), ("quarantined", nodes.quarantined)):
-            if node in known:
-                return known[node].record.name, state
-        return f"the node {base32(node)[:SHORT_ID]}", "expired" if node in nodes.expired else "not a member now"
+        if node in nodes.members:
+            return nodes.members[node].record.name, ""
+        if node in nodes.with_hidden:
+            return nodes.with_hidden[node].record.name, "offline"
+        if node in nodes.quarantined:
+            return nodes.quarantined[node].record.name, "quarantined"
+
+        state = "expired" if node in nodes.expired else "not a member now"
+        return f"the node {base32(node)[:SHORT_ID]}", state

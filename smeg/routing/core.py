@@ -134,17 +134,22 @@ class RoutingTable(Scheduled):
         self._update_changed_meshes(schedule.now)
         self._changed_meshes = self._poll_timers(schedule)  # The next `act` updates these.
         self._bridged_by_others = bridged_by_others(self._meshes.values())
+
         self._update_own_tables()
         for routed in self._meshes.values():
             routed.expire_inherited_marks(schedule)
-        changed = self.path_vector.recompute(schedule)
-        self._update_routes(changed | self._update_offers())
+        rerouted = self.path_vector.recompute(schedule)
+        changed_offers = self._update_offers()
+        self._update_routes(rerouted | changed_offers)
         for routed in self._meshes.values():
             routed.update_own_routes(schedule, self._policy.shard_bits)
             routed.update_dns_fallback()
+
         meshes = [routed for _, routed in sorted(self._meshes.items())]
-        routes_due = (routed for routed in meshes if schedule.is_due(routed.routes_due_at()))
-        out: list[Message] = [routed.take_routes_message(schedule.now) for routed in routes_due]
+        out: list[Message] = []
+        for routed in meshes:
+            if schedule.is_due(routed.routes_due_at()):
+                out.append(routed.take_routes_message(schedule.now))
         for routed in meshes:
             out += self._send_advertisements(routed, schedule)
             out += routed.take_checks_message()
@@ -166,9 +171,11 @@ class RoutingTable(Scheduled):
         if not (self._policy.probed and policy.probed):
             self._health.uplink_answers = True
         for routed in self._meshes.values():
-            routed.must_publish |= policy.ipv4_for_all != self._policy.ipv4_for_all
+            if policy.ipv4_for_all != self._policy.ipv4_for_all:
+                routed.must_publish = True
             if routed.own_table is not None:
                 routed.own_table.recompute_all()
+
         self._policy = policy
         self._changed_meshes |= self._meshes.keys()
         self._update_originated()
@@ -183,14 +190,15 @@ class RoutingTable(Scheduled):
                 # Exit chains have their own loop detection, and a hold-down would drop the users' packets.
                 continue
             with suppress(RemoteError):  # Other nodes cannot have used a malformed advertisement.
-                distance = read_advertisement(prefix, annex).length - 1
+                distance = read_advertisement(prefix, annex).length - 1  # Without this node's own hop.
                 self.path_vector.restore_distance(prefix, distance, now + WITHDRAWAL_SECONDS)
 
     def _update_originated(self) -> None:
         self._originated = self._health.reachable_prefixes(self._policy)
-        own_tables = (routed.own_table for routed in self._meshes.values() if routed.own_table is not None)
-        for table in (self.path_vector, *own_tables):
-            table.set_originated(self._originated)
+        self.path_vector.set_originated(self._originated)
+        for routed in self._meshes.values():
+            if routed.own_table is not None:
+                routed.own_table.set_originated(self._originated)
 
     def _mesh_to_update(self, mesh: str) -> RoutedMesh:
         """Schedule the update of a mesh, and return its state, which is created on first use."""
@@ -204,7 +212,8 @@ class RoutingTable(Scheduled):
     def _set_policies(self) -> None:
         ambiguous = ambiguous_names(self._meshes.values(), self._policy.meshes)
         for mesh, routed in self._meshes.items():
-            policy = self._policy.of(mesh, name="" if mesh in ambiguous else routed.name)  # Without a name, by id only.
+            name = "" if mesh in ambiguous else routed.name  # Without a name, only the section for its id applies.
+            policy = self._policy.of(mesh, name=name)
             if policy != routed.policy:
                 routed.policy = policy
                 self._changed_meshes.add(mesh)
@@ -217,6 +226,7 @@ class RoutingTable(Scheduled):
             # Check all certificates even if none has expired, because the wall clock may have been set back.
             self._expiry_at = None
             return set(self._meshes)
+
         return {each.id for each in self._meshes.values() if each.is_member and schedule.is_due(each.next_check())}
 
     def _update_changed_meshes(self, now: float) -> None:
@@ -225,8 +235,10 @@ class RoutingTable(Scheduled):
             # No route may cover one of this node's meshes, so joining or leaving one affects all others.
             self._mesh_prefixes = prefixes
             self._changed_meshes |= self._meshes.keys()
+
         for mesh in sorted(self._changed_meshes & self._meshes.keys()):
             self._update_mesh(mesh, now)
+
         if any(routed.received.certificates_changed for routed in self._meshes.values()):
             for routed in self._meshes.values():
                 routed.received.certificates_changed = False
@@ -239,18 +251,22 @@ class RoutingTable(Scheduled):
         if not routed.is_member:
             self._suspend(routed)
             return
+
         # Load balancing divides a mesh's prefix into equal parts. A node's position is the part with its address.
         routed.position = part_of(routed.received.members[self._own].address)
         self.path_vector.join(mesh, routed.position, routed.policy.bridge)
         routed.update_device_routes()
         routed.update_impaired_routers()
+
         subnets = routable_shares(self._policy.shares, self._health.lost)
         routed.services.verdicts = self._service_verdicts.get(mesh, {})
         routed.services.domain = f"{routed.name}.{self._policy.dns_zone}"
         routed.update_ipv4(subnets, self._policy.ipv4, self._wall(), now)
+
         policy = routed.received.resolve_exit(routed.policy)
         routed.received.find_loops(policy, self._policy.is_chained_exit)
         changed = routed.received.update(policy, self._mesh_prefixes, self._grant_in_own_mesh, self._wall(), now)
+
         routed.faulty_exits.update(routed.received, routed.ipv4.addresses())
         self.path_vector.set_impaired_exits(mesh, frozenset(routed.faulty_exits.impaired))  # They work only in part.
         self.path_vector.set_impaired_routers(mesh, routed.impaired_routers)
@@ -281,8 +297,10 @@ class RoutingTable(Scheduled):
         """Decide in each mesh which offers to withhold. Returns the prefixes for which that has changed."""
         exit_failure = ""  # Why this node cannot be an exit node; empty if it can.
         if self._lacks_upstream_exit() and not self._policy.or_direct:  # `or_direct` turns the kill switch off.
-            exit_failure = LOOP if any(routed.received.looping for routed in self._meshes.values()) else NO_EXIT
+            would_loop = any(routed.received.looping for routed in self._meshes.values())
+            exit_failure = LOOP if would_loop else NO_EXIT
         chain = own_chain(self._own, self._policy, self._meshes)
+
         changed: set[IPv6Network] = set()
         for routed in self._meshes.values():
             changed |= routed.update_offers(self._policy, self._health, exit_failure, chain)
@@ -297,7 +315,8 @@ class RoutingTable(Scheduled):
             routes = self.path_vector.next_hops(prefix, self._policy.shard_bits)
             for mesh, routed in self._meshes.items():
                 if routed.is_routing:
-                    routed.set_routes(prefix, tuple(route for via, route in routes if via == mesh))
+                    in_this_mesh = tuple(route for route_mesh, route in routes if route_mesh == mesh)
+                    routed.set_routes(prefix, in_this_mesh)
                     self._update_advertisement(routed, prefix)
 
     def _update_advertisement(self, routed: RoutedMesh, prefix: IPv6Network) -> None:
@@ -305,7 +324,8 @@ class RoutingTable(Scheduled):
         if advertisement is None:
             routed.forbidden_by_certificate.discard(prefix)
         elif routed.admit_advertisement(advertisement):
-            advertisement = with_names(advertisement, routed.received.members[self._own].record.name, self._meshes)
+            own_name = routed.received.members[self._own].record.name
+            advertisement = with_names(advertisement, own_name, self._meshes)
         else:
             advertisement = None
         routed.set_advertisement(prefix, advertisement)
@@ -315,14 +335,20 @@ class RoutingTable(Scheduled):
         route at once. Withdrawals do not wait."""
         if not routed.is_routing:
             return []
-        unsent = {prefix for each in self._meshes.values() for prefix in each.unsent_routes & routed.unpublished}
+
+        unsent: set[IPv6Network] = set()
+        for each in self._meshes.values():
+            unsent |= each.unsent_routes & routed.unpublished
         waiting_for_routes = unsent & routed.advertisements.keys()
         ready = [prefix for prefix in routed.unpublished if prefix not in waiting_for_routes]
-        if not (ready or routed.must_publish) or not self._poll_may_publish(routed, schedule):
+        if not ready and not routed.must_publish:
             return []
+        if not self._poll_may_publish(routed, schedule):
+            return []
+
         advertisements = routed.publish(ready)
         # `ipv4_for_all` asks every member to have an IPv4 address. They keep theirs while a shared subnet is withheld.
-        # A provider asks too, because members with release 1.8 do not know the setting of service addresses.
+        # The provider of a service address asks too, because members with 1.8.0 do not know that setting.
         withholds_subnet = routed.ipv4.shares != routed.ipv4.offered
         message = m.AdvertisementsChanged(
             mesh=routed.id,
@@ -345,20 +371,32 @@ class RoutingTable(Scheduled):
     def _problems_in(self, mesh: str) -> list[Problem]:
         routed = self._meshes[mesh]
         found = list(routed.ipv4.problems())
-        own = routed.received.members.get(self._own)
-        name = own.record.name if own is not None else "NODE"
-        for prefix in (*sorted(routed.forbidden_by_certificate), *map(mapped, sorted(routed.ipv4.refused))):
-            is_allowed_elsewhere = any(each.may_offer(prefix) for each in self._meshes.values() if each is not routed)
-            make_problem = offer_limited if is_allowed_elsewhere else advertise_refused
-            found.append(make_problem(unmapped(prefix), routed.name, name))
+        found += self._forbidden_offer_problems(routed)
+
         others = sorted(other for unbridged, other in self._bridged_by_others if unbridged == mesh)
         found += [bridged_elsewhere(routed.name, self._meshes[other].name) for other in others]
         if mesh in ambiguous_names(self._meshes.values(), self._policy.meshes):
             found.append(duplicate_mesh_name(routed.name, mesh))
+
         if routed.received.looping and self._lacks_upstream_exit():
             found.append(exit_loop(routed.received.members[node].record.name for node in routed.received.looping))
         found += routed.faulty_exits.problems(routed.used_exits())
-        return [*found, *routed.received.refused()][:MAX_PROBLEMS_PER_MESH]
+        found += routed.received.refused()
+        return found[:MAX_PROBLEMS_PER_MESH]
+
+    def _forbidden_offer_problems(self, routed: RoutedMesh) -> list[Problem]:
+        """A problem for each configured offer that this node's certificate in a mesh does not allow."""
+        own = routed.received.members.get(self._own)
+        own_name = own.record.name if own is not None else "NODE"
+        forbidden = sorted(routed.forbidden_by_certificate)
+        forbidden += [mapped(network) for network in sorted(routed.ipv4.refused)]
+
+        found = []
+        for prefix in forbidden:
+            is_allowed_elsewhere = any(each.may_offer(prefix) for each in self._meshes.values() if each is not routed)
+            make_problem = offer_limited if is_allowed_elsewhere else advertise_refused
+            found.append(make_problem(unmapped(prefix), routed.name, own_name))
+        return found
 
     def _poll_may_publish(self, routed: RoutedMesh, schedule: Schedule) -> bool:
         assert routed.started_at is not None

@@ -37,17 +37,28 @@ class FaultyExits:
         """Refresh the health of the exit nodes. `with_ipv4` are the members that have an IPv4 address."""
         advertisers = (node for node, routes in received.usable().items() if DEFAULT_ROUTE in routes)
         exits = {node: received.members[node].record for node in advertisers}
+        self._names = {node: record.name for node, record in exits.items()}
+
         # Members publish the faults of their offers. An exit node with a fault that still advertises is impaired.
         reasons = withheld_offers(received.members, received.annexes) if exits else {}
-        self.impaired = {node: reasons[node][DEFAULT_ROUTE] for node in exits if DEFAULT_ROUTE in reasons.get(node, ())}
-        self._names = {node: record.name for node, record in exits.items()}
-        self._dns_exits = frozenset(key for key in exits if key in with_ipv4 and exits[key].protocol >= Since.EXIT_DNS)
+        self.impaired = {}
+        dns_exits = set()
+        for node, record in exits.items():
+            if DEFAULT_ROUTE in reasons.get(node, ()):
+                self.impaired[node] = reasons[node][DEFAULT_ROUTE]
+            if node in with_ipv4 and record.protocol >= Since.EXIT_DNS:
+                dns_exits.add(node)
+        self._dns_exits = frozenset(dns_exits)
 
     def dns_fallback(self, used: Collection[NodeKey]) -> NodeKey | None:
         """The exit node for all DNS queries while the daemon of a `used` one is down; otherwise None."""
         if not self._without_daemon(used):
             return None
-        return min(self._dns_exits - self.daemon_down, key=lambda node: (node in self.impaired, node), default=None)
+        running = self._dns_exits - self.daemon_down
+        healthy = [node for node in running if node not in self.impaired]
+        if healthy:
+            return min(healthy)
+        return min(running, default=None)
 
     def problems(self, used: Collection[NodeKey]) -> Iterator[Problem]:
         for node in sorted(self.impaired.keys() & used):

@@ -44,6 +44,8 @@ mesh have to be verified again."""
 
 
 class ForeignMembers:
+    """The members of other meshes that the `certificates` of one bridge prove."""
+
     def __init__(self, certificates: Iterable[bytes], verifier: Verifier) -> None:
         by_mesh = _by_mesh(certificates, verifier)
         self._proofs = {mesh: _cached_proof(mesh, published, verifier) for mesh, published in by_mesh.items()}
@@ -51,20 +53,27 @@ class ForeignMembers:
     def grant(self, mesh: str, node: NodeKey, wall: int) -> Grant | None:
         """The permissions of a node in a mesh; None if no certificate proves its membership at Unix time `wall`."""
         proof = self._proofs.get(mesh)
-        certified = proof.certified_nodes.get(node) if proof is not None else None
-        return certified.grant if certified is not None and certified.expires > wall else None
+        if proof is None:
+            return None
+        certified = proof.certified_nodes.get(node)
+        if certified is None or certified.expires <= wall:
+            return None
+        return certified.grant
 
     def certificates(self, mesh: str, node: NodeKey) -> tuple[bytes, ...]:
         """The certificates that prove the membership of a node, issuers first."""
         proof = self._proofs.get(mesh)
         if proof is None or node not in proof.certified_nodes:
             return ()
-        return tuple(proof.chain.ancestry([proof.certified_nodes[node].credential]))
+        credential = proof.certified_nodes[node].credential
+        return tuple(proof.chain.ancestry([credential]))
 
     def next_expiry(self, wall: int) -> int | None:
         """When the next certificate expires after `wall`, in seconds since 1970."""
-        certified_nodes = (certified for proof in self._proofs.values() for certified in proof.certified_nodes.values())
-        return min((certified.expires for certified in certified_nodes if certified.expires > wall), default=None)
+        expiries: list[int] = []
+        for proof in self._proofs.values():
+            expiries += [each.expires for each in proof.certified_nodes.values() if each.expires > wall]
+        return min(expiries, default=None)
 
 
 def _cached_proof(mesh: str, published: Mapping[bytes, Certificate], verifier: Verifier) -> _Proof:

@@ -18,6 +18,8 @@ from smeg.prefixes import Network, without_holes
 
 
 class LegacyDestinations:
+    """Keeps `networks` up to date: the addresses and shared subnets of the members that run release 1.2."""
+
     def __init__(self) -> None:
         self._members = Members()
         self._addresses: Mapping[NodeKey, IPv6Network] = {}
@@ -35,23 +37,30 @@ class LegacyDestinations:
         self._addresses = addresses
         self._routes = routes
         for key in changed:
-            is_stale |= self._update_member(key)
+            if self._update_member(key):
+                is_stale = True
         if not is_stale:
             return False
-        networks = (*map(unmapped, self._legacy.values()), *self._legacy_subnets())
-        before, self.networks = self.networks, tuple(sorted(each for each in networks if isinstance(each, IPv4Network)))
+
+        destinations = [unmapped(address) for address in self._legacy.values()]
+        destinations += self._legacy_subnets()
+        before = self.networks
+        self.networks = tuple(sorted(each for each in destinations if isinstance(each, IPv4Network)))
         return before != self.networks
 
     def _update_member(self, key: NodeKey) -> bool:
         """Returns whether its entry in `_legacy` has changed. Devices have IPv4 since protocol `DEVICE_NUMBERS`."""
         before = self._legacy.pop(key, None)
         member = self._members.get(key)
-        if member is not None and member.record.protocol < Since.DEVICE_NUMBERS and key in self._addresses:
+        is_legacy = member is not None and member.record.protocol < Since.DEVICE_NUMBERS
+        if is_legacy and key in self._addresses:
             self._legacy[key] = self._addresses[key]
         return before != self._legacy.get(key)
 
     def _legacy_subnets(self) -> Iterator[Network]:
         """The subnets of the legacy members, without the more specific ones that newer members share."""
         newer = [route.prefix for route in self._routes if route.via not in self._legacy]
-        for network in (route.prefix for route in self._routes if route.via in self._legacy):
-            yield from without_holes(unmapped(network), (unmapped(each) for each in newer if each.subnet_of(network)))
+        legacy = [route.prefix for route in self._routes if route.via in self._legacy]
+        for network in legacy:
+            holes = (unmapped(each) for each in newer if each.subnet_of(network))
+            yield from without_holes(unmapped(network), holes)

@@ -47,6 +47,8 @@ _advertisements: WeakValueDictionary[tuple[str, NodeKey, str, bytes], Advertisem
 
 
 class _Inputs(NamedTuple):
+    """What a check depends on besides the annexes: the member's certificate, the own meshes' prefixes and the time."""
+
     certified: CertifiedNode
     overlays: frozenset[IPv6Network]
     wall: int
@@ -90,33 +92,46 @@ class MemberAdvertisements:
     ) -> None:
         """Update `advertisements` and `problem`. `overlays` are the prefixes of all of this node's meshes."""
         inputs = _Inputs(member.certified, overlays, wall)
-        grants = {key: grant for key in self._grants_used if (grant := own_grant(*key))}
+        grants = self._current_grants(own_grant)
         is_still_valid = self._is_unaffected_by(inputs) and grants == self._grants_used
         self._grants_used = grants
+
         has_new_annexes = annexes is not self._annexes
         is_postponed = has_new_annexes and not self._rate_limit.has(now)
         self.check_at = now + self._rate_limit.seconds_until_token() if is_postponed else None
+
         changed: set[str] = set()
         if has_new_annexes and not is_postponed:
-            before = self._certificates
+            certificates_before = set(self._certificates)
             changed = self._read_changes(annexes, now)
-            if not set(before) <= set(self._certificates):
+            if not certificates_before.issubset(self._certificates):
                 is_still_valid = False  # A certificate that is gone may have proven an advertisement.
         elif is_still_valid:
             return
+
         # Rejected advertisements are checked again in any case, because their certificates may have arrived.
         to_recheck = self._rejected.keys() if is_still_valid else self._parsed.keys()
         self._last_inputs = inputs
         self.until = self.foreign_proofs.next_expiry(wall)
         self._validate(changed | to_recheck, member, inputs, own_grant)
 
+    def _current_grants(self, own_grant: GrantInOwnMesh) -> dict[tuple[str, NodeKey], Grant]:
+        """Look up `_grants_used` again. A node that is no longer a member is left out."""
+        grants = {}
+        for mesh, node in self._grants_used:
+            grant = own_grant(mesh, node)
+            if grant:
+                grants[mesh, node] = grant
+        return grants
+
     def _is_unaffected_by(self, inputs: _Inputs) -> bool:
         """Whether the results of the last check still hold with these inputs."""
         last = self._last_inputs
         if last is None or last.certified is not inputs.certified or last.overlays != inputs.overlays:
             return False
-        # If the clock is set back, certificates become valid again.
-        return inputs.wall >= last.wall and (self.until is None or inputs.wall < self.until)
+        is_clock_set_back = inputs.wall < last.wall  # Then certificates become valid again.
+        has_certificate_expired = self.until is not None and inputs.wall >= self.until
+        return not is_clock_set_back and not has_certificate_expired
 
     def _read_changes(self, annexes: Mapping[str, Annex], now: float) -> set[str]:
         """Read the new annexes, and charge them to the rate limit. Returns the labels whose annexes have changed."""
@@ -124,10 +139,14 @@ class MemberAdvertisements:
         before, self._annexes = self._annexes, annexes
         changed = {label for label, annex in annexes.items() if before.get(label) is not annex}
         changed |= {label for label in before if label not in annexes}
-        if any(map(is_certificate, changed)) and (published := tuple(certificates(annexes))) != self._certificates:
-            self._certificates = published
-            self.foreign_proofs = ForeignMembers(published, self._verifier)
-            cost += sum(map(len, published)) // CERTIFICATE_COST_DIVISOR
+
+        if any(is_certificate(label) for label in changed):
+            published = tuple(certificates(annexes))
+            if published != self._certificates:
+                self._certificates = published
+                self.foreign_proofs = ForeignMembers(published, self._verifier)
+                cost += sum(len(raw) for raw in published) // CERTIFICATE_COST_DIVISOR
+
         for label in sorted(changed):
             prefix = advertised_prefix(label)
             annex = annexes.get(label)
@@ -136,6 +155,7 @@ class MemberAdvertisements:
             else:
                 cost += len(annex.body)
                 self._parsed[label] = self._verify(prefix, annex)
+
         self._rate_limit.spend(now, cost)
         return changed
 
@@ -155,9 +175,11 @@ class MemberAdvertisements:
         """Check the advertisements with these labels. Nothing has changed for the others."""
 
         def grant_of(mesh: str, node: NodeKey) -> Grant | None:
-            if grant := own_grant(mesh, node):
+            grant = own_grant(mesh, node)
+            if grant:
                 self._grants_used[mesh, node] = grant
-            return grant or self.foreign_proofs.grant(mesh, node, inputs.wall)
+                return grant
+            return self.foreign_proofs.grant(mesh, node, inputs.wall)
 
         rejected = dict(self._rejected)
         for label in sorted(labels):
@@ -173,9 +195,10 @@ class MemberAdvertisements:
                     self._valid[label] = found
                 except RemoteError as error:
                     rejected[label] = error.problem.message
+
         self.advertisements = {advertisement.prefix: advertisement for advertisement in self._valid.values()}
-        before, self._rejected = self._rejected, dict(sorted(rejected.items()))
-        if rejected != before:
+        if rejected != self._rejected:
+            self._rejected = dict(sorted(rejected.items()))
             self.problem = self._problem(member) if rejected else None
 
     def _problem(self, member: Member) -> Problem:

@@ -46,6 +46,8 @@ LOSS_REPORT_SECONDS = 24 * 3600.0
 
 
 class Ipv4Changes(NamedTuple):
+    """Whether an update has changed what this node publishes (`annexes`), and its routes to other members."""
+
     annexes: bool
     routes: bool
 
@@ -134,34 +136,50 @@ class MeshIpv4:
         `needed`: it needs an address in any case."""
         own_before = self.number, self.shares, self.seniority
         routes_before = self._network, self._numbers, self._subnet_routers
-        self._network, self._tenure = facts.network, tenure_of(facts.members[self._own])
+        self._network = facts.network
+        self._tenure = tenure_of(facts.members[self._own])
         self._unmet_problems = []
+
         self._resume(facts, wall, now)
         self._choose_ranges(facts, wanted, now)
-        is_needed = needed or bool(self.shares) or facts.has_ipv4_for_all
-        if is_needed or (self.number and self.initial_sync.is_awaited):
-            self._choose_number(facts, wall, now)
-        else:
-            self.number = 0
-            self._numbers = {}
-        if not self.initial_sync.is_awaited and (unmet := self.configured.problem(self.number, facts)):
-            self._unmet_problems.append(unmet)
+        self._update_number(facts, needed, wall, now)
+
         is_synced = self.initial_sync is InitialSync.COMPLETE
         self._claims.set_claims(_claim_names(self.number, self.shares), is_synced, now, facts.members)
         self._losses = [(loss, until) for loss, until in self._losses if until > now]
         self.seniority = self._claims.published_values() | {loss.key: 1 for loss, _ in self._losses}
+
         self._choose_subnet_routers(facts, pruned, now)
+
         own_changed = own_before != (self.number, self.shares, self.seniority)
-        return Ipv4Changes(own_changed, routes=routes_before != (self._network, self._numbers, self._subnet_routers))
+        routes_changed = routes_before != (self._network, self._numbers, self._subnet_routers)
+        return Ipv4Changes(annexes=own_changed, routes=routes_changed)
+
+    def _update_number(self, facts: MeshFacts, needed: bool, wall: int, now: float) -> None:
+        """Choose a number if this node needs an address, and give it up otherwise."""
+        is_needed = needed or bool(self.shares) or facts.has_ipv4_for_all
+        keeps_until_synced = bool(self.number) and self.initial_sync.is_awaited
+        if is_needed or keeps_until_synced:
+            self._choose_number(facts, wall, now)
+        else:
+            self.number = 0
+            self._numbers = {}
+
+        if not self.initial_sync.is_awaited:
+            unmet = self.configured.problem(self.number, facts)
+            if unmet:
+                self._unmet_problems.append(unmet)
 
     def _choose_subnet_routers(self, facts: MeshFacts, pruned: Collection[NodeKey], now: float) -> None:
         """Select the router for each shared subnet, and set `next_check`."""
         by_node = {**facts.shares, self._own: self._with_ages(self.shares, facts.shares)}
         takeovers = {node: since + TAKEOVER_DELAY for node, since in self._down_since.items() if node in by_node}
         stopped = {node for node, at in takeovers.items() if at <= now}
+
         report_expiries = (until for _, until in self._losses)
         times = (*takeovers.values(), self._claims.next_check(), self.configured.retry_at, *report_expiries)
         self.next_check = min((at for at in times if at is not None and at > now), default=None)
+
         found = subnets.choose_routers(
             self._network,
             self._own,
@@ -184,10 +202,14 @@ class MeshIpv4:
     def _accepts(self, network: IPv4Network) -> bool:
         """Whether to route a network. Ranges bypass the import filter, as they cannot shadow the host's networks. A
         subnet's own prefix leads to only one of the sites that share it, so it waits until all members are known."""
-        return network.subnet_of(self._network) or (self.imports.permits(network) and not self.initial_sync.is_awaited)
+        is_range = network.subnet_of(self._network)
+        if is_range:
+            return True
+        return self.imports.permits(network) and not self.initial_sync.is_awaited
 
     def problems(self) -> list[Problem]:
-        return [*self._unmet_problems, *(loss.problem for loss, _ in reversed(self._losses) if loss.problem)]
+        newest_losses_first = [loss.problem for loss, _ in reversed(self._losses) if loss.problem]
+        return self._unmet_problems + newest_losses_first
 
     def withhold(self, prefixes: Container[IPv6Network]) -> bool:
         """Publish all `shares` but these IPv4-mapped prefixes. Returns whether `offered` has changed."""
@@ -200,6 +222,7 @@ class MeshIpv4:
         own_annexes = facts.annexes.get(self._own, {})
         number = ipv4.published_numbers({self._own: own_annexes}).get(self._own, 0)
         claims = _claim_names(number, facts.shares.get(self._own, ()))
+
         self._yielded &= claims
         for claim in claims - self._yielded:
             self._claims.inherit(claim, facts.members, own_annexes, wall, now)
@@ -223,9 +246,12 @@ class MeshIpv4:
         if not allowed:
             self.shares = ()
             return
+
         kept, holders = self._defend_ranges(facts, now)
-        if self.initial_sync.is_awaited:
+        if self.initial_sync.is_awaited:  # A new range is claimed only once those of the others are known.
             allowed = [share for share in allowed if share.location in kept.values()]
+
+        # An automatic range is a third octet, so those of the service addresses are reserved.
         services = facts.settings.service_addresses.values()
         reserved = {each.address.packed[2] for each in services if each.address in self._network}
         chosen = subnets.allocate_ranges(allowed, holders, self._lost_ranges, reserved)
@@ -233,10 +259,18 @@ class MeshIpv4:
 
     def _defend_ranges(self, facts: MeshFacts, now: float) -> tuple[dict[Range, Location], dict[Range, Location]]:
         """Resolve the conflicts over this node's ranges. Returns the (site, subnet) of those it keeps, and of all."""
-        inherited = (each for each in facts.shares.get(self._own, ()) if range_claim(each.range) not in self._yielded)
-        held = [replace(share, tenure=self._tenure) for share in self.shares or inherited if share.range]
+        current = self.shares
+        if not current:  # This node's annexes may still have the shares from before a restart.
+            published = facts.shares.get(self._own, ())
+            current = tuple(share for share in published if range_claim(share.range) not in self._yielded)
+        held = [replace(share, tenure=self._tenure) for share in current if share.range]
+
         kept = {share.range: share.location for share in held if self._try_keep_range(share, facts, now)}
-        self._lost_ranges |= {share.range for share in held if isinstance(share.range, int)} - kept.keys()
+        for share in held:
+            is_automatic = isinstance(share.range, int)
+            if is_automatic and share.range not in kept:
+                self._lost_ranges.add(share.range)
+
         others = {node: listed for node, listed in facts.shares.items() if node != self._own}
         # The key order matters: if the routers of one site have several ranges, all of them take the first.
         in_agreed_order = subnets.range_holders({**others, self._own: held})
@@ -244,24 +278,45 @@ class MeshIpv4:
         return kept, in_agreed_order | subnets.range_holders(others) | kept
 
     def _try_keep_range(self, share: Share, facts: MeshFacts, now: float) -> bool:
+        """Whether this node keeps the range of one of its shares, which other locations may claim, too."""
         members = facts.members
         by_node = facts.shares
-        others = ((node, each) for node, listed in by_node.items() if node != self._own for each in listed)
-        same_range = ((node, each.location) for node, each in others if each.range == share.range)
-        competitors = {node: location for node, location in same_range if location != share.location}
         claim = range_claim(share.range)
-        # Another router of this site may hold the range for both.
-        if not competitors or subnets.range_holders({**by_node, self._own: ()})[share.range] == share.location:
+        competitors = self._range_competitors(share, facts)
+        if not competitors or self._is_held_by_own_site(share, facts):
             return self._claims.try_keep(Conflict(claim, competitors=(), holder=None), members, facts.annexes, now)
-        if all(each.range != share.range for each in by_node.get(self._own, ())):
-            # This share is not published now, so the others do not know its range. It is lost once an equal takes it.
-            return prefer_permanent([self._own, *competitors], lambda node: tenure_of(members[node])) == [self._own]
-        winner = subnets.range_holders({**by_node, self._own: self._with_ages((share,), by_node)})[share.range]
-        holder = min((node for node, location in competitors.items() if location == winner), default=None)
+
+        is_published = any(each.range == share.range for each in by_node.get(self._own, ()))
+        if not is_published:
+            # The others do not know this range now, so it is lost once an equal takes it.
+            contenders = prefer_permanent([self._own, *competitors], lambda node: tenure_of(members[node]))
+            return contenders == [self._own]
+
+        as_others_see_it = {**by_node, self._own: self._with_ages((share,), by_node)}
+        winning_location = subnets.range_holders(as_others_see_it)[share.range]
+        holder = min((node for node, location in competitors.items() if location == winning_location), default=None)
+
         mapped = subnets.range_of(self._network, share)
         assert mapped is not None, "only a share that has a range can lose it"
-        loss = problems.mapped_subnet_lost(share.network, mapped, *self._winner(facts, holder or min(competitors)))
-        return self._defend(Conflict(claim, competitors, holder), facts, _Loss(loss_key(mapped), loss), now)
+        name, by_tenure = self._winner(facts, holder or min(competitors))
+        loss = _Loss(loss_key(mapped), problems.mapped_subnet_lost(share.network, mapped, name, by_tenure))
+        return self._defend(Conflict(claim, competitors, holder), facts, loss, now)
+
+    def _range_competitors(self, share: Share, facts: MeshFacts) -> dict[NodeKey, Location]:
+        """The other members that publish this share's range for another location, each with that location."""
+        competitors = {}
+        for node, shares in facts.shares.items():
+            if node == self._own:
+                continue
+            for other in shares:
+                if other.range == share.range and other.location != share.location:
+                    competitors[node] = other.location
+        return competitors
+
+    def _is_held_by_own_site(self, share: Share, facts: MeshFacts) -> bool:
+        """Whether another router of the same location holds a contested range, and so holds it for both."""
+        holders_among_others = subnets.range_holders({**facts.shares, self._own: ()})
+        return holders_among_others[share.range] == share.location
 
     def _winner(self, facts: MeshFacts, node: NodeKey) -> tuple[str, bool]:
         """The name of a competitor, and whether it wins because this node is temporary."""
@@ -274,28 +329,38 @@ class MeshIpv4:
 
     def _drop_taken_range(self, share: Share, ranges: Mapping[Range, Location]) -> Share:
         """Drop a configured range while another site has it, and record the problem. It is not replaced by another."""
-        if not isinstance(share.range, IPv4Network) or ranges.get(share.range, share.location) == share.location:
+        if not isinstance(share.range, IPv4Network):
             return share
-        site, _ = ranges[share.range]
+        holder = ranges.get(share.range, share.location)
+        if holder == share.location:
+            return share
+
+        site, _ = holder
         self._unmet_problems.append(problems.mapped_subnet_taken(share.network, share.range, site))
         return replace(share, range=0)
 
     def _choose_number(self, facts: MeshFacts, wall: int, now: float) -> None:
+        """Defend the current number, take the configured one if it is free, and otherwise make sure to have any."""
         valid_numbers = facts.numbers.kept  # By member, without the losers of conflicts.
         if self.number and not self._try_keep_number(facts, now):
             if self.number == self.configured.number:
                 self.configured.back_off(self._competitors(facts), now)
             self.number = 0
+
         knows_taken = self.taken_numbers is not None or not self.initial_sync.is_awaited
-        if knows_taken and self.number != self.configured.number and self.configured.is_free(self._taken(facts), now):
-            self._fallback_number, self.number = self.number, self.configured.number
+        lacks_configured = self.number != self.configured.number
+        if knows_taken and lacks_configured and self.configured.is_free(self._taken(facts), now):
+            self._fallback_number = self.number
+            self.number = self.configured.number
             self._claims.begin(number_claim(self.number), wall)
+
         if knows_taken and not self.number:
             automatic = ipv4.choose_number(self._own, self._fallback_number, self._taken(facts))
             # If all numbers are published, take one that no current member holds.
             self.number = automatic or ipv4.choose_number(self._own, previous=0, taken={*valid_numbers.values()})
             if not self.number:
                 self._unmet_problems.append(problems.ipv4_full(self._network))
+
         # A competitor with the same number gets no route, because the address is still this host's.
         removals = dict.fromkeys((self._own, *self._competitors(facts)), None)
         self._numbers = valid_numbers.change(removals)
@@ -316,8 +381,10 @@ class MeshIpv4:
         conflict = Conflict(number_claim(self.number), competitors, holder)
         if not competitors:
             return self._claims.try_keep(conflict, facts.members, facts.annexes, now)
+
         address = self._network[self.number]
-        problem = problems.address_lost(address, *self._winner(facts, holder or min(competitors)))
+        name, by_tenure = self._winner(facts, holder or min(competitors))
+        problem = problems.address_lost(address, name, by_tenure)
         # `ConfiguredAddress.problem` reports the loss of a configured address instead.
         loss = _Loss(loss_key(address), None if self.number == self.configured.number else problem)
         return self._defend(conflict, facts, loss, now)
@@ -333,23 +400,27 @@ class MeshIpv4:
 
     def addresses(self) -> Mapping[NodeKey, IPv6Network]:
         """The addresses of the other members, as IPv4-mapped IPv6 prefixes. Cached, and updated incrementally."""
-        (network, before), numbers = self._address_inputs, self._numbers
-        changed = changed_keys(before, numbers) if network == self._network else {*before, *numbers}
+        old_network, old_numbers = self._address_inputs
+        numbers = self._numbers
+        changed = changed_keys(old_numbers, numbers) if old_network == self._network else {*old_numbers, *numbers}
+
         first = int(self._network.network_address)
-        self._addresses = self._addresses.change(
-            {node: ipv4.mapped_host(first + numbers[node]) if node in numbers else None for node in changed}
-        )
+        changes: dict[NodeKey, IPv6Network | None] = {}  # None removes an entry.
+        for node in changed:
+            changes[node] = ipv4.mapped_host(first + numbers[node]) if node in numbers else None
+        self._addresses = self._addresses.change(changes)
         self._address_inputs = self._network, numbers
         return self._addresses
 
     def routes(self, exits: Collection[NodeKey]) -> tuple[Route, ...]:
         """The IPv4 routes through other members, as IPv4-mapped IPv6 prefixes. `exits` are the exit nodes in use."""
-        return (
-            *(Route(ipv4.mapped(network), node) for network, node in sorted(self._subnet_routers.items())),
-            *(Route(ipv4.ALL_IPV4, node) for node in exits if node in self._numbers),
-        )
+        to_subnets = [Route(ipv4.mapped(network), node) for network, node in sorted(self._subnet_routers.items())]
+        to_internet = [Route(ipv4.ALL_IPV4, node) for node in exits if node in self._numbers]
+        return (*to_subnets, *to_internet)
 
 
 def _claim_names(number: int, own: Collection[Share]) -> set[str]:
-    ranges = {range_claim(share.range) for share in own if share.range}
-    return ranges | {number_claim(number)} if number else ranges
+    claims = {range_claim(share.range) for share in own if share.range}
+    if number:
+        claims.add(number_claim(number))
+    return claims

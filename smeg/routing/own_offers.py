@@ -49,11 +49,14 @@ class UplinkHealth:
 
     def failures(self, policy: RoutePolicy) -> dict[IPv6Network, str]:
         """The prefixes that are known to be unreachable. Before the first probe has ended, the uplink is not blamed."""
-        without_uplink = policy.behind if policy.probed and self.uplink_answers is False else ()
+        has_uplink_failed = policy.probed and self.uplink_answers is False
+        without_uplink = policy.behind if has_uplink_failed else ()
         return dict.fromkeys(without_uplink, NO_UPLINK) | dict.fromkeys(self.lost, NO_ROUTE)
 
 
 class OwnOffers:
+    """The state of this node's *offers* in one mesh: the subnets and exit node service that it is set to advertise."""
+
     def __init__(self, mesh: str) -> None:
         self._report = m.AdvertisementsChecked(mesh, frozenset())
         self._ready_offers: frozenset[IPv6Network] = frozenset()
@@ -67,7 +70,8 @@ class OwnOffers:
     def inherit(self, own: Mapping[str, Annex]) -> None:
         """Adopt the offers in the annexes that this node published before its restart."""
         ipv4_subnets = shares.read_annex(own[shares.LABEL].body) if shares.LABEL in own else ()
-        published = frozenset((*advertised(own), *(ipv4.mapped(share.network) for share in ipv4_subnets)))
+        mapped_subnets = [ipv4.mapped(share.network) for share in ipv4_subnets]
+        published = frozenset(advertised(own)).union(mapped_subnets)
         self._ready_offers |= published - self._report.failed
 
     def set_report(self, report: m.AdvertisementsChecked) -> None:
@@ -80,15 +84,19 @@ class OwnOffers:
         """Update `withheld`, and return the offers that enter or leave it. `exit_failure` is a reason, or empty.
         `services` are the healthy service addresses, which this node offers only in this mesh."""
         wanted = policy.offers.union(services)
+
         exit_failures = {DEFAULT_ROUTE: exit_failure} if exit_failure else {}
         # Quoted, because other hosts display the reason, where "this host" would seem to mean them.
         host_failures = dict.fromkeys(self._report.failed, f'it reports "{self._report.reason}"')
         failures = {**exit_failures, **health.failures(policy), **host_failures}
         self.failures = {prefix: reason for prefix, reason in failures.items() if prefix in wanted}
+
         any_impairment = max(health.impairments.values(), default="")  # An arbitrary, but stable choice.
         impairments = {DEFAULT_ROUTE: any_impairment, **health.lans.impaired}
         self.impaired = {prefix: reason for prefix, reason in impairments.items() if reason and prefix in wanted}
+
         self._ready_offers &= wanted
         unchecked = (wanted - self._report.checked - self._ready_offers) if policy.awaits_host else frozenset()
-        before, self.withheld = self.withheld, unchecked.union(self.failures)
+        before = self.withheld
+        self.withheld = unchecked.union(self.failures)
         return before ^ self.withheld

@@ -112,6 +112,7 @@ class PathVector:
         self._mesh_prefixes: dict[IPv6Network, str] = {}
         self._states: dict[IPv6Network, _PrefixState] = {}
         self._dirty: set[IPv6Network] = set()
+        """The prefixes whose inputs have changed since the last `recompute`."""
         self._is_all_dirty = False
         self._formerly_own: set[IPv6Network] = set()
         """Prefixes that belonged to an own mesh or were originated here before."""
@@ -125,10 +126,13 @@ class PathVector:
             self._update_mesh_prefixes()
 
     def leave(self, mesh: str) -> None:
-        if (own_mesh := self._meshes.pop(mesh, None)) is not None:
-            self._dirty |= {prefix for advertisements in own_mesh.advertisements.values() for prefix in advertisements}
-            self._formerly_own.add(overlay_prefix(mesh))
-            self._update_mesh_prefixes()
+        own_mesh = self._meshes.pop(mesh, None)
+        if own_mesh is None:
+            return
+        for advertisements in own_mesh.advertisements.values():
+            self._dirty.update(advertisements)
+        self._formerly_own.add(overlay_prefix(mesh))
+        self._update_mesh_prefixes()
 
     def set_originated(self, originated: Iterable[IPv6Network]) -> None:
         before, self._originated = self._originated, frozenset(originated)
@@ -162,6 +166,8 @@ class PathVector:
             own_mesh.advertisements[node] = advertisements
         else:
             own_mesh.advertisements.pop(node, None)
+
+        # An unchanged advertisement stays the same object.
         listed = before.keys() | advertisements.keys()
         self._dirty |= {prefix for prefix in listed if before.get(prefix) is not advertisements.get(prefix)}
 
@@ -171,13 +177,15 @@ class PathVector:
 
     def set_impaired_routers(self, mesh: str, by_router: Mapping[NodeKey, Collection[IPv6Network]]) -> None:
         """These subnet routers are chosen for these subnets only if there is no other."""
-        before = self._meshes[mesh].impaired.keys() - {DEFAULT_ROUTE}
-        for prefix in before.union(*by_router.values()):
-            self._set_impaired(mesh, prefix, frozenset(node for node in by_router if prefix in by_router[node]))
+        impaired_before = self._meshes[mesh].impaired.keys() - {DEFAULT_ROUTE}
+        for prefix in impaired_before.union(*by_router.values()):
+            routers = frozenset(node for node, subnets in by_router.items() if prefix in subnets)
+            self._set_impaired(mesh, prefix, routers)
 
     def _set_impaired(self, mesh: str, prefix: IPv6Network, nodes: frozenset[NodeKey]) -> None:
         impaired = self._meshes[mesh].impaired
-        if nodes != impaired.pop(prefix, frozenset()):
+        before = impaired.pop(prefix, frozenset())
+        if nodes != before:
             self._dirty.add(prefix)
         if nodes:
             impaired[prefix] = nodes
@@ -194,6 +202,7 @@ class PathVector:
         due = {prefix for prefix, state in self._states.items() if schedule.is_due(state.held_until)}
         if self._is_all_dirty:
             due |= self._advertised_prefixes() | self._states.keys() | self._formerly_own
+
         changed: set[IPv6Network] = set()
         for prefix in sorted(self._dirty | due | self._advertised_inside(self._dirty)):
             state = self._states.setdefault(prefix, _PrefixState())
@@ -205,14 +214,18 @@ class PathVector:
                 del self._states[prefix]
         if self._is_all_dirty:
             changed |= due | self._mesh_prefixes.keys() | self._originated
+
         self._dirty.clear()
         self._formerly_own.clear()
         self._is_all_dirty = False
         return changed
 
     def _select(self, prefix: IPv6Network, state: _PrefixState, schedule: Schedule) -> None:
+        """Choose the shortest routes to a prefix, under the feasibility condition at the top of this module."""
         routes = _without_last_resorts(self.candidates(prefix), state.chosen)
         shortest = min((len(candidate.route.hops) for candidate in routes), default=None)
+
+        # Only a node that others route through, now or by an advertisement from before its restart, can be in a loop.
         needs_hold_down = self._is_transit() or schedule.now < state.stale_until
         has_worsened = state.distance is not None and (shortest is None or shortest > state.distance)
         if has_worsened and needs_hold_down:
@@ -221,33 +234,45 @@ class PathVector:
             if not schedule.is_due(state.held_until):
                 state.chosen = ()
                 return
+
         state.distance = shortest
         state.held_until = None
-        state.chosen = self._split_load([candidate for candidate in routes if len(candidate.route.hops) == shortest])
+        shortest_routes = [candidate for candidate in routes if len(candidate.route.hops) == shortest]
+        state.chosen = self._split_load(shortest_routes)
 
     def candidates(self, prefix: IPv6Network) -> list[CandidateRoute]:
         """All advertised routes to a prefix that are not loops."""
-        is_local = prefix in self._originated and not (self._is_chained_exit and prefix == DEFAULT_ROUTE)
+        needs_upstream_exit = self._is_chained_exit and prefix == DEFAULT_ROUTE
+        is_local = prefix in self._originated and not needs_upstream_exit
         if is_local or prefix in self._mesh_prefixes:
             return []
-        meshes = self._meshes
-        advertisements = self._advertisements(prefix)
-        if self._is_transit() and any(meshes[mesh].bridged for mesh, _ in advertisements):
-            # Packets that others send through this node may only pass between the meshes that it bridges.
-            advertisements = [(mesh, advertisement) for mesh, advertisement in advertisements if meshes[mesh].bridged]
-        # A bridge's route into a mesh beats any node's claim to originate addresses of that mesh.
-        into_mesh = [(mesh, advertisement) for mesh, advertisement in advertisements if advertisement.leads_to_mesh]
-        if len(into_mesh) < len(advertisements) and self._is_within_a_mesh(prefix):
-            advertisements = into_mesh
+
         found = []
-        for mesh, advertisement in advertisements:
+        for mesh, advertisement in self._eligible_advertisements(prefix):
             for route in advertisement.routes:
-                crosses_own_mesh = any(hop.mesh in meshes for hop in route.hops)
+                crosses_own_mesh = any(hop.mesh in self._meshes for hop in route.hops)
                 if len(route.hops) > MAX_HOPS or crosses_own_mesh:
                     continue
-                is_last_resort = meshes[mesh].reports_fault(route.hops[-1].node, prefix)
+                is_last_resort = self._meshes[mesh].reports_fault(route.hops[-1].node, prefix)
                 found.append(CandidateRoute(mesh, route, route.mask, is_last_resort))
         return found
+
+    def _eligible_advertisements(self, prefix: IPv6Network) -> list[tuple[str, Advertisement]]:
+        """The advertisements for a prefix that take part in route selection, each with the mesh in which it came."""
+        eligible = self._advertisements(prefix)
+
+        if self._is_transit():
+            # Packets that others send through this node may only pass between the meshes that it bridges.
+            in_bridged = [(mesh, advertisement) for mesh, advertisement in eligible if self._meshes[mesh].bridged]
+            if in_bridged:
+                eligible = in_bridged
+
+        # A bridge's route into a mesh beats any node's claim to originate addresses of that mesh.
+        into_mesh = [(mesh, advertisement) for mesh, advertisement in eligible if advertisement.leads_to_mesh]
+        has_originator = len(into_mesh) < len(eligible)
+        if has_originator and self._is_within_a_mesh(prefix):
+            return into_mesh
+        return eligible
 
     def _is_within_a_mesh(self, prefix: IPv6Network) -> bool:
         """Whether a prefix lies inside a mesh into which some bridge advertises a route."""
@@ -257,12 +282,13 @@ class PathVector:
         return any(advertisement.leads_to_mesh for _, advertisement in self._advertisements(overlay))
 
     def _advertisements(self, prefix: IPv6Network) -> list[tuple[str, Advertisement]]:
-        return [
-            (mesh, advertisement)
-            for mesh, own_mesh in self._meshes.items()
-            for advertised in own_mesh.advertisements.values()
-            if (advertisement := advertised.get(prefix)) is not None
-        ]
+        found = []
+        for mesh, own_mesh in self._meshes.items():
+            for by_prefix in own_mesh.advertisements.values():
+                advertisement = by_prefix.get(prefix)
+                if advertisement is not None:
+                    found.append((mesh, advertisement))
+        return found
 
     def _advertised_inside(self, overlays: Iterable[IPv6Network]) -> set[IPv6Network]:
         """The advertised prefixes that lie inside any mesh prefix among `overlays`."""
@@ -273,8 +299,11 @@ class PathVector:
         return {prefix for prefix in longer if prefix.supernet(new_prefix=OVERLAY_BITS) in mesh_prefixes}
 
     def _advertised_prefixes(self) -> set[IPv6Network]:
-        by_member = (each for own_mesh in self._meshes.values() for each in own_mesh.advertisements.values())
-        return {prefix for advertisements in by_member for prefix in advertisements}
+        advertised: set[IPv6Network] = set()
+        for own_mesh in self._meshes.values():
+            for by_prefix in own_mesh.advertisements.values():
+                advertised.update(by_prefix)
+        return advertised
 
     def _is_transit(self) -> bool:
         """Whether other nodes may send packets to each other through this node."""
@@ -285,7 +314,9 @@ class PathVector:
         if len(candidates) <= 1:
             return tuple(candidates)
         if not self._is_transit() and all(candidate.is_originator for candidate in candidates):
+            # All are kept, and `next_hops` spreads the shards over them.
             return tuple(sorted(candidates, key=lambda candidate: (candidate.mesh, candidate.via)))
+
         costs = [self._costs(candidate) for candidate in candidates]
         masks: dict[int, int] = {}  # By index in `candidates`: the parts for which that one is the cheapest.
         for part, costs_of_part in enumerate(zip(*costs, strict=True)):
@@ -303,7 +334,6 @@ class PathVector:
         in the destination's mesh differs from part to part. So of two bridges, each is the cheaper one for some parts.
         """
         hops = candidate.route.hops
-        mask = candidate.route.mask
         last_link_by_part = link_costs(hops[0].mesh, hops[0].near) if candidate.leads_into_mesh else _NO_COSTS
         transit_links = sum(link_costs(hop.mesh, before.far)[hop.near] for before, hop in pairwise(hops))
         own_link = link_costs(candidate.mesh, hops[-1].far)[self._meshes[candidate.mesh].position]
@@ -311,7 +341,13 @@ class PathVector:
         bridges = sum(bridge_cost(hop.weight) for hop in hops if hop.mesh)
         common = transit_links + own_link + bridges
         tie = sum(tie_breaker(hop.node) for hop in hops)
-        return [(link + common if mask >> part & 1 else inf, tie) for part, link in enumerate(last_link_by_part)]
+
+        costs: list[tuple[float, int]] = []
+        for part, last_link in enumerate(last_link_by_part):
+            reaches_part = candidate.route.mask & (1 << part)
+            cost = last_link + common if reaches_part else inf
+            costs.append((cost, tie))
+        return costs
 
     def prefixes(self) -> list[IPv6Network]:
         return sorted(self._advertised_prefixes())
@@ -328,11 +364,17 @@ class PathVector:
         chosen = self.chosen(prefix)
         if not chosen:
             return []
+
+        routes: list[tuple[str, Route]] = []
         if chosen[0].leads_into_mesh:
-            subnets = ((each, subnet) for each in chosen for subnet in prefixes(prefix, each.mask))
-            return [(each.mesh, Route(subnet, each.via, overlay=True)) for each, subnet in subnets]
+            for candidate in chosen:
+                for subnet in prefixes(prefix, candidate.mask):
+                    routes.append((candidate.mesh, Route(subnet, candidate.via, overlay=True)))
+            return routes
+
         if len(chosen) == 1:
             return [(chosen[0].mesh, Route(prefix, chosen[0].via))]
+
         meshes = {each.via: each.mesh for each in chosen}
         weights = {each.via: each.route.hops[0].weight for each in chosen}
         originators = {shard: choose_exit(self._own, shard, weights) for shard in _hashed_prefixes(prefix, shard_bits)}
@@ -346,17 +388,22 @@ class PathVector:
             return Advertisement(prefix, (AdvertisedRoute((origin,)),))
         if not own_mesh.bridged:
             return None
-        if (towards := self._mesh_prefixes.get(prefix)) is not None:
+
+        towards = self._mesh_prefixes.get(prefix)
+        if towards is not None:  # The prefix is that of an own mesh, so this node is the first hop.
             if towards == mesh or not self._meshes[towards].bridged:
                 return None
-            return Advertisement(prefix, (AdvertisedRoute((self._hop(towards, own_mesh, ALL_PARTS),)),))
-        routes = tuple(
-            AdvertisedRoute((*each.route.hops, self._hop(each.mesh, own_mesh, each.mask)))
-            for each in self.chosen(prefix)
-            # Other nodes would reject a route with more hops.
-            if each.mesh != mesh and self._meshes[each.mesh].bridged and len(each.route.hops) < MAX_HOPS
-        )
-        return Advertisement(prefix, routes) if routes else None
+            first_hop = self._hop(towards, own_mesh, ALL_PARTS)
+            return Advertisement(prefix, (AdvertisedRoute((first_hop,)),))
+
+        routes = []
+        for chosen in self.chosen(prefix):
+            is_bridged_route = chosen.mesh != mesh and self._meshes[chosen.mesh].bridged
+            has_room_for_hop = len(chosen.route.hops) < MAX_HOPS  # Other nodes would reject a route with more hops.
+            if is_bridged_route and has_room_for_hop:
+                own_hop = self._hop(chosen.mesh, own_mesh, chosen.mask)
+                routes.append(AdvertisedRoute((*chosen.route.hops, own_hop)))
+        return Advertisement(prefix, tuple(routes)) if routes else None
 
     def _hop(self, towards: str, into: _OwnMesh, mask: int) -> Hop:
         near = self._meshes[towards].position
@@ -365,13 +412,18 @@ class PathVector:
 
 def _without_last_resorts(routes: list[CandidateRoute], in_use: Iterable[CandidateRoute]) -> list[CandidateRoute]:
     """The routes without a fault. If all have one, those in use, because a switch would only end open connections."""
-    if healthy := [each for each in routes if not each.is_last_resort]:
+    healthy = [each for each in routes if not each.is_last_resort]
+    if healthy:
         return healthy
     next_hops = {(each.mesh, each.via) for each in in_use}
-    return [each for each in routes if (each.mesh, each.via) in next_hops] or routes
+    still_in_use = [each for each in routes if (each.mesh, each.via) in next_hops]
+    return still_in_use or routes
 
 
 def _hashed_prefixes(prefix: IPv6Network, bits: int) -> Iterable[IPv6Network]:
+    """The prefixes that are each assigned to one originator. Of a default route, only global unicast is split."""
     if not bits:
         return [prefix]
-    return [prefix, *shards(GLOBAL_UNICAST, bits)] if prefix == DEFAULT_ROUTE else shards(prefix, bits)
+    if prefix == DEFAULT_ROUTE:
+        return [prefix, *shards(GLOBAL_UNICAST, bits)]
+    return shards(prefix, bits)

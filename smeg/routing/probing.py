@@ -21,6 +21,8 @@ RECOVERED_AFTER = 10.0
 
 
 class HealthCheck:
+    """Whether one target is `reached`: down after `failure_threshold` failures, and up after `RECOVERED_AFTER`."""
+
     def __init__(self, failure_threshold: int = FAILURE_THRESHOLD, reached: bool | None = None) -> None:
         self.reached = reached
         """None until the first probe has ended, unless a value is assumed from the start."""
@@ -33,7 +35,8 @@ class HealthCheck:
         before = self.reached
         if reached:
             self._failures = 0
-            self._succeeding_since = now if self._succeeding_since is None else self._succeeding_since
+            if self._succeeding_since is None:
+                self._succeeding_since = now
             if before is None or now - self._succeeding_since >= RECOVERED_AFTER:
                 self.reached = True
         else:
@@ -65,5 +68,6 @@ class OfferedNetworks:
         for network, check in self._checks.items():
             score, best_possible = scores.get(network, (0, 0))
             self._best[network] = max(self._best[network], best_possible)
-            changed |= check.record(score >= self._best[network], now)
+            is_reached = score >= self._best[network]
+            changed |= check.record(is_reached, now)
         return changed

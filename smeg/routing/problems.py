@@ -72,7 +72,8 @@ def address_taken(address: IPv4Address, holder: str, state: str) -> Problem:
 
 def address_out_of_range(address: IPv4Address, network: IPv4Network) -> Problem:
     message = f"this node cannot take the IPv4 address {address}, because its last two octets are not for members"
-    return routes.IPV4_OUT_OF_RANGE.problem(message, first=network[1], last=network[network.num_addresses // 2 - 1])
+    last_for_members = network[network.num_addresses // 2 - 1]
+    return routes.IPV4_OUT_OF_RANGE.problem(message, first=network[1], last=last_for_members)
 
 
 def address_unused(address: IPv4Address) -> Problem:
@@ -97,7 +98,8 @@ def ipv4_full(mesh: IPv4Network) -> Problem:
 
 def exit_loop(names: Iterable[str]) -> Problem:
     """`names` are the exit nodes that this one is set to use, but does not."""
-    message = f"this exit node does not use {' or '.join(sorted(names)[:3])}, because that could cause a routing loop"
+    which = " or ".join(sorted(names)[:3])
+    message = f"this exit node does not use {which}, because that could cause a routing loop"
     return exits.EXIT_LOOP.problem(message)
 
 

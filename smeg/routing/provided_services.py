@@ -25,6 +25,8 @@ NO_ROOM = f"it can have only {MAX_SHARES} shared subnets and services"
 
 
 class ProvidedServices:
+    """The service addresses (virtual IPs with failover) of one mesh that name the node `own` as a provider."""
+
     def __init__(self, own: NodeKey) -> None:
         self._own = own
         self.is_provider = False
@@ -49,7 +51,8 @@ class ProvidedServices:
 
     @property
     def checks(self) -> tuple[m.ServiceCheck, ...]:
-        return tuple(filter(None, map(self._check, self._eligible)))
+        checks = (self._check(service) for service in self._eligible)
+        return tuple(check for check in checks if check is not None)
 
     def among(self, shares: Collection[Share]) -> tuple[ServiceAddress, ...]:
         """The healthy services that are in `shares`. The others lack a grant, or have lost their address."""
@@ -65,14 +68,17 @@ class ProvidedServices:
         self.healthy = tuple(service for service in self._named(facts) if _share(service).location in published)
 
     def update(self, facts: MeshFacts, exports: PrefixFilter, shared_subnets: int) -> None:
+        """Update `healthy` and `failures`. This node's other `shared_subnets` count towards the same limit."""
         named = self._named(facts)
         self.is_provider = bool(named)
-        standing = {service.address for service in self.healthy}
+        in_use = {service.address for service in self.healthy}
+
         failures = {}
         self._eligible = []
         # A new service must not take the room of one that is in use.
-        for service in sorted(named, key=lambda service: service.address not in standing):
-            if published_ports(facts.annexes, self._own) is not None:
+        for service in sorted(named, key=lambda service: service.address not in in_use):
+            is_in_userspace = published_ports(facts.annexes, self._own) is not None
+            if is_in_userspace:
                 failures[mapped(service.network)] = IN_USERSPACE
             elif not exports.permits(service.network):
                 failures[mapped(service.network)] = NOT_EXPORTED
@@ -86,9 +92,10 @@ class ProvidedServices:
         healthy = []
         for service in self._eligible:
             fault = self._verdict(service)
+            has_passed = fault == ""
             if fault:
                 failures[mapped(service.network)] = fault
-            elif fault is not None or service.address in standing:
+            elif has_passed or service.address in in_use:  # Without a verdict, a service stays as it was.
                 healthy.append(service)
         self.healthy = tuple(healthy)
         self.failures = failures

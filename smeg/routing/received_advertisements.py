@@ -66,7 +66,10 @@ class ReceivedAdvertisements:
 
     def set_pruned(self, pruned: frozenset[NodeKey], now: float) -> None:
         self._recovered = {node: at for node, at in self._recovered.items() if node not in pruned and at > now}
-        self._recovered |= {node: now + RECOVERY_DELAY for node in self.pruned - pruned if node in self._verified}
+        back_online = self.pruned - pruned
+        for node in back_online:
+            if node in self._verified:
+                self._recovered[node] = now + RECOVERY_DELAY
         self.pruned = pruned
 
     def resolve_exit(self, policy: MeshPolicy) -> MeshPolicy:
@@ -74,33 +77,51 @@ class ReceivedAdvertisements:
         self.configured_exit_id = ""
         if not policy.exit:
             return policy
+
         # An exit node that withholds its route because of a loop still publishes its chain.
         nodes = authors(self.annexes, is_for_routes).union(annexes_with_label(self.annexes, exit_chains.LABEL))
-        others = map(self.members.get, nodes - {self._own})
-        exits = [each for each in others if each is not None and each.certified.grant.exit]
-        matches = [each.key for each in exits if matches_exit(policy.exit, node_id(each.key), each.record.name)]
+        matches = []
+        for node in nodes - {self._own}:
+            member = self.members.get(node)
+            if member is None or not member.certified.grant.exit:
+                continue
+            if matches_exit(policy.exit, node_id(member.key), member.record.name):
+                matches.append(member.key)
+
         # An id prefix beats a name, so that no member can take over by naming itself after another's id.
-        if (owner := owner_of_id(self.members.ranks.keys, policy.exit)) is not None:
+        owner = owner_of_id(self.members.ranks.keys, policy.exit)
+        if owner is not None:
             matches = [node for node in matches if node == owner]
+
         if matches:
             self.configured_exit_id = node_id(min(matches, key=self._exit_rank))
         return replace(policy, exit=self.configured_exit_id or policy.exit)
 
     def _exit_rank(self, node: NodeKey) -> tuple[bool, bool, NodeKey]:
         """Sorts live nodes first, and among those the ones that advertise a default route."""
-        return node in self.pruned, DEFAULT_ROUTE not in advertised(self.annexes[node]), node
+        is_pruned = node in self.pruned
+        lacks_default_route = DEFAULT_ROUTE not in advertised(self.annexes[node])
+        return is_pruned, lacks_default_route, node
 
     def find_loops(self, policy: MeshPolicy, is_chained_exit: bool) -> None:
         """Update `chains` and `looping`. The next `update` ignores the looping exit nodes."""
-        self.chains = {
-            node: exit_chains.chain_of(self.annexes[node])
-            for node in (annexes_with_label(self.annexes, exit_chains.LABEL) if is_chained_exit else ())
-            if node != self._own and node in self.members and self.members[node].certified.grant.exit
-        }
+        self.chains = self._chains_of_other_exits() if is_chained_exit else {}
+
         own_id = node_id(self._own)
         uses_any = not policy.exit
-        accepted = (node for node in self.chains if policy.accepts_exit(node_id(node)))
-        self.looping = frozenset(node for node in accepted if not self.chains[node].may_be_used_by(own_id, uses_any))
+        looping = set()
+        for node, chain in self.chains.items():
+            if policy.accepts_exit(node_id(node)) and not chain.may_be_used_by(own_id, uses_any):
+                looping.add(node)
+        self.looping = frozenset(looping)
+
+    def _chains_of_other_exits(self) -> dict[NodeKey, ExitChain]:
+        chains: dict[NodeKey, ExitChain] = {}
+        for node in annexes_with_label(self.annexes, exit_chains.LABEL):
+            is_other_member = node != self._own and node in self.members
+            if is_other_member and self.members[node].certified.grant.exit:
+                chains[node] = exit_chains.chain_of(self.annexes[node])
+        return chains
 
     def update(
         self, policy: MeshPolicy, overlays: frozenset[IPv6Network], own_grant: GrantInOwnMesh, wall: int, now: float
@@ -110,10 +131,13 @@ class ReceivedAdvertisements:
         changed: dict[NodeKey, Advertisements] = {}
         self._recovered = {node: at for node, at in self._recovered.items() if at > now}
         for node in sorted(authors(self.annexes, is_for_routes) | self._verified.keys()):
-            if (verified := self._track_member(node)) is not None:
+            verified = self._track_member(node)
+            if verified is not None:
                 certificates_before = verified.foreign_proofs
                 verified.check(self.members[node], self.annexes[node], overlays, own_grant, wall, now)
-                self.certificates_changed |= verified.foreign_proofs is not certificates_before
+                if verified.foreign_proofs is not certificates_before:
+                    self.certificates_changed = True
+
             advertisements = self._usable_of(node, policy)
             if not _has_same_objects(advertisements, self._usable_by_node.get(node, {})):
                 changed[node] = advertisements
@@ -137,8 +161,12 @@ class ReceivedAdvertisements:
 
     def crossed_meshes(self) -> set[str]:
         """The ids of the meshes through which the usable routes pass."""
-        advertisements = (each for by_prefix in self._usable_by_node.values() for each in by_prefix.values())
-        return {hop.mesh for each in advertisements for route in each.routes for hop in route.hops if hop.mesh}
+        crossed: set[str] = set()
+        for by_prefix in self._usable_by_node.values():
+            for advertisement in by_prefix.values():
+                for route in advertisement.routes:
+                    crossed.update(hop.mesh for hop in route.hops if hop.mesh)
+        return crossed
 
     def certificates(self, advertiser: NodeKey, mesh: str, node: NodeKey) -> tuple[bytes, ...]:
         """The certificates by which a member proves that `node` is in another mesh."""
@@ -169,20 +197,28 @@ class ReceivedAdvertisements:
         advertisements = _accepted(self._verified[node].advertisements, node, policy, node in self.looping)
         if node not in self._recovered:
             return advertisements
+        # The node has just come back, so its routes through other bridges may be stale.
         return {prefix: advertisement for prefix, advertisement in advertisements.items() if advertisement.length == 1}
 
 
 def _has_same_objects(one: Advertisements, other: Advertisements) -> bool:
     """An unchanged advertisement stays the same object, so its routes need not be compared."""
-    return one is other or (len(one) == len(other) and all(one[prefix] is other.get(prefix) for prefix in one))
+    if one is other:
+        return True
+    if len(one) != len(other):
+        return False
+    return all(one[prefix] is other.get(prefix) for prefix in one)
 
 
 def _accepted(advertisements: Advertisements, node: NodeKey, policy: MeshPolicy, is_looping: bool) -> Advertisements:
+    """A member's advertisements that the policy accepts: a default route by the exit node, others by the filter."""
     if not policy.imports.rules and DEFAULT_ROUTE not in advertisements:
         return advertisements
+
     is_accepted_exit = policy.accepts_exit(node_id(node)) and not is_looping
-    return {
-        prefix: advertisement
-        for prefix, advertisement in advertisements.items()
-        if (is_accepted_exit if prefix == DEFAULT_ROUTE else policy.imports.permits(prefix))
-    }
+    accepted = {}
+    for prefix, advertisement in advertisements.items():
+        is_accepted = is_accepted_exit if prefix == DEFAULT_ROUTE else policy.imports.permits(prefix)
+        if is_accepted:
+            accepted[prefix] = advertisement
+    return accepted

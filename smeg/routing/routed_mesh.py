@@ -123,7 +123,8 @@ class RoutedMesh:
 
     def set_documents(self, message: m.FactsChanged) -> None:
         self.facts = message.facts
-        self.received.members, self.received.annexes = self.facts.members, self.facts.annexes
+        self.received.members = self.facts.members
+        self.received.annexes = self.facts.annexes
         self.ipv4.set_members(message.members)
 
     def set_liveness(self, message: m.LivenessChanged, now: float) -> None:
@@ -133,17 +134,21 @@ class RoutedMesh:
         self.faulty_exits.daemon_down = message.down
 
     def update_device_routes(self) -> None:
-        """An expired device gets no route. If its peer is too old to enforce that, it is also blocked."""
+        """Route each device (such as a phone) through its peer. An expired device gets no route. If its peer is too
+        old to enforce that, it is also blocked."""
         facts = self.facts
         peers = {}
         blocked = frozenset[IPv6Network]()
         for address, (via, device) in facts.devices.items():
             if facts.settings.limit_of_device(device).has_ended(facts.wall):
-                spare = facts.members.get(NodeKey(device.details.spare)) if device.details is not None else None
-                if any(each and each.record.protocol < Since.LIMITS for each in (facts.members[via], spare)):
+                backup_peer = facts.members.get(NodeKey(device.details.spare)) if device.details is not None else None
+                own_peers = [peer for peer in (facts.members[via], backup_peer) if peer is not None]
+                has_old_peer = any(peer.record.protocol < Since.LIMITS for peer in own_peers)
+                if has_old_peer:
                     blocked |= {host_prefix(address)}
             elif via != self._own:
                 peers[host_prefix(address)] = via
+
         routes: Routes = {prefix: (Route(prefix, via, overlay=True),) for prefix, via in peers.items()}
         addresses = self.facts.device_ipv4
         device_ipv4 = {host_prefix(device): mapped_host(int(address)) for device, address in addresses.items()}
@@ -164,16 +169,22 @@ class RoutedMesh:
             for prefix, address in lan_addresses.read_body(published[node].body).items():
                 if prefix in offers and self._is_site_router(node, prefix):
                     found[prefix] = (*found.get(prefix, ()), address)
+
         self._must_send_routes |= found != self._site_routers
         self._site_routers = found
 
     def _is_site_router(self, node: NodeKey, prefix: IPv6Network) -> bool:
-        granted = self.grant(node)
-        if node == self._own or node in self.received.pruned or granted is None or not may_advertise(granted, prefix):
+        """Whether a node is another live router of the same subnet, at the same site."""
+        if node == self._own or node in self.received.pruned:
             return False
-        # Only IPv4 subnets have sites.
+        granted = self.grant(node)
+        if granted is None or not may_advertise(granted, prefix):
+            return False
+
         own_locations = {share.location for share in self.ipv4.shares if mapped(share.network) == prefix}
-        return not own_locations or any(share.location in own_locations for share in self.facts.shares.get(node, ()))
+        if not own_locations:  # Only IPv4 subnets have sites.
+            return True
+        return any(share.location in own_locations for share in self.facts.shares.get(node, ()))
 
     def update_ipv4(self, wanted: Collection[Share], needed: bool, wall: int, now: float) -> None:
         """Update the IPv4 addresses and the `wanted` shared subnets. `needed`: this node must have an IPv4 address."""
@@ -182,12 +193,14 @@ class RoutedMesh:
         # A new provider's certificate comes a moment after the setting, which must not count as a refused subnet.
         granted = [share for share in self.services.shares if self.may_offer(mapped(share.network))]
         wanted = [*wanted, *granted]
+
         self.ipv4.set_policy(self.policy)
         own_changed, routes_changed = self.ipv4.update(self.facts, self.received.pruned, wanted, needed, wall, now)
         self.services.own_address = self.ipv4.address.ip if self.ipv4.address else None
         if self._device_ipv4:
             subnet_routes = self.ipv4.routes(exits=())
             routes_changed |= self._legacy.update(self.facts.members, self.ipv4.addresses(), subnet_routes)
+
         self.must_publish |= own_changed
         self._must_send_routes |= own_changed or routes_changed
 
@@ -211,12 +224,14 @@ class RoutedMesh:
         return {route.via for route in self._routes.get(DEFAULT_ROUTE, ())}
 
     def update_dns_fallback(self) -> None:
-        before, self._dns_fallback = self._dns_fallback, self.faulty_exits.dns_fallback(self.used_exits())
+        before = self._dns_fallback
+        self._dns_fallback = self.faulty_exits.dns_fallback(self.used_exits())
         self._must_send_routes |= self._dns_fallback != before
 
     def next_check(self) -> float | None:
         """When to update the advertisements and shared subnets again, even if nothing is received."""
-        return min((at for at in (self.received.next_check(), self.ipv4.next_check) if at is not None), default=None)
+        times = (self.received.next_check(), self.ipv4.next_check)
+        return min((at for at in times if at is not None), default=None)
 
     def update_own_table(self, originated: Iterable[IPv6Network], has_other_addresses: bool) -> None:
         """Keep a separate table for this node's address in this mesh, if it also has addresses in other meshes."""
@@ -226,13 +241,15 @@ class RoutedMesh:
             self._must_send_routes |= bool(self._own_table_routes)
             self._own_table_routes.clear()
             return
+
         is_new = self.own_table is None
         self.own_table = self.own_table or PathVector(self._own, originated)
         self.own_table.join(self.id, self.position, bridged=False)
         self.own_table.set_impaired_routers(self.id, self.impaired_routers)
         if is_new:
-            for node, advertisements in (*self.received.usable().items(), (self._own, dict(self.advertisements))):
+            for node, advertisements in self.received.usable().items():
                 self.own_table.receive(self.id, node, advertisements)
+            self.own_table.receive(self.id, self._own, dict(self.advertisements))
 
     def set_routes(self, prefix: IPv6Network, chosen: tuple[Route, ...]) -> None:
         if _set_routes(self._routes, prefix, chosen):
@@ -268,20 +285,28 @@ class RoutedMesh:
         forbidden = frozenset(each for each in policy.offers if not self.may_offer(each))
         self._must_send_routes |= forbidden != self._forbidden_offers
         self._forbidden_offers = forbidden
-        before = self.withheld, self.chain, self.lans
+
+        published_before = (self.withheld, self.chain, self.lans)
         impaired = {**self._inherited_marks, **self.offers.impaired}
-        impaired_exit = {DEFAULT_ROUTE: impaired.pop(DEFAULT_ROUTE)} if DEFAULT_ROUTE in impaired else {}
-        reasons = {**impaired_exit, **self.offers.failures}
-        self.withheld = {prefix: why for prefix, why in reasons.items() if self.may_offer(prefix)}
-        self.withheld = {**self.withheld, **self.services.failures}
+
+        # An impaired exit node is published among the reasons in `withheld`, and an impaired subnet in `lans`.
+        reasons: dict[IPv6Network, str] = {}
+        if DEFAULT_ROUTE in impaired:
+            reasons[DEFAULT_ROUTE] = impaired.pop(DEFAULT_ROUTE)
+        reasons.update(self.offers.failures)
+        reasons_of_allowed = {prefix: why for prefix, why in reasons.items() if self.may_offer(prefix)}
+        self.withheld = {**reasons_of_allowed, **self.services.failures}
+
         advertised = policy.offers - forbidden - self.offers.withheld
         self.lans = m.LansChecked(
             addresses={prefix: address for prefix, address in health.lans.addresses.items() if prefix in advertised},
             impaired={prefix: why for prefix, why in impaired.items() if prefix in advertised},
         )
         self.chain = chain if self.may_offer(DEFAULT_ROUTE) else ExitChain()
+
         has_ipv4_changed = self.ipv4.withhold(self.offers.withheld)
-        self.must_publish |= has_ipv4_changed or before != (self.withheld, self.chain, self.lans)
+        if has_ipv4_changed or published_before != (self.withheld, self.chain, self.lans):
+            self.must_publish = True
         return changed & policy.behind
 
     def may_offer(self, prefix: IPv6Network) -> bool:
@@ -300,13 +325,16 @@ class RoutedMesh:
             return False
         if prefix != DEFAULT_ROUTE and not self.policy.exports.permits(prefix):
             return False
+
         granted = self.grant(self._own)
-        allowed = advertisement.leads_to_mesh or (granted is not None and may_advertise(granted, prefix))
-        if is_originator and not allowed:
+        is_allowed = advertisement.leads_to_mesh or (granted is not None and may_advertise(granted, prefix))
+        if is_originator and not is_allowed:
             self.forbidden_by_certificate.add(prefix)
         else:
             self.forbidden_by_certificate.discard(prefix)
-        return allowed and not (is_originator and prefix in self.offers.withheld)
+
+        is_withheld = is_originator and prefix in self.offers.withheld
+        return is_allowed and not is_withheld
 
     def set_advertisement(self, prefix: IPv6Network, advertisement: Advertisement | None) -> None:
         if advertisement == self.advertisements.get(prefix):
@@ -345,6 +373,8 @@ class RoutedMesh:
         self._must_send_routes = False
         self._next_routes_at = now + ROUTES_INTERVAL
         self.unsent_routes.clear()
+
+        # Packets from this node's own address need separate routes only where those of forwarded packets differ.
         own_only = {prefix: own for prefix, own in self._own_table_routes.items() if self._routes.get(prefix) != own}
         routes = _flatten({**self._routes, **self._device_routes})
         exits = [route.via for route in self._routes.get(DEFAULT_ROUTE, ()) if route.prefix == DEFAULT_ROUTE]
@@ -353,6 +383,7 @@ class RoutedMesh:
             ipv4_server, ipv6_server = EXIT_DNS_IPS
             ipv4 += (Route(mapped_host(int(ipv4_server)), self._dns_fallback),)
             routes += (Route(host_prefix(ipv6_server), self._dns_fallback),)
+
         return m.RoutesChanged(
             mesh=self.id,
             routes=routes,
@@ -383,4 +414,5 @@ def _set_routes(routes: Routes, prefix: IPv6Network, chosen: tuple[Route, ...]) 
 
 
 def _flatten(routes: Mapping[IPv6Network, tuple[Route, ...]]) -> tuple[Route, ...]:
-    return tuple(sorted((route for chosen in routes.values() for route in chosen), key=lambda route: route.prefix))
+    all_routes = [route for chosen in routes.values() for route in chosen]
+    return tuple(sorted(all_routes, key=lambda route: route.prefix))

@@ -49,9 +49,11 @@ class ServiceHealth:
         self._last_fault = ""
 
     def record(self, fault: str, now: float) -> None:
+        """Count the result of one attempt, and update `verdict`. `fault` is empty for a success."""
         is_repeated = fault == self._last_fault
         self._last_fault = fault
-        if self._health is None and fault:
+
+        if self._health is None and fault:  # The check has never passed.
             self._early_failures += 1
             if self._early_failures < FAILURE_THRESHOLD:
                 return
@@ -61,12 +63,15 @@ class ServiceHealth:
             if self._health.reached:
                 self.verdict = ""
                 return
+
         # Each new reason is gossiped to all members, so it has to be seen twice.
         if is_repeated or not self.verdict:
             self.verdict = fault or RECOVERING
 
 
 class _RunningCheck:
+    """Starts an attempt of one check every `CHECK_INTERVAL`, one at a time, and passes the results to `health`."""
+
     def __init__(self, check: m.ServiceCheck, now: float) -> None:
         self._check = check
         self.health = ServiceHealth()
@@ -80,8 +85,10 @@ class _RunningCheck:
         if self._probe is not None and (self._probe.poll() or schedule.is_due(self._timeout_at)):
             fault = self._probe.fault
             self.close()
-            if fault != NO_ADDRESS or now >= self._grace_ends:
+            awaits_address = fault == NO_ADDRESS and now < self._grace_ends
+            if not awaits_address:
                 self.health.record(fault, now)
+
         if self._probe is not None:
             schedule.wake_at(now + POLL_EVERY)
         elif schedule.is_due(self._probe_at):

@@ -12,6 +12,8 @@ from smeg.documents.keys import NodeKey
 
 
 class UnusableNextHops:
+    """Combines the failure detector's results with the state of the tunnels. `keys` are the unusable members."""
+
     def __init__(self, mesh: str) -> None:
         self._liveness = m.LivenessChanged(mesh, leader=None, pruned=frozenset())
         self._tunnels = m.TunnelsPolled(mesh, silent={})
@@ -30,6 +32,7 @@ class UnusableNextHops:
         last poll does not count, because the member may be reached through a relay or over TCP instead."""
         before, self._tunnels = self._tunnels, tunnels
         newly_unresponsive = tunnels.silent.keys() - before.silent.keys()
-        unusable = (self._liveness.down & (newly_unresponsive | tunnels.silent_through_relay)) - self._shut_down
-        self._shut_down |= unusable
-        return bool(unusable)
+        unresponsive = newly_unresponsive | tunnels.silent_through_relay
+        newly_shut_down = (self._liveness.down & unresponsive) - self._shut_down
+        self._shut_down |= newly_shut_down
+        return bool(newly_shut_down)
