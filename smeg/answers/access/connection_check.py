@@ -56,18 +56,25 @@ class ConnectionCheck:
             services = read_service(port) if port else EVERYTHING
         except ValueError as error:
             raise LocalError("bad-argument", f"the port {error}", "give one such as 443, 53/udp or ssh") from error
-        names = [self._name_in_rules(text, resolve) for text in (source, destination)]
-        evaluator = Evaluator(self._access, names)
-        sender = self._find(evaluator, names[0], is_source=True)
-        receiver = self._find(evaluator, names[1], is_source=False)
-        response = self._response(evaluator, sender, receiver, evaluator.verdict(sender, receiver, services))
-        if expired := next((each.entity for each in (sender, receiver) if each.entity.id in self._expired), None):
-            reason = f"the access of {expired.name} has expired"
-            return {**response, "allowed": False, "line": None, "rule": "", "services": "nothing", "reason": reason}
+
+        source_name = self._name_in_rules(source, resolve)
+        destination_name = self._name_in_rules(destination, resolve)
+        evaluator = Evaluator(self._access, [source_name, destination_name])
+        sender = self._find(evaluator, source_name, is_source=True)
+        receiver = self._find(evaluator, destination_name, is_source=False)
+        verdict = evaluator.verdict(sender, receiver, services)
+        response = self._response(evaluator, sender, receiver, verdict)
+
+        for side in (sender, receiver):
+            if side.entity.id in self._expired:
+                reason = f"the access of {side.entity.name} has expired"
+                return {**response, "allowed": False, "line": None, "rule": "", "services": "nothing", "reason": reason}
         if reason := self._why_unserved(receiver.entity, services, port):
             return {**response, "allowed": False, "line": None, "rule": "", "reason": reason, "unserved": True}
-        if (served := self._published_services(receiver.entity)) is not None:
-            response["unpublished"] = not intersection(served, services)
+
+        published = self._published_services(receiver.entity)
+        if published is not None:
+            response["unpublished"] = not intersection(published, services)
         if response.get("unpublished"):
             note = f"{receiver.entity.name} uses userspace networking, and {port} is not among its published TCP ports"
             response["notes"].append(note)
@@ -85,13 +92,21 @@ class ConnectionCheck:
 
     def _published_services(self, host: Entity) -> Services | None:
         """None unless the host uses userspace networking."""
-        ports = published_ports(self._annexes, min(host.via)) if host.kind is Kind.MEMBER and host.via else None
-        return None if ports is None else union((*read_service("icmp"), *(Service("tcp", at, at) for at in ports)))
+        if host.kind is not Kind.MEMBER or not host.via:
+            return None
+        ports = published_ports(self._annexes, min(host.via))  # A member's `via` holds just its own key.
+        if ports is None:
+            return None
+        tcp = [Service("tcp", port, port) for port in ports]
+        return union((*read_service("icmp"), *tcp))
 
     def _response(self, evaluator: Evaluator, sender: Side, receiver: Side, verdict: Verdict) -> AccessVerdict:
         unassigned = dict.fromkeys(each.entity.id for each in (sender, receiver) if evaluator.is_placeholder(each))
         rule = verdict.rule
-        lines = LINE_BREAK.split(self._signed.as_written or "")[rule.line - 1 : rule.last] if rule is not None else []
+        lines: list[str] = []
+        if rule is not None:
+            all_lines = LINE_BREAK.split(self._signed.as_written or "")
+            lines = all_lines[rule.line - 1 : rule.last]
         stale = [] if verdict.allowed else [self._stale_binding_note(each.entity) for each in (sender, receiver)]
         return {
             "from": self._display_name(sender),
@@ -105,7 +120,8 @@ class ConnectionCheck:
         }
 
     def _unassigned_note(self, name: str) -> str:
-        if (user := with_user_names(name, self._signed.names)) != name:
+        user = with_user_names(name, self._signed.names)
+        if user != name:
             return f"{user} has no machine now, but the rules still name that person"
         return f"nobody has {name} now"
 
@@ -141,12 +157,15 @@ class ConnectionCheck:
         """The single source or destination that a name stands for. Raises `LocalError`."""
         found = self._candidates(evaluator, name, is_source)
         is_group = name in (ALL, *self._access.groups)
-        if len(found) > 1 and not is_group and (hosts := find_hosts(self._access.entities, name)):
+        may_be_duplicate_name = len(found) > 1 and not is_group
+        hosts = find_hosts(self._access.entities, name) if may_be_duplicate_name else []
+        if hosts:
             # As in DNS, a duplicate name means the member that is online.
             found = [each for each in found if not self._is_offline(each.entity)]
             if len(found) != 1:
                 choices = [each.alias if each.kind is Kind.DEVICE else f"{each.name} {each.id}" for each in hosts]
                 raise ambiguous_name_error(name, choices)
+
         if len(found) > 1:
             message = f"{name!r} could be any of {len(found)} members or networks"
             raise LocalError("ambiguous-node", message, "`smeg-cli members` and `smeg-cli shares` list them")
@@ -168,17 +187,25 @@ class ConnectionCheck:
 
     def _candidates(self, evaluator: Evaluator, name: str, is_source: bool) -> list[Side]:
         """Everything that an address, a network, a keyword, a group, a host name or `mesh:NAME` may stand for."""
-        if (network := as_network(name)) is not None:
+        network = as_network(name)
+        if network is not None:
             found = [each for each in evaluator.sides_at(network, is_source) if not evaluator.is_placeholder(each)]
-            is_outside_mesh = bool(found) and found[0].index is None  # It has no position in `_access.entities`.
-            is_within_one_entity = bool(found) and found[0].address == network
-            return found[:1] if is_outside_mesh or is_within_one_entity else _without_subranges(found)
+            if not found:
+                return []
+            first = found[0]
+            is_outside_mesh = first.index is None  # It has no position in `_access.entities`.
+            is_within_one_entity = first.address == network
+            if is_outside_mesh or is_within_one_entity:
+                return [first]
+            return _without_subranges(found)
+
         if name == INTERNET:
             return evaluator.sides(name, is_source)
         if name == ALL or name in self._access.groups:
             return _without_subranges(evaluator.sides(name, is_source))
         if hosts := find_hosts(self._access.entities, name):
             return [evaluator.side(self._access.entities.index(each)) for each in hosts]
+
         meshes = [mesh for mesh, label in self._other_meshes.items() if name in (f"mesh:{mesh}", f"mesh:{label}")]
         if meshes and is_source:
             return [evaluator.sides_at(overlay_prefix(each), is_source)[0] for each in meshes]

@@ -61,6 +61,8 @@ _SPOOFING_REASONS = {
 
 
 class RulesReport:
+    """Answers questions about the access rules of one mesh, at one point in time."""
+
     def __init__(self, view: MeshView, meshes: Mapping[str, str], wall: int) -> None:
         """`meshes` maps the ids of this node's meshes to their names. `wall` is Unix time."""
         self._view = view
@@ -107,7 +109,8 @@ class RulesReport:
         sources = (access.entities[index] for index in indexes(allowed))
         spoofable = [each for each in sources if each.kind is not Kind.MEMBER or each.via & decrypted]
         for kind, reason in _SPOOFING_REASONS.items():
-            if found := [each for each in spoofable if each.kind is kind]:
+            found = [each for each in spoofable if each.kind is kind]
+            if found:
                 yield f"the source address does not prove that a packet is from {format_names(found, 'or')}: {reason}"
 
     def _lost_rules(self, lost: ChangeVersion) -> LostRules:
@@ -132,12 +135,19 @@ class RulesReport:
         older = {key for key, member in table.items() if runs_version_before(member.record, FIXED_IN)}
         is_affected = bool(older) and signed.text is not None
         over_allowed_by = wrongly_allowed(signed.access(self._entities), older) if is_affected else {}
-        owned = (each for each in self._entities if owner_of(each.tags)) if SAME_OWNER in signed.used_names else ()
-        with_owners = {key for entity in owned for key in entity.via}
-        return [
-            self._enforcement_row(key, over_allowed_by.get(key, ()), key in with_owners, signed.uses_non_guests)
-            for key in table
-        ]
+
+        with_owners: set[NodeKey] = set()
+        if SAME_OWNER in signed.used_names:
+            for entity in self._entities:
+                if owner_of(entity.tags):
+                    with_owners.update(entity.via)
+
+        rows = []
+        for key in table:
+            over_allowed = over_allowed_by.get(key, ())
+            needs_owners = key in with_owners
+            rows.append(self._enforcement_row(key, over_allowed, needs_owners, signed.uses_non_guests))
+        return rows
 
     def _enforcement_row(
         self, key: NodeKey, over_allowed: Sequence[Entity], needs_owners: bool, needs_guests: bool = False
@@ -148,13 +158,9 @@ class RulesReport:
         version, problem = read_report(self._view.facts.annexes.get(key, {}))
         if member.record.protocol < Since.RULES:
             problem = "runs an older version of smegmesh"
-        elif over_allowed and not problem:
-            names = format_names(over_allowed, "and")
-            problem = f"takes {names} for part of a wide network; upgrade it to {FIXED_IN} or later"
-        elif needs_guests and member.record.protocol < Since.GUESTS and not problem:
-            problem = f"denies what only {NON_GUESTS} allows; upgrade it to 1.9.0 or later"
-        elif needs_owners and member.record.protocol < Since.OWNERS and not problem:
-            problem = "denies what only user:self allows; upgrade it to 1.7.0 or later"
+        elif not problem:
+            problem = _version_problem(member.record.protocol, over_allowed, needs_owners, needs_guests)
+
         wanted_version = current.version if current is not None and current.value else 0  # 0 means no rules.
         is_ahead = version > self._merged_state.highest_number  # It has rules that this node has yet to receive.
         liveness = self._view.state_of(key)
@@ -162,8 +168,10 @@ class RulesReport:
             state = "cannot"
         elif not wanted_version or version == wanted_version or is_ahead:
             state = "enforced"
+        elif liveness in ("alive", "unknown"):
+            state = "not yet"
         else:
-            state = "not yet" if liveness in ("alive", "unknown") else "off"  # "off" means offline.
+            state = "off"  # The member is offline.
         return {
             **self._view.node_reference(key),
             "alive": liveness == "alive",
@@ -187,10 +195,12 @@ class RulesReport:
         else:
             result = self._effect(proposed, entities, connection)
             result["outdated"] = base_version_conflict(self._merged_state, read(text).rules.version)
+
         mistakes = list(checked.mistakes)
         if proposed.uses_non_guests and (older := too_old(self._view.table.values())):
             result["older"] = [self._view.node_reference(member.key) for member in older]
-            mistakes.append((read(text).rules.lines[NON_GUESTS], f"{too_old_message(older)}; {UPGRADE_HINT}"))
+            line = read(text).rules.lines[NON_GUESTS]
+            mistakes.append((line, f"{too_old_message(older)}; {UPGRADE_HINT}"))
         result["mistakes"] = _mistake_rows(sorted(mistakes))
         result["warnings"] = _mistake_rows(sorted([*checked.warnings, *self._absence_warnings(proposed)]))
         result["moved"] = list(checked.rebound)
@@ -246,6 +256,7 @@ class RulesReport:
         destinations = self._machines_of(destination)
         if len(sources) * len(destinations) > _MAX_PAIRS:
             raise LocalError("ambiguous-node", f"these are more than {_MAX_PAIRS} connections", "name one machine")
+
         members, expired = self._expired(*sources, *destinations)
         check = ConnectionCheck(
             signed,
@@ -261,15 +272,17 @@ class RulesReport:
         verdicts = [check.answer(one, other, port, resolve) for one in sources for other in destinations]
         for each in verdicts:
             each["notes"] = [with_admin_names(note, self._view.admin_names) for note in each["notes"]]
-        first = min(verdicts, key=lambda each: each["allowed"])
-        of_people = [] if (sources, destinations) == ([source], [destination]) else verdicts
-        return {"mesh": self._view.name, **first, "version": version, "machines": of_people}
+
+        first = min(verdicts, key=lambda each: each["allowed"])  # The first denial, if there is one.
+        names_a_person = sources != [source] or destinations != [destination]
+        return {"mesh": self._view.name, **first, "version": version, "machines": verdicts if names_a_person else []}
 
     def _machines_of(self, text: str) -> list[str]:
         """For `user:NAME`, the ids of the machines of the person whom the rules would mean. Otherwise the text."""
         kind, _, name = text.strip().partition(":")
         if kind.lower() != "user":
             return [text]
+
         name = label_or_text(name)
         inventory = self._view.inventory(self._wall)
         bound = rules_of(self._current).names.get(f"user:{name}") or (name,)
@@ -277,26 +290,35 @@ class RulesReport:
         owned = []
         ids = set()
         for entry in listed:
-            meant = {owner.id for owner in inventory.owners_in(inventory.tags_of(entry)) if is_called(owner, bound[0])}
+            owners = inventory.owners_in(inventory.tags_of(entry))
+            meant = {owner.id for owner in owners if is_called(owner, bound[0])}
             if meant:
                 owned.append(entry)
                 ids |= meant
+
         if len(ids) > 1:
             hint = f"give user:{' or user:'.join(sorted(ids))}"
             raise LocalError("ambiguous-owner", f"several people are called {name}", hint)
-        return [each.id for each in sorted(owned, key=lambda each: each.name)] or [text]
+        if not owned:
+            return [text]
+        owned.sort(key=lambda machine: machine.name)
+        return [machine.id for machine in owned]
 
     def _expired(self, *names: str) -> tuple[list[Entity], frozenset[str]]:
         """The expired members that these names mean, and the ids of these and of all expired devices."""
         facts = self._view.facts.at(self._wall)
-        members = []
+        members: list[Entity] = []
         if self._view.past_end:
             hosts = expired_hosts(self._view.inventory(self._wall))
-            unknown = (name for name in dict.fromkeys(names) if not find_hosts(self._entities, name))
-            members = [host for name in unknown for host in find_hosts(hosts, name)]
-        limits = ((device, facts.settings.limit_of_device(device)) for _, device in facts.devices.values())
-        devices = (wireguard_text(device.wireguard) for device, limit in limits if limit.has_ended(self._wall))
-        return members, frozenset((*devices, *(each.id for each in members)))
+            for name in dict.fromkeys(names):
+                if not find_hosts(self._entities, name):
+                    members += find_hosts(hosts, name)
+
+        ids = {member.id for member in members}
+        for _, device in facts.devices.values():
+            if facts.settings.limit_of_device(device).has_ended(self._wall):
+                ids.add(wireguard_text(device.wireguard))
+        return members, frozenset(ids)
 
     def address_of(self, name: str) -> str:
         """The address of a member or a device. Empty unless exactly one has this name."""
@@ -338,6 +360,18 @@ def combine_verdicts(verdicts: Mapping[str, Allowed], views: Mapping[str, MeshVi
             result = "allowed" if other["allowed"] else "refused"
             first["notes"].append(f"this is about {first['mesh']}; at its address in {other['mesh']}, it is {result}")
     return first
+
+
+def _version_problem(protocol: int, over_allowed: Sequence[Entity], needs_owners: bool, needs_guests: bool) -> str:
+    """What a member that supports rules gets wrong because of its version. Empty if it gets nothing wrong."""
+    if over_allowed:
+        names = format_names(over_allowed, "and")
+        return f"takes {names} for part of a wide network; upgrade it to {FIXED_IN} or later"
+    if needs_guests and protocol < Since.GUESTS:
+        return f"denies what only {NON_GUESTS} allows; upgrade it to 1.9.0 or later"
+    if needs_owners and protocol < Since.OWNERS:
+        return "denies what only user:self allows; upgrade it to 1.7.0 or later"
+    return ""
 
 
 def _change_rows(changes: Sequence[Change]) -> list[RulesChange]:

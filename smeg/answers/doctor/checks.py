@@ -40,7 +40,8 @@ def _check_daemon(facts: Facts, config: Config) -> Iterable[Finding]:
     if facts.daemon is None:
         not_running = Problem("daemon-not-running", "smeg-node is not running", "start it with `smeg-cli up`")
         error = facts.daemon_error or not_running
-        yield Finding("daemon", State.WRONG if facts.is_daemon_hung else State.WARNING, error.message, error.hint)
+        state = State.WRONG if facts.is_daemon_hung else State.WARNING
+        yield Finding("daemon", state, error.message, error.hint)
     elif facts.daemon.version != facts.version:
         message = f"smeg-node is version {facts.daemon.version}, but smeg-cli is {facts.version}"
         hint = "run `smeg-cli service restart`; if they still differ, install both from the same release"
@@ -50,7 +51,8 @@ def _check_daemon(facts: Facts, config: Config) -> Iterable[Finding]:
     if facts.daemon is not None:
         for message, hint in facts.daemon.problems:
             yield Finding("daemon", State.WRONG, message, hint or "see `smeg-cli status` and the log of smeg-node")
-        yield from (Finding("daemon", State.WARNING, message, hint) for message, hint in facts.daemon.notes)
+        for message, hint in facts.daemon.notes:
+            yield Finding("daemon", State.WARNING, message, hint)
 
 
 def _check_state_folder(facts: Facts, config: Config) -> Iterable[Finding]:
@@ -61,8 +63,9 @@ def _check_state_folder(facts: Facts, config: Config) -> Iterable[Finding]:
 
 
 def _check_privileges(facts: Facts, config: Config) -> Iterable[Finding]:
-    if facts.daemon is None or (privileges := facts.daemon.privileges) is None:
+    if facts.daemon is None or facts.daemon.privileges is None:
         return
+    privileges = facts.daemon.privileges
     if privileges["why_root"]:
         message = f"smeg-node runs as root, because {privileges['why_root']}"
         yield Finding("rights", State.WARNING, message, "`smeg-cli manual rights` says how it gets a user of its own")
@@ -120,7 +123,9 @@ def _no_backend_finding(facts: Facts, config: Config) -> Finding:
         hint = NO_BACKEND.hint("closed_tun" if facts.tun_error else "tun")
     else:
         missing.append(f"{config.wireguard_program} is not installed")
-    return Finding("wireguard", State.WRONG, "; ".join(filter(None, [*missing, _tun_fault(facts)])), hint)
+    if tun_fault := _tun_fault(facts):
+        missing.append(tun_fault)
+    return Finding("wireguard", State.WRONG, "; ".join(missing), hint)
 
 
 def _tun_fault(facts: Facts) -> str:
@@ -250,19 +255,18 @@ def _check_mtu(facts: Facts, config: Config) -> Iterable[Finding]:
     name, mtu = facts.link
     needed_link_mtu = config.mtu + WIREGUARD_OVERHEAD
     max_tunnel_mtu = mtu - WIREGUARD_OVERHEAD
-    if needed_link_mtu > mtu:
-        if max_tunnel_mtu >= MIN_MTU:
-            yield Finding("mtu", State.GOOD, f"{name} has the MTU {mtu}, so routes through it get a lower tunnel MTU")
-        else:
-            message = f"the tunnel MTU {config.mtu} needs a link MTU of {needed_link_mtu}, but {name} has {mtu}"
-            hint = f"raise the MTU of {name}: IPv6 needs a tunnel MTU of {MIN_MTU}"
-            yield Finding("mtu", State.WRONG, message, hint)
-    else:
+    if needed_link_mtu <= mtu:
         message = f"the tunnel MTU {config.mtu} fits the MTU of {name}"
         larger = min(max_tunnel_mtu, MAX_MTU)
         if larger >= 2 * config.mtu:
             message += f"; `mtu: {larger}` raises throughput if the path MTU allows it"
         yield Finding("mtu", State.GOOD, message)
+    elif max_tunnel_mtu >= MIN_MTU:
+        yield Finding("mtu", State.GOOD, f"{name} has the MTU {mtu}, so routes through it get a lower tunnel MTU")
+    else:
+        message = f"the tunnel MTU {config.mtu} needs a link MTU of {needed_link_mtu}, but {name} has {mtu}"
+        hint = f"raise the MTU of {name}: IPv6 needs a tunnel MTU of {MIN_MTU}"
+        yield Finding("mtu", State.WRONG, message, hint)
 
 
 def _check_routing_rules(facts: Facts, config: Config) -> Iterable[Finding]:

@@ -17,11 +17,14 @@ def lan_only_warning(mesh: str, members: Sequence[MemberRow], config: Config) ->
     """A message and a hint if no peer has a public address, unless the user has set `publicEndpoint`."""
     peers = [row for row in members if row.get("role") == "peer"]
     published = [parse_endpoint(each) for row in peers for each in row.get("endpoints") or ()]
-    if config.public_endpoint or not published or any(may_be_public_ipv4(each.host) for each in published):
+    if config.public_endpoint or not published:
+        return None
+    if any(may_be_public_ipv4(each.host) for each in published):
         return None
     private = [each for each in published if is_private(each.host)]
     if not private or any(map(_is_reached_at_public_address, members)):
         return None
+
     if len(private) == len(published):
         message = f"no peer of {mesh} has a public address, so the mesh works only in the network of {private[0].host}"
     else:

@@ -47,7 +47,8 @@ class _ProbeResult(NamedTuple):
 def own_ports(facts: Facts, config: Config) -> list[Port]:
     """The ports of this host that other hosts have to reach: gossip, WireGuard, and TCP for pending short codes."""
     daemon = facts.daemon
-    tunnels = {name: port for name, port in daemon.tunnels if port} if daemon is not None else {}
+    interfaces = daemon.tunnels if daemon is not None else ()
+    tunnels = {name: port for name, port in interfaces if port}
     tunnels = tunnels or {"": config.wireguard_port}  # Before the first interface exists, the port that it will get.
     code_ports = daemon.code_ports if daemon is not None else ()
     return peer_ports(_gossip_port(facts, config), tunnels.values(), [*code_ports, facts.invitation_port])
@@ -58,7 +59,8 @@ def ports_found_closed(facts: Facts, config: Config) -> set[Port]:
     if _no_member_responds(facts):
         return set(own_ports(facts, config))
     found = [each for test in facts.tests for each in _probe_results(test, facts, config)]
-    return {each.port for each in found if each.port is not None and each.missed and not each.reached}
+    missed_by_all = [each for each in found if each.missed and not each.reached]
+    return {each.port for each in missed_by_all if each.port is not None}
 
 
 def check_ports(facts: Facts, config: Config) -> Iterator[Finding]:
@@ -77,7 +79,11 @@ def commands_to_open(facts: Facts, config: Config) -> list[str]:
     """The commands that open this host's ports in the firewalls that may block them."""
     ports = own_ports(facts, config)
     blocking = _blocking_firewalls(facts)
-    return list(dict.fromkeys(command for each in blocking for port in ports for command in each.ports.get(port, ())))
+    commands: list[str] = []
+    for firewall in blocking:
+        for port in ports:
+            commands += firewall.ports.get(port, ())
+    return list(dict.fromkeys(commands))
 
 
 def firewall_of_commands(commands: list[str]) -> tuple[str, str]:
@@ -94,16 +100,22 @@ def _blocking_firewalls(facts: Facts) -> list[Firewall]:
 
 
 def _no_member_responds(facts: Facts) -> bool:
-    return any(test.unanswered for test in facts.tests) and not any(test.results for test in facts.tests)
+    some_are_silent = any(test.unanswered for test in facts.tests)
+    some_have_answered = any(test.results for test in facts.tests)
+    return some_are_silent and not some_have_answered
 
 
 def _only_dials_out(facts: Facts, config: Config) -> bool:
     """Whether this host is behind NAT, has peers to connect to, and is not meant to accept connections."""
     daemon = facts.daemon
     ipv4 = [address for address in facts.addresses if ":" not in address]
-    if daemon is None or daemon.has_devices or config.role != "auto" or config.public_endpoint or config.port_mapping:
+    if daemon is None:
         return False
-    return bool(ipv4) and all(map(is_private, ipv4)) and (daemon.is_client or daemon.has_public_peers)
+    expects_connections = daemon.has_devices or config.role != "auto" or config.public_endpoint or config.port_mapping
+    if expects_connections:
+        return False
+    is_behind_nat = bool(ipv4) and all(map(is_private, ipv4))
+    return is_behind_nat and (daemon.is_client or daemon.has_public_peers)
 
 
 def _needs_no_port(test: MeshPortTest, facts: Facts, config: Config) -> bool:
@@ -123,14 +135,21 @@ def _needs_no_port(test: MeshPortTest, facts: Facts, config: Config) -> bool:
 def _probe_results(test: MeshPortTest, facts: Facts, config: Config) -> Iterator[_ProbeResult]:
     """The result for each probed port, and for pings through the mesh."""
     needs_ports = not config.is_client and not _needs_no_port(test, facts, config)
-    ports = [("tcp", _gossip_port(facts, config)), ("udp", test.port)] if needs_ports else []
-    probes = [((protocol, number), protocol, f"{protocol.upper()} port {number}") for protocol, number in ports]
-    for port, field, label in (*probes, (None, "ping", f"{test.interface} (pings)")):
-        reached = [result["member"] for result in test.results if result.get(field) is True]
-        missed = [result["member"] for result in test.results if result.get(field) is False]
+    probes: list[tuple[Port | None, str, str]] = []
+    if needs_ports:
+        gossip_port = _gossip_port(facts, config)
+        probes.append((("tcp", gossip_port), "tcp", f"TCP port {gossip_port}"))
+        probes.append((("udp", test.port), "udp", f"UDP port {test.port}"))
+    probes.append((None, "ping", f"{test.interface} (pings)"))
+
+    for port, field, label in probes:
+        results = [result for result in test.results if field in result]
+        reached = [result["member"] for result in results if result.get(field) is True]
+        missed = [result["member"] for result in results if result.get(field) is False]
+        doubtful = [result["member"] for result in results if result.get(field) is None]
         if reached or missed:
             yield _ProbeResult(port, label, reached, missed)
-        elif doubtful := [each["member"] for each in test.results if field in each and each.get(field) is None]:
+        elif doubtful:
             yield _ProbeResult(port, label, [], doubtful, is_doubtful=True)
 
 
@@ -141,6 +160,7 @@ def _gossip_port(facts: Facts, config: Config) -> int:
 def _test_findings(test: MeshPortTest, facts: Facts, config: Config) -> Iterator[Finding]:
     if _needs_no_port(test, facts, config):
         yield _NO_PORT_NEEDED
+
     labels_by_members: dict[str, list[str]] = {}
     for each in _probe_results(test, facts, config):
         if each.missed:
@@ -149,7 +169,9 @@ def _test_findings(test: MeshPortTest, facts: Facts, config: Config) -> Iterator
             labels_by_members.setdefault(with_and(each.reached), []).append(each.label)
     for members, labels in labels_by_members.items():
         yield Finding("firewall", State.GOOD, f"{members} reached {with_and(labels)} of this host")
-    if too_old := [result["member"] for result in test.results if "ping" not in result]:
+
+    too_old = [result["member"] for result in test.results if "ping" not in result]
+    if too_old:
         message = f"{with_and(too_old)} cannot test yet whether pings through {test.interface} get here"
         yield Finding("firewall", State.UNKNOWN, message, "upgrade smegmesh there")
 
@@ -157,19 +179,25 @@ def _test_findings(test: MeshPortTest, facts: Facts, config: Config) -> Iterator
 def _missed_probe_finding(result: _ProbeResult, interface: str, facts: Facts, config: Config) -> Finding:
     port, label, reached, missed, is_doubtful = result
     message = f"packets from {with_and(missed)} to {label} of this host did not arrive"
-    message += f", but those from {with_and(reached)} did" if reached else ""
-    firewalls = f"; active here: {with_and([each.name for each in facts.firewalls])}" if facts.firewalls else ""
+    if reached:
+        message += f", but those from {with_and(reached)} did"
+    firewall_names = [firewall.name for firewall in facts.firewalls]
+    firewalls = f"; active here: {with_and(firewall_names)}" if firewall_names else ""
     hint = _how_to_open(facts, config, port, interface)
+
+    is_ping = port is None
+    daemon_has_problems = facts.daemon is not None and facts.daemon.problems
+    is_client = config.is_client or (facts.daemon is not None and facts.daemon.is_client)
     if is_doubtful:
         state = State.WARNING if facts.firewalls else State.UNKNOWN
         message = f"{message}, but the network of {with_and(missed)} may block UDP{firewalls}"
         return Finding("firewall", state, message, f"if that network allows UDP: {hint}")
-    if port is None and not facts.firewalls and facts.daemon is not None and facts.daemon.problems:
+    if is_ping and not facts.firewalls and daemon_has_problems:
         # Pings need a tunnel, and the daemon's problem may be why there is none.
         return Finding("firewall", State.UNKNOWN, message, hint)
-    if port is None or reached:
+    if is_ping or reached:
         return Finding("firewall", State.WARNING, message + firewalls, hint)
-    if config.is_client or (facts.daemon is not None and facts.daemon.is_client):
+    if is_client:
         return Finding("firewall", State.WARNING, f"{message}, so this node can only be a client{firewalls}", hint)
     return Finding("firewall", State.WRONG, message + firewalls, hint)
 
@@ -186,7 +214,8 @@ def _invitation_port_findings(facts: Facts, config: Config) -> Iterator[Finding]
     unreached = [(protocol, number) for protocol, number in _unreached_ports(facts, config) if protocol == "tcp"]
     for firewall in _blocking_firewalls(facts):
         ports = [port for port in unreached if firewall.ports.get(port)]
-        if commands := [command for port in ports for command in firewall.ports[port]]:
+        commands = [command for port in ports for command in firewall.ports[port]]
+        if commands:
             message = f"{firewall.name} shows no rule for {in_words(ports)}, which only short codes need"
             advice = _with_commands(f"{message}; allow it with", commands, [firewall.name])
             yield Finding("firewall", State.GOOD, advice)
@@ -198,13 +227,17 @@ def _how_to_open(facts: Facts, config: Config, port: Port | None, interface: str
         by_firewall = {firewall.name: list(firewall.pings.get(interface, ())) for firewall in facts.firewalls}
     else:
         closed_ports = [port, *_unreached_ports(facts, config)]
-        by_firewall = {
-            firewall.name: [command for closed in closed_ports for command in firewall.ports.get(closed, ())]
-            for firewall in facts.firewalls
-            if firewall.ports.get(port)
-        }
-    if commands := [command for firewall_commands in by_firewall.values() for command in firewall_commands]:
-        return _with_commands("allow it with", commands, [name for name in by_firewall if by_firewall[name]])
+        by_firewall = {}
+        for firewall in facts.firewalls:
+            if firewall.ports.get(port):
+                by_firewall[firewall.name] = [
+                    command for closed in closed_ports for command in firewall.ports.get(closed, ())
+                ]
+
+    commands = [command for firewall_commands in by_firewall.values() for command in firewall_commands]
+    if commands:
+        names = [name for name in by_firewall if by_firewall[name]]
+        return _with_commands("allow it with", commands, names)
     if facts.firewall_errors:
         return f"run this as root, to see the firewall of this host ({facts.firewall_errors[0]})"
     if port is None:
@@ -223,6 +256,7 @@ def _untested_finding(facts: Facts, config: Config) -> Finding:
         return Finding("firewall", State.UNKNOWN, message, "run this as root")
     if not names:
         return Finding("firewall", State.GOOD, "nft and iptables show no firewall that drops packets by default")
+
     are, have = ("are", "have") if len(names) > 1 else ("is", "has")
     commands = commands_to_open(facts, config)
     if not commands:

@@ -19,7 +19,8 @@ def expiry_changes(view: MeshView, new: MeshFacts) -> Iterator[tuple[str, str, s
         return
     for peer, device in old.devices.values():
         where = f"on {view.display_name(device.primary_peer or peer)}"
-        had_ended, has_ended = (each.settings.limit_of_device(device).has_ended(each.wall) for each in (old, new))
+        had_ended = old.settings.limit_of_device(device).has_ended(old.wall)
+        has_ended = new.settings.limit_of_device(device).has_ended(new.wall)
         if device.expires <= new.wall or (has_ended and not had_ended):
             yield "device-expired", device.name, where
         elif had_ended and not has_ended:
@@ -32,25 +33,43 @@ def device_changes(view: MeshView, new: Annexes) -> Iterator[tuple[str, str, str
     # Annexes are immutable, and `new` shares its unchanged parts with `old`. So `is` detects changes.
     if new is old:
         return
-    reports = ((annexes_with_label(old, label), annexes_with_label(new, label)) for label in handshake_reports.LABELS)
-    has_same_reports = all(before is after or not (before or after) for before, after in reports)
-    for peer in sorted({*annexes_with_label(old, LABEL), *annexes_with_label(new, LABEL)}):
+    has_same_reports = _has_same_handshake_reports(old, new)
+    peers_with_devices = {*annexes_with_label(old, LABEL), *annexes_with_label(new, LABEL)}
+    for peer in sorted(peers_with_devices):
         is_unchanged = old.get(peer) is new.get(peer) and has_same_reports
-        if is_unchanged or peer not in view.table:
+        if peer in view.table and not is_unchanged:
+            yield from _changes_on_peer(view, new, peer)
+
+
+def _has_same_handshake_reports(old: Annexes, new: Annexes) -> bool:
+    for label in handshake_reports.LABELS:
+        before = annexes_with_label(old, label)
+        after = annexes_with_label(new, label)
+        both_are_empty = not before and not after
+        if before is not after and not both_are_empty:
+            return False
+    return True
+
+
+def _changes_on_peer(view: MeshView, new: Annexes, peer: NodeKey) -> Iterator[tuple[str, str, str]]:
+    old = view.facts.annexes
+    before = _devices_by_name(old, peer)
+    after = _devices_by_name(new, peer)
+    where = f"on {view.display_name(peer)}"
+    for name in sorted(before.keys() - after.keys()):
+        yield "device-removed", name, where
+
+    for name, device in after.items():
+        if kind := _change_kind(before.get(name), device):
+            yield kind, name, where
+
+        # Skip other peers' new devices: after joining, this node also learns of first connections from long ago.
+        is_tracked = name in before or peer == view.own
+        awaits_first_handshake = is_tracked and not _handshake_peer(old, peer, device)
+        if not awaits_first_handshake:
             continue
-        before = _devices_by_name(old, peer)
-        after = _devices_by_name(new, peer)
-        where = f"on {view.display_name(peer)}"
-        for name in sorted(before.keys() - after.keys()):
-            yield "device-removed", name, where
-        for name, device in after.items():
-            if kind := _change_kind(before.get(name), device):
-                yield kind, name, where
-            # Skip other peers' new devices: after joining, this node also learns of first connections from long ago.
-            is_tracked = name in before or peer == view.own
-            awaits_first_handshake = is_tracked and not _handshake_peer(old, peer, device)
-            if awaits_first_handshake and (first_peer := _handshake_peer(new, peer, device)):
-                yield "device-connected", name, f"for the first time, to {view.display_name(first_peer)}"
+        if first_peer := _handshake_peer(new, peer, device):
+            yield "device-connected", name, f"for the first time, to {view.display_name(first_peer)}"
 
 
 def _devices_by_name(annexes: Annexes, peer: NodeKey) -> dict[str, Device]:

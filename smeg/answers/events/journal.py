@@ -114,15 +114,15 @@ class Journal:
         start = first
         if number is not None:
             start = number if run == self._run else 1
-        found = [
-            (sequence, wall, event)
-            for sequence, (wall, event) in enumerate(self._events, first)
-            if sequence >= start and (not mesh or event.mesh in ("", mesh))
-        ]
-        rows = [
-            cast("EventRow", {"number": sequence, "time": wall, **asdict(event)})
-            for sequence, wall, event in deque(found, maxlen=last if number is None else None)
-        ]
+
+        # A deque with `maxlen` keeps only the newest entries.
+        found: deque[tuple[int, int, Event]] = deque(maxlen=last if number is None else None)
+        for sequence, (wall, event) in enumerate(self._events, first):
+            passes_filter = not mesh or event.mesh in ("", mesh)
+            if sequence >= start and passes_filter:
+                found.append((sequence, wall, event))
+
+        rows = [cast("EventRow", {"number": sequence, "time": at, **asdict(event)}) for sequence, at, event in found]
         return {"run": self._run, "next": self._next_number, "missed": max(0, first - start), "events": rows}
 
     def _derive_events(self, message: Message, view: MeshView | None) -> Iterator[Event]:
@@ -181,17 +181,20 @@ def _device_events(facts: MeshFacts, view: MeshView) -> Iterator[Event]:
 
 
 def _member_events(new: m.MembersChanged, old: m.MembersChanged, view: MeshView) -> Iterator[Event]:
-    if new.members.ranks is not old.members.ranks:  # A rank is a member's index among the sorted keys.
-        diff = new.members.ranks.since(old.members.ranks)
-        reasons = dict(new.gone)
-        for rank in reversed(diff.gone):
-            key = old.members.ranks.keys[rank]
-            kind = "quarantined" if key in new.quarantined else _KIND_BY_REASON.get(reasons.get(key, ""), "gone")
-            yield _member_event(kind, old.members[key], view)
-        for rank in diff.added_ranks[:MAX_PER_CHANGE]:
-            member = new.members[new.members.ranks.keys[rank]]
-            yield _member_event("joined", member, view, f"as {member.role.value}, {member.address}")
-        yield from _overflow_event("joined", view, len(diff.added_ranks), "more members")
+    if new.members.ranks is old.members.ranks:  # A rank is a member's index among the sorted keys.
+        return
+    diff = new.members.ranks.since(old.members.ranks)
+
+    reasons = dict(new.gone)
+    for rank in reversed(diff.gone):
+        key = old.members.ranks.keys[rank]
+        reason = "quarantined" if key in new.quarantined else reasons.get(key, "")
+        yield _member_event(_KIND_BY_REASON.get(reason, "gone"), old.members[key], view)
+
+    for rank in diff.added_ranks[:MAX_PER_CHANGE]:
+        member = new.members[new.members.ranks.keys[rank]]
+        yield _member_event("joined", member, view, f"as {member.role.value}, {member.address}")
+    yield from _overflow_event("joined", view, len(diff.added_ranks), "more members")
 
 
 def _liveness_events(new: m.LivenessChanged, old: m.LivenessChanged, view: MeshView) -> Iterator[Event]:
@@ -201,7 +204,9 @@ def _liveness_events(new: m.LivenessChanged, old: m.LivenessChanged, view: MeshV
         ("back", (old.pruned | old.down) - new.pruned - new.down),
     )
     for kind, keys in changes:
-        yield from (_member_event(kind, view.table[key], view) for key in sorted(keys) if key in view.table)
+        for key in sorted(keys):
+            if key in view.table:
+                yield _member_event(kind, view.table[key], view)
     if new.leader != old.leader:
         yield _leader_event(new.leader, view)
 
@@ -245,7 +250,8 @@ def update_path_history(view: MeshView, report: MemberPaths, wall: int, now: flo
     if changed is None:  # The change is not confined to clients, so it may affect any path.
         paths = report.all()
     else:
-        paths = {**history.paths, **{key: report.path(key) for key in changed if key in history.paths}}
+        updated = {key: report.path(key) for key in changed if key in history.paths}
+        paths = {**history.paths, **updated}
     history.inputs = report.inputs, endpoints
     return history.record_paths(paths, wall, now)
 

@@ -86,8 +86,14 @@ def _node_ids(graph: Graph) -> dict[str, str]:
 def _label_lines(node: Node) -> list[str]:
     """The lines of text in a node: its name, then its marks (such as `leader`) and its state."""
     state = "offline" if node.state == "pruned" else node.state
-    details = [*node.marks, *([state] if state not in ("", "alive", "online") else [])]
-    return [node.label, *([f"({', '.join(details)})"] if details else [])]
+    details = list(node.marks)
+    if state not in ("", "alive", "online"):
+        details.append(state)
+
+    lines = [node.label]
+    if details:
+        lines.append(f"({', '.join(details)})")
+    return lines
 
 
 def _colour(node: Node) -> str:
@@ -111,5 +117,8 @@ def _escape_dot(text: str) -> str:
 
 def _escape_mermaid(text: str) -> str:
     """Replace every character that is special in Mermaid or HTML by its entity code."""
-    plain = " .,:/-_()"
-    return "".join(each if each.isalnum() or each in plain else f"#{ord(each)};" for each in _printable(text))
+    escaped = ""
+    for character in _printable(text):
+        is_plain = character.isalnum() or character in " .,:/-_()"
+        escaped += character if is_plain else f"#{ord(character)};"
+    return escaped

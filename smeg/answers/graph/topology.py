@@ -70,7 +70,8 @@ class Graph(Struct):
         known = self.nodes.get(node.key)
         if known is not None:
             marks = tuple(dict.fromkeys((*known.marks, *node.marks)))
-            state = known.state if known.state == "alive" else node.state or known.state
+            keeps_state = known.state == "alive" or not node.state
+            state = known.state if keeps_state else node.state
             node = replace(known, state=state, marks=marks)
         self.nodes[node.key] = node
         return node.key
@@ -96,19 +97,22 @@ def graph_of(
     for mesh in meshes:
         mesh_id = str(mesh.get("id", ""))
         name = str(mesh.get("name", ""))
-        mesh_keys.setdefault(name, graph.add(Node(f"mesh {mesh_id}", NodeKind.MESH, name)))
+        mesh_key = graph.add(Node(f"mesh {mesh_id}", NodeKind.MESH, name))
+        mesh_keys.setdefault(name, mesh_key)
         for row in members.get(mesh_id, ()):
-            key = _add_member(graph, row, f"mesh {mesh_id}")
+            key = _add_member(graph, row, mesh_key)
             meshes_by_member.setdefault(key, set()).add(mesh_id)
     for key, mesh_ids in meshes_by_member.items():
         if len(mesh_ids) > 1:
             graph.mark(key, "bridge")
+
     for device in devices:
         key = f"device {device.get('address')}"
         peer = f"node {device.get('peer')}"
         graph.add(Node(key, NodeKind.DEVICE, device.get("name", ""), device.get("presence", "")))
         if peer in graph.nodes:
             graph.add_edge(key, peer, EdgeKind.RELAYED)
+
     for route in routes:
         if route.get("state") in ("chosen", "standby") and route.get("node"):
             _add_route(graph, route, mesh_keys)
@@ -121,6 +125,7 @@ def _add_member(graph: Graph, row: MemberRow, mesh: str) -> str:
     marks = tuple(mark for mark in ("self", "leader", "exit") if row.get(mark) is True)
     label = str(row.get("name") or row.get("node", ""))
     graph.add(Node(key, kind, label, str(row.get("state", "")), marks))
+
     relays = _dicts(row.get("via"))  # The first entry is the relay in use.
     if kind is NodeKind.CLIENT and relays:
         relay = f"node {relays[0].get('node', '')}"
@@ -129,9 +134,11 @@ def _add_member(graph: Graph, row: MemberRow, mesh: str) -> str:
         graph.add_edge(key, relay, EdgeKind.RELAYED)
     else:
         graph.add_edge(mesh, key, EdgeKind.MEMBER)
+
     for service in _dicts(row.get("services")):
         title = f"{service.get('name', '')} {service.get('protocol', '')}/{service.get('port', '')}"
-        graph.add_edge(key, graph.add(Node(f"service {title} {key}", NodeKind.SERVICE, title)), EdgeKind.ADVERTISES)
+        service_key = graph.add(Node(f"service {title} {key}", NodeKind.SERVICE, title))
+        graph.add_edge(key, service_key, EdgeKind.ADVERTISES)
     return key
 
 
@@ -142,6 +149,7 @@ def _add_route(graph: Graph, route: RouteRow, mesh_keys: Mapping[str, str]) -> N
     hops = _strings(route.get("bridges"))
     if not mesh_names or not hops:
         return
+
     prefix = str(route.get("prefix", ""))
     mesh = _ensure_mesh(graph, mesh_names[0], mesh_keys)
     for index, name in enumerate(hops):
@@ -151,9 +159,12 @@ def _add_route(graph: Graph, route: RouteRow, mesh_keys: Mapping[str, str]) -> N
         # Only the first hop is known by its id. The others are told apart by name and mesh.
         key = f"node {route.get('node')}" if is_first else f"bridge {name} of {mesh}"
         is_new = key not in graph.nodes
-        graph.add(Node(key, NodeKind.PEER, name, "alive" if is_new else "", ("bridge",) if is_bridge else ()))
+        state = "alive" if is_new else ""
+        marks = ("bridge",) if is_bridge else ()
+        graph.add(Node(key, NodeKind.PEER, name, state, marks))
         if is_new or not is_first:  # Otherwise it has its edge as a member.
             graph.add_edge(mesh, key, EdgeKind.BRIDGE)
+
         if is_bridge:
             mesh = _ensure_mesh(graph, mesh_names[index + 1], mesh_keys)
             if (mesh, key, EdgeKind.MEMBER) not in graph.edges:
@@ -166,7 +177,8 @@ def _add_prefix(graph: Graph, prefix: str, advertiser: str) -> None:
     if prefix == _DEFAULT_ROUTE:
         graph.mark(advertiser, "exit")
     label = "everything else" if prefix == _DEFAULT_ROUTE else prefix
-    graph.add_edge(advertiser, graph.add(Node(f"behind {prefix}", NodeKind.PREFIX, label)), EdgeKind.ADVERTISES)
+    prefix_key = graph.add(Node(f"behind {prefix}", NodeKind.PREFIX, label))
+    graph.add_edge(advertiser, prefix_key, EdgeKind.ADVERTISES)
 
 
 def _ensure_mesh(graph: Graph, name: str, mesh_keys: Mapping[str, str]) -> str:

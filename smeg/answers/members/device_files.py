@@ -30,6 +30,8 @@ _EXPORTED_FILE_REASON = "its file is from `export --static`, and may lack DNS an
 
 
 class DeviceFiles:
+    """Compares the files of a mesh's devices with one snapshot of the mesh, and caches the networks for that."""
+
     def __init__(self, view: MeshView, own: NodeKey, zone: str) -> None:
         """`own` is this node, and `zone` its DNS suffix. The suffixes of other peers are not known."""
         self._view = view
@@ -73,10 +75,13 @@ class DeviceFiles:
         uses_own_dns = peer == self._own and (not options.dns or MESH_DNS in options.dns)
         if uses_own_dns and file.domain != self._domain:
             yield f"the DNS domain is now {self._domain}, not {file.domain}"
+
         if (peer, file) not in self._missing:
             self._missing[peer, file] = self._missing_routes(peer, file)
-        if not details.exit and (missing := self._missing[peer, file]):
+        missing = self._missing[peer, file]
+        if missing and not details.exit:
             yield f"its file has no route to {', '.join(map(str, missing))}"
+
         if not options.endpoint:
             yield from self._endpoint_change(peer, file.endpoint)
         if details.spare:
@@ -116,8 +121,12 @@ class DeviceFiles:
 
     def _ipv6_prefixes(self, peer: NodeKey) -> list[IPv6Network]:
         """The shared IPv6 subnets. If `peer` is this node, also its routes other than the default route."""
-        routed = (route.prefix for route in self._view.chosen_routes if peer == self._own and route.prefix.prefixlen)
-        return [*routed, *(prefix for shared in self._ipv6_shares.values() for prefix in shared)]
+        prefixes: list[IPv6Network] = []
+        if peer == self._own:
+            prefixes += [route.prefix for route in self._view.chosen_routes if route.prefix.prefixlen > 0]
+        for shared in self._ipv6_shares.values():
+            prefixes += shared
+        return prefixes
 
     def _private_ipv6(self) -> list[Network]:
         """The parts of fd00::/8 that are in use: this mesh, bridged meshes and shared subnets."""
@@ -139,7 +148,8 @@ class DeviceFiles:
     @cached_property
     def _ipv6_shares(self) -> Mapping[NodeKey, Collection[IPv6Network]]:
         view = self._view
-        return {key: found for key in view.facts.annexes if key in view.table and (found := ipv6_shares(view, key))}
+        by_member = {key: ipv6_shares(view, key) for key in view.facts.annexes if key in view.table}
+        return {key: subnets for key, subnets in by_member.items() if subnets}
 
 
 def _sorted_strings(networks: Iterable[Network]) -> list[str]:

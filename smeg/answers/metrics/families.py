@@ -99,6 +99,8 @@ class MeshCounters(Struct):
 
 
 class EventCounters:
+    """The cumulative counters: the daemon's problems by code, and the counters of each mesh by its id."""
+
     def __init__(self) -> None:
         self.problems = Counter(dict.fromkeys(PREDECLARED_CODES, 0))
         self.meshes: defaultdict[str, MeshCounters] = defaultdict(MeshCounters)
@@ -111,8 +113,12 @@ class EventCounters:
             self.meshes[view.id].count(message, view)
 
     def count_problems(self, events: Iterable[Event]) -> None:
-        for code in (event.code for event in events if event.kind == "problem"):
-            self.problems[code if code in self.problems or len(self.problems) < MAX_LABEL_VALUES else "other"] += 1
+        for event in events:
+            if event.kind != "problem":
+                continue
+            fits_limit = event.code in self.problems or len(self.problems) < MAX_LABEL_VALUES
+            label = event.code if fits_limit else "other"
+            self.problems[label] += 1
 
     def count_events(self, mesh: str, events: Iterable[Event]) -> None:
         self.meshes[mesh].events.update(event.kind for event in events)
@@ -148,10 +154,12 @@ def _access_ends(view: MeshView, node: NodeKey) -> Samples:
     own = view.table.get(node) or view.past_end.get(node)
     facts = view.facts
     device_limits = (facts.settings.limit_of_device(device) for _, device in facts.devices.values())
+    member_ends = [member.limit.ends for member in view.table.values() if member.limit.ends]
+    device_ends = [limit.ends for limit in device_limits if limit.ends and limit.ends > facts.wall]
     ends = {
         "self": own.limit.ends if own is not None else None,
-        "member": min((each.limit.ends for each in view.table.values() if each.limit.ends), default=None),
-        "device": min((each.ends for each in device_limits if each.ends and each.ends > facts.wall), default=None),
+        "member": min(member_ends, default=None),
+        "device": min(device_ends, default=None),
     }
     return {holder: end for holder, end in ends.items() if end is not None}
 

@@ -41,6 +41,8 @@ _LOOKUP_FAILURES = {
 
 
 class NamesReport:
+    """Derives the state of each DNS record of one mesh from the reports of this host's name services."""
+
     def __init__(
         self,
         view: MeshView,
@@ -83,14 +85,22 @@ class NamesReport:
         if not view.facts.settings.merged_names.is_complete:
             message = f"an admin of {view.name} has signed DNS records that this node cannot read"
             yield problems.DNS_RECORDS_UNREADABLE.problem(message)
-        if unaccepted := outermost(record.base for record, state in states.items() if state == "not-accepted"):
+
+        unaccepted = outermost(record.base for record, state in states.items() if state == "not-accepted")
+        if unaccepted:
             message = f"{view.name} has DNS records in {first_few(unaccepted)}, which this host has not accepted"
             yield problems.DOMAIN_NOT_ACCEPTED.problem(message, mesh=view.name, domain=unaccepted[0])
-        if missed := [full_name(record.key, self._zone) for record, state in states.items() if state == "needs-dns"]:
+
+        missed = [full_name(record.key, self._zone) for record, state in states.items() if state == "needs-dns"]
+        if missed:
             why = "because its hosts file gets only exact names with private addresses"
             yield problems.NAMES_NEED_DNS.problem(f"this host cannot resolve the names of {first_few(missed)}, {why}")
-        yield from self._not_found_notes([record for record, state in states.items() if state == "not-found"])
-        if self._lacks_upstream and (accepted := self._accepted_domains()):
+
+        not_found = [record for record, state in states.items() if state == "not-found"]
+        yield from self._not_found_notes(not_found)
+
+        accepted = self._accepted_domains()
+        if self._lacks_upstream and accepted:
             yield problems.UPSTREAM_UNKNOWN.problem(
                 f"public names in {first_few(accepted)} will fail once this host's resolver sends them to smeg-node, "
                 "which knows no upstream DNS server"
@@ -115,11 +125,16 @@ class NamesReport:
         zone_result = _combine_results([_domain_result(report, self._zone) for report in self._services.values()])
         if zone_result in _LOOKUP_FAILURES:
             subjects_by_result[zone_result] = [f"the names in {self._zone}"]
-        # If the whole zone fails, only the records outside it need naming.
-        named = [record for record in records if record.is_external or zone_result not in _LOOKUP_FAILURES]
-        for result in filter(None, dict.fromkeys(map(self._lookup_result, named))):
-            names = [full_name(record.key, self._zone) for record in named if self._lookup_result(record) is result]
+            # If the whole zone fails, only the records outside it need naming.
+            records = [record for record in records if record.is_external]
+
+        names_by_result: dict[CheckResult, list[str]] = {}
+        for record in records:
+            if record_result := self._lookup_result(record):
+                names_by_result.setdefault(record_result, []).append(full_name(record.key, self._zone))
+        for result, names in names_by_result.items():
             subjects_by_result.setdefault(result, []).append(first_few(names))
+
         for result, subjects in subjects_by_result.items():
             cause, remedy = _LOOKUP_FAILURES[result]
             yield problems.NAMES_NOT_FOUND.problem(f"this host cannot resolve {' or '.join(subjects)}: {cause}", remedy)
@@ -188,7 +203,10 @@ def _domain_result(report: DnsRecordsApplied | None, name: str) -> CheckResult |
     """The test result for the closest domain of a name. A daemon that cannot run such tests assumes success."""
     if report is None:
         return None
-    return CheckResult.FOUND if report.checks is None else report.checks.get(closest(name, report.checks) or "")
+    if report.checks is None:
+        return CheckResult.FOUND
+    domain = closest(name, report.checks) or ""
+    return report.checks.get(domain)
 
 
 def _combine_results(results: list[CheckResult | None]) -> CheckResult | None:

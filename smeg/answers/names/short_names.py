@@ -27,7 +27,9 @@ _REASONS = {
 
 def clashes_of_others(decisions: ShortNamesDecided | None, own_name: str) -> list[ShortNameClash]:
     """The clashes, except for this node's own name, which resolves to this host anyway."""
-    return [clash for clash in decisions.clashes if clash.label != own_name] if decisions is not None else []
+    if decisions is None:
+        return []
+    return [clash for clash in decisions.clashes if clash.label != own_name]
 
 
 def fqdn_only_names(clashes: Iterable[ShortNameClash]) -> list[str]:
@@ -36,8 +38,11 @@ def fqdn_only_names(clashes: Iterable[ShortNameClash]) -> list[str]:
 
 def short_name_notes(decisions: ShortNamesDecided | None, own_name: str) -> list[Problem]:
     clashes = clashes_of_others(decisions, own_name)
-    by_owner = {owner: [clash for clash in clashes if clash.owner is owner] for owner in ShortNameOwner}
-    notes = [_clash_note(owner, found) for owner, found in by_owner.items() if found]
+    notes = []
+    for owner in ShortNameOwner:
+        found = [clash for clash in clashes if clash.owner is owner]
+        if found:
+            notes.append(_clash_note(owner, found))
     if decisions is not None and decisions.unsaved is not None:
         effect = "short names may resolve differently after a restart"
         notes.append(SHORT_NAMES_UNSAVED.caused_by(decisions.unsaved, effect))

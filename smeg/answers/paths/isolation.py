@@ -40,6 +40,7 @@ def isolation_problems(view: MeshView, own: NodeKey, policy: RoutePolicy | None 
     member = table.get(own)
     if member is None:
         return []
+
     peers = [key for key in table.rings.peers if key != own]
     # A node may declare itself a client in its record, and yet have the role of a peer in the mesh.
     is_client = member.role is Role.CLIENT or bool(member.record.client)
@@ -49,6 +50,7 @@ def isolation_problems(view: MeshView, own: NodeKey, policy: RoutePolicy | None 
     possible_contacts = peers if is_client else [key for key in view.table if key != own]
     if not view.is_isolated or not possible_contacts or can_be_found:
         return []
+
     if all(each.record.client for each in table.values()):
         return [ONLY_CLIENTS.problem(f"all members of {view.name} are clients, so none can connect to another")]
     return [_diagnosis(view, table, peers, old_hosts, _exits_with_kill_switch(view, own, policy))]
@@ -56,7 +58,9 @@ def isolation_problems(view: MeshView, own: NodeKey, policy: RoutePolicy | None 
 
 def _exits_with_kill_switch(view: MeshView, own: NodeKey, policy: RoutePolicy | None) -> list[str]:
     """The names of this node's exit nodes, unless `exit use --or-direct` or a pause has turned the kill switch off."""
-    return [] if policy is None or policy.or_direct or policy.paused_until else chosen_exit_names(view, own, policy)
+    if policy is None or policy.or_direct or policy.paused_until:
+        return []
+    return chosen_exit_names(view, own, policy)
 
 
 def _diagnosis(view: MeshView, table: Members, peers: list[NodeKey], old_hosts: list[str], exits: list[str]) -> Problem:
@@ -66,11 +70,15 @@ def _diagnosis(view: MeshView, table: Members, peers: list[NodeKey], old_hosts: 
         cause = stale_address_clause if old_hosts else "this node accepts no incoming connections"
         message = f"no member of {view.name} answers, and {cause}"
         return NO_PEER.problem(message, "moved" if old_hosts else "not_dialled")
+
     dialled = sorted((each for each in view.dialled if each.peer in table), key=_result_rank)
     attempts = _describe_attempts(view, dialled) or first_few(map(view.display_name, peers))
-    message = f"no peer of {view.name} answers: {attempts}" + (f"; {stale_address_clause}" if old_hosts else "")
+    message = f"no peer of {view.name} answers: {attempts}"
+    if old_hosts:
+        message += f"; {stale_address_clause}"
     if not dialled:
         return NO_PEER.problem(message)
+
     hint = _hint(view, table, dialled)
     if exits and dialled[0].result not in _NOT_CAUSED_BY_PORTAL:
         hint = NO_PEER.hint("portal", exit=first_few(exits), then=hint)
@@ -100,14 +108,18 @@ def _old_hosts(view: MeshView, own: Member) -> list[str]:
     change, so they count only if it had no IPv4 address."""
     if view.last_contact is not None:
         published = view.last_contact.endpoints
+    elif view.started is not None:
+        published = view.started.known_at
     else:
-        published = view.started.known_at if view.started is not None else ()
+        published = ()
+
     known = {each.host for each in published}
     present = {each.host for each in own.record.gossip}
     if any(map(is_host_name, known ^ present)):
         # The user has changed `publicEndpoint`, and the name may stand for the same address.
         return []
-    relevant = {host for host in known if ":" not in host} or known
+    known_ipv4 = {host for host in known if ":" not in host}
+    relevant = known_ipv4 or known
     return sorted(relevant - present)
 
 
@@ -161,5 +173,6 @@ def _hint_name_for_timeout(peer: Record, dialled: Sequence[DialledEndpoint]) -> 
     without_route = {each.endpoint for each in dialled if each.result is DialResult.NO_ROUTE} - {first}
     for endpoint in (first, *peer.gossip):
         if not is_private(endpoint.host) and endpoint not in without_route:
-            return "no_answer_at_web_port" if endpoint.port in WEB_PORTS else "no_answer", endpoint
+            hint_name = "no_answer_at_web_port" if endpoint.port in WEB_PORTS else "no_answer"
+            return hint_name, endpoint
     return "private", first

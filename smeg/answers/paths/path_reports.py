@@ -54,7 +54,8 @@ class MemberPaths:
         if self._own not in view.table or member not in view.table:
             return ChosenPath(PathType.NONE, Reason.DEAD if member in view.pruned else Reason.NO_RELAY)
         planned = view.plan.peers.get(view.table[member].certified.wireguard) if view.plan is not None else None
-        return choose_path(member, inputs, inputs.hops, planned.endpoint if planned else None, self._reached_endpoint)
+        planned_endpoint = planned.endpoint if planned else None
+        return choose_path(member, inputs, inputs.hops, planned_endpoint, self._reached_endpoint)
 
     def path(self, member: NodeKey) -> Path:
         if member == self._own:
@@ -72,12 +73,16 @@ class MemberPaths:
     def failing_tunnel_end(self, member: NodeKey) -> NodeKey:
         """The far end of the tunnel that loses the packets for a member: its relay, or else the member itself."""
         chosen = self.chosen(member)
-        return chosen.next_hop if chosen.reason is Reason.NEXT_HOP_SILENT and chosen.next_hop is not None else member
+        if chosen.reason is Reason.NEXT_HOP_SILENT and chosen.next_hop is not None:
+            return chosen.next_hop
+        return member
 
     def silence(self, member: NodeKey) -> m.Silence | None:
         """If there is no path to a member because a tunnel is silent: since when, and which endpoints were tried."""
         path = self.path(member)
-        return self.inputs.state_of(path.next_hop).silence if path.kind == "none" and path.next_hop else None
+        if path.kind == "none" and path.next_hop:
+            return self.inputs.state_of(path.next_hop).silence
+        return None
 
     def count_by_kind(self) -> dict[str, int]:
         """The number of live members for each kind of path."""
@@ -144,17 +149,20 @@ class PathReport(MemberPaths):
             fields["relay"] = view.display_name(path.next_hop)
         if reason:
             fields["reason"] = reason
+
         if silence := self.silence(member):
             fields["silent"] = round(self._now - silence.since, 1)
             fields["tried"] = [str(endpoint) for endpoint in silence.tried]
         elif member in view.history.changed_at:
             fields["path_age"] = max(0, self._wall - view.history.changed_at[member])
+
         quality = view.path_quality.get(member)
         if quality is not None and path.kind != "none":
             if not quality.is_silent:
                 fields["round_trip_ms"] = round(1000 * quality.round_trip, 2)
             fields["loss"] = round(quality.lost, 3)
             fields["packet_size"] = quality.size
+
         has_tunnel_through_relay = path.kind == "relay" and self.inputs.hops.via(member) == member
         if path.kind in ("direct", "tcp") or has_tunnel_through_relay:
             self._add_preshared_key_fields(member, fields)
@@ -187,6 +195,7 @@ class PathReport(MemberPaths):
             return f"this node has just started, and waits for the first handshake with {name}"
         if not gossip_failed_too(view, key):
             return f"WireGuard gets no answer from {name}{cause_clause(view, key)}"
+
         symptom = f"neither WireGuard nor gossip got an answer from {name}"
         # Blame a firewall only once a failed member would have been pruned, and only if this host is online.
         is_alive = not view.is_isolated and view.history.seconds_unchanged(key, self._now) >= UNDIAGNOSED_SECONDS
@@ -196,7 +205,8 @@ class PathReport(MemberPaths):
         history = self._view.history
         since = history.changed_at.get(member, 0)
         tried = history.wireguard.get(member, {}).values()
-        return ", and an attempt at a direct tunnel failed" if any(attempt.at >= since for attempt in tried) else ""
+        has_failed = any(attempt.at >= since for attempt in tried)
+        return ", and an attempt at a direct tunnel failed" if has_failed else ""
 
     def endpoints(self, key: NodeKey) -> list[AttemptRow]:
         """The endpoints of a member, with the result of the last attempt at each: by WireGuard, and by gossip."""
@@ -217,6 +227,7 @@ class PathReport(MemberPaths):
         for endpoint in member.record.wireguard:
             if endpoint != used and endpoint not in failed:
                 add(endpoint, "wireguard", "not tried", None)
+
         for endpoint, attempt in view.history.gossip.get(member.certified.curve, {}).items():
             add(endpoint, "gossip", attempt.result, max(0, self._wall - attempt.at))
         return rows
@@ -234,7 +245,9 @@ def gossip_failed_too(view: MeshView, key: NodeKey) -> bool:
     since = view.history.changed_at.get(key, 0)
     failed = view.history.gossip.get(member.certified.curve, {})
     endpoints = member.record.gossip
-    return bool(endpoints) and all(endpoint in failed and failed[endpoint].at >= since for endpoint in endpoints)
+    if not endpoints:
+        return False
+    return all(endpoint in failed and failed[endpoint].at >= since for endpoint in endpoints)
 
 
 def describe_relay_choice(view: MeshView, now: float) -> str:

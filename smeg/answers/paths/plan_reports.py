@@ -25,6 +25,8 @@ def describe_interface(view: MeshView, operations: list[OperationRow]) -> Interf
     this node's address, and `unmarked_routes` for those without its firewall mark. Raises `LocalError`."""
     applied = applied_state(view)
     names = _names_by_wireguard_key(view)
+    keys_by_name = sorted(applied.peers, key=lambda key: (names.get(key, ""), key))
+    peers = {key: applied.peers[key] for key in keys_by_name}
     described: InterfacePlan = {
         "mesh": view.reference,
         "interface": view.interface,
@@ -42,7 +44,7 @@ def describe_interface(view: MeshView, operations: list[OperationRow]) -> Interf
                 "allowed_ips": [str(unmapped(prefix)) for prefix in peer.allowed_ips],
                 "keepalive": peer.keepalive,
             }
-            for key, peer in sorted(applied.peers.items(), key=lambda item: (names.get(item[0], ""), item[0]))
+            for key, peer in peers.items()
         ],
         "changes": operations,
     }
@@ -92,18 +94,24 @@ def _rekeyed(view: MeshView, own: NodeKey, applied: InterfaceState) -> frozenset
 
     def is_former_key_in_use(key: NodeKey) -> bool:
         former = view.table[key].certified.former
-        if former is not None and key == own:
+        if former is None:
+            return False
+        if key == own:
             # Only during its own key rotation does this node route the whole mesh by source address.
             return overlay_prefix(view.id) in applied.own_routes
-        return former is not None and former.wireguard in applied.peers
+        return former.wireguard in applied.peers
 
     return frozenset(filter(is_former_key_in_use, view.table.rekeyed))
 
 
 def _names_by_wireguard_key(view: MeshView) -> dict[bytes, str]:
-    members = view.table.values()
-    former = {old.wireguard: f"{each.record.name} (former key)" for each in members if (old := each.certified.former)}
-    return former | {member.certified.wireguard: member.record.name for member in members}
+    former_keys = {}
+    current_keys = {}
+    for member in view.table.values():
+        current_keys[member.certified.wireguard] = member.record.name
+        if former := member.certified.former:
+            former_keys[former.wireguard] = f"{member.record.name} (former key)"
+    return former_keys | current_keys
 
 
 def _operation_row(operation: Operation, applied: InterfaceState, names: Mapping[bytes, str]) -> OperationRow:

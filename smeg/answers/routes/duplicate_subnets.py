@@ -31,41 +31,55 @@ def duplicate_subnet_notes(
             is_routable = subnet.version == 6 or with_ipv4 is None or view.id in with_ipv4
             if is_routable and policy.of(view.id, view.name).imports.permits(subnet):
                 by_subnet.setdefault(subnet, []).append((view, routers))
+
     for subnet, offers in by_subnet.items():
+        routers_per_mesh = [routers for _, routers in offers]
         # A router that is in all these meshes leads to one and the same LAN.
-        is_one_lan = set.intersection(*(routers for _, routers in offers))
-        if not is_one_lan and not any(own in routers for _, routers in offers):
+        is_one_lan = bool(set.intersection(*routers_per_mesh))
+        is_own_subnet = any(own in routers for routers in routers_per_mesh)
+        if not is_one_lan and not is_own_subnet:
             yield from _notes(subnet, [view for view, _ in offers])
 
 
 def _routers(view: MeshView) -> _Routers:
+    """The subnet routers of each subnet that is shared in this mesh."""
     found: dict[Network, set[NodeKey]] = {}
     for node in view.facts.shares:
         for share in view.subnets_of(node):
             found.setdefault(share.network, set()).add(node)
     for node in sorted(authors(view.facts.annexes, is_for_routes)):
-        for subnet in ipv6_shares(view, node) if node in view.table else ():
+        if node not in view.table:
+            continue
+        for subnet in ipv6_shares(view, node):
             found.setdefault(subnet, set()).add(node)
     return found
 
 
+def _meshes_routed_into(subnet: Network, views: list[MeshView]) -> list[MeshView]:
+    if not isinstance(subnet, IPv4Network):
+        return [view for view in views if any(route.prefix.subnet_of(subnet) for route in view.chosen_routes)]
+    # As in `smeg/host/plan.py`, the first mesh with a route wins.
+    for view in views:
+        if view.routes is not None and subnet in view.routes.beyond:
+            return [view]
+    return []
+
+
 def _notes(subnet: Network, views: list[MeshView]) -> Iterator[Problem]:
-    if isinstance(subnet, IPv4Network):
-        # As in `smeg/host/plan.py`, the first mesh with a route wins.
-        winners = [view for view in views if view.routes is not None and subnet in view.routes.beyond][:1]
-    else:
-        winners = [view for view in views if any(route.prefix.subnet_of(subnet) for route in view.chosen_routes)]
+    winners = _meshes_routed_into(subnet, views)
     if not winners:
         return
-    meshes, used = (first_few(view.name for view in each) for each in (views, winners))
+    meshes = first_few(view.name for view in views)
+    used = first_few(view.name for view in winners)
     message = f"{subnet} is shared in {meshes}, and this host routes it into {used}"
-    others = (view for view in views if view is not winners[0])
-    mapped = [
-        f"{mapped} in {view.name}"
-        for view in others
-        for (_, network), mapped in view.facts.sites.ranges.items()
-        if network == subnet
-    ]
+
+    mapped = []
+    for view in views:
+        if view is winners[0]:
+            continue
+        for (_, network), mapped_subnet in view.facts.sites.ranges.items():
+            if network == subnet:
+                mapped.append(f"{mapped_subnet} in {view.name}")
     if mapped:
         yield SUBNET_IN_TWO_MESHES.problem(message, "mapped", mapped=first_few(mapped), subnet=subnet, mesh=used)
     else:

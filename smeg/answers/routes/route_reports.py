@@ -81,24 +81,9 @@ class RouteReports(Struct, frozen=True):
     ) -> tuple[str, str]:
         """The state of one of the routes to a prefix, and the reason in words. An installed route is `chosen`. Any
         other is `longer` than the shortest, `standby` if as short as another, or else `waiting` to be installed."""
-        if candidate.is_last_resort:
-            return ("chosen" if is_used else "standby"), "a last resort, because its next hop reports a fault"
-        healthy = [other for other in candidates if not other.is_last_resort]
-        if len(healthy) == 1 and len(candidates) > 1:
-            return ("chosen" if is_used else "waiting"), "the only route whose next hop reports no fault"
-        candidates = healthy
-        shortest = min(len(other.route.hops) for other in candidates)
-        length = len(candidate.route.hops)
-        ties = sum(len(other.route.hops) == shortest for other in candidates)
-        if length > shortest:
-            reason = f"crosses {_count_meshes(length)}; the shortest route crosses {_count_meshes(shortest)}"
-            return ("chosen" if is_used else "longer"), reason
-        if ties == 1:
-            among_several = f"the shortest of {len(candidates)} routes, across {_count_meshes(shortest)}"
-            reason = among_several if len(candidates) > 1 else "the only route"
-            return ("chosen" if is_used else "waiting"), reason
-        method = "rendezvous hashing spreads the nodes" if candidate.is_originator else "hashing spreads the addresses"
-        return ("chosen" if is_used else "standby"), f"one of {ties} equally short routes; {method} over them"
+        state_if_unused, reason = _unused_state_and_reason(candidate, candidates)
+        state = "chosen" if is_used else state_if_unused
+        return state, reason
 
     def _advertisement_rows(self, view: MeshView) -> Iterable[OfferRow]:
         advertised = view.advertisements.advertisements if view.advertisements is not None else {}
@@ -133,10 +118,37 @@ class RouteReports(Struct, frozen=True):
 
     def mesh_name(self, hop: Hop) -> str:
         view = self.views.get(hop.mesh)
-        return view.name if view is not None else hop.mesh_name or hop.mesh[:SHORT_ID_LENGTH]
+        if view is not None:
+            return view.name
+        return hop.mesh_name or hop.mesh[:SHORT_ID_LENGTH]
 
     def bridge_name(self, view: MeshView, hop: Hop) -> str:
-        return view.display_name(hop.node) if hop.node in view.table else hop.name or view.display_name(hop.node)
+        if hop.name and hop.node not in view.table:
+            return hop.name
+        return view.display_name(hop.node)
+
+
+def _unused_state_and_reason(candidate: CandidateRoute, candidates: list[CandidateRoute]) -> tuple[str, str]:
+    """The state that a route has while it is not installed, and how it compares with the other routes."""
+    if candidate.is_last_resort:
+        return "standby", "a last resort, because its next hop reports a fault"
+    healthy = [other for other in candidates if not other.is_last_resort]
+    if len(healthy) == 1 and len(candidates) > 1:
+        return "waiting", "the only route whose next hop reports no fault"
+
+    lengths = [len(other.route.hops) for other in healthy]
+    shortest = min(lengths)
+    length = len(candidate.route.hops)
+    if length > shortest:
+        return "longer", f"crosses {_count_meshes(length)}; the shortest route crosses {_count_meshes(shortest)}"
+    if len(healthy) == 1:
+        return "waiting", "the only route"
+
+    ties = lengths.count(shortest)
+    if ties == 1:
+        return "waiting", f"the shortest of {len(healthy)} routes, across {_count_meshes(shortest)}"
+    method = "rendezvous hashing spreads the nodes" if candidate.is_originator else "hashing spreads the addresses"
+    return "standby", f"one of {ties} equally short routes; {method} over them"
 
 
 def _count_meshes(hops: int) -> str:

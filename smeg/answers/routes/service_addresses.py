@@ -25,6 +25,8 @@ _MAX_NOTES = 8
 
 
 class ServiceReport(Struct, frozen=True):
+    """A service address and the health of its providers, as this node (`own`) sees them."""
+
     view: MeshView
     own: NodeKey
     service: ServiceAddress
@@ -137,6 +139,7 @@ def _address_conflicts(report: ServiceReport) -> list[Problem]:
         if other.address == service.address and other.name < service.name:
             causes.append(f"is also that of {other.name}")
     found = [SERVICE_ADDRESS_CONFLICT.problem(f"{subject} {cause}", name=service.name) for cause in causes]
+
     for node, shares in facts.shares.items():
         for share in shares:
             # A provider's offer has a chosen range. Only automatic ones can lie in the services' /24.
@@ -150,9 +153,12 @@ def _address_conflicts(report: ServiceReport) -> list[Problem]:
 
 def _unavailable_note(report: ServiceReport, provider: ProviderState) -> Problem:
     name = report.view.display_name(provider.node)
-    remedy = DEFAULT_REMEDY if provider.state == "failing" else provider.state.replace("-", "_")
     if provider.reason == OLD_VERSION:
         remedy = "old_version"
-    if provider.reason == NO_GRANT:
+    elif provider.reason == NO_GRANT:
         remedy = "no_grant"
+    elif provider.state == "failing":
+        remedy = DEFAULT_REMEDY
+    else:
+        remedy = provider.state.replace("-", "_")  # The other hints are named after the states.
     return PROVIDER_UNAVAILABLE.problem(report.describe_unavailable(provider), remedy, name=name)

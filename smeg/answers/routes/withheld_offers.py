@@ -61,10 +61,12 @@ def withheld_notes(views: Collection[MeshView], own: NodeKey, policy: RoutePolic
                 groups.setdefault((each.node, each.reason), []).append(subject)
             elif each.node != own:
                 notes.append(_last_resort_note(view, each))
+
         for (node, reason), routes in groups.items():
             name = "this node" if node == own else view.display_name(node)
             message = f"{name} does not offer {first_few(routes)} in {view.name} at the moment: {reason}"
-            notes.append(ADVERTISEMENT_WITHHELD.problem(message, "own" if node == own else DEFAULT_REMEDY, name=name))
+            remedy = "own" if node == own else DEFAULT_REMEDY
+            notes.append(ADVERTISEMENT_WITHHELD.problem(message, remedy, name=name))
     return notes[:MAX_NOTES]
 
 
@@ -85,13 +87,13 @@ def with_withheld_reasons(problem: Problem, views: Collection[MeshView], own: No
     """If the problem is that no exit node is available, append the reasons of those that withhold the route."""
     if problem.code != EXIT_UNAVAILABLE.code:
         return problem
-    reasons = {
-        f"; {view.display_name(each.node)} has withdrawn: {each.reason}"
-        for view in views
-        for each in _relevant_routes(view, own, policy)
-        if each.prefix == DEFAULT_ROUTE and each.node != own
-    }
-    return replace(problem, message=problem.message + "".join(sorted(reasons)[:MAX_NAMED]))
+    reasons = set()
+    for view in views:
+        for route in _relevant_routes(view, own, policy):
+            if route.prefix == DEFAULT_ROUTE and route.node != own:
+                reasons.add(f"; {view.display_name(route.node)} has withdrawn: {route.reason}")
+    first_reasons = sorted(reasons)[:MAX_NAMED]
+    return replace(problem, message=problem.message + "".join(first_reasons))
 
 
 def why_withheld(views: Collection[MeshView], to: IPv6Address) -> str:

@@ -92,11 +92,13 @@ class Lookup(Struct, frozen=True):
             message = f"{name} is a name of {view.name} in a domain that this host has not accepted"
             hint = f"run `sudo smeg-cli name accept {view.name} {match.record.base}`"
             raise LocalError("unknown-node", message, hint)
+
         hint = "`smeg-cli name list` shows the names"
         if not isinstance(target, SubnetHost):
             if target not in view.table:
                 raise LocalError("unknown-node", f"{name} points to a node that is no longer a member", hint)
             return target
+
         # A service keeps its address while nobody offers it.
         if match.record.key in view.facts.settings.service_addresses:
             return target.address
@@ -128,7 +130,8 @@ class Lookup(Struct, frozen=True):
         for view in self.views.values():
             with suppress(ValueError):  # The text is not a valid name for a record of this mesh.
                 key = key_of(text, (view.name, view.id), self.zone)
-                if (record := view.facts.settings.dns_records.covering(key)) is not None:
+                record = view.facts.settings.dns_records.covering(key)
+                if record is not None:
                     yield RecordMatch(view, record)
 
     def _is_accepted(self, match: RecordMatch) -> bool:
@@ -152,7 +155,8 @@ def find_host(views: Views, text: str, wall: int) -> Host:
     """The device or member with this name or id, in the first mesh by name that has it. Raises `LocalError`."""
     views, name = _split_zone(views, text)
     for view in sorted(views.values(), key=lambda view: view.name):
-        if (address := find_device(view.facts.at(wall).devices, view.table, name)) is not None:
+        address = find_device(view.facts.at(wall).devices, view.table, name)
+        if address is not None:
             return Host(view, address)
     view, key = min(find_memberships(views, name), key=lambda membership: membership[0].name)
     return Host(view, view.table[key].address)
@@ -175,7 +179,8 @@ def _split_zone(views: Views, text: str) -> tuple[Views, str]:
     """Split an FQDN such as web.home.smeg into the meshes to search and the bare name. Other text searches all."""
     labels = text.rstrip(".").split(".")
     for end, mesh in enumerate(map(label_or_text, labels[1:-1]), 1):
-        if found := {view.id: view for view in views.values() if mesh in (view.name, view.id)}:
+        found = {view.id: view for view in views.values() if mesh in (view.name, view.id)}
+        if found:
             return found, ".".join(labels[:end])
     return views, text
 
@@ -185,8 +190,10 @@ def find_mesh(names: dict[str, str], text: str, values: dict[str, V]) -> V:
     are by mesh id. Raises `LocalError`."""
     text = label_or_text(text)
     resolver = NameResolver((Candidate(mesh, mesh, (name,)) for mesh, name in names.items()), SHORT_ID_LENGTH)
-    by_prefix = [mesh for mesh, name in names.items() if text and (mesh.startswith(text) or name.startswith(text))]
-    found = resolver.meanings(text) or by_prefix
+    found = resolver.meanings(text)
+    if text and not found:
+        found = [mesh for mesh, name in names.items() if mesh.startswith(text) or name.startswith(text)]
+
     if not found:
         known = ", ".join(sorted(names.values()))
         how_to_join = "create one with `smeg-cli new-mesh NAME`, or join one with `smeg-cli up CODE`"
@@ -195,7 +202,8 @@ def find_mesh(names: dict[str, str], text: str, values: dict[str, V]) -> V:
     if len(found) > 1:
         candidates = ", ".join(f"{names[mesh]} ({mesh[:SHORT_ID_LENGTH]})" for mesh in sorted(found))
         hint = "type the whole name, or the id"
-        if len({names[mesh] for mesh in found}) == 1:
+        have_same_name = len({names[mesh] for mesh in found}) == 1
+        if have_same_name:
             hint = f"give the id instead, such as {min(found)[:SHORT_ID_LENGTH]}"
         raise LocalError("ambiguous-mesh", f"{text!r} could be any of {candidates}", hint)
     return values[found[0]]
@@ -211,12 +219,15 @@ def find_memberships(views: Views, text: str) -> list[tuple[MeshView, NodeKey]]:
     matches = [key for key in dict.fromkeys(found) if key in members]
     if not matches:
         raise _unknown_node_error(views, members, text)
+
     pruned = {key for view in views.values() for key in view.pruned}
     alive = [key for key in matches if key not in pruned]
     keepers = name_keepers(members, namesakes=alive or matches)
     if len(keepers) > 1:
         raise ambiguous_name_error(text, [describe_member(members[each], each in pruned) for each in keepers])
-    memberships = [(view, keepers[0]) for view in views.values() if keepers[0] in view.table]
+
+    keeper = keepers[0]
+    memberships = [(view, keeper) for view in views.values() if keeper in view.table]
     for view, key in memberships:
         _check_not_outranked(view, key, canonical(text))
     return memberships

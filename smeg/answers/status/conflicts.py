@@ -36,7 +36,9 @@ def name_conflicts(view: MeshView, own: NodeKey) -> list[Problem]:
     names = view.refreshed_names()
     record = view.table[own].record
     found = list(_alias_conflict(view, names, own, record.profile.alias))
-    if record.name != record.profile.alias and (holder := _alias_holder(names, record.name)):
+    if record.name == record.profile.alias:
+        return found
+    if holder := _alias_holder(names, record.name):
         message = f"the name of this node ({record.name}) is also the alias of {view.display_name(holder)}"
         found.append(NAME_TAKEN.problem(f"in {view.name}, {message}"))
     return found
@@ -54,10 +56,12 @@ def _alias_conflict(view: MeshView, names: MeshNames, own: NodeKey, alias: str) 
     if own not in names.contenders(alias):
         yield ALIAS_TAKEN.problem(_outranked(view, names, "alias", alias), mesh=view.name)
         return
+
     (holder,) = names.members_named(alias)
     with_alias = (key for key in names.claimants(alias) if view.table[key].record.profile.alias == alias)
     replicas = {key for key in with_alias if _are_replicas(view, [own, key])}
-    if holder in replicas and replicas - view.pruned - {own}:
+    other_live_replicas = replicas - view.pruned - {own}
+    if holder in replicas and other_live_replicas:
         target = "this node" if holder == own else "another of them"
         message = f"in {view.name}, several members of one token have the alias {alias}; it resolves to {target}"
         yield ALIAS_SHARED.problem(message)
@@ -80,7 +84,9 @@ def duplicate_name_notes(view: MeshView, node: NodeKey) -> list[Problem]:
         remedy, holder = ("reinstalled", _short_id(holders[0])) if is_offline else (DEFAULT_REMEDY, "")
         note = NAME_SHARED.problem(_outranked(view, names, "name", name), remedy, mesh=view.name, holder=holder)
         return [view.with_admin_hint(note)]
-    namesakes = {key for key in names.claimants(name) - view.pruned - {node} if view.record_name(key) == name}
+
+    other_live_claimants = names.claimants(name) - view.pruned - {node}
+    namesakes = {key for key in other_live_claimants if view.record_name(key) == name}
     if not namesakes:
         return []
     if namesakes.isdisjoint(names.contenders(name)):
@@ -109,10 +115,12 @@ def conflict_notes(view: MeshView, own: NodeKey) -> list[Problem]:
     if more := labels[MAX_NOTES:]:
         message = f"in {view.name}, further names are contested: {first_few(more)}"
         notes.append(NAME_CONFLICT.problem(message, mesh=view.name, name="NAME"))
+
     if is_admin:
         conflicts = _address_conflicts(view)
         notes += islice(conflicts, MAX_NOTES)
-        if count := sum(1 for _ in conflicts):
+        count = sum(1 for _ in conflicts)  # Those that `islice` has left in the iterator.
+        if count:
             notes.append(ADDRESS_CONFLICT.problem(f"further address conflicts in {view.name}: {count}", mesh=view.name))
     return notes
 
@@ -121,7 +129,8 @@ def _is_reported(view: MeshView, names: MeshNames, label: str, own: NodeKey, is_
     devices = names.devices.addresses_named(label)
     if not is_admin:
         return own in devices and devices[own] not in names.devices_named(label)
-    if not (members := names.claimants(label)):
+    members = names.claimants(label)
+    if not members:
         # Equal devices share a name by design: each has NAME.PEER.
         return len(names.devices.contenders(label)) < len(devices)
     return bool(devices) or not _are_replicas(view, list(members))
@@ -132,11 +141,14 @@ def _name_note(view: MeshView, names: MeshNames, label: str) -> Problem:
     members = sorted(names.claimants(label))
     claimants: list[_Machine] = [*members, *names.devices.addresses_named(label).values()]
     message = f"in {view.name}, {label} resolves to {_describe_all(view, holders)}"
-    if losers := [each for each in claimants if each not in holders]:
+    losers = [each for each in claimants if each not in holders]
+    if losers:
         message += f", and not to {_describe_all(view, losers)}"
+
     if len(members) < 2:
         return NAME_CONFLICT.problem(message, "device", mesh=view.name)
-    if len(offline := [key for key in members if key in view.pruned]) == 1:
+    offline = [key for key in members if key in view.pruned]
+    if len(offline) == 1:
         return NAME_CONFLICT.problem(message, "offline", mesh=view.name, name=label, offline=_short_id(offline[0]))
     return NAME_CONFLICT.problem(message, mesh=view.name, name=label)
 
@@ -150,23 +162,35 @@ def _address_conflicts(view: MeshView) -> Iterator[Problem]:
 
     for loser, number, holder in facts.numbers.conflicts():
         yield note(loser, f"claims {facts.network[number]}, which leads to {_describe(view, holder)}")
-    for node, share in ((node, share) for node, listed in facts.shares.items() for share in listed):
-        if share.range and share not in facts.ranges:
-            yield note(node, f"claims the mapped subnet {range_of(facts.network, share)}, which leads to another site")
+
+    for node, shares in facts.shares.items():
+        for share in shares:
+            if share.range and share not in facts.ranges:
+                mapped_subnet = range_of(facts.network, share)
+                yield note(node, f"claims the mapped subnet {mapped_subnet}, which leads to another site")
+
     holders = {ipv4: device for device, ipv4 in facts.device_ipv4.items()}
-    for address in sorted(facts.devices.keys() - facts.device_ipv4.keys()):
-        if (ipv4 := address_in_file(facts.devices[address][1])) is not None and ipv4 in holders:
+    devices_without_ipv4 = facts.devices.keys() - facts.device_ipv4.keys()
+    for address in sorted(devices_without_ipv4):
+        _, device = facts.devices[address]
+        ipv4 = address_in_file(device)
+        if ipv4 is not None and ipv4 in holders:
             yield note(address, f"claims {ipv4}, which leads to {_describe(view, holders[ipv4])}", "device")
+
     for node in sorted(annexes_with_label(facts.annexes, seniority.LABEL)):
-        if node in facts.members and (losses := seniority.losses(facts.annexes[node])):
+        if node not in facts.members:
+            continue
+        if losses := seniority.losses(facts.annexes[node]):
             lost = first_few(_with_holder(view, each) for each in losses)
             yield note(node, f"reports that it has lost {lost}", "lost")
 
 
 def _with_holder(view: MeshView, lost: str) -> str:
     facts = view.facts
-    holder = next((key for key, number in facts.numbers.kept.items() if str(facts.network[number]) == lost), None)
-    return f"{lost} to {'another member' if holder is None else _describe(view, holder)}"
+    for holder, number in facts.numbers.kept.items():
+        if str(facts.network[number]) == lost:
+            return f"{lost} to {_describe(view, holder)}"
+    return f"{lost} to another member"
 
 
 def _are_replicas(view: MeshView, keys: list[NodeKey]) -> bool:

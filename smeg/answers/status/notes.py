@@ -75,19 +75,24 @@ def unreachable_member_notes(view: MeshView, node: NodeKey, now: float) -> list[
     gets no response is a problem instead (`path_problems`)."""
     silent = view.silent_tunnels.keys()
     silent_via_relay = {key for key, state in view.path_states.items() if state.is_silent_through_relay}
-    if view.is_isolated or not (silent | silent_via_relay) - view.pruned:
+    silent_but_alive = (silent | silent_via_relay) - view.pruned
+    if view.is_isolated or not silent_but_alive:
         return []
+
     paths = MemberPaths(view, node)
     unreachable = []
     for key, path in paths.all().items():
         is_cut_off_client = path.next_hop in silent and not view.table.rings.is_peer(key)
-        if (key in silent_via_relay or is_cut_off_client) and paths.condition(key) == "unreachable":
-            has_lasted = is_confirmed(view, key, now, paths.failing_tunnel_end(key))
-            # A member that does not answer by gossip either may only be suspended.
-            if has_lasted and not is_silent_by_gossip(view, key):
-                unreachable.append(key)
+        is_suspect = key in silent_via_relay or is_cut_off_client
+        if not is_suspect or paths.condition(key) != "unreachable":
+            continue
+        has_lasted = is_confirmed(view, key, now, paths.failing_tunnel_end(key))
+        # A member that does not answer by gossip either may only be suspended.
+        if has_lasted and not is_silent_by_gossip(view, key):
+            unreachable.append(key)
     if not unreachable:
         return []
+
     alive = "they are alive" if len(unreachable) > 1 else "it is alive"
     message = f"packets do not reach {_names(view, unreachable)} in {view.name}, although {alive}"
     return [diagnosed_problem(MEMBER_UNREACHABLE, message, view, best_diagnosed(view, unreachable))]
@@ -102,11 +107,13 @@ def packet_loss_notes(view: MeshView, node: NodeKey, now: float) -> list[Problem
     working = [key for key in lossy if paths.path(key).kind != "none"]
     if not working:
         return []
+
     worst = max(working, key=lambda key: lossy[key])
     share = f"up to {lossy[worst]:.0%}" if len(working) > 1 else f"{lossy[worst]:.0%}"
     message = f"{share} of the last test pings to {_names(view, working)} in {view.name} got no answer"
     if relay_choice := describe_relay_choice(view, now):
         message += f"; {relay_choice}"
+
     path = paths.path(worst)
     name = view.display_name(worst)
     if path.kind == "relay" and path.next_hop is not None:
@@ -129,10 +136,12 @@ def tcp_fallback_notes(view: MeshView, node: NodeKey, now: float) -> list[Proble
 
 
 def _low_mtu_notes(view: MeshView, members: list[NodeKey]) -> Iterator[Problem]:
-    if measured := [key for key in members if view.path_states[key].agreement.is_udp_mtu_low]:
+    measured = [key for key in members if view.path_states[key].agreement.is_udp_mtu_low]
+    inferred = [key for key in members if key not in measured]
+    if measured:
         message = f"the path MTU for UDP between this host and {_names(view, measured)} is too small"
         yield PATH_MTU_TOO_SMALL.problem(f"{message}; using TCP, which is slower")
-    if inferred := [key for key in members if key not in measured]:
+    if inferred:
         message = (
             f"large UDP packets from WireGuard's port get no answer from {_names(view, inferred)}, although a small "
             "packet from another port did; using TCP, which is slower"
@@ -143,7 +152,8 @@ def _low_mtu_notes(view: MeshView, members: list[NodeKey]) -> Iterator[Problem]:
 def _blocked_udp_note(view: MeshView, members: list[NodeKey]) -> Problem:
     """Only the end that has initiated TCP looks for the cause. The hint `served` refers the user to that end."""
     message = f"UDP packets got no answer between this host and {_names(view, members)}; using TCP, which is slower"
-    if initiated := [key for key in members if view.path_states[key].initiated_tcp]:
+    initiated = [key for key in members if view.path_states[key].initiated_tcp]
+    if initiated:
         return diagnosed_problem(UDP_BLOCKED, message, view, best_diagnosed(view, initiated))
     return UDP_BLOCKED.problem(message, "served", name=min(map(view.display_name, members)))
 
@@ -161,10 +171,15 @@ def _guest_notes(view: MeshView, node: NodeKey) -> Iterator[Problem]:
     if settings.are_rules_lost or node not in view.admin_nodes:
         return
     signed = rules_of(settings.rules.setting)
-    if signed.uses_non_guests and (older := too_old(view.table.values())):
-        yield TOO_OLD_FOR_RULES.problem(f"the rules of {view.name} deny too much: {too_old_message(older)}")
+    if signed.uses_non_guests:
+        older = too_old(view.table.values())
+        if older:
+            yield TOO_OLD_FOR_RULES.problem(f"the rules of {view.name} deny too much: {too_old_message(older)}")
+
     cause = _why_guests_are_unlimited(signed, view.name)
-    guests = _guest_names(view) if cause else []
+    if not cause:
+        return
+    guests = _guest_names(view)
     if guests:
         yield GUESTS_UNLIMITED.problem(f"{cause}: {first_few(guests)}", mesh=view.name)
 
@@ -188,10 +203,13 @@ def _guest_names(view: MeshView) -> list[str]:
 
 
 def _keys_without_backup(views: Collection[MeshView], keys: KeysWithoutBackup) -> Iterator[Problem]:
-    if only_admin := sorted(view.name for view in views if view.id in keys.meshes and view.admin_count < 2):
-        yield _key_without_backup("admin", only_admin, "invite or evict members")
-    if only_root := sorted(view.name for view in views if view.id in keys.roots and view.admin_count > 1):
-        yield _key_without_backup("root", only_root, "add admins")
+    sole_admin_of = [view.name for view in views if view.id in keys.meshes and view.admin_count < 2]
+    if sole_admin_of:
+        yield _key_without_backup("admin", sorted(sole_admin_of), "invite or evict members")
+
+    root_of = [view.name for view in views if view.id in keys.roots and view.admin_count > 1]
+    if root_of:
+        yield _key_without_backup("root", sorted(root_of), "add admins")
 
 
 def _ipv6_only_exits(views: Collection[MeshView], policy: RoutePolicy) -> Iterator[Problem]:
@@ -233,7 +251,8 @@ def _blocked_garbage_collection(view: MeshView) -> list[Problem]:
 
 def _older_versions(view: MeshView) -> Iterator[Problem]:
     alive = (member for member in view.table.values() if member.key not in view.pruned)
-    if older := [member.key for member in alive if is_older_than_own(member.record)]:
+    older = [member.key for member in alive if is_older_than_own(member.record)]
+    if older:
         run = "run" if len(older) > 1 else "runs"
         message = f"{_names(view, older)} in {view.name} {run} an older version of smegmesh than {__version__}"
         yield OLDER_VERSION.problem(message)
@@ -241,7 +260,10 @@ def _older_versions(view: MeshView) -> Iterator[Problem]:
 
 def _unseen_devices(view: MeshView) -> Iterator[Problem]:
     unlisted = [device.name for _, device in view.facts.devices.values() if not device.is_listed]
-    if unlisted and (older := blind_members(view.table)):
+    if not unlisted:
+        return
+    older = blind_members(view.table)
+    if older:
         message = f"in {view.name}, the devices {first_few(unlisted)} are unknown to older members: {first_few(older)}"
         yield DEVICES_UNSEEN.problem(message)
 

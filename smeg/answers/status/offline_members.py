@@ -31,15 +31,21 @@ def offline_member_notes(view: MeshView, own: NodeKey, now: float, *, is_own_fau
     """Notes about offline members, and about those that are quarantined: cut off because their token was overused.
     `is_own_fault` means that a known fault of this host keeps all members from responding."""
     others = [member for key, member in view.table.items() if key != own]
-    if own not in view.table or not others or view.history.seconds_online(now) < RESUME_GRACE_SECONDS:
+    if own not in view.table or not others:
         return []
+    if view.history.seconds_online(now) < RESUME_GRACE_SECONDS:
+        return []
+
     offline = [member for member in others if view.history.stays_absent(member.key, now)]
-    # A node that hears nobody cannot know which members are offline.
-    if view.is_isolated or (offline == others and not view.down):
+    hears_nobody = view.is_isolated or (offline == others and not view.down)
+    if hears_nobody:
+        # Such a node cannot know which members are offline.
         is_suspicious = is_own_fault or any(_is_normally_online(view, view.table[own], member) for member in others)
         return [isolation_note(view)] if is_suspicious else []
+
     notes = list(_dependency_notes(view, offline)) if offline else []
-    if quarantined := first_few(member.record.name for member in view.quarantined):
+    quarantined = first_few(member.record.name for member in view.quarantined)
+    if quarantined:
         message = f"no traffic for {quarantined} in {view.name}: their token was used too often"
         notes.append(MEMBERS_OFFLINE.problem(message, "quarantine"))
     return notes
@@ -57,19 +63,27 @@ def _dependency_notes(view: MeshView, offline: list[Member]) -> Iterator[Problem
     online_names = {each.record.name for each in online}
     has_public_peer = any(map(_is_public_peer, online))
     missed_public_peers = set() if has_public_peer else {member.key for member in offline if _is_public_peer(member)}
+
     needed: dict[NodeKey, list[str]] = {}
     for member in offline:
         functions = list(_provided_functions(view, member))
         if member.key in missed_public_peers:
             functions.append("connections between networks")
+        if not functions:
+            continue
         is_replaced = member.key in view.pruned and member.record.name in online_names
-        if functions and is_replaced:
+        if is_replaced:
             yield _replaced_note(view, member, functions)
-        elif functions:
+        else:
             needed[member.key] = functions
-    if pruned := {key: functions for key, functions in needed.items() if key in view.pruned}:
-        yield _pruned_note(view, pruned, public_peer=next((key for key in pruned if key in missed_public_peers), None))
-    if down := {key: functions for key, functions in needed.items() if key in view.down}:
+
+    pruned = {key: functions for key, functions in needed.items() if key in view.pruned}
+    if pruned:
+        public_peer = next((key for key in pruned if key in missed_public_peers), None)
+        yield _pruned_note(view, pruned, public_peer)
+
+    down = {key: functions for key, functions in needed.items() if key in view.down}
+    if down:
         names = first_few(map(view.display_name, down))
         message = f"smeg-node does not answer on {names} in {view.name}, {_needed_for(down)}"
         yield MEMBERS_OFFLINE.problem(message, "daemon", names=names)
@@ -85,7 +99,8 @@ def _pruned_note(view: MeshView, functions: dict[NodeKey, list[str]], public_pee
 
 def _needed_for(functions: dict[NodeKey, list[str]]) -> str:
     verb = "are" if len(functions) > 1 else "is"
-    return f"which {verb} needed for {with_and(sorted(set().union(*functions.values())))}"
+    all_functions = {function for provided in functions.values() for function in provided}
+    return f"which {verb} needed for {with_and(sorted(all_functions))}"
 
 
 def _replaced_note(view: MeshView, old: Member, functions: list[str]) -> Problem:

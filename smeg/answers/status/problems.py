@@ -24,22 +24,31 @@ UNREACHABLE_AFTER = 10.0
 
 
 class ReportedProblems:
+    """The latest list of problems from each actor."""
+
     def __init__(self) -> None:
         self._reported: dict[tuple[str, str], Sequence[Problem]] = {}
         """The problems by mesh id and kind of actor. The mesh is empty for problems of the daemon."""
 
     def of(self, meshes: Collection[str]) -> list[Problem]:
         """The problems of the daemon and of these meshes."""
-        return [each for (mesh, _), found in self._reported.items() if not mesh or mesh in meshes for each in found]
+        problems: list[Problem] = []
+        for (mesh, _), reported in self._reported.items():
+            if not mesh or mesh in meshes:
+                problems += reported
+        return problems
 
     def update(self, report: m.ProblemsChanged) -> tuple[list[Problem], list[Problem]]:
         """Store an actor's report. Returns the problems that are new, and those that are solved."""
         before = self._reported.get((report.mesh, report.source), ())
         found = report.problems
         self._reported[report.mesh, report.source] = found
+
+        new = [problem for problem in found if problem not in before]
         # A problem whose message has changed, for example in a number, is not solved.
         codes = {problem.code for problem in found}
-        return [each for each in found if each not in before], [each for each in before if each.code not in codes]
+        solved = [problem for problem in before if problem.code not in codes]
+        return new, solved
 
     def forget_mesh(self, mesh: str) -> None:
         self._reported = {key: found for key, found in self._reported.items() if key[0] != mesh}
@@ -57,6 +66,7 @@ def _unreachable_peers(view: MeshView, own: NodeKey, now: float) -> list[Problem
     failing = [key for key in view.silent_tunnels if key in view.table and view.table.rings.is_peer(key)]
     if not failing or view.is_isolated:
         return []
+
     paths = MemberPaths(view, own)
     # `silence` says since when a tunnel has had no response. It is None while a relay carries the traffic.
     silences = {key: paths.silence(key) for key in failing if key not in view.down}
@@ -66,6 +76,7 @@ def _unreachable_peers(view: MeshView, own: NodeKey, now: float) -> list[Problem
     peers = [key for key in overdue if is_confirmed(view, key, now, far_end=paths.failing_tunnel_end(key))]
     if not peers:
         return []
+
     names = first_few(map(view.display_name, peers))
     seconds = max(outage_seconds[key] for key in peers)
     if all(gossip_failed_too(view, key) for key in peers):

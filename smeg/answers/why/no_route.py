@@ -29,14 +29,19 @@ def why_unrouted(routes: RouteReports, to: Address) -> str:
     if reason := why_withheld(views, as_ipv6):
         return reason
     if routers := subnet_routers_for(views, to):
-        return f"{routers[0].name} {routers[0].describe_share(to)}, but {_why_unused(routes, routers[0], to)}"
+        router = routers[0]
+        return f"{router.name} {router.describe_share(to)}, but {_why_unused(routes, router, to)}"
     if reason := _why_no_exit(routes, to):
         return reason
+
     if isinstance(to, IPv4Address):
-        if view := next((view for view in views if to in view.facts.network), None):
-            return f"nobody in {view.name} has the address {to}"
+        for view in views:
+            if to in view.facts.network:
+                return f"nobody in {view.name} has the address {to}"
         return f"no member shares a subnet that contains {to}; see `smeg-cli shares`"
-    if containing := [prefix for prefix in routes.forecast.table.path_vector.prefixes() if to in prefix]:
+
+    containing = [prefix for prefix in routes.forecast.table.path_vector.prefixes() if to in prefix]
+    if containing:
         longest = max(containing, key=lambda prefix: prefix.prefixlen)
         return f"{longest} is advertised, but there is no usable route to it now"
     return f"no member of this node's meshes advertises a prefix that contains {to}"
@@ -63,12 +68,14 @@ def _why_no_exit(routes: RouteReports, to: Address) -> str:
     """Why no exit node is used. Empty if `to` is not on the internet, or this node neither uses nor knows one."""
     if not is_on_internet(to):
         return ""
-    exits = [
-        (view, key)
-        for view in routes.views.values()
-        for key, annexes in view.facts.annexes.items()
-        if key != routes.own and key in view.table and DEFAULT_ROUTE in advertised(annexes)
-    ]
+
+    exits = []
+    for view in routes.views.values():
+        for key, annexes in view.facts.annexes.items():
+            is_other_member = key != routes.own and key in view.table
+            if is_other_member and DEFAULT_ROUTE in advertised(annexes):
+                exits.append((view, key))
+
     if routes.forecast.policy.uses_exit:
         dead = [f"; {pruned_reason(view, key)}" for view, key in exits if key in view.pruned]
         return f"this node is set to use an exit node, but has none for IPv{to.version} now{''.join(dead[:MAX_NAMED])}"

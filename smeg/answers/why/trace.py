@@ -51,6 +51,8 @@ class _Ipv4Route(NamedTuple):
 
 
 class Tracer:
+    """A traceroute that is computed from this node's view of its meshes and routes."""
+
     def __init__(self, routes: RouteReports, now: float = 0.0) -> None:
         """`now` is in monotonic seconds."""
         self._routes = routes
@@ -73,6 +75,7 @@ class Tracer:
             return self._with_notes({**_empty_trace(str(to)), "steps": [step]}, to)
         if isinstance(to, IPv4Address):
             return self._with_notes(self._with_nat_notes(self._trace_ipv4(to), to), to)
+
         trace = self._with_notes(self._trace_ipv6(to), to)
         if ":" not in text:  # A name stands for both of its host's addresses.
             trace["addresses"] += map(str, self._ipv4_of_same_host(to))
@@ -116,8 +119,13 @@ class Tracer:
             self._raise_if_first_hop_fails(trace["steps"], to)
         except _Unreachable as error:
             return {**trace, "reached": False, "problem": str(error)}
-        longest = self._longest_route(to) if view is None and trace["steps"][0]["mesh"] else None
-        return self._unless_denied(trace, longest[0]) if longest and is_part_of_default(longest[1].prefix) else trace
+
+        follows_route = view is None and trace["steps"][0]["mesh"] != _OUTSIDE_MESH
+        longest = self._longest_route(to) if follows_route else None
+        if longest is None:
+            return trace
+        route_view, route = longest
+        return self._unless_denied(trace, route_view) if is_part_of_default(route.prefix) else trace
 
     def _longest_route(self, to: IPv6Address) -> tuple[MeshView, Route] | None:
         routes = ((view, route) for view in self._views.values() for route in view.chosen_routes if to in route.prefix)
@@ -125,7 +133,9 @@ class Tracer:
 
     def _unless_denied(self, trace: Trace, view: MeshView) -> Trace:
         """Apply the access rules to a trace through an exit node."""
-        if trace["reached"] and (denial := forbidden_exit_problem(view, self._own, needs_dns=False)):
+        if not trace["reached"]:
+            return trace
+        if denial := forbidden_exit_problem(view, self._own, needs_dns=False):
             return {**trace, "reached": False, "problem": denial.message, "hint": denial.hint}
         return trace
 
@@ -139,11 +149,14 @@ class Tracer:
     def _ipv4_of_same_host(self, to: IPv6Address) -> list[IPv4Address]:
         """The IPv4 address of the member or device with this IPv6 address, if this node has IPv4 in that mesh."""
         for view in self._views.values():
-            if to in overlay_prefix(view.id) and view.routes is not None and view.routes.address is not None:
-                key = view.table.owner_of_address(to)
-                prefix = view.routes.ipv4_addresses.get(key) if key is not None else None
-                found = prefix.network_address.ipv4_mapped if prefix else self._own_and_device_ipv4(view).get(to)
-                return [found] if found is not None else []
+            if to not in overlay_prefix(view.id):
+                continue
+            if view.routes is None or view.routes.address is None:
+                continue
+            key = view.table.owner_of_address(to)
+            prefix = view.routes.ipv4_addresses.get(key) if key is not None else None
+            found = prefix.network_address.ipv4_mapped if prefix else self._own_and_device_ipv4(view).get(to)
+            return [found] if found is not None else []
         return []
 
     def _trace_ipv4(self, to: IPv4Address) -> Trace:
@@ -152,6 +165,7 @@ class Tracer:
             for ipv6, ipv4 in self._own_and_device_ipv4(view).items():
                 if ipv4 == to:
                     return self._trace_ipv6(ipv6)
+
         routes = list(self._ipv4_routes(to))
         if steps := self._steps_to_own_share(to, [route.network for route in routes]):
             return {**_empty_trace(str(to)), "steps": steps}
@@ -164,7 +178,9 @@ class Tracer:
         """The installed routes that match an address. The default route matches only addresses on the internet.
         IPv4 prefixes are stored within ::ffff:0:0/96, and `unmapped` converts them back."""
         for view in self._views.values():
-            for route in view.routes.all_ipv4() if view.routes is not None else ():
+            if view.routes is None:
+                continue
+            for route in view.routes.all_ipv4():
                 network = unmapped(route.prefix)
                 matches = to in network and (network.prefixlen > 0 or is_on_internet(to))
                 if isinstance(network, IPv4Network) and matches and route.via in view.table:
@@ -174,17 +190,19 @@ class Tracer:
         """The steps to the next hop of a route, and one more if that is a subnet router or an exit node."""
         view, network, via = route
         found = self._trace_ipv6(view.table[via].address)
+        is_default_route = network.prefixlen == 0
         router = next((each for each in subnet_routers_for([view], to) if each.node == via), None)
         if router is not None and router.prefix_with(to) == network:
             role = router.describe_share(to)
-        elif not network.prefixlen:
+        elif is_default_route:
             role = "is this node's exit node"
         else:
             return found  # The address is the member's own.
+
         if found["reached"]:
             name = view.display_name(via)
             found["steps"].append(_step(_OUTSIDE_MESH, name, str(to), f"{name} {role}"))
-        return found if network.prefixlen else self._unless_denied(found, view)
+        return self._unless_denied(found, view) if is_default_route else found
 
     def _trace_service(self, report: ServiceReport) -> Trace:
         """The steps to the provider in use, and a note on each other provider."""
@@ -221,8 +239,10 @@ class Tracer:
             if not note or not steps or self._own not in view.table:
                 continue
             relays = view.relays.of(view.table[self._own])
+            if relays is None:
+                continue
             first = steps[0]
-            if relays is not None and (first["mesh"], first["to"]) == (view.name, view.display_name(relays.relay)):
+            if first["mesh"] == view.name and first["to"] == view.display_name(relays.relay):
                 yield note
 
     def _steps_to_own_share(self, to: Address, routed: Iterable[Network]) -> list[Step]:
@@ -235,12 +255,17 @@ class Tracer:
 
     def _raise_if_first_hop_fails(self, steps: list[Step], to: IPv6Address) -> None:
         """Raise `_Unreachable` if the first tunnel on the path does not respond."""
+        if not steps:
+            return
         for view in self._views.values():
-            owner = self._tunnel_owner(view, to) if steps and view.name == steps[0]["mesh"] else None
-            if owner is not None:
-                paths = PathReport(view, self._own, self._now, self._wall)
-                if paths.path(owner).kind == "none":
-                    raise _Unreachable(paths.reason(owner))
+            if view.name != steps[0]["mesh"]:
+                continue
+            owner = self._tunnel_owner(view, to)
+            if owner is None:
+                continue
+            paths = PathReport(view, self._own, self._now, self._wall)
+            if paths.path(owner).kind == "none":
+                raise _Unreachable(paths.reason(owner))
 
     def _resolve_destination(self, text: str) -> Address:
         with suppress(ValueError):
@@ -274,11 +299,15 @@ class Tracer:
                 raise _Unreachable(f"the access of the device {device.name} has expired")
             if device.details is not None and device.details.disabled:
                 raise _Unreachable(f"the device {device.name} is disabled on {view.display_name(primary_peer)}")
+
         prefix = host_prefix(to)
         peers = view.plan.peers.values() if view.plan is not None else ()
-        ipv6_allowed_ips = ([each for each in peer.allowed_ips if not each.subnet_of(ALL_IPV4)] for peer in peers)
-        if [prefix] in ipv6_allowed_ips:  # The tunnel of one of this node's devices allows only the device's address.
-            return [_step(view.name, "here", str(to), "the device with this address connects to this node")]
+        for peer in peers:
+            ipv6_allowed_ips = [each for each in peer.allowed_ips if not each.subnet_of(ALL_IPV4)]
+            # The tunnel of one of this node's devices allows only the device's address.
+            if ipv6_allowed_ips == [prefix]:
+                return [_step(view.name, "here", str(to), "the device with this address connects to this node")]
+
         via = next((route.via for route in view.chosen_routes if route.prefix == prefix), None)
         if via is None:
             raise _Unreachable(f"nobody in {view.name} has the address {to}")
@@ -293,22 +322,28 @@ class Tracer:
         if key not in view.table:
             # The snapshot of the routes lags slightly behind that of the members.
             raise _Unreachable(f"the route leads to {view.display_name(key)}, which is no longer a member")
+
         owner = self._tunnel_owner(view, to)
         own_member = view.table.get(self._own)
+        is_client = own_member is not None and own_member.role is Role.CLIENT
         first_hop = MemberPaths(view, self._own).chosen(owner).next_hop if owner is not None else None
-        if first_hop is None and view.plan is not None and own_member is not None and own_member.role is Role.CLIENT:
+        if first_hop is None and view.plan is not None and is_client:
             raise _Unreachable(no_relay_reason(view))
         name = view.display_name(key)
         if first_hop is None or first_hop == key:
             return [_step(view.name, "here", name, last_reason)]
+
         hop_name = view.display_name(first_hop)
         rule = f"there is no direct tunnel to {name}, so {hop_name} relays{_latency_clause(view, first_hop)}"
         steps = [_step(view.name, "here", hop_name, rule)]
         relays = view.relays.of(view.table[key]) if view.table[key].role is Role.CLIENT else None
+        if relays is None:
+            return [*steps, _step(view.name, hop_name, name, last_reason)]
+
         # Any peer with a tunnel to the client delivers encrypted packets itself.
-        if relays is not None and not (
-            first_hop in relays.all() if owner == key else relays.carries_packets_of(first_hop)
-        ):
+        is_encrypted_end_to_end = owner == key
+        hop_delivers = first_hop in relays.all() if is_encrypted_end_to_end else relays.carries_packets_of(first_hop)
+        if not hop_delivers:
             relay_name = view.display_name(relays.relay)
             steps.append(_step(view.name, hop_name, relay_name, f"{name} is a client, and {relay_name} is its relay"))
             hop_name = relay_name
@@ -318,18 +353,23 @@ class Tracer:
         """The member whose AllowedIPs have the longest match for an address. None while there is no interface."""
         if view.plan is None:
             return None
-        allowed = ((prefix.prefixlen, key) for key, peer in view.plan.peers.items() for prefix in peer.allowed_ips
-                   if to in prefix)  # fmt: skip
-        _, wireguard_key = max(allowed, default=(0, None))
+        matches = []
+        for public_key, peer in view.plan.peers.items():
+            for prefix in peer.allowed_ips:
+                if to in prefix:
+                    matches.append((prefix.prefixlen, public_key))
+        _, wireguard_key = max(matches, default=(0, None))
         return next((key for key, member in view.table.items() if member.certified.wireguard == wireguard_key), None)
 
     def _steps_by_route(self, to: IPv6Address) -> list[Step]:
         """The steps to an address in another mesh, or in a prefix that a member advertises."""
         longest = self._longest_route(to)
-        if steps := self._steps_to_own_share(to, [longest[1].prefix] if longest else []):
+        routed = [longest[1].prefix] if longest else []
+        if steps := self._steps_to_own_share(to, routed):
             return steps
         if longest is None:
             raise _Unreachable(why_unrouted(self._routes, to))
+
         view, route = longest
         candidate, candidates = self._candidate_of(view, route, to)
         if candidate is None:
@@ -360,7 +400,9 @@ class Tracer:
         self, view: MeshView, route: Route, to: IPv6Address
     ) -> tuple[CandidateRoute | None, list[CandidateRoute]]:
         """The advertisement from which an installed route was chosen, and all advertisements of the same prefix."""
-        for prefix in sorted(self._routes.forecast.table.path_vector.prefixes(), key=lambda prefix: -prefix.prefixlen):
+        prefixes = self._routes.forecast.table.path_vector.prefixes()
+        longest_first = sorted(prefixes, key=lambda prefix: -prefix.prefixlen)
+        for prefix in longest_first:
             if prefix == DEFAULT_ROUTE or route.prefix.subnet_of(prefix):
                 candidates = self._routes.ranked(prefix)
                 # The candidates are ranked, so this finds the shortest.
