@@ -100,17 +100,27 @@ _NO_TOKEN = Rejection(401, Problem("no-token", "the API token is missing or inva
 def check_request(policy: AccessPolicy, path: str, headers: Headers) -> Rejection | None:
     """Check `Host`, the origin and the API token. Returns None if the request is allowed."""
     hosts = [host.lower() for host in headers.getlist("host")]
-    if len(hosts) != 1 or (hosts[0] not in policy.hosts and _PORT.sub("", hosts[0]) not in policy.names):
+    if len(hosts) != 1 or not _is_allowed_host(policy, hosts[0]):
         hint = "use localhost, or start smeg-api with --host-name NAME"
         return Rejection(403, Problem("host-not-allowed", "the Host header does not name this service", hint))
+
     origins = {f"{scheme}://{host}" for host in {*policy.hosts, *hosts} for scheme in ("http", "https")}
     is_api = path.startswith(API_PREFIX)
-    foreign_origin = any(origin.lower() not in origins for origin in headers.getlist("origin"))
-    if is_api and (foreign_origin or headers.get("sec-fetch-site", "none") not in ("none", "same-origin")):
+    has_foreign_origin = any(origin.lower() not in origins for origin in headers.getlist("origin"))
+    is_cross_site = headers.get("sec-fetch-site", "none") not in ("none", "same-origin")
+    if is_api and (has_foreign_origin or is_cross_site):
         hint = "if this site is a proxy for it, start smeg-api with --host-name and the name of the site"
         return Rejection(403, Problem("foreign-origin", "cross-origin requests are not allowed", hint))
+
     needs_token = is_api and path not in PUBLIC_PATHS
-    return _NO_TOKEN if needs_token and not _has_token(policy.token, headers) else None
+    if needs_token and not _has_token(policy.token, headers):
+        return _NO_TOKEN
+    return None
+
+
+def _is_allowed_host(policy: AccessPolicy, host: str) -> bool:
+    without_port = _PORT.sub("", host)
+    return host in policy.hosts or without_port in policy.names
 
 
 def check_body(method: str, headers: Headers, size: int) -> Rejection | None:
@@ -136,6 +146,8 @@ def _bearer_token(headers: Headers) -> str | None:
 
 
 class Guard:
+    """The middleware. It authenticates and rate-limits each request before the application sees it."""
+
     def __init__(self, app: ASGIApp, policy: AccessPolicy, mesh_access: MeshAccess | None = None) -> None:
         self._app = app
         self._policy = policy
@@ -159,6 +171,7 @@ class Guard:
         method = scope["method"]
         headers = Headers(scope=scope)
         rejection = await self._check_access(scope, headers) or check_body(method, headers, _content_length(headers))
+
         address = scope["client"][0] if scope.get("client") else None
         scope[AUTHENTICATED] = SIGN_IN in scope or _has_token(self._policy.token, headers)
         sender = address, scope[AUTHENTICATED]
@@ -168,6 +181,7 @@ class Guard:
             return Rejection(429, _TOO_MANY_REQUESTS, retry_after)
         if rejection is not None:
             return rejection
+
         self._in_flight[sender] += 1
         try:
             return await self._serve(scope, receive, send)
@@ -223,7 +237,8 @@ async def _check_session(access: MeshAccess, scope: Scope, token: str | None) ->
 def _content_length(headers: Headers) -> int:
     """The declared length of the body. An invalid one counts as too long."""
     length = headers.get("content-length", "0")
-    return int(length) if length.isascii() and length.isdigit() and len(length) < 16 else MAX_BODY + 1
+    is_valid = length.isascii() and length.isdigit() and len(length) < 16
+    return int(length) if is_valid else MAX_BODY + 1
 
 
 async def _read_body(receive: Receive) -> bytes | None:

@@ -65,7 +65,8 @@ class PreviewRequest(InMesh):
 @operation(router, Http("GET /meshes/{mesh}/rules/preview"))
 def preview_rules(daemon: Daemon, arguments: PreviewRequest, request: Request) -> CheckedForClient:
     """The access that members would gain or lose if the rules were removed, or their trial were rolled back."""
-    return _for_client(daemon.ask(RULES_PREVIEW({**arguments, **_connection(request)})), request)
+    checked = daemon.ask(RULES_PREVIEW({**arguments, **_connection(request)}))
+    return _for_client(checked, request)
 
 
 def _connection(request: Request) -> OpenConnection:

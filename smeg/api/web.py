@@ -47,6 +47,7 @@ async def create_web_link(daemon: DaemonParam, access: AccessParam, mesh: MeshIn
     if address is None or not has_mesh_address(address):
         message = f"this machine has no interface with its address in {name}"
         raise LocalError("no-mesh-address", message, "see `smeg-cli status`")
+
     port = access.listeners.port
     blocked, skipped = await anyio.to_thread.run_sync(_blocked_machines, daemon, members, address, port)
     secret = access.sign_ins.new_link(mesh_id)
@@ -66,11 +67,12 @@ def _blocked_machines(daemon: Daemon, members: MemberList, address: str, port: i
     devices = members["statics"]  # The released name for devices.
     others = [(row["name"], row["address"]) for row in devices if not row["disabled"]]
     others += [(row["name"], row["address"]) for row in members["members"] if not row["self"]]
-    blocked = [
-        name
-        for name, source in others[:MAX_ACL_CHECKS]
-        if not daemon.ask(ALLOWED({"source": source, "destination": address, "port": str(port)}))["allowed"]
-    ]
+
+    blocked = []
+    for name, source in others[:MAX_ACL_CHECKS]:
+        verdict = daemon.ask(ALLOWED({"source": source, "destination": address, "port": str(port)}))
+        if not verdict["allowed"]:
+            blocked.append(name)
     return blocked, len(others[MAX_ACL_CHECKS:])
 
 
@@ -112,6 +114,7 @@ async def web_remove(
         if problem := next(iter(problems.values()), None):
             message += f", but the current names are not known: {problem.message}"
         raise LocalError("unknown-sign-in", message, "see `smeg-cli web list`")
+
     # Where the current names are not known, a remaining sign-in may belong to a machine with this name.
     matched_by_id = all(each.id == name.lower() for each in ended)
     uncertain = [] if matched_by_id else [each for each in access.sign_ins.current() if each.mesh in problems]
@@ -132,7 +135,8 @@ async def sign_in(access: AccessParam, request: Request, body: SigningInBody) ->
 @router.delete("/sign-in", response_model=response_model(EndedSignIns))
 async def sign_out(access: AccessParam, request: Request) -> Response:
     """End the sign-in whose token this request has. With the API token, nothing changes."""
-    ended = [own] if (own := request.scope.get(SIGN_IN)) else []
+    own = request.scope.get(SIGN_IN)
+    ended = [own] if own else []
     access.sign_ins.end(ended)
     return json_response(EndedSignIns(ended=_rows(access, ended), changed=bool(ended)))
 

@@ -31,29 +31,35 @@ class Expiry(Duration):
         if text.lower() == "never":
             return NEVER
         if re.match("[0-9]{4}-", text):
-            try:
-                seconds = _seconds_until(datetime.fromisoformat(text))
-            except ValueError:
-                self.fail(f"{text!r} is not a time such as '2030-01-31 18:00'", param, ctx)
-            if seconds < 1:
-                self.fail(f"{text} is in the past", param, ctx)
-            if seconds > self._longest_seconds:
-                hint = f"give a time within {self._longest_seconds // _YEAR} years, or `never`"
-                raise LocalError("bad-argument", f"{text} is too far away", hint)
-            value = f"{seconds}s"
-        elif text and (match := _YEARS_AND_MONTHS.fullmatch(text)):
+            seconds = self._seconds_until_date(text, param, ctx)
+            return super().convert(f"{seconds}s", param, ctx)
+
+        match = _YEARS_AND_MONTHS.fullmatch(text)
+        if text and match:
             months = 12 * int(match[1] or 0) + int(match[2] or 0)
             most_years = self._longest_seconds // _YEAR
             if not 0 < months <= 12 * most_years:
                 self.fail(f"{text!r} is not between one month and {most_years} years", param, ctx)
-            return min(
-                _seconds_until(_months_later(datetime.fromtimestamp(time.time()), months)), self._longest_seconds
-            )
-        elif match := re.fullmatch("([0-9]+) *M", text):
+            end = _months_later(datetime.fromtimestamp(time.time()), months)
+            return min(_seconds_until(end), self._longest_seconds)
+
+        if match := re.fullmatch("([0-9]+) *M", text):
             self.fail(f"{text!r} could be minutes or months (write {match[1]}m or {match[1]}mo)", param, ctx)
-        elif re.search("[0-9] *(y|mo)", text, re.IGNORECASE):
+        if re.search("[0-9] *(y|mo)", text, re.IGNORECASE):
             self.fail(f"{text!r} is not a whole number of years and months, such as 6mo, 1y or 1y6mo", param, ctx)
         return super().convert(value, param, ctx)
+
+    def _seconds_until_date(self, text: str, param: click.Parameter | None, ctx: click.Context | None) -> int:
+        try:
+            seconds = _seconds_until(datetime.fromisoformat(text))
+        except ValueError:
+            self.fail(f"{text!r} is not a time such as '2030-01-31 18:00'", param, ctx)
+        if seconds < 1:
+            self.fail(f"{text} is in the past", param, ctx)
+        if seconds > self._longest_seconds:
+            hint = f"give a time within {self._longest_seconds // _YEAR} years, or `never`"
+            raise LocalError("bad-argument", f"{text} is too far away", hint)
+        return seconds
 
 
 def _seconds_until(local: datetime) -> int:
@@ -62,8 +68,10 @@ def _seconds_until(local: datetime) -> int:
 
 
 def _months_later(start: datetime, months: int) -> datetime:
-    year, month = divmod(12 * start.year + start.month - 1 + months, 12)
-    return start.replace(year, month + 1, min(start.day, monthrange(year, month + 1)[1]))
+    year, month_index = divmod(12 * start.year + start.month - 1 + months, 12)
+    month = month_index + 1
+    _, days_in_month = monthrange(year, month)
+    return start.replace(year, month, min(start.day, days_in_month))
 
 
 LASTS = Expiry(ADMIN_CERTIFICATE_LIFETIME)

@@ -61,8 +61,13 @@ _FILES = (
 def _pages() -> dict[str, Traversable]:
     """The pages of the folder docs by name. Installed packages have that folder as `smeg/pages`."""
     top = resources.files("smeg") / "pages"
-    files = (file for folder in (top, *top.iterdir()) if folder.is_dir() for file in folder.iterdir())
-    return {file.name.removesuffix(".md"): file for file in files if file.name.endswith(".md")}
+    folders = [entry for entry in (top, *top.iterdir()) if entry.is_dir()]
+    pages = {}
+    for folder in folders:
+        for file in folder.iterdir():
+            if file.name.endswith(".md"):
+                pages[file.name.removesuffix(".md")] = file
+    return pages
 
 
 @click.command()
@@ -91,11 +96,16 @@ def _manual_text(program: click.Group) -> str:
             formatter.write_usage(context.command_path, " ".join(command.collect_usage_pieces(context)))
             command.format_help_text(context, formatter)
             options = command.params if command is program else _own_options(command)
-            if records := [record for option in options if (record := option.get_help_record(context))]:
+            records = []
+            for option in options:
+                if record := option.get_help_record(context):
+                    records.append(record)
+            if records:
                 with formatter.section("Options"):
                     formatter.write_dl(records)
-        for name, subcommand in subcommands(command).items() if isinstance(command, click.Group) else ():
-            write(subcommand, click.Context(subcommand, info_name=name, parent=context))
+        if isinstance(command, click.Group):
+            for name, subcommand in subcommands(command).items():
+                write(subcommand, click.Context(subcommand, info_name=name, parent=context))
 
     write(program, click.Context(program, info_name=_PROGRAM))
     formatter.write_paragraph()
@@ -104,7 +114,8 @@ def _manual_text(program: click.Group) -> str:
 
 
 def _own_options(command: click.Command) -> list[click.Parameter]:
-    return [p for p in command.params if isinstance(p, click.Option) and p.name not in _SHARED_OPTIONS and not p.hidden]
+    options = [parameter for parameter in command.params if isinstance(parameter, click.Option)]
+    return [option for option in options if option.name not in _SHARED_OPTIONS and not option.hidden]
 
 
 def _documentation(page: str) -> str:
@@ -150,9 +161,10 @@ def _command_lines(command: click.Command, context: click.Context, name: str) ->
     yield from _help_lines(command)
     for option in own:
         yield from _option_lines(option, context)
-    for subname, subcommand in subcommands(command).items() if isinstance(command, click.Group) else ():
-        subcontext = click.Context(subcommand, info_name=subname, parent=context)
-        yield from _command_lines(subcommand, subcontext, f"{name} {subname}")
+    if isinstance(command, click.Group):
+        for subname, subcommand in subcommands(command).items():
+            subcontext = click.Context(subcommand, info_name=subname, parent=context)
+            yield from _command_lines(subcommand, subcontext, f"{name} {subname}")
 
 
 def _option_lines(option: click.Parameter, context: click.Context) -> Iterator[str]:
@@ -162,7 +174,8 @@ def _option_lines(option: click.Parameter, context: click.Context) -> Iterator[s
 
 
 def _help_lines(command: click.Command) -> Iterator[str]:
-    for number, paragraph in enumerate(re.split(r"\n\s*\n", inspect.cleandoc(command.help or ""))):
+    paragraphs = re.split(r"\n\s*\n", inspect.cleandoc(command.help or ""))
+    for number, paragraph in enumerate(paragraphs):
         if number > 0:
             yield ".PP"
         yield _escaped(" ".join(paragraph.split())) or "\\&"

@@ -66,7 +66,8 @@ def _escape_if_unsafe(character: str) -> str:
 
 def coloured(text: str, colour: str, err: bool = False) -> str:
     """`text` in a colour, if standard output (or, with `err`, standard error) is a terminal and NO_COLOR is unset."""
-    return click.style(text, fg=colour) if uses_colour(sys.stderr if err else sys.stdout) else text
+    stream = sys.stderr if err else sys.stdout
+    return click.style(text, fg=colour) if uses_colour(stream) else text
 
 
 def print_message(text: str, prefix: str = "", err: bool = False) -> None:
@@ -106,8 +107,10 @@ def short_id(row: Row, name: str) -> str:
 def name_and_id(name: object, node: object, is_device: bool = False) -> str:
     """Format `name (id)`. For a device, `node` is the id of its peer. An older daemon may send no id."""
     row = {"name": name, "node": node}
-    if not (name and node):
-        return cell_text(row, "name") if name else short_id(row, "node")
+    if not name:
+        return short_id(row, "node")
+    if not node:
+        return cell_text(row, "name")
     return f"{cell_text(row, 'name')} ({'device of ' if is_device else ''}{short_id(row, 'node')})"
 
 
@@ -150,9 +153,10 @@ def duration_text(value: object) -> str:
 
 def rough_duration(seconds: float) -> str:
     """A duration in its largest unit, such as `2 h`."""
-    units = (("d", 86400), ("h", 3600), ("min", 60))
-    unit, length = next(((unit, length) for unit, length in units if seconds >= length), ("s", 1))
-    return f"{max(0, int(seconds // length))} {unit}"
+    for unit, length in (("d", 86400), ("h", 3600), ("min", 60)):
+        if seconds >= length:
+            return f"{int(seconds // length)} {unit}"
+    return f"{max(0, int(seconds // 1))} s"
 
 
 def size_text(value: object) -> str:
@@ -180,7 +184,8 @@ def show_fields(fields: Iterable[tuple[str, str]]) -> None:
     width = max((len(label) for label, _ in lines), default=0)
     for label, value in lines:
         shown = coloured(value, _STATE_COLOURS[value]) if value in _STATE_COLOURS else value
-        print_message(shown.rstrip(), f"{label.ljust(width)} " if shown.strip() else label)
+        prefix = f"{label.ljust(width)} " if shown.strip() else label
+        print_message(shown.rstrip(), prefix)
 
 
 def show_rows(rows: Iterable[R], columns: Mapping[str, Cell[R]], optional: Sequence[str] = ()) -> None:
@@ -190,23 +195,40 @@ def show_rows(rows: Iterable[R], columns: Mapping[str, Cell[R]], optional: Seque
 
 def show_rows_unwrapped(rows: Iterable[R], columns: Mapping[str, Cell[R]]) -> None:
     """Like `show_rows`, but never drops a column or wraps a line, however narrow the terminal is."""
-    _print_aligned(list(columns), [[sanitise(cell) or "-" for cell in row] for row in _cells(rows, columns)])
+    cells = _sanitised(_cells(rows, columns))
+    _print_aligned(list(columns), _with_dashes(cells))
 
 
 def _cells(rows: Iterable[R], columns: Mapping[str, Cell[R]]) -> list[list[str]]:
-    return [[cell_text(row, cell) if isinstance(cell, str) else cell(row) for cell in columns.values()] for row in rows]
+    cells = []
+    for row in rows:
+        texts = [cell_text(row, cell) if isinstance(cell, str) else cell(row) for cell in columns.values()]
+        cells.append(texts)
+    return cells
+
+
+def _sanitised(rows: Iterable[Sequence[str]]) -> list[list[str]]:
+    return [list(map(sanitise, row)) for row in rows]
+
+
+def _with_dashes(cells: list[list[str]]) -> list[list[str]]:
+    """The cells, with `-` in place of the empty ones."""
+    return [[cell or "-" for cell in row] for row in cells]
 
 
 def show_table(columns: Sequence[str], rows: Iterable[Sequence[str]], optional: Sequence[str] = ()) -> None:
     """`optional` names the columns to drop on a narrow terminal, least important first. A pipe gets all columns."""
-    cells = [[sanitise(cell) for cell in row] for row in rows]
+    cells = _sanitised(rows)
     if not sys.stdout.isatty():
-        _print_aligned(columns, [[cell or "-" for cell in row] for row in cells])
+        _print_aligned(columns, _with_dashes(cells))
         return
+
     if "STATE" in columns:
-        at = columns.index("STATE")
+        state_index = columns.index("STATE")
         for row in cells:
-            row[at] = TERMINAL_STATE_NAMES.get(row[at], row[at])
+            state = row[state_index]
+            row[state_index] = TERMINAL_STATE_NAMES.get(state, state)
+
     width = terminal_width()
     columns, cells = _fitting_columns(columns, cells, optional, width)
     if _total_width(_widths(columns, cells)) <= width or len(cells) > _MAX_WRAPPED_ROWS:
@@ -221,15 +243,17 @@ def show_truncated_table(
     """Print a table with one terminal line per row. `truncations` are applied in order until the table fits: each
     `(column, min_width)` truncates that column, or drops it if `min_width` is 0. Cells of the first column keep their
     last characters, which often tell names apart."""
-    cells = [[sanitise(cell) for cell in row] for row in rows]
+    cells = _sanitised(rows)
     widths = dict(zip(columns, _widths(columns, cells), strict=True))
     limit = terminal_width()
     for column, min_width in truncations:
         excess = _total_width(list(widths.values())) - limit
-        if excess > 0 and min_width == 0:
+        if excess <= 0:
+            break
+        if min_width == 0:
             del widths[column]
-        elif excess > 0:
-            widths[column] = min(widths[column], max(min_width, widths[column] - excess))
+        elif widths[column] > min_width:
+            widths[column] = max(min_width, widths[column] - excess)
 
     def fit(row: Sequence[str]) -> list[str]:
         kept = ((column, cell) for column, cell in zip(columns, row, strict=True) if column in widths)
@@ -272,14 +296,18 @@ def _print_aligned(columns: Sequence[str], cells: list[list[str]]) -> None:
     has_colour = uses_colour()
 
     def line(row: Sequence[str]) -> str:
-        padded = (
-            (_with_state_colour(cell) if has_colour else cell) + " " * (width - _display_width(cell) + _GAP)
-            for cell, width in zip(row, widths, strict=True)
-        )
-        return "".join(padded).rstrip()
+        text = ""
+        for cell, width in zip(row, widths, strict=True):
+            shown = _with_state_colour(cell) if has_colour else cell
+            padding = width - _display_width(cell) + _GAP
+            text += shown + " " * padding
+        return text.rstrip()
 
+    heading = line(columns)
+    if has_colour:
+        heading = click.style(heading, bold=True)
     # One write for the whole table, which may have thousands of lines.
-    click.echo("\n".join([click.style(line(columns), bold=True) if has_colour else line(columns), *map(line, cells)]))
+    click.echo("\n".join([heading, *map(line, cells)]))
 
 
 def _with_state_colour(cell: str) -> str:
@@ -297,19 +325,29 @@ def _fitting_columns(
         if _total_width([widths[index] for index in kept]) <= width:
             break
         kept = [index for index in kept if columns[index] != name]
-    return [columns[index] for index in kept], [[row[index] for index in kept] for row in cells]
+
+    kept_columns = [columns[index] for index in kept]
+    kept_cells = [[row[index] for index in kept] for row in cells]
+    return kept_columns, kept_cells
 
 
 def _no_wrap_columns(columns: Sequence[str], cells: list[list[str]], width: int) -> list[bool]:
     """For each column, whether wrapping is forbidden: always for addresses, and for single-word columns if wrapping the
     other columns at spaces makes the table fit."""
-    texts = [[column, *(row[index] for row in cells)] for index, column in enumerate(columns)]
-    longest_words = [max(map(len, " ".join(each).split()), default=0) for each in texts]
+    longest_words = []
+    has_spaces = []
+    for index, column in enumerate(columns):
+        texts = [column, *(row[index] for row in cells)]
+        words = " ".join(texts).split()
+        longest_words.append(max(map(len, words), default=0))
+        has_spaces.append(any(" " in text for text in texts))
+
     fits_if_wrapped = _total_width(longest_words) <= width
-    return [
-        column == NO_WRAP_COLUMN or (fits_if_wrapped and not any(" " in text for text in each))
-        for column, each in zip(columns, texts, strict=True)
-    ]
+    no_wrap = []
+    for column, can_wrap_at_space in zip(columns, has_spaces, strict=True):
+        keeps_words_whole = fits_if_wrapped and not can_wrap_at_space
+        no_wrap.append(column == NO_WRAP_COLUMN or keeps_words_whole)
+    return no_wrap
 
 
 def _print_wrapped(columns: Sequence[str], cells: list[list[str]], width: int) -> None:

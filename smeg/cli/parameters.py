@@ -113,7 +113,8 @@ def _mesh_names(context: click.Context) -> list[str]:
 
 
 def _chosen_meshes(context: click.Context) -> list[str]:
-    return [mesh] if isinstance(mesh := context.params.get("mesh"), str) else _mesh_names(context)
+    mesh = context.params.get("mesh")
+    return [mesh] if isinstance(mesh, str) else _mesh_names(context)
 
 
 def _member_lists(context: click.Context) -> list[MemberList]:
@@ -204,12 +205,10 @@ class MeshArgument(click.Argument):
         if not ctx.resilient_parsing:
             return _arguments(ctx)[-1].required and all(isinstance(each, str) for each in values)
         # During completion the word count says nothing, so check whether the first word names a mesh.
-        if self.type is not MESH or not values or not isinstance(word := values[0], str):
+        first_word = values[0] if values else None
+        if self.type is not MESH or not isinstance(first_word, str):
             return False
-        return not any(
-            word == mesh["name"] or (len(word) >= _MIN_ID_PREFIX and mesh.get("id", "").startswith(word))
-            for mesh in _known_meshes(ctx)
-        )
+        return not any(_names_mesh(first_word, mesh) for mesh in _known_meshes(ctx))
 
     def shell_complete(self, ctx: click.Context, incomplete: str) -> list[click.shell_completion.CompletionItem]:
         """If MESH was omitted, or this node has only one mesh, complete the next argument instead."""
@@ -220,6 +219,11 @@ class MeshArgument(click.Argument):
         if missing and len(_known_meshes(ctx)) <= 1:
             return missing[0].shell_complete(ctx, incomplete) or super().shell_complete(ctx, incomplete)
         return super().shell_complete(ctx, incomplete)
+
+
+def _names_mesh(word: str, mesh: MeshRow) -> bool:
+    is_id_prefix = len(word) >= _MIN_ID_PREFIX and mesh.get("id", "").startswith(word)
+    return word == mesh["name"] or is_id_prefix
 
 
 def _arguments(context: click.Context) -> list[click.Argument]:
@@ -248,12 +252,13 @@ def only_mesh(daemon: DaemonClient) -> str:
     if len(names) == 1:
         return names[0]
     if names:
-        # Meshes with the same name are distinguished by their ids.
-        choices = (
-            name if names.count(name) == 1 else f"{name} ({str(mesh.get('id'))[:SHORT_ID_LENGTH]})"
-            for name, mesh in zip(names, meshes, strict=True)
-        )
+        choices = []
+        for name, mesh in zip(names, meshes, strict=True):
+            # Meshes with the same name are distinguished by their ids.
+            short_id = str(mesh.get("id"))[:SHORT_ID_LENGTH]
+            choices.append(name if names.count(name) == 1 else f"{name} ({short_id})")
         raise click.UsageError(f"this node is in {len(names)} meshes; choose one of {', '.join(sorted(choices))}")
+
     if reason := eviction_message(daemon):
         hint = "ask an admin for a code to join again"
         raise LocalError("unknown-mesh", f"this node is not in a mesh: {reason}", hint)

@@ -82,10 +82,12 @@ def history(settings: CliSettings, mesh: str | None, export_to: Path | None, to_
     else:
         mesh = only_mesh(settings) if mesh is None else mesh
         result = settings.ask(HISTORY({"mesh": mesh, "documents": export_to is not None}))
+
     if export_to is not None:
         with new_file(export_to, PRIVATE) as write:
             write(orjson.dumps({"smegmesh": FILE_TYPE, "mesh": result.get("mesh"), "documents": result["documents"]}))
         file_fields["file"] = str(export_to)
+
     without_documents = {name: value for name, value in result.items() if name != "documents"}
     settings.show({**without_documents, **file_fields}, lambda _: _show_history(result, file_fields))
     return UNHEALTHY if result.get("missing") or file_fields.get("invalid") else 0
@@ -104,11 +106,13 @@ def verify_history(source: Path, mesh: str | None) -> tuple[History, int]:
         raise LocalError("bad-history", f"{source} is not the history of a mesh", hint) from None
     if mesh is not None and not mesh_id.startswith(mesh):
         raise LocalError("other-mesh", f"{source} is about the mesh {mesh_id}", "with --verify, MESH is an id")
+
     store = DocumentStore(mesh_id, Verifier())
     now = int(time.time())
     # A document that precedes its signer's certificate is deferred, so verify those in a second pass.
     deferred = store.accept_documents(documents, now).waiting
-    invalid = len(store.accept_documents(deferred, now).waiting) + sum(store.refused.values())
+    still_deferred = store.accept_documents(deferred, now).waiting
+    invalid = len(still_deferred) + sum(store.refused.values())
     return history_as_json(store), invalid
 
 

@@ -99,22 +99,31 @@ def _show_permissions(request: GrantRequest, result: NodePermissions) -> None:
     """Report the new state of those permissions that the request was about."""
     member = name_and_id(result.get("name"), result.get("node"), result.get("device") is True)
     if request.get("tags") and "tags" in result:
-        report("done", f"the tags of {member}: {', '.join(ordinary_tags(result['tags'])) or 'none'}")
+        tags = ", ".join(ordinary_tags(result["tags"])) or "none"
+        report("done", f"the tags of {member}: {tags}")
     if request.get("owner"):
         owner = owner_of(result.get("tags", ()))
         report("done", f"{member} belongs to {owner.name}" if owner else f"{member} has no owner")
     if request.get("lasts") or request.get("never_expires"):
         end = f"ends on {local_time(result['ends'])}" if result["ends"] else "is permanent"
         report("done", f"the access of {member} {end}")
+
     may = "may" if result.get("already") else "may now"
     if request.get("prefixes"):
-        prefixes = [str(prefix) for prefix in result.get("prefixes") or ()]
-        # `::/0` means any subnet. It does not include the permission to be an exit node.
-        subnets = "any subnet" if "::/0" in prefixes else ", ".join(prefixes)
+        subnets = _permitted_subnets(result)
         report("done", f"{member} {may} share {subnets}" if subnets else f"{member} may not share any subnet")
     if request.get("exit"):
-        report("done", f"{member} {may if result.get('exit') is True else 'may not'} be an exit node")
+        verb = may if result.get("exit") is True else "may not"
+        report("done", f"{member} {verb} be an exit node")
     if request.get("role"):
-        report("done", f"{member} {may} be {'a peer' if result.get('role') == 'peer' else 'only a client'}")
+        role = "a peer" if result.get("role") == "peer" else "only a client"
+        report("done", f"{member} {may} be {role}")
+
     for warning in result.get("warnings", ()):
         report_with_hint("warning", warning)
+
+
+def _permitted_subnets(result: NodePermissions) -> str:
+    prefixes = [str(prefix) for prefix in result.get("prefixes") or ()]
+    # `::/0` means any subnet. It does not include the permission to be an exit node.
+    return "any subnet" if "::/0" in prefixes else ", ".join(prefixes)

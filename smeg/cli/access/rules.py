@@ -152,22 +152,26 @@ def _try_apply(
         return None
     for row in result["unable"]:
         report("warning", f"{row['name']} cannot enforce rules: {row['problem']}")
+
     is_interactive = not yes and sys.stdin.isatty() and file != "-"
     is_at_terminal = is_interactive and sys.stderr.isatty()
     offers_rollback = is_at_terminal and result.get("ends_connection") and not arguments.get("trial")
     if not yes:
         confirm_risks(result, is_interactive)
     warn_of_lockout(result)
-    loses_access = any(not row["gained"] for row in result["changes"])
-    has_question = offers_rollback or result["blocks_everything"]
+
     may_ask = is_at_terminal and settings.machine_format is None
-    has_asked = confirm_guest_access(result, may_ask, yes)
-    needs_consent = loses_access or (always_ask and not has_asked)
-    if may_ask and needs_consent and not has_question:
+    has_asked_about_guests = confirm_guest_access(result, may_ask, yes)
+    loses_access = any(not row["gained"] for row in result["changes"])
+    needs_consent = loses_access or (always_ask and not has_asked_about_guests)
+    has_other_question = offers_rollback or result["blocks_everything"]
+    if may_ask and needs_consent and not has_other_question:
         output.confirm("Apply these rules?", abort=True)
     if offers_rollback:
         arguments = {**arguments, "trial": offer_rollback(mesh)}
-    return _await_and_show(settings, mesh, settings.ask(RULES_APPLY(arguments)), partial(_show_applied, mesh))
+
+    applied = settings.ask(RULES_APPLY(arguments))
+    return _await_and_show(settings, mesh, applied, partial(_show_applied, mesh))
 
 
 def _await_and_show(
@@ -282,9 +286,13 @@ def _apply_previous(settings: CliSettings, mesh: str, yes: bool) -> int:
         confirm_guests_of(settings, mesh, "remove", yes)
         result = settings.ask(RULES_REMOVE({"mesh": mesh}))
         return _await_and_show(settings, mesh, result, lambda *_: report("done", NO_RULES))
-    if (status := _try_apply(settings, "previous rules", request, yes, always_ask=True)) is None:
-        report("hint", f"the previous rules no longer fit the mesh; they are saved in {_save(request['text'])}")
-    return UNHEALTHY if status is None else status
+
+    status = _try_apply(settings, "previous rules", request, yes, always_ask=True)
+    if status is None:
+        saved_file = _save(request["text"])
+        report("hint", f"the previous rules no longer fit the mesh; they are saved in {saved_file}")
+        return UNHEALTHY
+    return status
 
 
 def _save(text: str) -> str:
@@ -332,9 +340,11 @@ def _show_lost(lost: list[LostRules]) -> None:
 def _show_text(text: str | None) -> None:
     if text is None:
         report("note", NO_RULES)
+    elif sys.stdout.isatty():
+        click.echo("\n".join(map(sanitise, text.splitlines())))
     else:
         # A pipe gets the text verbatim, so that it can be fed back to `apply`.
-        click.echo("\n".join(map(sanitise, text.splitlines())) if sys.stdout.isatty() else text.rstrip("\n"))
+        click.echo(text.rstrip("\n"))
 
 
 @rules.command()
@@ -356,6 +366,7 @@ def _show_status(result: RulesInForce) -> None:
         print_labelled("note", NO_RULES, "yellow")
         _show_conflict(result)
         return
+
     rows = result.get("members", [])
     enforcing = sum(row["state"] == "enforced" for row in rows)
     summary = f"{enforcing} of {len(rows)} members enforce version {result['version']}, signed by {result['by']}"
@@ -364,6 +375,7 @@ def _show_status(result: RulesInForce) -> None:
         choices = "run `smeg-cli rules confirm` to keep them, or `smeg-cli rules undo` to roll back"
         print_labelled("next", f"these rules are on trial; {choices}", "cyan")
     _show_conflict(result)
+
     for name in result["gone"]:
         note = f"the rules name {name}, which has left; they do not apply to a new member with this name"
         print_labelled("note", note, "yellow")
@@ -373,7 +385,9 @@ def _show_status(result: RulesInForce) -> None:
         print_labelled("hint", hint, "cyan")
     for spoofing_warning in result["unproven"]:
         print_labelled("note", spoofing_warning, "yellow")
-    if lagging := [row for row in rows if row["state"] != "enforced"]:
+
+    lagging = [row for row in rows if row["state"] != "enforced"]
+    if lagging:
         show_rows(lagging, {"NAME": "name", "STATE": "state", "VERSION": "version", "PROBLEM": "problem"}, ("PROBLEM",))
 
 

@@ -51,12 +51,14 @@ def update_config(values: Mapping[str, object], mesh: MeshName | None = None) ->
     existing = filter(os.path.exists, files)
     writable = filter(can_write, files)
     path = next(existing, None) or next(writable, default_file)
+
     text, config = _updated_text(path, values, mesh)
     is_trusted = not belongs_to_daemon(path)  # The daemon's user must not choose where root writes.
     if is_trusted and config.hosts_file and not os.path.exists(config.hosts_file):
         _write_atomically(Path(config.hosts_file), _NEW_HOSTS)
     if text is None:
         return False
+
     if path != default_file and not os.path.exists(path):
         # The fallback file is in the state folder, which smeg-node refuses if other users can read it.
         ensure_private_folder(path.parent)
@@ -74,16 +76,26 @@ def _updated_text(path: Path, values: Mapping[str, object], mesh: MeshName | Non
     """The file's new text (None if it need not be written), and the resulting configuration. Raises `LocalError`."""
     before = read_config_text(str(path)) if os.path.exists(path) else None
     has_interfaces = values.get("backend") != "netstack"
-    text = _HEADER + (_name_resolution_setting() if has_interfaces else "") if before is None else before
+    if before is not None:
+        text = before
+    elif has_interfaces:
+        text = _HEADER + _name_resolution_setting()
+    else:
+        text = _HEADER
+
     # An invalid file raises here, and stays unchanged.
     current = parse(text, str(path), default_config())
     for name, value in values.items():
         updated = _with_key(path, text, name, value) if mesh is None else _with_mesh_key(path, text, mesh, name, value)
-        if (config := parse(updated, str(path), default_config())) != current:
+        config = parse(updated, str(path), default_config())
+        if config != current:
             text = updated
             current = config
+
     is_unchanged_or_empty = text in (before, _HEADER)
-    return None if is_unchanged_or_empty else text, current
+    if is_unchanged_or_empty:
+        return None, current
+    return text, current
 
 
 def _with_key(path: Path, text: str, name: str, value: object) -> str:
@@ -157,7 +169,10 @@ def _write_atomically(path: Path, text: str) -> None:
 
 
 def _unwritable(path: Path, error: OSError) -> LocalError:
-    hint = "run this as root" if isinstance(error, PermissionError) else "check the path, and that its disk has space"
     if error.errno == EROFS:
         hint = "this file system is read-only: change the file at its source"
+    elif isinstance(error, PermissionError):
+        hint = "run this as root"
+    else:
+        hint = "check the path, and that its disk has space"
     return LocalError("config-unwritable", f"cannot write {path}: {error.strerror}", hint)

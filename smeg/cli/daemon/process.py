@@ -116,9 +116,13 @@ def _make_default_groups() -> None:
 def node_service() -> Service:
     """smeg-node as a service of systemd or, without systemd, as a background process."""
     state, runtime = default_folders(os.geteuid() == 0, os.environ)
-    # In some containers only /run is writable.
-    logs = (Path("/var/log/smeg-node.log"), Path("/run/smeg-node.log"))
-    log = next(filter(can_write, logs), logs[0]) if os.geteuid() == 0 else state / "smeg-node.log"
+    if os.geteuid() == 0:
+        # In some containers only /run is writable.
+        logs = (Path("/var/log/smeg-node.log"), Path("/run/smeg-node.log"))
+        log = next(filter(can_write, logs), logs[0])
+    else:
+        log = state / "smeg-node.log"
+
     if has_own_daemon():
         ensure_private_folder(state)
         return Background(default_socket(), log)
@@ -136,12 +140,16 @@ def _await_daemon(ask: Ask, manager: Service) -> None:
     has_reported = False
     for _ in poll_for(_START_TIMEOUT_SECONDS):
         with suppress_codes(*DAEMON_ABSENT, "timeout"):
+            status = ask(STATUS({}))
             # Port 0 means not bound yet: the daemon may still find that its gossip port is in use, and exit.
-            if "gossip" not in (status := ask(STATUS({}))) or status["gossip"].get("port") != 0:
+            is_binding = "gossip" in status and status["gossip"].get("port") == 0
+            if not is_binding:
                 return
         if problem := manager.startup_failure():
             raise LocalError(problem.code, problem.message, problem.hint)
-        before, waited = waited, time.monotonic() - began
+
+        before = waited
+        waited = time.monotonic() - began
         if not manager.is_busy:
             idle += waited - before
         elif waited >= REPORT_AFTER and not has_reported:
@@ -149,5 +157,6 @@ def _await_daemon(ask: Ask, manager: Service) -> None:
             has_reported = True
         if idle >= _IDLE_TIMEOUT_SECONDS:
             break
+
     message = f"smeg-node did not answer within {waited:.0f} s"
     raise LocalError("start-failed", message, f"see `{manager.log_hint}`")

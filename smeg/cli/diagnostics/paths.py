@@ -46,13 +46,15 @@ def why(settings: CliSettings, source: str | None, destination: str, port: str |
         settings.show(settings.ask(WHY({"destination": destination})), show_path)
         return
     connection: Connection = {"source": source, "destination": destination, "port": port}
-    settings.show(probe_port(settings.ask, connection, settings.ask(ALLOWED(connection))), _show_port_test)
+    verdict = settings.ask(ALLOWED(connection))
+    settings.show(probe_port(settings.ask, connection, verdict), _show_port_test)
 
 
 def show_path_briefly(result: Trace) -> None:
     """Like `show_path`, but prints only the path and its packet loss ("lost earlier") if nothing is unusual."""
     fields = path_fields(result)
-    if result.get("reached") is True and fields["path"] and not (result.get("hint") or result.get("notes")):
+    has_remarks = result.get("hint") or result.get("notes")
+    if result.get("reached") is True and fields["path"] and not has_remarks:
         _show_destination(result)
         show_fields([(label, fields[label]) for label in ("path", "lost earlier") if fields[label]])
     else:
@@ -63,7 +65,8 @@ def _show_destination(result: Trace) -> None:
     name = f" ({cell_text(result, 'name')})" if result.get("name") else ""
     address = cell_text(result, "destination")
     leads_with_name = "dns_name" in result and sys.stdout.isatty()
-    print_message(sanitise(f"{result['dns_name']} ({address})" if leads_with_name else address + name), "to ")
+    text = f"{result['dns_name']} ({address})" if leads_with_name else address + name
+    print_message(sanitise(text), "to ")
 
 
 def show_path(result: Trace) -> None:
@@ -75,6 +78,7 @@ def show_path(result: Trace) -> None:
         mesh = f"  in {cell_text(step, 'mesh')}" if step.get("mesh") else ""
         print_message(sanitise(f"{cell_text(step, 'from')} > {cell_text(step, 'to')}{mesh}"), f"{number}  ")
         print_message(sanitise(cell_text(step, "rule")), "   ")
+
     if result.get("reached") is not True:
         bypasses_mesh = bool(steps) and not steps[0].get("mesh")
         label = "not through the mesh" if bypasses_mesh else "not reached"
@@ -83,6 +87,7 @@ def show_path(result: Trace) -> None:
         print_labelled("hint", cell_text(result, "hint"), "cyan")
     for note in result.get("notes", []):
         print_labelled("note", note, "cyan")
+
     if result.get("path"):
         click.echo()
         show_fields([(name, value) for name, value in path_fields(result).items() if value])
@@ -136,29 +141,36 @@ def ping(settings: CliSettings, node: str, count: int) -> int:
     if there is no reply.
     """
     path = settings.ask(WHY({"destination": node}))
-    if settings.machine_format is None:
-        (show_path_briefly if sys.stdout.isatty() else show_path)(path)
-        if _show_pings(settings, path, count):
-            return 0
-        if denial := denial_of_ping(settings.ask, path):
-            report("problem", denial.message)
-            report("hint", denial.hint)
-        return FAILED
-    result = ping_destination(path, count, settings.ask)
-    settings.write(result)
-    return 0 if result["received"] else FAILED
+    if settings.machine_format is not None:
+        result = ping_destination(path, count, settings.ask)
+        settings.write(result)
+        return 0 if result["received"] else FAILED
+
+    if sys.stdout.isatty():
+        show_path_briefly(path)
+    else:
+        show_path(path)
+    if _show_pings(settings, path, count):
+        return 0
+    if denial := denial_of_ping(settings.ask, path):
+        report("problem", denial.message)
+        report("hint", denial.hint)
+    return FAILED
 
 
 def _show_pings(settings: CliSettings, path: Trace, count: int) -> bool:
     """Returns whether there was a reply."""
-    if "interface" not in path and (proxy_socket := Overlay(settings.ask).proxy_socket):
+    proxy_socket = None if "interface" in path else Overlay(settings.ask).proxy_socket
+    if proxy_socket:
         click.echo()
         for line in ping_without_kernel(proxy_socket, path, count):
             click.echo(line)
         return parse_ping_summary(line)["received"] > 0
+
     command = ping_command(path, count)
     click.echo()
-    return not (_ping_at_terminal(command) if sys.stdout.isatty() else subprocess.call(command))
+    exit_status = _ping_at_terminal(command) if sys.stdout.isatty() else subprocess.call(command)
+    return exit_status == 0
 
 
 def _ping_at_terminal(command: list[str]) -> int:

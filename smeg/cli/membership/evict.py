@@ -61,10 +61,12 @@ def evict(settings: CliSettings, mesh: str, node: str, reason: str, with_guests:
     if not yes:
         node = confirm_id_prefix(settings, mesh, node, "Evict {} permanently", devices=True)
     warn_of_losses(settings, mesh, node, yes, with_guests)
+
     start = time.monotonic()
     result = settings.ask(EVICT({"mesh": mesh, "node": node, "reason": reason, "with_guests": with_guests}))
     progress = _await_applied(settings, mesh, keys=result.get("tunnels", ()), start=start) if wait else None
     seconds = round(time.monotonic() - start, 2)
+
     wait_fields = {**(progress or {}), "seconds": seconds} if wait else {}
     settings.show({**result, **wait_fields}, lambda _: _show_eviction(mesh, node, result, progress, seconds))
     offer_to_cancel(settings, mesh, result.get("valid_tokens", ()), may_ask=not yes)
@@ -107,9 +109,12 @@ def _show_eviction(mesh: str, node: str, result: Evicted, progress: EvictionProg
 
 
 def _show_guests(mesh: str, result: Evicted) -> None:
-    if removed := [row for row in result.get("guests", []) if row.get("stays") is False]:
+    guests = result.get("guests", [])
+    removed = [row for row in guests if row.get("stays") is False]
+    remaining = [row for row in guests if row.get("stays") is True]
+    if removed:
         report("admitted", f"by it, and removed with it: {names_of(removed)}")
-    if remaining := [row for row in result.get("guests", []) if row.get("stays") is True]:
+    if remaining:
         report("admitted", f"by it, and still members: {names_of(remaining)}")
         report("hint", f"`smeg-cli evict {mesh} {short_id(result, 'node')} --with-guests` removes them too")
 
@@ -127,20 +132,25 @@ def evict_owner(settings: CliSettings, mesh: str, owner: str, reason: str, yes: 
     of all admins. At a terminal, it first lists them and asks. The exit status is 3 if one stays.
     """
     access = access_of(settings.ask, mesh, owner)
-    if access.id.startswith(SIGNED_IN) and owner != access.id and settings.machine_format is None:
+    is_for_human = settings.machine_format is None
+    if access.id.startswith(SIGNED_IN) and owner != access.id and is_for_human:
         report("note", f"{owner} is {access.id}; {WHO_IS_WHO}")
-    will_ask = not yes and settings.machine_format is None and sys.stdin.isatty()
+
+    will_ask = not yes and is_for_human and sys.stdin.isatty()
     for machine in access.machines:
         warn_of_losses(settings, mesh, machine["id"], yes or will_ask)
     if will_ask:
-        names = [each["name"] for each in access.machines] + [f"the token {each['id']}" for each in access.tokens]
+        names = [each["name"] for each in access.machines]
+        names += [f"the token {each['id']}" for each in access.tokens]
         names += [f"the admin role of {each['name']}" for each in access.admin_roles]
         with suppress(LocalError):  # Unreadable rules must not prevent an eviction. Its result reports them.
             for rule in rules_naming(settings.ask, mesh, access):
                 report("note", f"line {rule['line']} of the rules names this person, and stays: {rule['text']}")
         confirm(f"End the access of {', '.join(names)} permanently?", abort=True)
+
     result = end_access(settings.ask, mesh, access, reason)
     settings.show(result, lambda _: _show_evictions(mesh, result))
+
     tokens = [token for each in result["evictions"] for token in each["valid_tokens"]]
     tokens += [token for each in result["removed_admins"] for token in each["valid_tokens"]]
     offer_to_cancel(settings, mesh, tokens, may_ask=not yes)
@@ -177,15 +187,17 @@ def forget(settings: CliSettings, mesh: str | None, node: str | None, dead_for: 
         mesh, node = None, mesh  # A single argument is NODE.
     if (node is None) == (dead_for is None):
         raise click.UsageError("give either NODE or --dead-for")
+
     arguments: ForgetRequest = {"mesh": only_mesh(settings) if mesh is None else mesh, "dry_run": dry_run}
     if node is not None:
         arguments["node"] = node if dry_run else confirm_id_prefix(settings, arguments["mesh"], node, "Forget {}")
     if dead_for is not None:
         arguments["dead_for"] = dead_for
-    preview = settings.ask(FORGET({**arguments, "dry_run": True}))
+
+    result = settings.ask(FORGET({**arguments, "dry_run": True}))
     if not dry_run:
-        warn_of_lost_devices(preview.get("warnings", ()))
-    result = preview if dry_run else settings.ask(FORGET(arguments))
+        warn_of_lost_devices(result.get("warnings", ()))
+        result = settings.ask(FORGET(arguments))
     settings.show(result, lambda _: _show_forgotten(arguments, result))
 
 

@@ -100,12 +100,12 @@ def invite(
 
     `smeg-cli list-tokens` lists the tokens, and `smeg-cli cancel-token ID` cancels one.
     """
-    sources = (click.get_current_context().get_parameter_source(name) for name in ("uses", "expires", "output"))
-    if as_code and any(source is not ParameterSource.DEFAULT for source in sources):
+    if as_code and any(map(_is_given, ("uses", "expires", "output"))):
         message = "a code works once and for ten minutes, so --code excludes --uses, --expires and --output"
         raise click.UsageError(message)
     if qr and not as_code:
         raise click.UsageError("--qr needs --code: a token is too long for a readable QR code")
+
     admission = AdmissionArguments(
         mesh=mesh, role=role, prefixes=list(prefixes), exit=exit_, tags=list(tags), owner=owner
     )
@@ -117,9 +117,10 @@ def invite(
     if via:
         admission["via"] = list(via)
     if reach:
-        if click.get_current_context().get_parameter_source("role") is ParameterSource.DEFAULT:
+        if not _is_given("role"):
             del admission["role"]
         admission = as_guest(admission)
+
     request: InviteRequest = {**admission, "uses": uses, "expires": expires}
     limits = reach_in_force(settings, admission, reach, yes)
     if output is not None:
@@ -132,6 +133,10 @@ def invite(
             _print_token(settings, request)
     if lasts and not reach:
         warn_of_default_role()
+
+
+def _is_given(option: str) -> bool:
+    return click.get_current_context().get_parameter_source(option) is not ParameterSource.DEFAULT
 
 
 def _print_token(settings: CliSettings, request: InviteRequest) -> None:
@@ -202,13 +207,19 @@ def list_tokens(settings: CliSettings, mesh: str, everything: bool) -> None:
     settings.show(fetch_tokens(settings.ask, mesh, everything), _show_tokens)
 
 
+def _uses_text(token: Mapping[str, Any]) -> str:
+    used_by = token.get("used_by") or ()
+    used = token.get("used", len(used_by))
+    return f"{used} of {token.get('uses', '?')}"
+
+
 def _show_tokens(result: Tokens) -> None:
     rows: list[Mapping[str, Any]] = [*result["tokens"], *result.get("other_tokens", ())]
     columns: dict[str, Cell[Mapping[str, Any]]] = {
         "TOKEN": "id",
         "STATE": "state",
         "EXPIRES": lambda row: local_time(row.get("expires")),
-        "USED": lambda row: f"{row.get('used', len(row.get('used_by') or ()))} of {row.get('uses', '?')}",
+        "USED": _uses_text,
         "BY": lambda row: ", ".join(row.get("used_by") or ()),
     }
     if any(row.get("ends") for row in rows):

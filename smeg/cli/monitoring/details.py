@@ -53,7 +53,10 @@ def ip(settings: CliSettings, name: str | None, only_ipv4: bool, only_ipv6: bool
     details = settings.ask(SHOW({"name": name, "mesh": mesh}))
     if problem := details.get("problem"):
         raise LocalError(problem["code"], problem["message"], problem["hint"])
-    address = (None if only_ipv6 else details["ipv4"]) or (None if only_ipv4 else details["address"])
+
+    ipv4 = None if only_ipv6 else details["ipv4"]
+    ipv6 = None if only_ipv4 else details["address"]
+    address = ipv4 or ipv6
     if address is None:
         kind = "IPv4 address" if only_ipv4 else "IPv6 address"
         command = f"smeg-cli show {shlex.quote(name)}" if name else "smeg-cli show"
@@ -77,18 +80,27 @@ def show_details(details: Details) -> None:
     dns_record = details["given_name"]
     row = details["member"] or details["device"]
     problem = details["problem"]
-    fields = {
-        **(_record_fields(dns_record) if dns_record else {}),
-        **({"name": row["name"], "dns name": row.get("dns_name"), "state": presence_text(row)} if row else {}),
-        "mesh": details["mesh"]["name"],
-        "ipv4": details["ipv4"],
-        "ipv6": details["address"],
-        "no address": f"{problem['message']}; {problem['hint']}" if problem else None,
-        "dns records": ", ".join(details["names"]),
-        **(_member_fields(details["member"]) if details["member"] else {}),
-        **(_device_fields(details["device"]) if details["device"] else {}),
-        **(_tunnel_fields(row) if row else {}),
-    }
+
+    fields: dict[str, str | None] = {}
+    if dns_record:
+        fields.update(_record_fields(dns_record))
+    if row:
+        fields["name"] = row["name"]
+        fields["dns name"] = row.get("dns_name")
+        fields["state"] = presence_text(row)
+    fields["mesh"] = details["mesh"]["name"]
+    fields["ipv4"] = details["ipv4"]
+    fields["ipv6"] = details["address"]
+    if problem:
+        fields["no address"] = f"{problem['message']}; {problem['hint']}"
+    fields["dns records"] = ", ".join(details["names"])
+    if details["member"]:
+        fields.update(_member_fields(details["member"]))
+    if details["device"]:
+        fields.update(_device_fields(details["device"]))
+    if row:
+        fields.update(_tunnel_fields(row))
+
     show_fields((label, value) for label, value in fields.items() if value)
 
 
@@ -158,10 +170,12 @@ def _tunnel_fields(row: MemberRow | DeviceRow) -> Fields:
 
 def path_fields(row: PathFields) -> dict[str, str]:
     """The details of the path to a member, by label. Unknown values are empty."""
-    age, size = row.get("path_age", row.get("silent")), row.get("packet_size")  # `silent`: seconds without a response
+    age = row.get("path_age", row.get("silent"))  # `silent`: seconds without a response
+    size = row.get("packet_size")
+    loss = loss_text(row)
     return {
         "path": path_with_rtt(row),
-        "lost earlier": f"{loss} of the test pings that smeg-node sent recently" if (loss := loss_text(row)) else "",
+        "lost earlier": f"{loss} of the test pings that smeg-node sent recently" if loss else "",
         "reason": _reason_text(str(row.get("reason") or "")),
         "since": "" if age is None else ago(age),
         "path mtu": f"{size} bytes" if size else "",

@@ -101,11 +101,17 @@ def _members_in(settings: CliSettings, request: MembersRequest, states: Sequence
         if request.get("owner") and not states:  # Such a daemon knows `--owner`, so the command must not fail.
             report("warning", outdated.problem.message)
             report("hint", outdated.problem.hint)
+
     if states:
-        result["expired"], result["absent"] = [], []
-        result["members"] = [row for row in result["members"] if {row["state"], row.get("presence")} & {*states}]
-        result["statics"] = [row for row in result["statics"] if {row["state"], row.get("presence")} & {*states}]
+        result["expired"] = []
+        result["absent"] = []
+        result["members"] = [row for row in result["members"] if _is_in_state(row, states)]
+        result["statics"] = [row for row in result["statics"] if _is_in_state(row, states)]
     return result
+
+
+def _is_in_state(row: MemberRow | DeviceRow, states: Sequence[str]) -> bool:
+    return row["state"] in states or row.get("presence") in states
 
 
 def _show_overview(result: MemberList) -> None:
@@ -114,6 +120,7 @@ def _show_overview(result: MemberList) -> None:
     if not rows:
         show_members(result)
         return
+
     rows.sort(key=lambda row: cell_text(row, "name"))
     address_field = "ipv4" if any(row.get("ipv4") for row in rows) else "address"
     has_room = terminal_width() >= _MIN_WIDTH_FOR_LAST_SEEN
@@ -121,6 +128,7 @@ def _show_overview(result: MemberList) -> None:
     # The long states, such as "offline, last seen 2 h ago", do not widen the column.
     width = max(len(state) for state in ("STATE", *states) if "," not in state)
     heading = f"{'STATE':{width}}  PATH"
+
     lines = []
     for row, state in zip(rows, states, strict=True):
         name = cell_text(row, "name")
@@ -132,6 +140,7 @@ def _show_overview(result: MemberList) -> None:
         has_path = row.get("presence") not in ("offline", "disabled")
         state_and_path = f"{state:{width}}  {path}".rstrip() if has_path else state
         lines.append([name, cell_text(row, address_field), state_and_path, _tags(row)])
+
     # Each (column, minimum width) is applied in turn until the table fits. A width of 0 drops the column.
     truncations = (("TAGS", 16), (heading, 27), ("NAME", 24), ("TAGS", 8), (heading, 27 if has_room else 17),
                    ("NAME", 12), ("TAGS", 0), (heading, 7), ("NAME", 6))  # fmt: skip
@@ -149,14 +158,16 @@ def _show_absent(result: MemberList) -> None:
 def _expiry(row: MemberRow | DeviceRow) -> int | None:
     """A device may also have a final expiry, from `--expires`."""
     final = cast("DeviceRow", row).get("expires", NEVER) if "first_peer" in row else NEVER
-    return earlier if (earlier := min(row.get("ends") or NEVER, final)) < NEVER else None
+    earlier = min(row.get("ends") or NEVER, final)
+    return earlier if earlier < NEVER else None
 
 
 def _end_footnotes(rows: Sequence[MemberRow | DeviceRow]) -> Iterator[str]:
     by_end: defaultdict[tuple[str, str], list[MemberRow | DeviceRow]] = defaultdict(list)
     for row in rows:
         if ends := _expiry(row):
-            by_end[local_time(ends), "expired" if ends <= time.time() else "ends"].append(row)
+            verb = "expired" if ends <= time.time() else "ends"
+            by_end[local_time(ends), verb].append(row)
     return (f"access {verb} on {end}: {names_of(by_end[end, verb])}" for end, verb in sorted(by_end))
 
 
@@ -174,14 +185,19 @@ def presence_text(row: MemberRow | DeviceRow, in_full: bool = True) -> str:
     """Whether a member or device is online or, for an online member that does not work, the reason."""
     presence = row.get("presence")
     condition = row.get("condition")
-    if presence == "offline" and (last_seen := row.get("last_seen")):
-        return f"offline, {'last seen ' if in_full else ''}{rough_duration(time.time() - last_seen)} ago"
-    if presence == "disabled" and (ends := row.get("ends")) and ends <= time.time():
+    last_seen = row.get("last_seen")
+    ends = row.get("ends")
+    if presence == "offline" and last_seen:
+        age = rough_duration(time.time() - last_seen)
+        return f"offline, last seen {age} ago" if in_full else f"offline, {age} ago"
+    if presence == "disabled" and ends and ends <= time.time():
         return "expired"
     if presence == "online" and condition == "unreachable":
         return "unreachable"
-    # The state of a device is that of its peer. An older daemon reports no presence.
-    if presence is None or ("node" in row and condition in ("daemon-down", "quarantined")):
+    if presence is None:  # An older daemon reports no presence.
+        return cell_text(row, "state")
+    is_member = "node" in row  # The state of a device is that of its peer.
+    if is_member and condition in ("daemon-down", "quarantined"):
         return cell_text(row, "state")
     return presence
 
@@ -206,8 +222,11 @@ def _state(row: MemberRow | DeviceRow) -> str:
 def show_members(result: MemberList) -> None:
     rows = sorted(result.get("members", []), key=lambda row: cell_text(row, "name"))
     if rows:
-        empty = {title for title, field in _OPTIONAL_COLUMNS.items() if not any(row.get(field) for row in rows)}
-        show_rows_unwrapped(rows, {title: cell for title, cell in _MEMBER_COLUMNS.items() if title not in empty})
+        columns = dict(_MEMBER_COLUMNS)
+        for title, field in _OPTIONAL_COLUMNS.items():
+            if not any(row.get(field) for row in rows):
+                del columns[title]
+        show_rows_unwrapped(rows, columns)
     elif not (result.get("statics") or result.get("expired") or result.get("absent")):
         click.echo("no members", err=True)
     _show_footnotes([*_footnotes(rows), *_end_footnotes(result.get("statics", [])), *_expired_footnotes(result)])
@@ -254,7 +273,9 @@ def path_with_rtt(row: PathFields) -> str:
 
 def loss_text(row: PathFields) -> str:
     loss = row.get("loss")
-    return f"{loss:.0%}" if _path_words(row) and isinstance(loss, int | float) and loss >= _MIN_LOSS_SHOWN else ""
+    if not _path_words(row) or not isinstance(loss, int | float):
+        return ""
+    return f"{loss:.0%}" if loss >= _MIN_LOSS_SHOWN else ""
 
 
 def path_text(row: PathFields) -> str:

@@ -40,10 +40,14 @@ def _show_result(result: Any) -> None:
     rows = result if isinstance(result, list) else [result]
     if rows and all(isinstance(row, dict) for row in rows):
         columns = list(dict.fromkeys(name for row in rows for name in row))
-        show_table([name.upper() for name in columns], [[_cell(row.get(name)) for name in columns] for row in rows])
-    else:
-        for row in rows:
-            click.echo("  ".join(sanitise(_cell(cell)) for cell in (row if isinstance(row, list) else [row])))
+        headings = [name.upper() for name in columns]
+        lines = [[_cell(row.get(name)) for name in columns] for row in rows]
+        show_table(headings, lines)
+        return
+
+    for row in rows:
+        values = row if isinstance(row, list) else [row]
+        click.echo("  ".join(sanitise(_cell(value)) for value in values))
 
 
 def _cell(value: Any) -> str:

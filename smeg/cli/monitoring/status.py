@@ -74,16 +74,26 @@ def status(settings: CliSettings, mesh: str | None) -> int:
 def show_status(result: Status) -> None:
     """A terminal gets the mesh fields first. A pipe keeps the order and the table of earlier releases, for scripts."""
     is_terminal = sys.stdout.isatty()
-    head = [("state", "healthy" if result.get("healthy") is True else "not healthy"), *labelled_fields(result, "name")]
+    state = "healthy" if result.get("healthy") is True else "not healthy"
+    head = [("state", state), *labelled_fields(result, "name")]
     mesh_fields = list(_mesh_fields(result, is_terminal))
     daemon_fields = list(_daemon_fields(result, is_terminal))
-    show_fields([*head, *mesh_fields, *daemon_fields] if is_terminal else [*head, *daemon_fields, *mesh_fields])
+    if is_terminal:
+        show_fields([*head, *mesh_fields, *daemon_fields])
+    else:
+        show_fields([*head, *daemon_fields, *mesh_fields])
+
     _show_problems(result.get("problems", []), "problem", "red")
     _show_problems(result.get("notes", []), "note", "yellow")
-    if not is_terminal and (meshes := result.get("meshes", [])):
+
+    meshes = result.get("meshes", [])
+    if meshes and not is_terminal:
+        columns = dict(_MESH_COLUMNS)
+        if any(row.get("via") for row in meshes):
+            columns["VIA"] = relay_names
         click.echo()
-        has_relays = any(row.get("via") for row in meshes)
-        show_rows(meshes, {**_MESH_COLUMNS, "VIA": relay_names} if has_relays else _MESH_COLUMNS)
+        show_rows(meshes, columns)
+
     failing = [row for row in result.get("actors", []) if row.get("state") != "running" or row.get("last_error")]
     if failing:
         click.echo()
@@ -107,19 +117,24 @@ def _mesh_fields(result: Status, is_terminal: bool) -> Iterator[tuple[str, str]]
         state = cell_text(row, "state")
         name = cell_text(row, "name")
         yield "mesh", name if state == "active" else f"{name} ({state})"
-        yield from ((label, cell_text(row, field)) for label, field in _ADDRESS_FIELDS.items() if row.get(field))
+        for label, field in _ADDRESS_FIELDS.items():
+            if row.get(field):
+                yield label, cell_text(row, field)
         if row.get("members"):
             yield "online", _online_text(row)
         if is_terminal and row.get("admins"):
             # While an admin is online, the daemon leaves out those that are offline.
             yield "admin", f"{', '.join(row['admins'])} (`smeg-cli admin list {name}` lists all)"
+
     # An older daemon does not say whether it uses an exit node.
     if "exit" in result:
         yield from _exit_fields(result["exit"])
     for advertised in result.get("offers", []):
         network = cell_text(advertised, "network")
         label, text = ("offers", "an exit node") if network == _DEFAULT_ROUTE else ("shares", network)
-        yield label, text if advertised.get("active") else f"{text} (not available to the members now)"
+        if not advertised.get("active"):
+            text += " (not available to the members now)"
+        yield label, text
     for service in result.get("service_addresses", []):
         yield "service", _service_text(service)
 
@@ -131,10 +146,16 @@ def _service_text(service: ServiceInUse) -> str:
 
 
 def _online_text(mesh: MeshRow) -> str:
-    counts = [(mesh.get("online", mesh.get("alive")), mesh["members"], "member")]
+    members_online = mesh.get("online", mesh.get("alive"))
+    text = _count_text(members_online, mesh["members"], "member")
     if mesh.get("devices"):
-        counts.append((mesh.get("devices_online"), mesh["devices"], "device"))
-    return ", ".join(f"{online} of {total} {noun}{'' if total == 1 else 's'}" for online, total, noun in counts)
+        text += ", " + _count_text(mesh.get("devices_online"), mesh["devices"], "device")
+    return text
+
+
+def _count_text(online: object, total: object, noun: str) -> str:
+    plural = "" if total == 1 else "s"
+    return f"{online} of {total} {noun}{plural}"
 
 
 def _exit_fields(exit_: ExitStatus | None) -> Iterator[tuple[str, str]]:

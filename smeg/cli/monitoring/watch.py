@@ -56,6 +56,7 @@ def watch(settings: CliSettings, mesh: str | None, last: int, count: int | None,
             was_stopped = True
             interruptible_sleep(every)
             continue
+
         was_stopped = False
         if response.get("missed"):
             report("missed", f"{response['missed']} older events are no longer available")
@@ -76,10 +77,17 @@ def _show(settings: CliSettings, event: EventRow) -> None:
         case "yaml":
             settings.write([event])
         case _:
-            timestamp = event.get("time")
-            at = time.strftime("%H:%M:%S", time.localtime(timestamp)) if isinstance(timestamp, int) else "-"
-            kind = str(event.get("kind", "-"))
-            text = "  ".join(str(event.get(name)) for name in ("mesh", "name", "text") if event.get(name))
-            word = TERMINAL_STATE_NAMES.get(kind, kind) if sys.stdout.isatty() else kind
-            print_message(sanitise(text), f"{at}  {coloured(sanitise(word.ljust(11)), _COLOURS.get(kind, 'cyan'))}  ")
+            _show_as_text(event)
     sys.stdout.flush()
+
+
+def _show_as_text(event: EventRow) -> None:
+    timestamp = event.get("time")
+    at = time.strftime("%H:%M:%S", time.localtime(timestamp)) if isinstance(timestamp, int) else "-"
+
+    kind = str(event.get("kind", "-"))
+    word = TERMINAL_STATE_NAMES.get(kind, kind) if sys.stdout.isatty() else kind
+    label = coloured(sanitise(word.ljust(11)), _COLOURS.get(kind, "cyan"))
+
+    text = "  ".join(str(event.get(name)) for name in ("mesh", "name", "text") if event.get(name))
+    print_message(sanitise(text), f"{at}  {label}  ")

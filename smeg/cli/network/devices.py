@@ -171,15 +171,24 @@ def _issue_files(
         sys.stdout.flush()
         if is_text_output:
             # These come last, because a QR code would scroll them out of the window.
-            for remark in (each for each in files["remarks"] if each not in shown_warnings):
-                report("warning" if remark in files["warnings"] else "note", remark)
+            for remark in files["remarks"]:
+                if remark not in shown_warnings:
+                    label = "warning" if remark in files["warnings"] else "note"
+                    report(label, remark)
+
     if is_text_output:
-        added = f"{files['name']} is now in {options['mesh']} as {files['dns_name']}"
-        renewed = f"{files['name']} has a new key, and its old file no longer works; it is {files['dns_name']}"
-        report("done", f"{renewed if is_renewal else added}, at {files['ipv4']} and {files['address']}")
-        if ends := files.get("ends"):
-            report("note", f"the access ends on {local_time(ends)}; `smeg-cli grant --lasts` extends it")
+        _report_issued(files, options["mesh"], is_renewal)
         _show_import_hints(files, options["mesh"], paths, as_qr)
+
+
+def _report_issued(files: NewFiles, mesh: str, is_renewal: bool) -> None:
+    if is_renewal:
+        outcome = f"{files['name']} has a new key, and its old file no longer works; it is {files['dns_name']}"
+    else:
+        outcome = f"{files['name']} is now in {mesh} as {files['dns_name']}"
+    report("done", f"{outcome}, at {files['ipv4']} and {files['address']}")
+    if ends := files.get("ends"):
+        report("note", f"the access ends on {local_time(ends)}; `smeg-cli grant --lasts` extends it")
 
 
 def _choose_qr(*, qr: bool, prints_files: bool, has_private_key: bool, has_spare: bool) -> bool:
@@ -197,7 +206,8 @@ def _device_options(values: Mapping[str, object]) -> DeviceOptions:
     """Convert click's values, which have the names of the fields. Options that were not given are dropped."""
     if values["expires"] == NEVER:
         values = {**values, "expires": None, "never_expires": True}
-    return msgspec.convert({name: value for name, value in values.items() if value not in (None, ())}, DeviceOptions)
+    given = {name: value for name, value in values.items() if value not in (None, ())}
+    return msgspec.convert(given, DeviceOptions)
 
 
 def _warn_and_confirm(warnings: list[str], may_prompt: bool) -> None:
@@ -212,7 +222,8 @@ def _output_paths(output: Path | None, has_spare: bool) -> list[Path]:
     """The files to write. The apps name a tunnel after its file, so the spare's name is cut to their length limit."""
     if output is None:
         return []
-    spare = output.parent / f"{output.stem[: MAX_TUNNEL_NAME - len(BACKUP_SUFFIX)]}{BACKUP_SUFFIX}{output.suffix}"
+    short_stem = output.stem[: MAX_TUNNEL_NAME - len(BACKUP_SUFFIX)]
+    spare = output.parent / f"{short_stem}{BACKUP_SUFFIX}{output.suffix}"
     return [output, spare] if has_spare else [output]
 
 
@@ -225,8 +236,12 @@ def _texts_by_heading(files: NewFiles) -> dict[str, str]:
 
 def _json_result(files: NewFiles, paths: list[Path]) -> Mapping[str, object]:
     """The result for --json. Written files are given by path, so that their private key is not printed."""
-    others = {field: value for field, value in files.items() if not (paths and field.endswith("configuration"))}
-    return {**others, **dict(zip(("file", "spare_file"), map(str, paths), strict=False))}
+    if not paths:
+        return dict(files)
+    result = {field: value for field, value in files.items() if not field.endswith("configuration")}
+    for field, path in zip(("file", "spare_file"), paths, strict=False):
+        result[field] = str(path)
+    return result
 
 
 def _print_files(files: NewFiles, paths: list[Path], as_qr: bool) -> None:
@@ -277,9 +292,13 @@ def _show_devices(result: DeviceList) -> None:
         report("note", "no peer serves a device; `smeg-cli device add NAME` adds one")
         report("hint", "`smeg-cli members --all` lists the devices whose peer is absent or has become a client")
         return
-    empty = {title for title, field in _OPTIONAL_COLUMNS.items() if not any(row.get(field) for row in rows)}
-    columns = {title: cell for title, cell in _COLUMNS.items() if title not in empty}
+
+    columns = dict(_COLUMNS)
+    for title, field in _OPTIONAL_COLUMNS.items():
+        if not any(row.get(field) for row in rows):
+            del columns[title]
     show_rows(rows, columns, optional=("ADDRESS", "EXPIRES", "TAGS", "EXIT"))
+
     for row in rows:
         for reason in row.get("outdated", ()):
             report("note", f"{row['name']} needs a new file: {reason}")

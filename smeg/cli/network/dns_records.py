@@ -88,6 +88,7 @@ def add(
             mesh=mesh, name=name, providers=list(providers), ports=list(ports), check=check, replace=replace
         )
         return add_service_address(settings, request)
+
     if ports or check is not None:
         raise click.UsageError("--port and --check need --served-by")
     assert target is not None, "click requires it without --served-by"
@@ -167,7 +168,10 @@ def _show_names(result: NameList) -> None:
 def _target_text(row: NameRow) -> str:
     if providers := row.get("served_by"):
         return f"{row['target']}, served by {', '.join(providers)}"
-    return f"DNS server {', '.join(row.get('servers', [row['target']]))}" if row["forwarded"] else row["target"]
+    if row["forwarded"]:
+        servers = row.get("servers", [row["target"]])
+        return f"DNS server {', '.join(servers)}"
+    return row["target"]
 
 
 def _show_notes(result: NameList) -> None:
@@ -194,7 +198,8 @@ def accept(settings: CliSettings, mesh: str, domain: str, config_file: Path | No
     mesh_id = settings.ask(LIST_NAMES({"mesh": mesh}))["mesh"]["id"]
     result = accept_domain(settings.ask, mesh_id, domain.removeprefix("*."), config_file)
     for _ in poll_for(settings.timeout_or(_APPLY_SECONDS)):
-        if (records := settings.ask(LIST_NAMES({"mesh": mesh_id})))["applied"]:
+        records = settings.ask(LIST_NAMES({"mesh": mesh_id}))
+        if records["applied"]:
             records = await_record_checks(settings, mesh_id)
             break
     settings.show({**result, "applied": records["applied"]}, lambda _: _show_accepted(result["domain"], records))

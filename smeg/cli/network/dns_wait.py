@@ -41,6 +41,7 @@ def await_names(daemon: DaemonClient, members: Collection[str], mesh: str) -> li
     config = load_config(None)
     if not config.hosts_file and not _uses_systemd_resolved(config):
         return []
+
     fqdns = {name: f"{name}.{mesh}.{config.dns_zone}" for name in members}
     fqdn_deadline = time.monotonic() + _FQDN_TIMEOUT
     for _ in poll_for(_SHORT_NAMES_TIMEOUT):
@@ -48,14 +49,22 @@ def await_names(daemon: DaemonClient, members: Collection[str], mesh: str) -> li
         fqdn_only = status.get("long_names", ())
         # A member with the name of this host gets no short name.
         short_names = {name for name in members if fqdns[name] not in fqdn_only and name != status["name"]}
-        if any(note["code"] == RESOLVED_FALLBACK.code for note in status.get("notes", [])):
+        if _has_note(status, RESOLVED_FALLBACK.code):
             # The daemon cannot use systemd-resolved, and writes the hosts file instead.
             config = replace(config, hosts_file=config.hosts_file or HOSTS_FILE)
+
         missing_fqdns, missing_short = _missing_names(config, fqdns.values(), short_names)
+        all_resolve = not missing_fqdns and not missing_short
         fqdns_timed_out = bool(missing_fqdns) and time.monotonic() >= fqdn_deadline
-        if fqdns_timed_out or not (missing_fqdns or missing_short):
+        if all_resolve or fqdns_timed_out:
             break
-    return _hints(status, pending={name: fqdns[name] for name in missing_short if fqdns[name] not in missing_fqdns})
+
+    pending = {name: fqdns[name] for name in missing_short if fqdns[name] not in missing_fqdns}
+    return _hints(status, pending)
+
+
+def _has_note(status: Status, code: str) -> bool:
+    return any(note["code"] == code for note in status.get("notes", []))
 
 
 def _hints(status: Status, pending: Mapping[str, str]) -> list[str]:
@@ -73,7 +82,7 @@ def await_own_name(daemon: DaemonClient, mesh: str) -> None:
     if config.hosts_file == HOSTS_FILE or _uses_systemd_resolved(config):
         for _ in poll_for(_CHECK_TIMEOUT):
             status = daemon.ask(STATUS({"mesh": mesh}))
-            has_failed = any(note["code"] == NAMES_NOT_FOUND.code for note in status.get("notes", []))
+            has_failed = _has_note(status, NAMES_NOT_FOUND.code)
             if has_failed or any("dns_name" in row for row in status.get("meshes", [])):
                 break
 
@@ -105,6 +114,7 @@ def await_record(daemon: DaemonClient, mesh: str, name: str) -> list[str]:
             return [f"use {name} on this host; `smeg-cli status` says why the short name does not resolve to it"]
     except SmegError as error:
         return [f"cannot check whether this host resolves {name}: {error.problem.message}"]
+
     if state == "unchecked":
         return [f"it is not known yet whether this host resolves {name}; check with `smeg-cli name list`"]
     if is_short_name_pending:
@@ -126,10 +136,14 @@ def _missing_names(config: Config, fqdns: Collection[str], short: Collection[str
     """The FQDNs and the short names that smeg-node does not provide yet, by DNS or in the hosts file."""
     if not config.hosts_file:  # The daemon serves the short names under a search domain, `_short.smeg` by default.
         missing_short = {name for name in short if not _resolves(f"{name}.{SHORT_LABEL}.{config.dns_zone}")}
-        return {name for name in fqdns if not _resolves(name)}, missing_short
+        missing_fqdns = {name for name in fqdns if not _resolves(name)}
+        return missing_fqdns, missing_short
+
     words: set[str] = set()
     with suppress(FileNotFoundError), open(config.hosts_file, errors="replace") as file:
-        words = {word for line in file if any(name in line for name in fqdns) for word in line.split()}
+        for line in file:
+            if any(name in line for name in fqdns):
+                words.update(line.split())
     return set(fqdns) - words, set(short) - words
 
 

@@ -51,7 +51,8 @@ def _is_served(providers: list[ProviderRow]) -> bool:
 
 
 def _show_service(result: ChangedServiceAddress, mesh: str, providers: list[ProviderRow], warnings: list[str]) -> None:
-    ports = f"{'port' if len(result['ports']) == 1 else 'ports'} {', '.join(result['ports'])}"
+    noun = "port" if len(result["ports"]) == 1 else "ports"
+    ports = f"{noun} {', '.join(result['ports'])}"
     report("done", f"in {mesh}, {result['name']} has the address {result['address']}, with the {ports}")
     for each in providers:
         if each["state"] == "healthy":

@@ -73,16 +73,18 @@ def _warn_and_confirm(is_interactive: bool, warnings: Sequence[Problem], is_new:
         report("note" if warning.code == SITE_HAS_LOWER_PRIORITY else "warning", warning.message)
         if warning.hint:
             report("hint", warning.hint)
-    if is_interactive and is_new and any(each.code != SITE_HAS_LOWER_PRIORITY for each in warnings):
+    has_real_warning = any(each.code != SITE_HAS_LOWER_PRIORITY for each in warnings)
+    if is_interactive and is_new and has_real_warning:
         click.confirm("Share it anyway?", abort=True, err=True)
 
 
 def _show_shared(result: SharedNetwork, undo: str) -> None:
     for problem in result["problems"]:
         report_with_hint("problem", problem)
-    # The other warnings were shown before the change.
-    for warning in (each for each in result["warnings"] if each["code"] == CONTAINERS_BLOCKED.code):
-        report_with_hint("warning", warning)
+    for warning in result["warnings"]:
+        if warning["code"] == CONTAINERS_BLOCKED.code:  # The other warnings were shown before the change.
+            report_with_hint("warning", warning)
+
     if not result["shares"]:
         report("note", "the setting is saved, but the members cannot reach the subnet yet")
     for row in result["shares"]:
@@ -94,6 +96,7 @@ def _show_shared(result: SharedNetwork, undo: str) -> None:
         if row["range"]:
             note = f"members whose own LAN overlaps {row['network']} use the mapped subnet {row['range']} instead"
             report("note", note)
+
     if result["router_routes"]:
         _show_routes(result)
     report("hint", f"to undo this, run `{undo}`")

@@ -94,18 +94,21 @@ def add(
         raise click.UsageError("--ipv4-address is for one host")
     if owner:
         owner_tag(owner)  # Refuse an invalid name before anything is installed.
+
     destinations = {host: with_default_port(host, port) for host in hosts}
     results: _Results = {host: {} for host in hosts}
     daemon = common.own_node(settings)
     with common.signals_as_interrupts(), closing(Builds(packages)) as builds, ExitStack() as connections:
         needs_setup = needs_up(settings, daemon, mesh)
         target_mesh = None if needs_setup else mesh_to_add_to(daemon, mesh or only_mesh(daemon))
+
         new_machines = {}
         for host, destination in destinations.items():
             try:
                 new_machines[host] = _prepare(builds, host, destination, connections, ssh_keys=keys)
             except SmegError as error:
                 results[host] = _report_failure(host, error)
+
         all_prepared = new_machines.keys() == destinations.keys()
         if all_prepared:
             if target_mesh is None:
@@ -114,23 +117,35 @@ def add(
             admission = AdmissionArguments(
                 mesh=target_mesh["id"], tags=list(tags), prefixes=list(prefixes), exit=exit_, ephemeral=ephemeral
             )
-            if role is not None:
-                admission["role"] = role
-            if lasts:
-                admission["lasts"] = lasts
-                warn_of_default_role()
-            if owner:
-                admission["owner"] = owner
+            _add_optional_arguments(admission, role, lasts, owner)
             request = AddRequest(daemon, target_mesh, admission, name, ipv4_address)
-            results |= _run_all(request, {host: AddJob(request, each) for host, each in new_machines.items()})
-            _await_names(request, [str(fields["name"]) for fields in results.values() if "name" in fields])
+
+            jobs = {host: AddJob(request, machine) for host, machine in new_machines.items()}
+            results |= _run_all(request, jobs)
+            added_names = [str(fields["name"]) for fields in results.values() if "name" in fields]
+            _await_names(request, added_names)
         else:
             report("note", "no machine was changed")
+
     if settings.machine_format is not None:
         rows = [{"host": host, "changed": False, **fields} for host, fields in results.items()]
-        changed = (needs_setup and all_prepared) or any(row["changed"] for row in rows)
+        changed_this_machine = needs_setup and all_prepared
+        changed = changed_this_machine or any(row["changed"] for row in rows)
         settings.write({"mesh": target_mesh, "hosts": rows, "changed": changed})
-    return FAILED if any("error" in fields for fields in results.values()) else 0
+    has_failed = any("error" in fields for fields in results.values())
+    return FAILED if has_failed else 0
+
+
+def _add_optional_arguments(
+    admission: AdmissionArguments, role: RoleName | None, lasts: int | None, owner: str | None
+) -> None:
+    if role is not None:
+        admission["role"] = role
+    if lasts:
+        admission["lasts"] = lasts
+        warn_of_default_role()
+    if owner:
+        admission["owner"] = owner
 
 
 def _prepare(builds: Builds, host: str, destination: str, stack: ExitStack, ssh_keys: list[Setting]) -> NewMachine:
@@ -149,12 +164,15 @@ def _run_all(request: AddRequest, jobs: Mapping[str, AddJob]) -> _Results:
             for future in as_completed(host_by_future):
                 host = host_by_future[future]
                 try:
-                    results[host] = added = future.result()
+                    added = future.result()
                 except SmegError as error:
                     # The steps before the failure may have changed the machine.
                     results[host] = {**_report_failure(host, error), "changed": True}
                     continue
-                name = dns_names(request.local, request.mesh["id"]).get(added["address"], added["name"])
+                results[host] = added
+
+                name_by_address = dns_names(request.local, request.mesh["id"])
+                name = name_by_address.get(added["address"], added["name"])
                 ipv4 = f"; it also has the address {added['ipv4']}" if added.get("ipv4") else ""
                 common.report_progress(host, f"{name} is a member, and answers at {added['address']}{ipv4}", "done")
                 for problem in added["problems"]:

@@ -61,6 +61,7 @@ def upgrade(
         raise click.UsageError("name the members to upgrade, or give --all")
     if from_source and packages:
         raise click.UsageError("give either --from-source or --package")
+
     daemon = common.own_node(settings)
     member_list = daemon.ask(MEMBERS({"mesh": mesh or only_mesh(daemon)}))
     mesh_id = member_list["mesh"]["id"]
@@ -70,26 +71,42 @@ def upgrade(
     confirm = partial(confirm_id_prefix, settings, mesh_id, action="Upgrade {}", daemon=daemon)
     confirmed = named if dry_run else [(confirm(name), own_port) for name, own_port in named]
 
-    others = sorted((row for row in all_rows if not row["self"]), key=lambda row: row["name"])
-    selected = others if all_members else find_members(all_rows, [name for name, _ in confirmed])
-    ssh_ports = {row["node"]: port for row in selected if port}
-    ssh_ports |= {find_members(all_rows, [name])[0]["node"]: own_port for name, own_port in confirmed if own_port}
+    if all_members:
+        others = [row for row in all_rows if not row["self"]]
+        selected = sorted(others, key=lambda row: row["name"])
+    else:
+        selected = find_members(all_rows, [name for name, _ in confirmed])
+
+    ssh_ports = {row["node"]: port for row in selected} if port else {}
+    for name, own_port in confirmed:
+        if own_port:
+            member = find_members(all_rows, [name])[0]
+            ssh_ports[member["node"]] = own_port
+
     logins = MemberLogins(daemon, member_list, user, keys, ssh_ports)
     with common.signals_as_interrupts(), closing(Builds(packages, only_sources=from_source)) as builds:
         upgrader = Upgrader(daemon, builds, mesh_id, logins.log_in, common.ask_password, dry_run)
         rows = _upgrade_sequentially(upgrader, selected)
+
     states = {row["state"] for row in rows}
-    if "unreachable" in states and any(row["self"] and row.get("userspace") for row in all_rows):
-        report(
-            "hint", "this node uses userspace networking, so ssh has no route to members; run this on another member"
-        )
+    uses_userspace_networking = any(row["self"] and row.get("userspace") for row in all_rows)
+    if "unreachable" in states and uses_userspace_networking:
+        hint = "this node uses userspace networking, so ssh has no route to members; run this on another member"
+        report("hint", hint)
     else:
         _report_advice(states, logins.zone)
     if settings.machine_format is not None:
         settings.write({"mesh": member_list["mesh"], "members": rows, "changed": "upgraded" in states})
+    return _exit_status(states, all_members)
+
+
+def _exit_status(states: Set[object], all_members: bool) -> int:
     if "failed" in states:
         return FAILED
-    return UNHEALTHY if "unreachable" in states or ("skipped" in states and not all_members) else 0
+    skipped_named_member = "skipped" in states and not all_members
+    if "unreachable" in states or skipped_named_member:
+        return UNHEALTHY
+    return 0
 
 
 def _report_advice(states: Set[object], zone: str) -> None:
@@ -117,7 +134,8 @@ def _reject_former_names(daemon: DaemonClient, member_list: MemberList, texts: S
     """Raise `LocalError` if a text matches a member's id prefix, but is also the name of a member that has left. Only
     the daemon knows those names, and its command `identify` fails for them."""
     for text in texts:
-        if find_members(member_list["members"], [text])[0]["node"].startswith(text.lower()):
+        member = find_members(member_list["members"], [text])[0]
+        if member["node"].startswith(text.lower()):
             with suppress_codes("unknown-command"):
                 daemon.ask(IDENTIFY({"mesh": member_list["mesh"]["id"], "node": text}))
 
