@@ -41,8 +41,11 @@ def plan_runs(
             check_size(runs[0])
         except LocalError as error:
             errors.append(error)
-        else:
-            scripts.append([run.recorded_in(report / f"{run.name}.json") for run in runs] if report else runs)
+            continue
+        if report:
+            runs = [run.recorded_in(report / f"{run.name}.json") for run in runs]
+        scripts.append(runs)
+
     for other in errors[:-1]:
         report_error(other)
     if errors:

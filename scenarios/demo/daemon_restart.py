@@ -49,7 +49,8 @@ def demonstrate_in_userspace(obstacle: Problem) -> None:
         hosts = [world.host(name) for name in NAMES]
         with ExitStack() as reserved:
             for host in hosts:
-                port = reserved.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1]
+                placeholder = reserved.enter_context(socket.create_server(("127.0.0.1", 0)))
+                _, port = placeholder.getsockname()
                 config = LOOPBACK_CONFIG.replace("dry-run", "netstack")
                 (host.folder / "node.yaml").write_text(f"{config}role: peer\nsocksPort: {port}\n")
         run_steps(hosts, in_userspace=True)

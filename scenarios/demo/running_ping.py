@@ -38,7 +38,8 @@ class RunningPing:
         return self
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, at: TracebackType | None) -> None:
-        if (pid := child_of(self._process)) is not None:
+        pid = child_of(self._process)
+        if pid is not None:
             with suppress(ProcessLookupError):
                 os.kill(pid, signal.SIGKILL)
         self._reader.join()

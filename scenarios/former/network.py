@@ -1,5 +1,5 @@
-"""Keeps the lookups that the simulated network had up to release 7, when it chose the connections itself. The import
-hook attaches them to `Network` (`smeg/moved.txt`)."""
+"""Looks up simulated hosts by their CURVE key, for code written against 1.6.0 or earlier, when the simulated network
+chose the connections itself. The import hook attaches these functions to `Network` (`smeg/moved.txt`)."""
 
 from __future__ import annotations
 
@@ -24,13 +24,14 @@ def find(
     first = self.station_with(curve)
     if curve not in self.shared or source is None:
         return first
+
     linked, starts = source.linked.get(curve, (None, 0))
     if linked is not None and linked.state is State.LISTENING and linked.starts == starts:
         return linked
-    dialled = [station for station in map(self.station_at, endpoints) if station is not None]
-    candidates = [
-        one for one in (*dialled, source.last_sender.get(curve), first) if one is not None and one.curve == curve
-    ]
+
+    dialled = [self.station_at(endpoint) for endpoint in endpoints]
+    by_preference = [*dialled, source.last_sender.get(curve), first]
+    candidates = [one for one in by_preference if one is not None and one.curve == curve]
     found = next((one for one in candidates if one.state is State.LISTENING), None)
     if found is not None and endpoints:
         source.linked[curve] = found, found.starts
@@ -43,10 +44,16 @@ def holders(self: Network, curve: bytes, endpoints: tuple[Endpoint, ...], source
         with_key = (one for one in self.stations if one.curve == curve)
         connected = [one for one in with_key if one.is_connected(source)]
     else:
-        connected = [one for one in (self.station_with(curve),) if one is not None and source.is_connected(one)]
-    dialled = (self.station_at(endpoint) for endpoint in endpoints)
-    found = connected or [one for one in dialled if one is not None and one.curve == curve][:1]
-    return [one for one in found if one is not source]
+        holder = self.station_with(curve)
+        connected = [holder] if holder is not None and source.is_connected(holder) else []
+    if connected:
+        return [one for one in connected if one is not source]
+
+    for endpoint in endpoints:
+        dialled = self.station_at(endpoint)
+        if dialled is not None and dialled.curve == curve:
+            return [] if dialled is source else [dialled]
+    return []
 
 
 def leads(self: Network, endpoints: tuple[Endpoint, ...], station: Station) -> bool:
@@ -58,7 +65,8 @@ def probe(self: Network, source: Station, curve: bytes, endpoints: tuple[Endpoin
     """The result of dialling a host. A host that cannot be reached in both directions seems to be off."""
     target = find(self, curve, endpoints, source)
     stations = [self.station_at(endpoint) for endpoint in endpoints]
-    if target is None or not any(station is not None and station.curve == curve for station in stations):
+    endpoint_has_key = any(station is not None and station.curve == curve for station in stations)
+    if target is None or not endpoint_has_key:
         return State.OFF
     if not self.connects(source.name, target.name):
         return State.OFF

@@ -70,15 +70,11 @@ def probe_kernel() -> KernelFeatures:
         backend = world.wireguard()
         can_drop = _try_nft(world, _BRIDGE)
         netem = world.run(["tc", "qdisc", "add", "dev", host.link, "root", "netem", "delay", "1ms"]).returncode == 0
-        return KernelFeatures(
-            backend,
-            can_drop,
-            can_drop and _try_nft(world, _LOSS),
-            netem,
-            netem or world.run([sys.executable, "-I", "-S", "-c", _VNET_HDR_SOCKET]).returncode == 0,
-            netem or _try_nft(world, _DUPLICATION),
-            host.run(["nft", _NAT], check=False).returncode == 0,
-        )
+        can_drop_randomly = can_drop and _try_nft(world, _LOSS)
+        can_delay = netem or world.run([sys.executable, "-I", "-S", "-c", _VNET_HDR_SOCKET]).returncode == 0
+        can_duplicate = netem or _try_nft(world, _DUPLICATION)
+        can_nat = host.run(["nft", _NAT], check=False).returncode == 0
+        return KernelFeatures(backend, can_drop, can_drop_randomly, netem, can_delay, can_duplicate, can_nat)
 
 
 def _try_nft(world: World, rules: str) -> bool:
@@ -104,8 +100,10 @@ def _host_limitations(script: Script, features: KernelFeatures) -> Iterator[Limi
             yield Limitation(group.line, f"{about}: processor", NO_CPU_LIMITS, fatal=True)
         if group.nat and not features.can_nat:
             yield Limitation(group.line, f"{about}: nat", NO_NAT, fatal=True)
-        if (group.firewall or not group.udp) and not features.can_drop:
-            yield Limitation(group.line, f"{about}: {'udp' if not group.udp else 'firewall'}", NO_DROPS, fatal=True)
+        needs_drops = group.firewall or not group.udp
+        if needs_drops and not features.can_drop:
+            key = "firewall" if group.udp else "udp"
+            yield Limitation(group.line, f"{about}: {key}", NO_DROPS, fatal=True)
         if group.latency and not features.netem:
             yield _delay_limitation(group.line, f"{about}: latency", features)
         if group.latency > MAX_LATENCY:
@@ -144,7 +142,8 @@ def _delay_limitation(line: int, what: str, features: KernelFeatures) -> Limitat
 def moves_peers(script: Script) -> bool:
     """Whether the script may change a peer's address, which the peer then has to discover and publish."""
     roams = (event.action for event in script.timeline if isinstance(event.action, a.Roam))
-    moved = tuple(selector for roam in roams for selector in roam.hosts if selector != OfRole("client"))
+    selectors = (selector for roam in roams for selector in roam.hosts)
+    moved = tuple(selector for selector in selectors if selector != OfRole("client"))
     return any(group.role == "peer" for group in script.possible_groups(Selection(moved)))
 
 

@@ -43,11 +43,18 @@ def read(message: bytes, identifier: int) -> tuple[int, str] | None:
     """Parse an ICMPv6 message into the request's NUMBER and its outcome. None if it is for another process."""
     if len(message) < _ERROR_HEADER_BYTES or message[0] not in WORDS:
         return None
-    inner = message if message[0] == REPLY else message[_ERROR_HEADER_BYTES + _IPV6_HEADER_BYTES :]
+    if message[0] == REPLY:
+        inner = message
+        expected_kind = REPLY
+    else:
+        # An ICMPv6 error quotes the packet that caused it.
+        inner = message[_ERROR_HEADER_BYTES + _IPV6_HEADER_BYTES :]
+        expected_kind = REQUEST
+
     if len(inner) < _HEADER.size:
         return None
     kind, _, _, found, _, number = _HEADER.unpack_from(inner)
-    if found != identifier or kind != (REPLY if message[0] == REPLY else REQUEST):
+    if found != identifier or kind != expected_kind:
         return None
     return number, WORDS[message[0]]
 
@@ -76,7 +83,8 @@ def _receive(icmp: socket.socket, identifier: int) -> None:
             continue
         found = read(message, identifier)
         if found is not None:
-            _report(*found, str(IPv6Address(sender[0].partition("%")[0])))
+            without_zone, _, _ = sender[0].partition("%")
+            _report(*found, str(IPv6Address(without_zone)))
 
 
 def main() -> None:
@@ -84,10 +92,14 @@ def main() -> None:
     identifier = os.getpid() & 0xFFFF
     partial_line = b""
     sources: list[socket.socket | int] = [0, icmp]
-    listener = socket.create_server(("::", int(sys.argv[1])), family=socket.AF_INET6) if len(sys.argv) > 1 else None
-    sources += [listener] if listener is not None else []
+    listener = None
+    if len(sys.argv) > 1:
+        listener = socket.create_server(("::", int(sys.argv[1])), family=socket.AF_INET6)
+        sources.append(listener)
+
     while True:
-        for ready in select.select(sources, [], [])[0]:
+        readable, _, _ = select.select(sources, [], [])
+        for ready in readable:
             if ready is icmp:
                 _receive(icmp, identifier)
             elif ready is listener and listener is not None:

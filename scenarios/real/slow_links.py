@@ -36,7 +36,9 @@ class LinkDelay:
 
     def towards_host(self) -> float:
         """Sample the delay of one frame, in seconds."""
-        return self.delay + (random.uniform(0, LATE_SECONDS) if random.random() < self.reordered else 0.0)
+        if random.random() < self.reordered:
+            return self.delay + random.uniform(0, LATE_SECONDS)
+        return self.delay
 
 
 def open_port(name: str) -> socket.socket:
@@ -70,37 +72,50 @@ def receive(sock: socket.socket) -> list[bytes]:
     return frames
 
 
+def _configure(links: dict[str, LinkDelay], lines: list[bytes]) -> None:
+    for line in lines:
+        port, delay, reordered = line.decode().split()
+        links[port].delay = float(delay)
+        links[port].reordered = float(reordered)
+
+
 def main() -> None:
+    # A heap of (due time, tie breaker, outgoing socket, frame).
     in_flight: list[tuple[float, int, socket.socket, bytes]] = []
     order = count()
     links: dict[str, LinkDelay] = {}
+    # By receiving socket: the outgoing socket, the link, and whether the frames go to the host.
     directions: dict[socket.socket, tuple[socket.socket, LinkDelay, bool]] = {}
     for pair in sys.argv[1:]:
         port, far = pair.split(":")
         links[port] = LinkDelay()
         near_end = open_port(port)
         far_end = open_port(far)
-        directions[near_end], directions[far_end] = (far_end, links[port], False), (near_end, links[port], True)
+        directions[near_end] = (far_end, links[port], False)
+        directions[far_end] = (near_end, links[port], True)
     os.write(1, b"ready\n")
+
     sources: list[socket.socket | int] = [0, *directions]
     partial_line = b""
     while True:
         wait = max(0.0, in_flight[0][0] - time.monotonic()) if in_flight else None
-        for ready in select.select(sources, [], [], wait)[0]:
+        readable, _, _ = select.select(sources, [], [], wait)
+        for ready in readable:
             if isinstance(ready, int):
                 data = os.read(0, 1 << 16)
                 if not data:
                     return
                 *lines, partial_line = (partial_line + data).split(b"\n")
-                for port, delay, reordered in (line.decode().split() for line in lines):
-                    links[port].delay, links[port].reordered = float(delay), float(reordered)
+                _configure(links, lines)
                 continue
+
             out, link, to_host = directions[ready]
             now = time.monotonic()
             for frame in receive(ready):
                 latency = link.towards_host() if to_host else link.delay
                 if len(in_flight) < MAX_FRAMES:
                     heapq.heappush(in_flight, (now + latency, next(order), out, frame))
+
         while in_flight and in_flight[0][0] <= time.monotonic():
             _, _, out, frame = heapq.heappop(in_flight)
             send(out, frame)

@@ -55,6 +55,8 @@ _log = logging.getLogger(__name__)
 
 
 class RealTestbed:
+    """The namespaces, daemons and links of one run. It polls each daemon for its view of the mesh."""
+
     def __init__(
         self, script: Script, nodes: int, patience: float, features: KernelFeatures, logs: Path | None = None
     ) -> None:
@@ -71,6 +73,7 @@ class RealTestbed:
         self.limits = limits(script, features)
         self.hosts: dict[str, RealHost] = {}
         self.views: dict[str, ViewPoller] = {}
+
         slowest = max((group.latency for group in self._groups.values()), default=0.0)
         added = max((event.action.by for event in script.timeline if isinstance(event.action, a.Delay)), default=0.0)
         self.packets = RealPackets(self._reactor, self.hosts, patience + 4 * (slowest + added))
@@ -91,20 +94,25 @@ class RealTestbed:
         underlay = Underlay(self._world, uplink_hosts, self._features.netem, needs_slow_links(self._script))
         self._actions = RealActions(self.hosts, self.views, underlay)
         MeshBuilder(self._script, self.hosts, self.views, self._wait).build(self._nodes)
+
         for host in self.hosts.values():
             link = underlay.links.by_name[host.uplink_host.link]
-            link.delays["own"], link.losses["own"] = host.group.latency, host.group.loss
+            link.delays["own"] = host.group.latency
+            link.losses["own"] = host.group.loss
             link.without_udp = not host.group.udp
         underlay.apply()
+
         for host in self.hosts.values():
             if host.group.begins is Begins.OFF:
                 host.lose_power()
         self._wait_until_idle()
+
         self._update_addresses()
         self.packets.begin()
         if self._script.uses(e.NoLoop):
             pairs = tuple(permutations(self.hosts, 2))
-            self._loop_probes.begin("all", pairs[:: len(pairs) // MAX_LOOP_PROBES + 1], LOOP_PROBE_INTERVAL)
+            stride = len(pairs) // MAX_LOOP_PROBES + 1
+            self._loop_probes.begin("all", pairs[::stride], LOOP_PROBE_INTERVAL)
         self._idle_at = time.monotonic()
 
     def _create_hosts(self, world: World, observer: Observer) -> None:
@@ -114,13 +122,16 @@ class RealTestbed:
         uses = self._script.uses
         roams = moves_peers(self._script)
         for number, (name, group) in enumerate(self._groups.items(), 1):
-            host = self.hosts[name] = RealHost(world, self._reactor, name, group, self._patience)
+            host = RealHost(world, self._reactor, name, group, self._patience)
+            self.hosts[name] = host
+
             shared = next((one.nat for one in self.hosts.values() if one.group is group and one.nat), None)
             if group.nat and group.lan == "shared" and shared is not None:
                 host.nat = shared
                 shared.add_host(host.host)
             elif group.nat:
                 host.nat = Nat(world, host.host, f"nat{number}", number, group.ports == "kept")
+
             bridge = {"advertiseRoutes": True} if group.name in self._script.bridges else {}
             moves = roams and group.role == "peer"
             host.prepare({**settings, **bridge}, fake_clock=uses(a.Clock), may_fill=uses(a.DiskFull), roams=moves)
@@ -130,14 +141,19 @@ class RealTestbed:
 
     def _wait_until_idle(self) -> None:
         routed = len(self._script.meshes) > 1 or self._script.has_exits
-        since = began = time.monotonic()
-        while time.monotonic() < since + IDLE_TIME * (2 if routed else 1):
+        idle_time = 2 * IDLE_TIME if routed else IDLE_TIME
+        timeout = TIMEOUT * self._patience
+        began = time.monotonic()
+        idle_since = began
+        while time.monotonic() < idle_since + idle_time:
             self.run(0.2)
-            if why := self._why_not_idle():
-                since = time.monotonic()
-                if since > began + TIMEOUT * self._patience:
-                    what = f"{self._script.name} is not at rest {TIMEOUT * self._patience:g} s after its start: {why}"
-                    raise LocalError("never-at-rest", what, "see whether its meshes can work")
+            why = self._why_not_idle()
+            if not why:
+                continue
+            idle_since = time.monotonic()
+            if idle_since > began + timeout:
+                what = f"{self._script.name} is not at rest {timeout:g} s after its start: {why}"
+                raise LocalError("never-at-rest", what, "see whether its meshes can work")
 
     def _why_not_idle(self) -> str:
         """Describe a view that has not converged yet. Empty if all have."""
@@ -225,12 +241,14 @@ class RealTestbed:
         return None
 
     def succession(self, mesh: str) -> tuple[str, ...]:
-        ids = {
-            name: str(row["node"])
-            for views in self.views.values()
-            for name, row in (views.by_mesh[mesh].rows.items() if mesh in views.by_mesh else ())
-            if row["role"] == "peer"
-        }
+        ids: dict[str, str] = {}
+        for views in self.views.values():
+            if mesh not in views.by_mesh:
+                continue
+            for name, row in views.by_mesh[mesh].rows.items():
+                if row["role"] == "peer":
+                    ids[name] = str(row["node"])
+
         # Node ids are in base32, where letters sort before digits.
         return tuple(sorted(ids, key=lambda name: [(character.isdigit(), character) for character in ids[name]]))
 
@@ -263,7 +281,8 @@ class RealTestbed:
         self._update_addresses()
         target = str(INTERNET_ADDRESS if INTERNET_ADDRESS in prefix else next(iter(prefix.hosts())))
         # Packets leave the mesh at the last host that answers, even if there is nothing behind it.
-        return [replace(path, arrived=True) for path in self.packets.trace([(sender, target) for sender in senders])]
+        paths = self.packets.trace([(sender, target) for sender in senders])
+        return [replace(path, arrived=True) for path in paths]
 
     def connect_to_service(self, senders: Sequence[str]) -> list[PacketPath]:
         address = self._commands.service_address

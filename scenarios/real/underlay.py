@@ -31,6 +31,8 @@ MAX_QUEUED = "10000"
 
 @dataclass(slots=True)
 class Link:
+    """The faults of one host's link to the switch."""
+
     mute: bool = False
     """Whether all packets from the host are dropped."""
     deaf: bool = False
@@ -54,6 +56,8 @@ class Link:
 
 @dataclass(slots=True)
 class Links:
+    """The faults of the whole network, and their translation into nftables rules and netem options."""
+
     by_name: dict[str, Link]
     sides: tuple[frozenset[str], ...] = ()
     blocked: set[tuple[str, str]] = field(default_factory=set)
@@ -79,16 +83,9 @@ class Links:
             for pair in sorted(pairs):
                 for one, other in permutations(map(self.port, pair)):
                     lines.append(f'iifname "{one}" oifname "{other}" {protocol_match}drop')
-        for name, link in ((self.port(name), link) for name, link in self.by_name.items()):
-            if link.mute:
-                lines.append(f'iifname "{name}" drop')
-            if link.deaf:
-                lines.append(f'oifname "{name}" drop')
-            if link.without_udp:
-                lines += [f'{direction}ifname "{name}" meta l4proto udp drop' for direction in "io"]
-            if link.loss > 0:
-                lost = f"{_random_match(link.loss)} drop"
-                lines += [f'iifname "{name}" {lost}', f'oifname "{name}" {lost}']
+        for name, link in self.by_name.items():
+            lines += _drop_rules(self.port(name), link)
+
         body = "\n".join(f"    {line}" for line in lines)
         chain = f"  chain through {{\n    type filter hook forward priority 0\n{body}\n  }}\n"
         return f"add table bridge faults\ndelete table bridge faults\ntable bridge faults {{\n{chain}}}\n"
@@ -111,7 +108,10 @@ class Links:
         if self.reordered > 0:
             # Without a delay, netem's `reorder` holds most packets back. With one, jitter reorders them.
             late = f"{REORDER_DELAY * 1000:g}ms"
-            options += [late] if options else ["delay", late, "reorder", f"{(1 - self.reordered) * 100:g}%"]
+            if options:
+                options.append(late)
+            else:
+                options += ["delay", late, "reorder", f"{(1 - self.reordered) * 100:g}%"]
         if self.duplicate > 0:
             options += ["duplicate", f"{self.duplicate * 100:g}%"]
         return options
@@ -120,6 +120,22 @@ class Links:
         """The arguments of netem for the host's end of a link."""
         delay = self.by_name[name].delay
         return ["delay", f"{delay * 1000:g}ms"] if delay > 0 else []
+
+
+def _drop_rules(port: str, link: Link) -> list[str]:
+    incoming = f'iifname "{port}"'
+    outgoing = f'oifname "{port}"'
+    rules = []
+    if link.mute:
+        rules.append(f"{incoming} drop")
+    if link.deaf:
+        rules.append(f"{outgoing} drop")
+    if link.without_udp:
+        rules += [f"{incoming} meta l4proto udp drop", f"{outgoing} meta l4proto udp drop"]
+    if link.loss > 0:
+        lost = f"{_random_match(link.loss)} drop"
+        rules += [f"{incoming} {lost}", f"{outgoing} {lost}"]
+    return rules
 
 
 def _random_match(share: float) -> str:
@@ -155,11 +171,13 @@ class Underlay:
         if rules != self._rules:
             self._check(self._world.run(["nft", rules]))
             self._rules = rules
+
         if self._netem:
             for name, host in self._hosts.items():
                 self._set_netem(name, name, self.links.towards_host(name), self._world.run)
                 self._set_netem(name, "eth0", self.links.from_host(name), partial(host.run, check=False))
             return
+
         if self.links.duplicate != self._applied_duplicate:
             self._applied_duplicate = self.links.duplicate
             self._check(self._world.run(["nft", self.links.duplication_rules()]))
@@ -184,6 +202,7 @@ class Underlay:
                 ("set", far, "master", "underlay", "up"),
             ):
                 self._check(self._world.run(["ip", "link", *argv]))
+
         pairs = [f"{name}:near{host.number}" for name, host in self._hosts.items()]
         slow = self._world.converse([sys.executable, "-I", "-S", str(Path(slow_links.__file__)), *pairs])
         assert slow.stdout is not None
@@ -197,8 +216,11 @@ class Underlay:
         if options == self._netem_options.get((name, device), []):
             return
         self._netem_options[name, device] = options
-        argv = ["tc", "qdisc", "replace" if options else "delete", "dev", device, "root"]
-        self._check(run([*argv, "netem", "limit", MAX_QUEUED, *options] if options else argv))
+        if options:
+            argv = ["tc", "qdisc", "replace", "dev", device, "root", "netem", "limit", MAX_QUEUED, *options]
+        else:
+            argv = ["tc", "qdisc", "delete", "dev", device, "root"]
+        self._check(run(argv))
 
     def _check(self, result: CompletedProcess[str]) -> None:
         if result.returncode != 0:

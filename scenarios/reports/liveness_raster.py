@@ -38,10 +38,14 @@ def raster(run: RunData) -> Raster:
     few = len(rows) <= MAX_NAMED
     shown = {host: row for host, row in rows.items() if few or row.count(ALIVE) < COLUMNS}
     quiet = len(rows) - len(shown)
+
     hosts_per_row = max(1, ceil(len(shown) / MAX_ROWS))
     names = list(shown)
     parts = [names[at : at + hosts_per_row] for at in range(0, len(names), hosts_per_row)]
-    merged = [bytes(map(max, zip(*(shown[name] for name in part), strict=True))) for part in parts]
+    merged = []
+    for part in parts:
+        columns = zip(*(shown[name] for name in part), strict=True)
+        merged.append(bytes(map(max, columns)))
     return Raster(tuple(merged), tuple(map(tuple, parts)), quiet)
 
 
@@ -53,10 +57,10 @@ class _LivenessReplay:
         self._state = {host: sample.state for host, sample in run.series.before.items()}
         before = run.series.before
         after = run.series.after
-        self._meshes = {
-            host: [run.series.meshes[index] for index in sorted({*before[host].meshes, *after[host].meshes})]
-            for host in before
-        }
+        self._meshes: dict[str, list[str]] = {}
+        for host in before:
+            indexes = sorted({*before[host].meshes, *after[host].meshes})
+            self._meshes[host] = [run.series.meshes[index] for index in indexes]
         self._running: Counter[str] = Counter()
         """By mesh: how many members are up."""
         self._dead_by_observer: dict[str, set[tuple[str, str]]] = defaultdict(set)
@@ -66,23 +70,26 @@ class _LivenessReplay:
         self._rows: dict[str, bytearray] = {}
         self._since: dict[str, tuple[int, int]] = {}
         """By host: its current cell value, and the column in which that value began."""
+
         for host in self._state:
             if self._is_up(host):
                 self._running.update(self._meshes[host])
         off = [host for host, state in self._state.items() if state == HostState.OFF.value]
         for host in self._state:
             if off and self._is_up(host):
-                self._update_view(host, {(one, mesh) for one in off for mesh in self._shared_meshes(host, one)}, set())
+                gone = {(one, mesh) for one in off for mesh in self._shared_meshes(host, one)}
+                self._update_view(host, gone, back=set())
 
     def rows(self) -> dict[str, bytes]:
         run = self._run
-        timeline = sorted(
-            [(at, False, index) for index, (at, *_) in enumerate(run.series.transitions)]
-            + [(at, True, index) for index, (at, *_) in enumerate(run.result.observations.changes)]
-        )
+        # An entry is (time, whether it is a report, index).
+        transitions = [(at, False, index) for index, (at, *_) in enumerate(run.series.transitions)]
+        reports = [(at, True, index) for index, (at, *_) in enumerate(run.result.observations.changes)]
+        timeline = sorted(transitions + reports)
         for host in run.result.hosts:
             self._rows[host] = bytearray(COLUMNS)
             self._since[host] = (self._cell_value(host), 0)
+
         column = 0
         touched = set[str]()
         for at, is_report, index in timeline:
@@ -93,6 +100,7 @@ class _LivenessReplay:
                 column = now
             touched.update(self._apply_change(index) if is_report else self._apply_transition(index))
         self._draw(touched, column)
+
         for host, (value, since) in self._since.items():
             self._rows[host][since:] = bytes([value]) * (COLUMNS - since)
         return {host: bytes(row) for host, row in self._rows.items()}
@@ -106,10 +114,11 @@ class _LivenessReplay:
     def _update_view(self, host: str, gone: set[tuple[str, str]], back: set[tuple[str, str]]) -> None:
         """Record that a host now considers the (member, mesh) pairs in `gone` dead, and those in `back` alive."""
         considered_dead = self._dead_by_observer[host]
-        for one in gone - considered_dead:
-            self._dead_votes[one[0]] += self._is_up(host)
-        for one in back & considered_dead:
-            self._dead_votes[one[0]] -= self._is_up(host)
+        vote = 1 if self._is_up(host) else 0
+        for member, _ in gone - considered_dead:
+            self._dead_votes[member] += vote
+        for member, _ in back & considered_dead:
+            self._dead_votes[member] -= vote
         considered_dead |= gone
         considered_dead -= back
 
@@ -140,14 +149,20 @@ class _LivenessReplay:
         state = self._state[host]
         if state not in [kind.value for kind in HostState]:
             return OUTSIDE
-        observers = sum(self._running[mesh] - self._is_up(host) for mesh in self._meshes[host])
-        count = self._dead_votes[host]
-        shade = min(SHADES - 1, count * SHADES // (observers + 1)) if observers > 0 else 0
-        if count >= observers > 0:
+        is_up = self._is_up(host)
+        votes = self._dead_votes[host]
+        if votes <= 0:
+            return ALIVE if is_up else UNKNOWN
+
+        itself = 1 if is_up else 0
+        observers = sum(self._running[mesh] - itself for mesh in self._meshes[host])
+        if observers <= 0:
+            shade = 0
+        elif votes >= observers:
             shade = SHADES - 1
-        if self._is_up(host):
-            return WRONG + shade if count > 0 else ALIVE
-        return KNOWN + shade if count > 0 else UNKNOWN
+        else:
+            shade = votes * SHADES // (observers + 1)
+        return WRONG + shade if is_up else KNOWN + shade
 
     def _draw(self, hosts: set[str], column: int) -> None:
         for host in hosts:
@@ -169,9 +184,12 @@ def detection_delays(run: RunData) -> list[tuple[str, int, list[float]]]:
         subjects = {host for host in event.hosts if states[host] in (HostState.DOWN.value, HostState.OFF.value)}
         starts = (other for other in run.events if isinstance(other.action, Start) and other.at > event.until)
         end = min((start.at for start in starts if subjects & set(start.hosts)), default=run.result.seconds)
+
         meshes = {host: sample.meshes for host, sample in run.series.before.items()}
-        up = Counter(mesh for host in run.result.hosts if states[host] == HostState.UP.value for mesh in meshes[host])
-        pairs = sum(up[mesh] for host in subjects for mesh in meshes[host])
+        running = [host for host in run.result.hosts if states[host] == HostState.UP.value]
+        running_by_mesh = Counter(mesh for host in running for mesh in meshes[host])
+        pairs = sum(running_by_mesh[mesh] for host in subjects for mesh in meshes[host])
+
         times: dict[tuple[str, str, str], float] = {}
         for at, by, mesh, gone, _ in run.result.observations.changes:
             if event.at <= at < end and states[by] == HostState.UP.value:

@@ -46,7 +46,8 @@ def write(record: Path, run: RunData) -> Path:
 
 def page(run: RunData, name: str) -> str:
     """`name` is the file name of the run's record."""
-    title = f"{run.parameters.script.name}: {_overall_verdict(run)[0]}"
+    summary, _ = _overall_verdict(run)
+    title = f"{run.parameters.script.name}: {summary}"
     head = (
         '<meta charset="utf-8"><meta name="viewport" content="width=device-width, initial-scale=1">'
         '<meta name="color-scheme" content="light dark">'
@@ -56,37 +57,54 @@ def page(run: RunData, name: str) -> str:
     body = _header(run) + tag("main", "".join(_sections(run, name))) + tag("div", id="cursor", aria_live="polite")
     script = tag("script", _hover_data(run), type="application/json", id="facts")
     script += tag("script", (PAGE / "report.js").read_text(encoding="utf-8"))
-    return f"<!DOCTYPE html>\n{tag('html', tag('head', head) + tag('body', body + script), lang='en')}\n"
+    html = tag("html", tag("head", head) + tag("body", body + script), lang="en")
+    return f"<!DOCTYPE html>\n{html}\n"
 
 
 def _header(run: RunData) -> str:
     summary, colour = _overall_verdict(run)
     verdict = tag("p", summary, class_=f"verdict {colour}")
+    title = tag("div", tag("h1", escape(run.parameters.script.name)) + verdict, class_="title")
+    about = tag("p", escape(run.parameters.script.about), class_="about")
+    listed = "".join(tag("div", tag("dt", escape(name)) + tag("dd", escape(value))) for name, value in _properties(run))
+    return tag("header", title + about + tag("dl", listed))
+
+
+def _properties(run: RunData) -> list[tuple[str, str]]:
+    parameters = run.parameters
+    roles = Counter(group.role for _, group in parameters.script.names(parameters.nodes))
+    hosts = f"{len(run.result.hosts):,}"
+    if roles["client"]:
+        hosts += f", {roles['client']:,} of them clients"
     sent = sum(sample.volume for sample in run.series.samples)
-    roles = Counter(group.role for _, group in run.parameters.script.names(run.parameters.nodes))
+    rate_per_host = sent / max(1, len(run.result.hosts)) / run.span
+
     properties = [
-        ("world", run.parameters.world),
-        ("hosts", f"{len(run.result.hosts):,}" + (f", {roles['client']:,} of them clients" if roles["client"] else "")),
+        ("world", parameters.world),
+        ("hosts", hosts),
         ("meshes", str(len(run.series.meshes))),
-        ("seed", str(run.parameters.seed)),
-        *([("patience", f"{run.parameters.patience:g}")] if run.parameters.patience != 1.0 else []),
-        ("lasted", seconds(run.result.seconds)),
-        ("each sent", f"{format_bytes(sent / max(1, len(run.result.hosts)) / run.span)}/s"),
-        *([("trace", run.result.trace)] if run.result.trace else []),
+        ("seed", str(parameters.seed)),
     ]
-    listed = "".join(tag("div", tag("dt", escape(name)) + tag("dd", escape(value))) for name, value in properties)
-    return tag("header", tag("div", tag("h1", escape(run.parameters.script.name)) + verdict, class_="title")
-               + tag("p", escape(run.parameters.script.about), class_="about") + tag("dl", listed))  # fmt: skip
+    if parameters.patience != 1.0:
+        properties.append(("patience", f"{parameters.patience:g}"))
+    properties.append(("lasted", seconds(run.result.seconds)))
+    properties.append(("each sent", f"{format_bytes(rate_per_host)}/s"))
+    if run.result.trace:
+        properties.append(("trace", run.result.trace))
+    return properties
 
 
 def _overall_verdict(run: RunData) -> tuple[str, str]:
     """The pass or fail summary of the whole run, and its CSS class."""
+    total = len(run.result.verdicts)
     failed = sum(not one.held for one in run.result.verdicts)
     if failed:
-        return f"✗ {failed} of {len(run.result.verdicts)} failed", "bad"
-    if not run.result.verdicts:
+        return f"✗ {failed} of {total} failed", "bad"
+    if total == 0:
         return "nothing was expected", "none"
-    return f"✓ {'all ' if len(run.result.verdicts) > 1 else ''}{len(run.result.verdicts)} held", "good"
+    if total == 1:
+        return "✓ 1 held", "good"
+    return f"✓ all {total} held", "good"
 
 
 def _sections(run: RunData, name: str) -> list[str]:
@@ -152,17 +170,23 @@ def _reproduction_section(run: RunData, name: str) -> str:
     commands = tag("p", "In the folder of this page:", class_="note") + _command(replay)
     commands += tag("p", "Anywhere:" if in_library else "In the folder of the script:", class_="note") + _command(rerun)
     what = "The result is the same, byte for byte." if run.result.trace else "Two real runs are never identical."
+    content = commands + tag("p", escape(what), class_="note")
+
     problem_counts = sorted(run.result.observations.note_counts.items())
-    notes = "".join(tag("li", escape(f"{name} ({count:,} times)")) for name, count in problem_counts)
-    gaps = "".join(tag("li", escape(f"line {one.line}: {one.what} was not checked: {one.why}")) for one in run.limits)
+    problems = [f"{problem} ({count:,} times)" for problem, count in problem_counts]
+    content += _titled_list("What the daemons reported", problems)
+    gaps = [f"line {one.line}: {one.what} was not checked: {one.why}" for one in run.limits]
+    content += _titled_list("What this world could not check", gaps)
+
     code = tag("code", escape(parameters.script.text))
-    return (
-        commands
-        + tag("p", escape(what), class_="note")
-        + (tag("h3", "What the daemons reported") + tag("ul", notes, class_="note") if notes else "")
-        + (tag("h3", "What this world could not check") + tag("ul", gaps, class_="note") if gaps else "")
-        + tag("details", tag("summary", "The script") + tag("pre", code, tabindex=0))
-    )
+    return content + tag("details", tag("summary", "The script") + tag("pre", code, tabindex=0))
+
+
+def _titled_list(title: str, items: list[str]) -> str:
+    if not items:
+        return ""
+    entries = "".join(tag("li", escape(item)) for item in items)
+    return tag("h3", title) + tag("ul", entries, class_="note")
 
 
 def _command(line: str) -> str:
@@ -172,12 +196,14 @@ def _command(line: str) -> str:
 def _hover_data(run: RunData) -> str:
     """The values that the page's JavaScript shows under the pointer, as JSON."""
     stride = ceil(len(run.series.samples) / MAX_HOVER_SAMPLES)
-    samples = [
-        [one.at, sum(mesh.running for mesh in one.meshes), sum(mesh.median_alive for mesh in one.meshes),
-         ", ".join(dict.fromkeys(mesh.leader or "nobody" for mesh in one.meshes)),
-         round(one.volume / max(1e-9, one.at - before.at))]
-        for before, one in list(pairwise(run.series.samples))[::stride]
-    ]  # fmt: skip
+    samples = []
+    for before, sample in list(pairwise(run.series.samples))[::stride]:
+        running = sum(mesh.running for mesh in sample.meshes)
+        considered_alive = sum(mesh.median_alive for mesh in sample.meshes)
+        leaders = dict.fromkeys(mesh.leader or "nobody" for mesh in sample.meshes)
+        bytes_per_second = round(sample.volume / max(1e-9, sample.at - before.at))
+        samples.append([sample.at, running, considered_alive, ", ".join(leaders), bytes_per_second])
+
     script_data = {
         "span": run.span,
         "left": strips.LEFT,

@@ -37,6 +37,8 @@ Pair = tuple[str, str]
 
 @dataclass(slots=True)
 class Checks:
+    """Evaluates checks during one run. It keeps the baselines and samples that some of them compare with."""
+
     script: Script
     truth: GroundTruth
     testbed: Testbed
@@ -79,7 +81,9 @@ class Checks:
             case e.Converged():
                 return self._converged(check)
             case e.KnownByAll():
-                return self._known_by_all(check, max(self.chooser.subjects, default=None) if event is None else event)
+                if event is None:
+                    event = max(self.chooser.subjects, default=None)
+                return self._known_by_all(check, event)
             case e.Reachable():
                 return self._reachable(check)
             case e.Unreachable():
@@ -109,7 +113,8 @@ class Checks:
                 return self._bounded(check)
             case e.Told(problem, hosts):
                 chosen = self.chooser.stable_hosts(hosts)
-                if missing := [host for host in chosen if (host, problem) not in self.observations.problems]:
+                missing = [host for host in chosen if (host, problem) not in self.observations.problems]
+                if missing:
                     return f"{_names(missing)} did not report {problem}"
                 return "" if chosen else NO_MATCHING_HOST
             case e.Hidden() | e.Dropped() | e.Kept():
@@ -170,24 +175,36 @@ class Checks:
     def _hidden_dropped_or_kept(self, check: e.Hidden | e.Dropped | e.Kept) -> str:
         mesh = self.script.mesh(check.mesh)
         subjects = self.chooser.stable_hosts(check.hosts)
-        hosts = [host for host in self.truth.running_members(mesh) if self.truth.has_valid_view(host, self.testbed.now)]
-        failures = [] if hosts and subjects else [NO_OBSERVER if subjects else NO_MATCHING_HOST]
-        for host in hosts:
+        observers = self._observers(mesh)
+        if not subjects:
+            return NO_MATCHING_HOST
+        if not observers:
+            return NO_OBSERVER
+
+        failures = []
+        for host in observers:
             if isinstance(check, e.Hidden):
                 gone = (one for one in subjects if not self.truth.can_send(one) or not self.truth.same_side(host, one))
                 verb = "lists"
-                found = [one for one in gone if self.testbed.is_member(host, mesh, one)]
+                wrong = [one for one in gone if self.testbed.is_member(host, mesh, one)]
             else:
-                verb, is_wanted = ("lacks", True) if isinstance(check, e.Kept) else ("has", False)
-                found = [one for one in subjects if self.testbed.has_record(host, mesh, one) is not is_wanted]
-            failures += [f"{host} {verb} {_names(found)}"] if found else []
+                should_have_record = isinstance(check, e.Kept)
+                verb = "lacks" if should_have_record else "has"
+                wrong = [one for one in subjects if self.testbed.has_record(host, mesh, one) is not should_have_record]
+            if wrong:
+                failures.append(f"{host} {verb} {_names(wrong)}")
         return _summary(failures)
+
+    def _observers(self, mesh: str) -> list[str]:
+        """The running members whose view of the mesh should be up to date."""
+        return [host for host in self.truth.running_members(mesh) if self.truth.has_valid_view(host, self.testbed.now)]
 
     def _known_by_all(self, check: e.KnownByAll, event: int | None) -> str:
         mesh = self.script.mesh(check.mesh)
         index = self.script.index_of(check.event) if check.event else event
         if index is None or index not in self.chooser.subjects:
             return f"{check.event or 'the event'} has not happened yet"
+
         action = self.script.timeline[index].action
         subjects = self.chooser.subjects[index]
         if action.visible_change in HOST_CHANGES and not self.truth.members[mesh] & {*subjects}:
@@ -195,11 +212,13 @@ class Checks:
         undone = self._undone(index, action, subjects)
         if undone:
             return undone
-        hosts = [host for host in self.truth.running_members(mesh) if self.truth.has_valid_view(host, self.testbed.now)]
+
+        hosts = self._observers(mesh)
         if not hosts:
             return NO_OBSERVER
         failures = [(host, missed) for host, missed in self._unnoticed(hosts, mesh, action, subjects) if missed]
-        if (len(hosts) - len(failures)) / len(hosts) >= check.at_least:
+        informed_share = (len(hosts) - len(failures)) / len(hosts)
+        if informed_share >= check.at_least:
             return ""
         texts = [f"{host} has not noticed it for {_names(missed)}" for host, missed in failures[:MAX_NAMED]]
         return _summary(texts, len(failures))
@@ -209,15 +228,18 @@ class Checks:
         if action.visible_change is VisibleChange.HOSTS_GONE:
             back = [host for host in subjects if self.truth.running(host)]
             return f"{_names(back)} came back" if back else ""
+
         if action.visible_change is VisibleChange.HOSTS_BACK:
-            later = [number for number in self.chooser.subjects if number > index]
-            stops = [n for n in later if self.script.timeline[n].action.visible_change is VisibleChange.HOSTS_GONE]
-            taken_down = {host for number in stops for host in self.chooser.subjects[number]}
+            taken_down: set[str] = set()
+            for number, hosts in self.chooser.subjects.items():
+                if number > index and self.script.timeline[number].action.visible_change is VisibleChange.HOSTS_GONE:
+                    taken_down.update(hosts)
             gone = [host for host in subjects if not self.truth.running(host) and host in taken_down]
             return f"{_names(gone)} went again" if gone else ""
-        healed = isinstance(action, a.Partition) and not self.truth.sides
-        healed = healed or (isinstance(action, a.Isolate) and not self.truth.outbound_blocked.issuperset(subjects))
-        return "it is healed" if healed else ""
+
+        partition_ended = isinstance(action, a.Partition) and not self.truth.sides
+        isolation_ended = isinstance(action, a.Isolate) and not self.truth.outbound_blocked.issuperset(subjects)
+        return "it is healed" if partition_ended or isolation_ended else ""
 
     def _unnoticed(
         self, hosts: list[str], mesh: str, action: a.Action, subjects: tuple[str, ...]
@@ -226,16 +248,23 @@ class Checks:
         if action.visible_change is VisibleChange.MEMBERSHIP:
             is_join = isinstance(action, a.Join)
             for host in hosts:
-                yield host, {one for one in subjects if self.testbed.is_member(host, mesh, one) is not is_join} - {host}
+                outdated = {one for one in subjects if self.testbed.is_member(host, mesh, one) is not is_join}
+                yield host, outdated - {host}
             return
+
         affected = self.truth.members[mesh] & set(subjects) if subjects else self.truth.members[mesh]
         one_of_each_side = {self._side(host): host for host in hosts}
         dead = {side: affected & self.truth.expected_dead(mesh, host) for side, host in one_of_each_side.items()}
         certain = {side: (affected - self.truth.uncertain()) | dead[side] for side in dead}
         for host in hosts:
             view = self.testbed.daemon_view(host, mesh)
+            if view is None:
+                yield host, {host}
+                continue
             side = self._side(host)
-            yield host, {host} if view is None else ((view.silent & certain[side]) ^ dead[side]) - {host}
+            considered_dead = view.silent & certain[side]
+            misjudged = considered_dead ^ dead[side]
+            yield host, misjudged - {host}
 
     def _one_leader(self, mesh: str) -> str:
         leaders_by_side: dict[int, Counter[str]] = {}
@@ -243,7 +272,9 @@ class Checks:
             if self.truth.has_valid_view(host, self.testbed.now):
                 view = self.testbed.daemon_view(host, mesh)
                 leader = view.leader if view is not None and view.leader is not None else "nobody"
-                leaders_by_side.setdefault(self._side(host), Counter())[leader] += 1
+                votes = leaders_by_side.setdefault(self._side(host), Counter())
+                votes[leader] += 1
+
         members = self.truth.members[mesh]
         failures = [] if leaders_by_side else [NO_OBSERVER]
         for side, leaders in leaders_by_side.items():
@@ -264,13 +295,16 @@ class Checks:
         failures = []
         compared = 0
         for host in filter(self.truth.running, self.chooser.stable_hosts(check.hosts)):
-            now = self._own_addresses(host)
+            current = self._own_addresses(host)
             for mesh, before in self.addresses[host].items():
-                has = now.get(mesh, "none")
-                if host in self.truth.members[mesh] and (mesh in now or self.truth.is_settled(host, self.testbed.now)):
-                    compared += 1
-                    if has != before:
-                        failures.append(f"{host} had {before} in {mesh} and now has {has}")
+                if host not in self.truth.members[mesh]:
+                    continue
+                if mesh not in current and not self.truth.is_settled(host, self.testbed.now):
+                    continue
+                compared += 1
+                address = current.get(mesh, "none")
+                if address != before:
+                    failures.append(f"{host} had {before} in {mesh} and now has {address}")
         return _summary(failures) if compared else "none of these hosts is up, a member, and had an address"
 
     def _bounded(self, check: e.Bounded) -> str:
@@ -292,8 +326,11 @@ class Checks:
             self._traffic.sample_paths()
         if self.script.uses(e.RelayChanges):
             self._traffic.sample_relays()
-        if not any(isinstance(one, e.Bounded) and one.rate for _, one in self.script.actions_and_checks()):
-            return
+        limits_rate = any(isinstance(one, e.Bounded) and one.rate for _, one in self.script.actions_and_checks())
+        if limits_rate:
+            self._sample_peak_rate()
+
+    def _sample_peak_rate(self) -> None:
         now = self.testbed.now
         sent = self.testbed.sent()
         while len(self._sent) > 1 and self._sent[1][0] <= now - e.RATE_WINDOW:
@@ -301,9 +338,15 @@ class Checks:
         since, before = self._sent[0]
         if now > self._sent[-1][0]:
             self._sent.append((now, sent))
-        if now >= since + e.RATE_WINDOW:
-            peak, host = max((messages - before.get(host, (0, 0))[0], host) for host, (messages, _) in sent.items())
-            self._peak_rate = max(self._peak_rate, (peak / (now - since), host))
+        if now < since + e.RATE_WINDOW:
+            return
+
+        sent_in_window = []
+        for host, (messages, _) in sent.items():
+            messages_before, _ = before.get(host, (0, 0))
+            sent_in_window.append((messages - messages_before, host))
+        peak, busiest = max(sent_in_window)
+        self._peak_rate = max(self._peak_rate, (peak / (now - since), busiest))
 
     # Packets.
 
@@ -326,10 +369,8 @@ class Checks:
         return known
 
     def _running_pairs(self, check: e.Reachable | e.ByPath) -> list[Pair]:
-        senders, receivers = (
-            tuple(host for host in self.chooser.stable_hosts(chosen) if self.truth.running(host))
-            for chosen in (check.hosts, check.to)
-        )
+        senders = tuple(filter(self.truth.running, self.chooser.stable_hosts(check.hosts)))
+        receivers = tuple(filter(self.truth.running, self.chooser.stable_hosts(check.to)))
         return self._stable_pairs(check, senders, receivers)
 
     def _by_path(self, check: e.ByPath) -> str:
@@ -418,8 +459,11 @@ def _describe_loss(pair: Pair, path: PacketPath) -> str:
 
 def _difference(template: str, found: frozenset[str] | set[str], expected: frozenset[str] | set[str]) -> str:
     """Describe how `found` differs from `expected`. `template` is a phrase with {} for the names."""
-    parts = [f"should not {template.format(_names(found - expected))}"] if found - expected else []
-    parts += [f"should {template.format(_names(expected - found))}"] if expected - found else []
+    parts = []
+    if surplus := found - expected:
+        parts.append(f"should not {template.format(_names(surplus))}")
+    if missing := expected - found:
+        parts.append(f"should {template.format(_names(missing))}")
     return " and ".join(parts)
 
 

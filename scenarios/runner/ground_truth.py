@@ -43,6 +43,8 @@ _TRANSITIONS: dict[type[a.Action], tuple[frozenset[HostState], HostState]] = {
 
 
 class GroundTruth:
+    """Which hosts are up, connected and members, and when each last recovered from a fault."""
+
     def __init__(self, script: Script, nodes: int, patience: float = 1.0) -> None:
         """`patience` multiplies the grace periods in which views may be stale."""
         self._base_settling_time = SETTLING_TIME * patience
@@ -102,8 +104,10 @@ class GroundTruth:
                 self.sides = {}
                 self.outbound_blocked.clear()
                 self._inbound_blocked.clear()
-            case a.Isolate(receiving=receiving):
-                (self._inbound_blocked if receiving else self.outbound_blocked).update(act.hosts)
+            case a.Isolate(receiving=True):
+                self._inbound_blocked.update(act.hosts)
+            case a.Isolate():
+                self.outbound_blocked.update(act.hosts)
             case LastingFault():
                 self._update_cut_links(action, act, now)
             case a.Roam() | a.NatRebind():
@@ -117,21 +121,28 @@ class GroundTruth:
             case a.Invite(mesh=mesh, ephemeral=ephemeral):
                 self._invites_ephemeral[self._mesh(mesh)] = ephemeral
             case a.Join(mesh=mesh):
-                self.ephemeral[self._mesh(mesh)].difference_update(act.hosts)
-                if self._invites_ephemeral.get(self._mesh(mesh)):
-                    self.ephemeral[self._mesh(mesh)].update(act.hosts)
-                self.members[self._mesh(mesh)].update(act.hosts)
-                for host in act.hosts:
-                    self._certificate_expiry.pop(host, None)
-                self._mark_recovered(act.hosts, now)
+                self._join(self._mesh(mesh), act.hosts, now)
             case a.Leave(mesh=mesh) | a.Evict(mesh=mesh):
                 self.members[self._mesh(mesh)].difference_update(act.hosts)
+
+    def _join(self, mesh: str, hosts: tuple[str, ...], now: float) -> None:
+        if self._invites_ephemeral.get(mesh):
+            self.ephemeral[mesh].update(hosts)
+        else:
+            self.ephemeral[mesh].difference_update(hosts)
+        self.members[mesh].update(hosts)
+        for host in hosts:
+            self._certificate_expiry.pop(host, None)
+        self._mark_recovered(hosts, now)
 
     def _apply_to_host(self, host: str, verb: type[a.Action], now: float) -> None:
         before, after = _TRANSITIONS[verb]
         if verb is a.Stop and self.running(host):
+            # A daemon that stops leaves the meshes in which it is ephemeral.
             for mesh, members in self.members.items():
-                members -= {host} & self.ephemeral[mesh]
+                if host in self.ephemeral[mesh]:
+                    members.discard(host)
+
         if self.host_states[host] is HostState.PAUSED and verb is a.Stop:
             self._pending_stops.setdefault(host, False)
         elif host in self._pending_stops and verb is a.Start:
@@ -151,7 +162,10 @@ class GroundTruth:
         if state is HostState.UP and before is not HostState.UP:
             self._returned_at[host] = now
             # A resumed host must detect its own pause, so it gets no grace period for declaring others dead.
-            (self._resumed_at if before is HostState.PAUSED else self._receives_since)[host] = now
+            if before is HostState.PAUSED:
+                self._resumed_at[host] = now
+            else:
+                self._receives_since[host] = now
         self.host_states[host] = state
 
     def expire_certificates(self, now: float) -> None:
@@ -230,7 +244,8 @@ class GroundTruth:
         if self.has_running_copy(subject) or self.has_running_copy(by):
             return True
         just_returned = now <= self._returned_at.get(subject, -inf) + self._settling_time(subject)
-        return just_returned or now <= self._receives_since.get(by, -inf) + self._settling_time(by)
+        observer_just_returned = now <= self._receives_since.get(by, -inf) + self._settling_time(by)
+        return just_returned or observer_just_returned
 
     def has_valid_view(self, host: str, now: float) -> bool:
         """Whether a host's view should be correct: it runs, is connected, has no clone, and was not just paused."""

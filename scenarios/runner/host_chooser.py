@@ -16,6 +16,8 @@ T = TypeVar("T")
 
 
 class HostChooser:
+    """Resolves selectors during one run, and remembers the hosts of past events and the random samples of checks."""
+
     def __init__(self, script: Script, truth: GroundTruth, testbed: Testbed, seed: int) -> None:
         self._script = script
         self._truth = truth
@@ -42,7 +44,8 @@ class HostChooser:
             return self._resolve(selector)
         sampled = self._samples.get(id(selector), ())
         if not sampled or not all(self._truth.running(host) for host in sampled):
-            sampled = self._samples[id(selector)] = tuple(self._resolve(selector))
+            sampled = tuple(self._resolve(selector))
+            self._samples[id(selector)] = sampled
         return sampled
 
     def sides(self, sides: Iterable[Selection]) -> tuple[tuple[str, ...], ...]:
@@ -53,9 +56,11 @@ class HostChooser:
         for number, side in enumerate(sides):
             if s.Rest() in side:
                 rest_side = number
-            chosen = self.hosts(Selection(tuple(one for one in side if not isinstance(one, s.Rest))))
-            resolved.append(tuple(host for host in chosen if host not in assigned))
-            assigned.update(resolved[-1])
+            selectors = tuple(one for one in side if not isinstance(one, s.Rest))
+            hosts = tuple(host for host in self.hosts(Selection(selectors)) if host not in assigned)
+            resolved.append(hosts)
+            assigned.update(hosts)
+
         unassigned = tuple(host for host in self._truth.hosts if host not in assigned)
         if rest_side is not None:
             resolved[rest_side] += unassigned

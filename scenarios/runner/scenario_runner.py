@@ -43,6 +43,8 @@ Progress = Callable[[float, str], None]
 
 
 class ScenarioRunner:
+    """One run of a script: the position in its timeline, the queued actions, and the verdicts so far."""
+
     def __init__(
         self,
         script: Script,
@@ -97,6 +99,7 @@ class ScenarioRunner:
         self._sent_at_start = testbed.sent()
         self._report(0.0, "all is at rest")
         self._check_always()
+
         check_at = CHECK_INTERVAL
         progress_at = PROGRESS_INTERVAL
         while not self._is_over():
@@ -107,6 +110,7 @@ class ScenarioRunner:
                 self._begin_event(*self._upcoming.popleft())
             if self._waits_since is not None and testbed.now > self._waits_since + CONDITION_TIMEOUT * self._patience:
                 self._abandon_timeline()
+
             self._check_eventually()
             if testbed.now >= check_at - STEP / 2:
                 check_at += CHECK_INTERVAL
@@ -115,6 +119,7 @@ class ScenarioRunner:
             if testbed.now >= progress_at:
                 progress_at = testbed.now + PROGRESS_INTERVAL
                 self._report(testbed.now, "")
+
         if not self._aborted:
             self._check_at_end()
         return self._finish()
@@ -164,9 +169,11 @@ class ScenarioRunner:
         self._checks.chooser.subjects[index] = hosts
         self._executed.append(ExecutedEvent(round(now, 6), index, event.line, event.name, hosts))
         self._ends_at[index] = self._last_event_ends_at = now
+
         batches = [(host,) for host in hosts] if action.stagger and hosts else [hosts]
         acts = [(now + number * action.stagger, self._resolve(action, batch)) for number, batch in enumerate(batches)]
-        why = self._why_impossible(index, event, hosts, acts[0][1])
+        _, first_act = acts[0]
+        why = self._why_impossible(index, event, hosts, first_act)
         if why:
             self._fail_event(event, why)
             return
@@ -189,8 +196,10 @@ class ScenarioRunner:
                 return "no host has a state to copy at this moment"
             case a.CopyState() if act.original in hosts:
                 return f"{act.original} would be a copy of itself"
-            case a.NatRebind() if without := [host for host in hosts if not self._truth.groups[host].nat]:
-                return f"{', '.join(without)}: not behind a NAT"
+            case a.NatRebind():
+                without_nat = [host for host in hosts if not self._truth.groups[host].nat]
+                if without_nat:
+                    return f"{', '.join(without_nat)}: not behind a NAT"
             case a.Traffic() if not act.pairs:
                 return "there is no host now that could receive packets"
             case a.Partition() if sum(bool(side) for side in act.sides) < 2:
@@ -242,15 +251,17 @@ class ScenarioRunner:
         self._last_act_at = self._testbed.now
         if isinstance(act.action, LastingFault):
             kind = type(act.action)
-            network_wide = ("",)
+            targets = act.hosts or ("",)  # A network-wide fault has no hosts.
             if act.undo:
                 # Do not undo a newer fault of the same type.
-                owned = [host for host in act.hosts or network_wide if self._newest_fault[kind, host] == event]
+                owned = [host for host in targets if self._newest_fault[kind, host] == event]
                 if not owned:
                     return
                 act = replace(act, hosts=tuple(owned) if act.hosts else ())
             else:
-                self._newest_fault.update(dict.fromkeys([(kind, host) for host in act.hosts or network_wide], event))
+                for host in targets:
+                    self._newest_fault[kind, host] = event
+
         try:
             if not isinstance(act.action, a.Traffic):
                 self._testbed.do(act)
@@ -322,12 +333,16 @@ class ScenarioRunner:
         }
         end = self._testbed.now + FINAL_GRACE * self._patience - STEP / 2
         while undecided:
-            failure = {index: self._checks.failure(expectation.check) for index, expectation in undecided.items()}
-            late = self._testbed.now >= end
-            for index in list(undecided):
-                if late or not failure[index] or isinstance(undecided[index].check, CUMULATIVE_CHECKS):
-                    what = failure[index] or self._checks.describe_pass(undecided[index].check, "it held")
-                    self._record_verdict(index, undecided.pop(index), not failure[index], what)
+            failures = {index: self._checks.failure(expectation.check) for index, expectation in undecided.items()}
+            is_grace_over = self._testbed.now >= end
+            for index, failure in failures.items():
+                check = undecided[index].check
+                may_still_pass = not is_grace_over and not isinstance(check, CUMULATIVE_CHECKS)
+                if failure and may_still_pass:
+                    continue
+                what = failure or self._checks.describe_pass(check, "it held")
+                self._record_verdict(index, undecided.pop(index), not failure, what)
+
             if undecided:
                 self._testbed.run(STEP)
                 self._truth.expire_certificates(self._testbed.now)
@@ -344,10 +359,10 @@ class ScenarioRunner:
 
     def _finish(self) -> RunResult:
         verdicts = [self._verdicts[index] for index in sorted(self._verdicts)]
-        sent = {
-            host: (messages - self._sent_at_start[host][0], volume - self._sent_at_start[host][1])
-            for host, (messages, volume) in self._testbed.sent().items()
-        }
+        sent = {}
+        for host, (messages, volume) in self._testbed.sent().items():
+            messages_at_start, volume_at_start = self._sent_at_start[host]
+            sent[host] = (messages - messages_at_start, volume - volume_at_start)
         self._series.end()
         return RunResult(
             round(self._testbed.now, 6),
@@ -374,5 +389,7 @@ def _link_changes(flap: a.Flap) -> Iterator[tuple[float, bool]]:
 
 def _describe(event: Event, hosts: tuple[str, ...]) -> str:
     verb = a.WORDS[type(event.action)]
-    subjects = ", ".join(hosts[:4]) + (f" and {len(hosts) - 4} more" if len(hosts) > 4 else "")
-    return f"{verb} {subjects}" if subjects and not isinstance(event.action, a.Heal) else verb
+    if not hosts or isinstance(event.action, a.Heal):
+        return verb
+    more = f" and {len(hosts) - 4} more" if len(hosts) > 4 else ""
+    return f"{verb} {', '.join(hosts[:4])}{more}"

@@ -37,6 +37,8 @@ class _Ping:
 
 @dataclass(slots=True)
 class _Stream:
+    """The periodic pings from one host to another."""
+
     sender: str
     receiver: str
     interval: float
@@ -52,6 +54,8 @@ class _Stream:
 
 
 class Traffic:
+    """All ping streams of a run, and the longest outage among them."""
+
     def __init__(self, send: Send, call_later: CallLater, clock: Callable[[], float], timeout: float = 0.0) -> None:
         """`clock` returns the run's time in seconds. A ping counts as lost after `timeout` seconds."""
         self._call_later = call_later
@@ -67,7 +71,8 @@ class Traffic:
         """Send packets until `end` is called with the same key."""
         self._streams[key] = [_Stream(*pair, interval, self._clock(), self._timeout) for pair in pairs]
         self._latest.update({(stream.sender, stream.receiver): stream for stream in self._streams[key]})
-        if self._streams[key] and not self._longest[0]:
+        longest_outage, _ = self._longest
+        if self._streams[key] and not longest_outage:
             self._longest = (0.0, "there was no outage")
         self._send_round(key, interval)
 
@@ -99,10 +104,16 @@ class Traffic:
         overdue_at = self._clock() - self._timeout
         decided = (ping for ping in reversed(stream.pings) if ping.round_trip is not None or ping.sent_at <= overdue_at)
         last = next(decided, None)
-        if last is None or last.sent_at - seconds < max(since, stream.pings[0].sent_at) - stream.interval:
-            return Window(stream.sender, stream.receiver, 0, ())
+        too_short = Window(stream.sender, stream.receiver, 0, ())
+        if last is None:
+            return too_short
+        measured_since = max(since, stream.pings[0].sent_at)
+        if last.sent_at - seconds < measured_since - stream.interval:
+            return too_short
+
         begins_at = max(since, last.sent_at - seconds + stream.interval / 2)
-        recent = takewhile(lambda ping: ping.sent_at >= min(begins_at, last.sent_at), reversed(stream.pings))
+        begins_at = min(begins_at, last.sent_at)  # The window has at least the last ping.
+        recent = takewhile(lambda ping: ping.sent_at >= begins_at, reversed(stream.pings))
         pings = [ping for ping in recent if ping.sent_at <= last.sent_at]
         round_trips = tuple(ping.round_trip for ping in pings if ping.round_trip is not None)
         return Window(stream.sender, stream.receiver, len(pings), round_trips)
@@ -117,12 +128,15 @@ class Traffic:
     def _on_reply(self, stream: _Stream, ping: _Ping) -> None:
         ping.round_trip = self._clock() - ping.sent_at
         stream.lowest_rtt = min(stream.lowest_rtt, ping.round_trip)
+
         # The packets that a queue releases after an outage must not hide that outage.
         was_held_back = ping.round_trip > stream.lowest_rtt + HELD_BACK
         sent_at = self._clock() - stream.lowest_rtt if was_held_back else ping.sent_at
         if stream.ended or sent_at < stream.last_answered_at:
             return
-        if sent_at > stream.silent_since() + stream.interval / 2:
+
+        follows_gap = sent_at > stream.silent_since() + stream.interval / 2
+        if follows_gap:
             self._record_outage(stream, sent_at)
         stream.last_answered_at = sent_at
         stream.awaits_first_reply = False

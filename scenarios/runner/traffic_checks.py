@@ -25,6 +25,8 @@ class Measurement:
 
 
 class TrafficChecks:
+    """Counts each client's changes of relay, and times the outages during which a daemon still showed a path."""
+
     def __init__(self, truth: GroundTruth, testbed: Testbed, chooser: HostChooser, patience: float) -> None:
         self._truth = truth
         self._testbed = testbed
@@ -51,9 +53,11 @@ class TrafficChecks:
     def sample_relays(self) -> None:
         for host, group in self._truth.groups.items():
             relay = self._testbed.relay(host) if group.role == "client" else None
-            if relay is not None:
-                self._changes[host] += self._relays.get(host, relay) != relay
-                self._relays[host] = relay
+            if relay is None:
+                continue
+            if host in self._relays and self._relays[host] != relay:
+                self._changes[host] += 1
+            self._relays[host] = relay
 
     def measure(self, check: Measured, since: float = 0.0) -> Measurement:
         """Loss and latency are measured only with packets that were sent after `since`."""
@@ -63,16 +67,21 @@ class TrafficChecks:
             return Measurement(seconds <= check.longest * self._patience, what)
         if isinstance(check, e.RelayChanges):
             return self._relay_changes(check)
+        return self._loss_or_latency(check, since)
+
+    def _loss_or_latency(self, check: e.PacketLoss | e.Latency, since: float) -> Measurement:
         senders = set(self._chooser.stable_hosts(check.hosts))
         receivers = set(self._chooser.stable_hosts(check.to))
         windows = self._testbed.traffic.windows(check.during, since)
         chosen = [window for window in windows if window.sender in senders and window.receiver in receivers]
         if not chosen or not all(window.sent for window in chosen):
             return Measurement(False, TOO_LITTLE_TRAFFIC)
+
         if isinstance(check, e.PacketLoss):
             worst = max(chosen, key=_loss)
             what = f"{worst.sender} to {worst.receiver} lost {_loss(worst) * 100:.0f} % of {worst.sent} packets"
             return Measurement(_loss(worst) <= check.at_most, what)
+
         worst = max(chosen, key=_latency)
         result = f"took {_latency(worst) * 1000:.0f} ms" if worst.round_trips else "got no answer"
         return Measurement(_latency(worst) <= check.at_most, f"{worst.sender} to {worst.receiver} {result}")

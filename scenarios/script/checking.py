@@ -112,7 +112,8 @@ class ScriptChecker:
             mistake = f"{e.WORDS[type(check)]} cannot begin to hold: it holds until it fails"
             report(mistake, "a check that can start to hold")
         if isinstance(check, e.KnownByAll) and earlier:
-            self._check_observable(line, check, self.script.index_of(check.event) if check.event else len(earlier) - 1)
+            index = self.script.index_of(check.event) if check.event else len(earlier) - 1
+            self._check_observable(line, check, index)
 
     def _check_expectation(self, expectation: Expectation) -> None:
         script = self.script
@@ -123,11 +124,15 @@ class ScriptChecker:
         self._check_names(check, events, report)
         if expectation.after:
             self._check_event_name(expectation.after, events, report)
-        if (is_eventual or isinstance(check, e.KnownByAll)) and not events:
+
+        needs_event = is_eventual or isinstance(check, e.KnownByAll)
+        if needs_event and not events:
             report("has no event to count from", "a timeline with at least one event")
         if is_eventual and isinstance(check, e.CUMULATIVE_CHECKS):
             report("would always hold at once", "this check under `always` or `at-end`")
-        lasts = max([0.0, *(begins for begins, _ in script.schedule())]) + script.lasts
+
+        last_event_at = max((begins for begins, _ in script.schedule()), default=0.0)
+        lasts = last_event_at + script.lasts
         match check:
             case e.KnownByAll(event):
                 self._check_observable(expectation.line, check, script.index_of(event or expectation.after))
@@ -193,7 +198,8 @@ class ScriptChecker:
         named = [event for event in events if event]
         lines = [str(event.line) for event in self.script.timeline if event.name == name]
         # An event with a misspelt verb and without `as` has an empty name. `name` may refer to that event.
-        if name not in named and not (name in a.VERBS and "" in events):
+        may_be_misspelt_event = name in a.VERBS and "" in events
+        if name not in named and not may_be_misspelt_event:
             report(f"there is no event {name}", self.suggest(name, named) if named else "one that comes before it")
         elif name in named and len(lines) > 1:
             mistake = f"{name} may be any of the events in lines {', '.join(lines[:MAX_LISTED_LINES])}"
@@ -203,6 +209,8 @@ class ScriptChecker:
         """Whether a host with this role can have this name. The size of some groups depends on the size of the run."""
         group, _, number = name.rpartition("-")
         found = next((one for one in self.script.hosts if one.name == group), None)
-        if found is None or role not in ("", found.role) or not number.isdecimal() or number.startswith("0"):
+        if found is None or role not in ("", found.role):
+            return False
+        if not number.isdecimal() or number.startswith("0"):
             return False
         return not isinstance(found.count, int) or int(number) <= found.count

@@ -161,12 +161,13 @@ class Script:
     def schedule(self) -> list[tuple[float, float]]:
         """For each event: the earliest possible start and end, in seconds."""
         found: list[tuple[float, float]] = []
-        end = 0.0
+        begins = 0.0
+        busy_until = 0.0
         for event in self.timeline:
-            begins = float(event.at) if event.at is not None else end + float(event.wait)
-            begins = max(begins, found[-1][0] if found else 0.0)
-            end = begins + event.action.busy_for
-            found.append((begins, max(end, begins + event.action.duration)))
+            due = float(event.at) if event.at is not None else busy_until + float(event.wait)
+            begins = max(due, begins)
+            busy_until = begins + event.action.busy_for
+            found.append((begins, max(busy_until, begins + event.action.duration)))
         return found
 
     def mesh(self, name: str) -> str:
@@ -186,9 +187,8 @@ class Script:
 
     def first_members(self, mesh: str, nodes: int) -> list[str]:
         """The hosts that are members at the start. The founder comes first: the first peer that is up."""
-        found = [(name, group) for name, group in self.names(nodes) if mesh in self.meshes_of(group)]
-        found.sort(key=lambda each: (each[1].role == "client", each[1].begins is Begins.OFF))
-        return [name for name, _ in found]
+        groups = {name: group for name, group in self.names(nodes) if mesh in self.meshes_of(group)}
+        return sorted(groups, key=lambda host: (groups[host].role == "client", groups[host].begins is Begins.OFF))
 
     def founders(self, nodes: int) -> dict[str, str]:
         """By mesh: the host that creates it."""
@@ -196,8 +196,13 @@ class Script:
 
     def actions_and_checks(self) -> list[tuple[int, Action | Check]]:
         """All actions and checks, each with its line."""
-        of_events = [(event.line, item) for event in self.timeline for item in (event.action, event.after) if item]
-        return [*of_events, *((one.line, one.check) for one in self.expect)]
+        found: list[tuple[int, Action | Check]] = []
+        for event in self.timeline:
+            found.append((event.line, event.action))
+            if event.after is not None:
+                found.append((event.line, event.after))
+        found += [(one.line, one.check) for one in self.expect]
+        return found
 
     def uses(self, *kinds: type[Action | Check]) -> bool:
         """Whether the script has an action or a check of one of these kinds."""
@@ -232,14 +237,21 @@ class Script:
         spare = nodes - sum(counts.values())
         rest_groups = [group.name for group in self.hosts if group.count == REST]
         where = f"{self.source or self.name}:{min(group.line for group in self.hosts)}: hosts"
+
         if spare < len(rest_groups):
             minimum = sum(counts.values()) + len(rest_groups)
             hint = f"at least --nodes {minimum}, or `nodes: {minimum}` in the script"
             raise LocalError("too-few-nodes", f"{where}: need more than {nodes} in all", hint)
+
         # Percentages are rounded down, so a few hosts may be left over.
-        if not rest_groups and spare >= (1 if self.fixed else len(self.hosts)):
-            hint = (f"--nodes {self.fixed}, or " if self.fixed else "") + "a group with `count: rest`"
+        max_spare = 0 if self.fixed else len(self.hosts) - 1
+        if not rest_groups and spare > max_spare:
+            hint = "a group with `count: rest`"
+            if self.fixed:
+                hint = f"--nodes {self.fixed}, or {hint}"
             raise LocalError("too-many-nodes", f"{where}: their counts add up to {nodes - spare}, not {nodes}", hint)
+
+        # The spare hosts go to these groups in round-robin order.
         for index, name in enumerate(rest_groups):
             counts[name] = len(range(index, spare, len(rest_groups)))
         return {group.name: counts[group.name] for group in self.hosts}

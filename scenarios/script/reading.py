@@ -49,6 +49,7 @@ SUGGESTIONS = 50
 """The limit on "did you mean" hints for one script, because fuzzy matching is slow."""
 _SYNTAX = 'YAML; text that holds [ ] { } * & # or ends in : needs "quotes" around it'
 NODES = 50
+"""The default for `nodes`."""
 
 
 class ScriptReader(YamlReader):
@@ -76,6 +77,7 @@ class ScriptReader(YamlReader):
         if "meshes" not in entries:
             meshes = {"demo": (1, tuple(group.name for group in groups))}
         bridges = self._name_lists(entries.get("bridges"), "bridges", "a group", MAX_GROUPS)
+
         script = Script(
             str(self._optional(entries, "name", LABEL, name)),
             str(self._optional(entries, "about", TEXT, "")),
@@ -94,6 +96,7 @@ class ScriptReader(YamlReader):
         if not MIN_NODES <= script.nodes <= MAX_NODES:
             line = entries["nodes"][0] if "nodes" in entries else 1
             self.add_mistake(line, "nodes", f"is {script.nodes}", f"{MIN_NODES} to {MAX_NODES}")
+
         lines = {f"meshes.{mesh}": line for mesh, (line, _) in meshes.items()}
         lines |= {f"bridges.{group}": line for group, (line, _) in bridges.items()}
         if groups:
@@ -105,10 +108,12 @@ class ScriptReader(YamlReader):
         if entry is None:
             self.add_mistake(1, "hosts", "is missing", "groups of hosts, like `hosts: {peers: {count: rest}}`")
             return ()
-        entries = self._entries(entry[1], "hosts", "a mapping: a group's name, then its keys")
+        key_line, mapping = entry
+        entries = self._entries(mapping, "hosts", "a mapping: a group's name, then its keys")
         if len(entries) > MAX_GROUPS:
-            self.add_mistake(entry[0], "hosts", f"has {len(entries)} groups", f"at most {MAX_GROUPS}")
+            self.add_mistake(key_line, "hosts", f"has {len(entries)} groups", f"at most {MAX_GROUPS}")
             return ()
+
         for name, (line, node) in entries.items():
             location = f"hosts.{shown_key(name)}"
             for label in self._label(name, line, location):
@@ -116,7 +121,7 @@ class ScriptReader(YamlReader):
                 group = self._build(Group, node, location, line, name=label, line=line)
                 groups.append(group or Group(**{"count": REST, **self._partly_read}))
         if not groups and not self.mistakes:
-            self.add_mistake(entry[0], "hosts", "has no group", "at least one")
+            self.add_mistake(key_line, "hosts", "has no group", "at least one")
         return tuple(groups)
 
     def _label(self, name: str, line: int, location: str) -> Iterator[str]:
@@ -132,12 +137,15 @@ class ScriptReader(YamlReader):
         found: dict[str, tuple[int, tuple[str, ...]]] = {}
         if entry is None:
             return found
-        entries = self._entries(entry[1], location, f"a mapping: {what}, then a list of names")
-        if location == "meshes" and isinstance(entry[1], MappingNode) and not entry[1].value:
-            self.add_mistake(entry[0], location, "has no mesh", "at least one, or nothing of `meshes`")
+        key_line, mapping = entry
+        entries = self._entries(mapping, location, f"a mapping: {what}, then a list of names")
+        is_empty = isinstance(mapping, MappingNode) and not mapping.value
+        if location == "meshes" and is_empty:
+            self.add_mistake(key_line, location, "has no mesh", "at least one, or nothing of `meshes`")
         if len(entries) > limit:
-            self.add_mistake(entry[0], location, f"has {len(entries)} entries", f"at most {limit}")
+            self.add_mistake(key_line, location, f"has {len(entries)} entries", f"at most {limit}")
             return found
+
         for name, (line, node) in entries.items():
             for label in self._label(name, line, f"{location}.{shown_key(name)}"):
                 found[label] = (line, self._values(node, f"{location}.{label}", LABEL))
@@ -162,27 +170,32 @@ class ScriptReader(YamlReader):
         errors_before = len(self.mistakes)
         expected = "a mapping with one verb, like `kill: leader`"
         entries = self._known_entries(node, "timeline", [*EVENT_KEYS, *VERBS], expected)
-        found = [(verb, *entries[verb]) for verb in VERBS if verb in entries]
+
+        verbs = [verb for verb in VERBS if verb in entries]
         verb = ""
         action = None
-        if len(found) == 1:
-            ((verb, at, value_node),) = found
-            action = self._build(VERBS[verb], value_node, verb, at)
-        elif found or len(self.mistakes) == errors_before:
-            summary = " and ".join(verb for verb, _, _ in found) if found else "no verb"
+        if len(verbs) == 1:
+            verb = verbs[0]
+            verb_line, value_node = entries[verb]
+            action = self._build(VERBS[verb], value_node, verb, verb_line)
+        elif verbs or len(self.mistakes) == errors_before:
+            summary = " and ".join(verbs) if verbs else "no verb"
             self.add_mistake(line, "timeline", f"has {summary} in one entry", f"one of {', '.join(VERBS)}")
+
         after = self._parse_check(entries["after"], "after") if "after" in entries else None
         when = self._seconds(entries, "at", 0.0) if "at" in entries else None
         wait = self._seconds(entries, "wait", 0.0)
         if when is not None and ("after" in entries or "wait" in entries):
             location = verb or "timeline"
             self.add_mistake(line, location, "has `at` and `after` or `wait`", "a time, or something that it waits for")
+
         label = str(self._optional(entries, "as", LABEL, ""))
         if label in self._label_lines:
             message = f"is used twice, first in line {self._label_lines[label]}"
             self.add_mistake(entries["as"][0], f"as {label}", message, "another name for each event")
         elif label:
             self._label_lines[label] = entries["as"][0]
+
         if action is None:
             # Later events and checks may refer to this one, so it is kept. Its action does not matter.
             yield Event(line, Heal(), label or verb)
@@ -198,6 +211,7 @@ class ScriptReader(YamlReader):
                 self.add_mistake(line, location, f"{shown_key(node.value)} is not a check", expected)
                 return None
             return self._build(CHECKS[node.value], ScalarNode("", ""), node.value, line)
+
         errors_before = len(self.mistakes)
         entries = self._known_entries(node, location, [*extra_keys, *CHECKS], "a check, or a mapping with one")
         found = [check for check in CHECKS if check in entries]
@@ -207,7 +221,8 @@ class ScriptReader(YamlReader):
                 self.add_mistake(line, location, f"has {summary} in one entry", f"one of {', '.join(CHECKS)}")
             return None
         (word,) = found
-        return self._build(CHECKS[word], entries[word][1], word, entries[word][0])
+        word_line, value_node = entries[word]
+        return self._build(CHECKS[word], value_node, word, word_line)
 
     def _expect(self, entry: tuple[int, Node] | None) -> tuple[Expectation, ...]:
         if entry is None:
@@ -221,15 +236,21 @@ class ScriptReader(YamlReader):
 
     def _expectation(self, node: Node, when: When) -> Iterator[Expectation]:
         line = line_of(node)
-        extra_keys = EVENTUALLY_KEYS if when is When.EVENTUALLY else ()
-        parsed_value = self._parse_check((line, node), when.value, extra_keys)
+        is_eventually = when is When.EVENTUALLY
+        check = self._parse_check((line, node), when.value, EVENTUALLY_KEYS if is_eventually else ())
         entries = self._entries(node, when.value, "") if isinstance(node, MappingNode) else {}
-        within = self._seconds(entries, "within", 0.0) if extra_keys else Seconds(0.0)
-        after = str(self._optional(entries, "after", LABEL, "")) if extra_keys else ""
-        if extra_keys and "within" not in entries and parsed_value is not None:
+
+        within = Seconds(0.0)
+        after = ""
+        if is_eventually:
+            within = self._seconds(entries, "within", 0.0)
+            after = str(self._optional(entries, "after", LABEL, ""))
+        if check is None:
+            return
+
+        if is_eventually and "within" not in entries:
             self.add_mistake(line, when.value, "has no `within`", "how long it may take, like `within: 5 s`")
-        if parsed_value is not None:
-            yield Expectation(line, when, parsed_value, _text(node), within, after)
+        yield Expectation(line, when, check, _text(node), within, after)
 
     def _known_entries(self, node: Node, location: str, known: Collection[str], expected: str = "") -> Entries:
         """The entries of a mapping whose keys are in `known`. Reports all other keys."""
@@ -241,8 +262,11 @@ class ScriptReader(YamlReader):
 
     def _did_you_mean(self, name: str, known: Collection[str]) -> str:
         self._suggestions_left -= 1
-        matches = get_close_matches(name[:64], known, 1, 0.5) if self._suggestions_left >= 0 else []
-        return f"{DID_YOU_MEAN} {matches[0]}?" if matches else f"one of {', '.join(sorted(known))}"
+        if self._suggestions_left >= 0:
+            matches = get_close_matches(name[:64], known, n=1, cutoff=0.5)
+            if matches:
+                return f"{DID_YOU_MEAN} {matches[0]}?"
+        return f"one of {', '.join(sorted(known))}"
 
     def _items(self, node: Node, location: str, limit: int) -> Iterator[Node]:
         if not isinstance(node, SequenceNode):
@@ -291,16 +315,20 @@ class ScriptReader(YamlReader):
         errors_before = len(self.mistakes)
         table = specs(cls)
         arguments = dict(fixed)
+        is_null = isinstance(node, ScalarNode) and node.value in ("", "~", "null")
         if isinstance(node, MappingNode):
             entries = self._known_entries(node, location, [spec.key for spec in table])
             for spec in table:
                 if spec.key in entries:
                     parsed = self._field(spec, entries[spec.key][1], f"{location}.{spec.key}")
                     arguments.update((spec.field, value) for value in parsed)
-        elif not (isinstance(node, ScalarNode) and node.value in ("", "~", "null")):
-            if not table:
+        elif not is_null:
+            if table:
+                first = table[0]
+                arguments.update((first.field, value) for value in self._field(first, node, location))
+            else:
                 self.add_mistake(line_of(node), location, f"has {describe_node(node)} after it", "nothing")
-            arguments.update((spec.field, value) for spec in table[:1] for value in self._field(spec, node, location))
+
         missing = [spec for spec in table if spec.required and spec.field not in arguments]
         if missing and len(self.mistakes) == errors_before:
             spec = missing[0]

@@ -33,13 +33,10 @@ def write(script: Script, comment: Iterable[str] = ()) -> str:
     if script.timeline:
         mapping["timeline"] = [_event(event) for event in script.timeline]
     if script.expect:
-        mapping["expect"] = {
-            when.value: [_expectation(one) for one in script.expect if one.when is when]
-            for when in When
-            if any(one.when is when for one in script.expect)
-        }
+        mapping["expect"] = _expectations(script)
     if script.lasts != DEFAULT_RUN_ON:
         mapping["lasts"] = duration(script.lasts)
+
     text = yaml.safe_dump(mapping, sort_keys=False, default_flow_style=None, width=WIDTH, allow_unicode=True)
     return "".join(f"# {line}\n" for line in comment) + text
 
@@ -57,6 +54,15 @@ def _event(event: Event) -> dict[str, Any]:
     if event.name != verb:
         mapping["as"] = event.name
     return mapping
+
+
+def _expectations(script: Script) -> dict[str, list[Any]]:
+    sections: dict[str, list[Any]] = {}
+    for when in When:
+        entries = [_expectation(one) for one in script.expect if one.when is when]
+        if entries:
+            sections[when.value] = entries
+    return sections
 
 
 def _expectation(one: Expectation) -> Any:
@@ -77,8 +83,8 @@ def _fields(item: a.Action | e.Check) -> Any:
     values = _changed_fields(item)
     if not values:
         return None
-    first = fields_of(item)[0][0].key
-    return values[first] if set(values) == {first} else values
+    first, _ = fields_of(item)[0]
+    return values[first.key] if set(values) == {first.key} else values
 
 
 def _changed_fields(item: a.Action | e.Check | Group) -> dict[str, Any]:
@@ -93,7 +99,8 @@ def _value(spec: FieldSpec, value: Any) -> Any:
         return names[0] if len(names) == 1 else names
     if spec.type in (Seconds, Offset):
         return duration(value)
-    if spec.type is Share or (spec.type == GroupSize and isinstance(value, float)):
+    is_relative_size = spec.type == GroupSize and isinstance(value, float)
+    if spec.type is Share or is_relative_size:
         return _percentage(value)
     if spec.type is Factor:
         return float(value)

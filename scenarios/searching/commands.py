@@ -81,6 +81,7 @@ def _shrink(source: Path, first: Run, seeds: int, tries: int, out: Path | None) 
     if path.exists() and path.samefile(source):
         raise LocalError("own-script", f"{printable_path(path)} is the script itself", "name another file by --out")
     run_record.check_writable(path)
+
     for seed in range(first.seed, first.seed + seeds):
         run = replace(first, seed=seed)
         outcome = attempt(run)
@@ -92,9 +93,11 @@ def _shrink(source: Path, first: Run, seeds: int, tries: int, out: Path | None) 
         raise LocalError("does-not-fail", f"{first.script.name} does not fail", hint)
     for description in outcome.failures.values():
         print_stderr(f"seed {run.seed}: {description}")
+
     shrunk = Shrinker(run, outcome, attempt, tries, print_stderr).shrink()
     text = write(shrunk.run.script, header_comment(shrunk, run, path))
     run_record.write_file(path, text.encode(), "name another one by --out")
+
     smallest = shrunk.run
     size = f"{smallest.nodes} hosts, {len(smallest.script.timeline)} events, seed {smallest.seed}"
     click.echo(f"{printable_path(path)}: {size}, after {shrunk.runs} runs")
@@ -121,9 +124,12 @@ def soak_command(minutes: float, hours: float, seed: int, jobs: int, keep: Path 
 
 
 def _soak(seed: int, limits: SoakLimits, keep: Path | None) -> int:
-    state = load(keep, seed) if keep is not None else SoakState(seed, seed)
-    if keep is not None:
+    if keep is None:
+        state = SoakState(seed, seed)
+    else:
+        state = load(keep, seed)
         check_writable(keep / STATE_FILE)
+
     began = time.monotonic()
     before = state.scripts
     if before:
@@ -135,6 +141,14 @@ def _soak(seed: int, limits: SoakLimits, keep: Path | None) -> int:
         interrupted = True
         print_stderr("interrupted")
     took = time.monotonic() - began
+
+    _print_soak_summary(state, keep, state.scripts - before, took)
+    if interrupted:
+        return INTERRUPTED
+    return FAILED if state.failed else PASSED
+
+
+def _print_soak_summary(state: SoakState, keep: Path | None, new_scripts: int, took: float) -> None:
     for number, failures in state.failed.items():
         for description in failures.values():
             click.echo(f"{click.style('FAILS', fg='red')} drawn-{number}: {description}")
@@ -147,6 +161,5 @@ def _soak(seed: int, limits: SoakLimits, keep: Path | None) -> int:
     click.echo(
         f"{state.hours:.2f} virtual hours, {state.faults} faults, {state.scripts} scripts "
         f"(seeds {state.first} to {state.following - 1}), {len(state.failed) + state.unkept} failed; "
-        f"{state.scripts - before} scripts in {took:.0f} s"
+        f"{new_scripts} scripts in {took:.0f} s"
     )
-    return INTERRUPTED if interrupted else FAILED if state.failed else PASSED

@@ -58,6 +58,8 @@ ALL = "all"
 
 
 class FaultGenerator:
+    """Builds a timeline one fault at a time, and tracks until when each host is affected."""
+
     def __init__(self, rng: Random, topology: Script, interval: float) -> None:
         """`interval`: seconds between two heartbeats."""
         self._rng = rng
@@ -94,18 +96,25 @@ class FaultGenerator:
         lasts = self._rng.choice(fault.lasts)
         verb = fault.events[0].partition(":")[0]
         name = f"{verb}-{len(self.events) + 1}"
+
+        takes_peers_down = fault.target == "peers" and fault.lasts == DOWNTIMES
         if fault.target in ("outsider", "member"):
             self.expected.append((name, mesh, MEMBERSHIP_KNOWN_WITHIN))
-        elif is_only_fault and fault.target == "peers" and fault.lasts == DOWNTIMES and mesh in self._meshes_of(hosts):
+        elif is_only_fault and takes_peers_down and mesh in self._meshes_of(hosts):
             within = KNOWN_WITHIN + 5 * self._interval
             self.expected.append((name, mesh, within))
             lasts = within + 5.0
+
+        placeholders = {"HOSTS": hosts, "MESH": mesh, "SECONDS": f"{lasts:g} s", "NAME": name}
         last = len(fault.events) - 1
         for number, text in enumerate(fault.events):
-            at = self._now + (lasts if number and number == last else 0.5 * number)
-            for word, value in (("HOSTS", hosts), ("MESH", mesh), ("SECONDS", f"{lasts:g} s"), ("NAME", name)):
+            for word, value in placeholders.items():
                 text = text.replace(word, value)
-            self.events.append((round(at, 3), text, name if not number else f"{name}-{number}"))
+            ends_fault = number > 0 and number == last
+            offset = lasts if ends_fault else 0.5 * number
+            event_name = f"{name}-{number}" if number else name
+            self.events.append((round(self._now + offset, 3), text, event_name))
+
         self._busy_until.update(dict.fromkeys(busy, self._now + lasts + COOLDOWN))
         if self.expected and self.expected[-1][0] == name:
             # Nothing else happens until all know it.
@@ -130,7 +139,9 @@ class FaultGenerator:
         peers = self._hosts("peer")
         # At most a third of the smallest mesh may be away.
         smallest = min(len(self._members(one).intersection(peers)) for one in self._topology.meshes)
-        spare_peers = smallest // 3 - sum(not self._is_free(name) for name in peers)
+        busy_peers = sum(not self._is_free(name) for name in peers)
+        spare_peers = smallest // 3 - busy_peers
+
         match fault.target:
             case "peers" if spare_peers > 0 and self._has_no_active_fault() and self._rng.random() < 0.3:
                 return self._rng.choice((f"leader of {mesh}", f"next 1 of {mesh}")), [ALL]
@@ -140,12 +151,17 @@ class FaultGenerator:
                 return self._sample_free(self._hosts("client"), 2)
             case "isolated peer" if self._is_free("cut"):
                 hosts, busy = self._sample_free(peers, min(1, spare_peers))
-                return hosts, [*busy, "cut"] if busy else []
+                if busy:
+                    return hosts, [*busy, "cut"]
+                return hosts, []
             case "one side" if self._is_free("cut", ALL):
                 # Clients without a peer reach nobody, not even each other, so only peers are cut off.
-                return _yaml_list(self._rng.sample(peers, self._rng.randint(1, len(peers) - 1))), ["cut"]
-            case "network" if self._is_free(kind := fault.events[0].partition(":")[0]):
-                return "", [kind]
+                count = self._rng.randint(1, len(peers) - 1)
+                return _yaml_list(self._rng.sample(peers, count)), ["cut"]
+            case "network":
+                verb = fault.events[0].partition(":")[0]
+                if self._is_free(verb):
+                    return "", [verb]
             case "exit" if self._is_free("exits") and self._topology.has_exits:
                 return f"exits-{self._rng.randint(1, 2)}", ["exits"]
             case "outsider" if self._has_no_active_fault() and self._outsiders:
@@ -164,7 +180,10 @@ class FaultGenerator:
 
     def _sample_free(self, names: list[str], limit: int) -> tuple[str, list[str]]:
         free = [name for name in names if name not in self.left and self._is_free(name, ALL)]
-        chosen = self._rng.sample(free, min(len(free), self._rng.randint(1, limit))) if limit > 0 else []
+        chosen: list[str] = []
+        if limit > 0:
+            count = min(len(free), self._rng.randint(1, limit))
+            chosen = self._rng.sample(free, count)
         return _yaml_list(chosen), chosen
 
     def _take_leaver(self, mesh: str) -> tuple[str, list[str]]:

@@ -34,12 +34,14 @@ def draw(seed: int) -> Script:
     rng = Random(f"{seed}/script")
     if seed % 2 == 0:
         return _draw_with_traffic(rng, f"drawn-{seed}")
+
     topology = draw_topology(rng)
     settings = _settings(rng) if rng.random() < 0.25 else {}
     interval = settings.get("heartBeatInterval", DEFAULT_INTERVAL)
     faults = FaultGenerator(rng, topology, interval)
     for _ in range(rng.randint(1, 12)):
         faults.add_random()
+
     # The founder is always up, so this event has a host even if nobody is down.
     founder = next(iter(topology.founders(topology.nodes).values()))
     events = [*sorted(faults.events), (faults.quiet_at(), f"start: [{founder}, down]", RECOVERY_EVENT)]
@@ -56,7 +58,8 @@ def _draw_with_traffic(rng: Random, name: str) -> Script:
 
 def _assemble(topology: Script, events: list[tuple[float, str, str]], expectations: list[str]) -> Script:
     timeline = [f"- {{at: {at:g} s, {text}, as: {name}}}" for at, text, name in events]
-    return parse("\n".join([write(topology), "timeline:", *timeline, "expect:", *expectations]), topology.name)
+    lines = [write(topology), "timeline:", *timeline, "expect:", *expectations]
+    return parse("\n".join(lines), topology.name)
 
 
 def _settings(rng: Random) -> dict[str, Seconds]:
@@ -72,28 +75,50 @@ def _expectation_lines(topology: Script, faults: FaultGenerator, recovery: float
     """The YAML lines under `expect`. `packets`: whether to check the data plane too."""
     changed = {group_of(name) for name in faults.left}
     stable = [group for group in topology.hosts if group.begins is not Begins.OUTSIDE and group.name not in changed]
-    names = [group.name for group in stable]
-    always = [] if faults.has_mass_outage else [f"no-live-node-pruned: {mesh}" for mesh in topology.meshes]
-    always += ["no-loop: "] if len(topology.meshes) > 1 else []
-    eventually = [f"known-by-all: {{event: {name}, mesh: {mesh}}}, after: {name}, within: {within:g} s"
-             for name, mesh, within in faults.expected]  # fmt: skip
-    after_recovery = [f"{check}: {{mesh: {mesh}}}" for mesh in topology.meshes for check in ("converged", "one-leader")]
-    if packets and sum(int(group.count) for group in stable) > 1:
-        after_recovery.append(f"reachable: {{hosts: [{', '.join(names)}], to: [{', '.join(names)}]}}")
-        for group in stable:
-            others = ", ".join(name for name in names if name != group.name)
-            if group.advertises and others:
-                after_recovery.append(
-                    f'leads-through: {{hosts: [{others}], prefix: "{ADVERTISED_PREFIX}", over: {group.name}}}'
-                )
-    eventually += [f"{check}, after: {RECOVERY_EVENT}, within: {recovery:g} s" for check in after_recovery]
-    at_end = ["bounded: 5000", *(f"converged: {{mesh: {mesh}}}" for mesh in topology.meshes)]
-    at_end += [f"same-address: [{', '.join(names)}]"] if names else []
-    at_end += [f"no-interface-left: [{', '.join(sorted(faults.left))}]"] if faults.left and packets else []
+
+    always = []
+    if not faults.has_mass_outage:
+        always += [f"no-live-node-pruned: {mesh}" for mesh in topology.meshes]
+    if len(topology.meshes) > 1:
+        always.append("no-loop: ")
+
+    eventually = []
+    for event, mesh, within in faults.expected:
+        eventually.append(f"known-by-all: {{event: {event}, mesh: {mesh}}}, after: {event}, within: {within:g} s")
+    for check in _recovery_checks(topology, stable, packets):
+        eventually.append(f"{check}, after: {RECOVERY_EVENT}, within: {recovery:g} s")
+
+    at_end = ["bounded: 5000"]
+    at_end += [f"converged: {{mesh: {mesh}}}" for mesh in topology.meshes]
+    if stable:
+        at_end.append(f"same-address: [{', '.join(group.name for group in stable)}]")
+    if faults.left and packets:
+        at_end.append(f"no-interface-left: [{', '.join(sorted(faults.left))}]")
+
     lines = []
     for when, checks in (("always", always), ("eventually", eventually), ("at-end", at_end)):
-        lines += [f"  {when}:", *(f"  - {{{check}}}" for check in checks)] if checks else []
+        if checks:
+            lines.append(f"  {when}:")
+            lines += [f"  - {{{check}}}" for check in checks]
     return lines
+
+
+def _recovery_checks(topology: Script, stable: list[Group], packets: bool) -> list[str]:
+    """The checks that must pass after the last fault. `stable`: the groups whose hosts neither join nor leave."""
+    checks = []
+    for mesh in topology.meshes:
+        checks.append(f"converged: {{mesh: {mesh}}}")
+        checks.append(f"one-leader: {{mesh: {mesh}}}")
+    if not packets or sum(int(group.count) for group in stable) < 2:
+        return checks
+
+    names = [group.name for group in stable]
+    checks.append(f"reachable: {{hosts: [{', '.join(names)}], to: [{', '.join(names)}]}}")
+    for group in stable:
+        others = ", ".join(name for name in names if name != group.name)
+        if group.advertises and others:
+            checks.append(f'leads-through: {{hosts: [{others}], prefix: "{ADVERTISED_PREFIX}", over: {group.name}}}')
+    return checks
 
 
 # Topologies: scripts with groups, meshes and bridges, but without events.
@@ -108,7 +133,7 @@ def _script(groups: list[Group], meshes: Meshes | None = None, bridges: Meshes |
 
 def draw_topology(rng: Random) -> Script:
     kinds = (_flat, _bridged, _chain, _exits)
-    (kind,) = rng.choices(kinds, (10, 5, 3, 3))
+    (kind,) = rng.choices(kinds, weights=(10, 5, 3, 3))
     return kind(rng)
 
 

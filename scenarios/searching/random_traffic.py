@@ -80,9 +80,14 @@ class TrafficScript:
         self._rng = rng
         regions = _REGIONS[: rng.randint(1, len(_REGIONS))]
         self._distances = {region: rng.choice(_DISTANCES) for region in regions}
-        self._peers = [self._group(f"peer-{letter}") for letter in "abcd"[: rng.randint(3, 4)]]
+        peer_count = rng.randint(3, 4)
+        self._peers = [self._group(f"peer-{letter}") for letter in "abcd"[:peer_count]]
         self._clients = [self._client(name) for name in ("laptop", "phone")]
-        self._ends = rng.choice((self._clients, self._clients, [self._clients[0], self._peers[0]], self._peers[:2]))
+
+        client_and_peer = [self._clients[0], self._peers[0]]
+        self._ends = rng.choice((self._clients, self._clients, client_and_peer, self._peers[:2]))
+        """The two hosts that exchange traffic."""
+
         groups = [*self._peers, *self._clients]
         meshes: dict[str, tuple[str, ...]] = {"m": tuple(group.name for group in groups)}
         bridges: dict[str, tuple[str, ...]] = {}
@@ -94,8 +99,12 @@ class TrafficScript:
             bridges = {peer.name: tuple(meshes) for peer in self._peers[-2:]}
             self._pairs.append([self._ends[0], office])
         self.topology = Script("drawn", "drawn at random", len(groups), tuple(groups), meshes, bridges)
-        candidates = [*rng.sample(_PEER_FAILURES, 1) * 4, *_OTHER_FAULTS]
-        self._faults = list(dict.fromkeys(rng.sample(candidates, rng.choice(_FAULT_COUNTS))))
+
+        # The peer failure has four times the weight of another fault, but happens at most once.
+        (peer_failure,) = rng.sample(_PEER_FAILURES, 1)
+        candidates = [peer_failure] * 4 + list(_OTHER_FAULTS)
+        drawn = rng.sample(candidates, rng.choice(_FAULT_COUNTS))
+        self._faults = list(dict.fromkeys(drawn))
 
     def _group(self, name: str, **keys: Any) -> Group:
         region = self._rng.choice(list(self._distances))
@@ -120,7 +129,9 @@ class TrafficScript:
             (1.0, f"traffic: {{hosts: {sender.name}, to: {receiver.name}}}", f"traffic-{number}")
             for number, (sender, receiver) in enumerate(self._pairs, 1)
         ]
-        at = quiet_at = round(self._rng.uniform(8, 14), 1)
+
+        at = round(self._rng.uniform(8, 14), 1)
+        quiet_at = at
         for number, fault in enumerate(self._faults, 1):
             name = f"fault-{number}"
             words = {**self._choose_hosts(), "SECONDS": f"{fault.lasts:g} s", "NAME": name}
@@ -146,7 +157,9 @@ class TrafficScript:
         ignores_pings = not all(group.pings for group in self.topology.hosts)
         limit = LONGEST_OUTAGE + margin + (LONG_TIMEOUT if ignores_pings else 0.0)
         always = [f"shown-path-works: {limit:.1f} s"]
-        always += [f"outage: {limit:.1f} s"] if len(self._faults) == 1 else []
+        if len(self._faults) == 1:
+            always.append(f"outage: {limit:.1f} s")
+
         has_lossy_link = any(group.loss for group in self.topology.hosts)
         recovered = [
             f"packet-loss: {{at-most: {25 if has_lossy_link else 0} %, during: {_WINDOW:g} s}}",
@@ -155,6 +168,7 @@ class TrafficScript:
         ]
         timeout = f"after: {recovery_event}, within: {_RECOVERY_TIME + margin:.1f} s"
         eventually = [f"{check}, {timeout}" for check in recovered]
+
         can_compare_relays = not ignores_pings and not has_lossy_link and all(each.udp for each in self._clients)
         if self._faults == [_LOSSY_PEER] and can_compare_relays:
             check = f"packet-loss: {{at-most: 10 %, during: {_WINDOW:g} s}}"

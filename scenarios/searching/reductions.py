@@ -28,24 +28,33 @@ def without_events(script: Script, indexes: Collection[int]) -> Script | None:
     """The script without these events and all references to them. None if no expectation would remain."""
     removed = {event.name for index, event in enumerate(script.timeline) if index in indexes}
     kept: list[Event] = []
-    before = skipped_time = 0.0
-    for index, (event, (begins, _)) in enumerate(zip(script.timeline, script.schedule(), strict=True)):
-        names = {name for item in (event.action, event.after) if item for name in references(item, "event")}
-        if index in indexes or names & removed:
+    previous_start = 0.0
+    skipped_time = 0.0
+    for index, (event, (start, _)) in enumerate(zip(script.timeline, script.schedule(), strict=True)):
+        if index in indexes or _events_named_by(event) & removed:
             removed.add(event.name)
-            skipped_time += begins - before
+            skipped_time += start - previous_start
         else:
             # An event with a relative time also waits for as long as the removed events took.
             waits = Seconds(round(event.wait + skipped_time, 3))
             kept.append(replace(event, wait=waits) if event.at is None else event)
             skipped_time = 0.0
-        before = begins
-    expect = [one for one in script.expect if one.after not in removed and not references(one.check, "event") & removed]
+        previous_start = start
+
+    expect = [one for one in script.expect if one.after not in removed]
+    expect = [one for one in expect if not references(one.check, "event") & removed]
     if not any(isinstance(event.action, a.Traffic) for event in kept):
         expect = [one for one in expect if not isinstance(one.check, e.TRAFFIC_CHECKS)]
     if not kept:
         expect = [one for one in expect if one.when is not When.EVENTUALLY]
     return _if_expectations_remain(script, replace(script, timeline=tuple(kept), expect=tuple(expect)))
+
+
+def _events_named_by(event: Event) -> set[str]:
+    names = set(references(event.action, "event"))
+    if event.after is not None:
+        names.update(references(event.after, "event"))
+    return names
 
 
 def without_group(script: Script, name: str) -> Script | None:
@@ -55,7 +64,10 @@ def without_group(script: Script, name: str) -> Script | None:
     nodes = script.nodes - removed if isinstance(removed, int) else script.nodes
     if not hosts or nodes < MIN_NODES:
         return None
-    mesh_groups = {mesh: tuple(one for one in groups if one != name) for mesh, groups in script.meshes.items()}
+
+    mesh_groups = {}
+    for mesh, groups in script.meshes.items():
+        mesh_groups[mesh] = tuple(group for group in groups if group != name)
     bridges = {group: meshes for group, meshes in script.bridges.items() if group != name}
     smaller = replace(script, nodes=nodes, hosts=hosts, meshes=mesh_groups, bridges=bridges)
 
@@ -79,11 +91,14 @@ def without_mesh(script: Script, name: str) -> Script | None:
         elif remaining:
             mesh_groups[remaining[0]] = (*mesh_groups[remaining[0]], group)
     smaller = replace(script, meshes=mesh_groups, bridges=bridges)
+
     in_meshes = set(bridges).union(*mesh_groups.values())
     meshless = [group.name for group in script.hosts if group.name not in in_meshes]
     found: Script | None = _without_items(script, smaller, lambda item: name in references(item, "mesh"))
     for group in meshless:
-        found = without_group(found, group) if found is not None else None
+        if found is None:
+            return None
+        found = without_group(found, group)
     return found
 
 
@@ -95,7 +110,9 @@ def _without_items(before: Script, script: Script, matches: Callable[[a.Action |
         for index, event in enumerate(script.timeline)
         if matches(event.action) or (event.after is not None and matches(event.after))
     }
-    found = without_events(replace(script, expect=expect), indexes) if expect or not before.expect else None
+    if before.expect and not expect:
+        return None
+    found = without_events(replace(script, expect=expect), indexes)
     return _if_expectations_remain(before, found) if found is not None else None
 
 
@@ -117,12 +134,15 @@ def leaves_no_new_fault(before: Script, after: Script) -> bool:
 def _permanent_faults(script: Script) -> Counter[tuple[object, ...]]:
     """Count the faults that neither expire nor are reverted, by verb, hosts and clock jump."""
     actions = [event.action for event in script.timeline]
-    return Counter(
-        (type(fault), fault.selection, fault.jump if isinstance(fault, a.Clock) else 0.0)
-        for index, fault in enumerate(actions)
-        if fault.stays
-        and not any(fault.is_ended_by(later) and _may_overlap(later, fault) for later in actions[index + 1 :])
-    )
+    permanent: Counter[tuple[object, ...]] = Counter()
+    for index, fault in enumerate(actions):
+        if not fault.stays:
+            continue
+        is_reverted = any(fault.is_ended_by(later) and _may_overlap(later, fault) for later in actions[index + 1 :])
+        if not is_reverted:
+            jump = fault.jump if isinstance(fault, a.Clock) else 0.0
+            permanent[type(fault), fault.selection, jump] += 1
+    return permanent
 
 
 def _may_overlap(one: a.Action, other: a.Action) -> bool:
@@ -130,5 +150,10 @@ def _may_overlap(one: a.Action, other: a.Action) -> bool:
     selectors = [*(one.selection or EVERYONE), *(other.selection or EVERYONE)]
     if not all(isinstance(selector, Named) for selector in selectors):
         return True
-    mine, theirs = (references(action, "group or host") for action in (one, other))
-    return any(name in (host, group_of(host)) or host == group_of(name) for name in mine for host in theirs)
+
+    other_names = references(other, "group or host")
+    for name in references(one, "group or host"):
+        for other_name in other_names:
+            if name == other_name or name == group_of(other_name) or other_name == group_of(name):
+                return True
+    return False

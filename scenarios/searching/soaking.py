@@ -39,7 +39,10 @@ PROGRESS_INTERVAL = 20.0
 
 @dataclass(slots=True)
 class SoakState:
+    """The totals of all soak tests that have used one folder."""
+
     first: int
+    """The first seed."""
     following: int
     """The next seed."""
     seconds: float = 0.0
@@ -58,9 +61,8 @@ class SoakState:
 
     @property
     def faults(self) -> int:
-        return sum(
-            count for verb, count in self.acts.items() if verb in VERBS and VERBS[verb].category is Category.FAULT
-        )
+        fault_verbs = {word for word, verb in VERBS.items() if verb.category is Category.FAULT}
+        return sum(count for word, count in self.acts.items() if word in fault_verbs)
 
     def add(self, seed: int, outcome: Outcome) -> None:
         self.following = seed + 1
@@ -138,17 +140,20 @@ def _outcomes(pool: Executor, state: SoakState, limits: SoakLimits, deadline: fl
     seed = state.following
     while True:
         reached_hours = bool(limits.hours) and state.hours >= limits.hours
-        while len(waiting) < limits.jobs * QUEUED_PER_JOB and time.monotonic() < deadline and not reached_hours:
+        if reached_hours:
+            return
+        while len(waiting) < limits.jobs * QUEUED_PER_JOB and time.monotonic() < deadline:
             waiting.append((seed, pool.submit(run_random_script, seed)))
             seed += 1
-        if not waiting or reached_hours:
+        if not waiting:
             return
         finished_seed, future = waiting.popleft()
         yield finished_seed, future.result()
 
 
 def _save_failure(folder: Path, seed: int, outcome: Outcome, shrunk: str) -> None:
-    text = write(draw(seed), [f"It fails with --seed {seed}:", *(f"  {line}" for line in outcome.failures.values())])
+    comment = [f"It fails with --seed {seed}:", *(f"  {line}" for line in outcome.failures.values())]
+    text = write(draw(seed), comment)
     write_file(folder / f"drawn-{seed}.yaml", text.encode())
     write_file(folder / f"drawn-{seed}-shrunk.yaml", shrunk.encode())
 

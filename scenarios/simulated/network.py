@@ -129,6 +129,8 @@ class Station:
 
 
 class Network:
+    """All stations and the faults between them. It schedules each message's arrival in the virtual runtime."""
+
     def __init__(self, runtime: VirtualRuntime, median: float = MEDIAN_LATENCY, sigma: float = SIGMA) -> None:
         self.runtime = runtime
         self.slow = False
@@ -173,7 +175,9 @@ class Network:
         """Get or create the station of the host with this key."""
         found = self._by_key.get(curve)
         if found is None:
-            found = self._by_key[curve] = self._by_name[name] = Station(name, curve)
+            found = Station(name, curve)
+            self._by_key[curve] = found
+            self._by_name[name] = found
             self._by_address[address] = found
         return found
 
@@ -195,23 +199,29 @@ class Network:
                     other.linked[curve] = first, first.starts
 
     def listen(self, station: Station, receiver: Receiver) -> None:
-        station.state, station.receiver = State.LISTENING, receiver
+        station.state = State.LISTENING
+        station.receiver = receiver
         station.starts += 1
         station.connections.clear()
 
     def refuse(self, station: Station) -> None:
         """The daemon is down and its host is up: the host resets connections, and refuses new ones."""
-        station.state, station.receiver, station.on_datagram = State.REFUSING, None, None
+        station.state = State.REFUSING
+        station.receiver = None
+        station.on_datagram = None
         for name in sorted(station.watchers):
             watcher = station.watchers[name]
-            if (other := self._by_name.get(name)) is not None and not self.is_blocked(station, other):
+            other = self._by_name.get(name)
+            if other is not None and not self.is_blocked(station, other):
                 self.runtime.call(self.next_arrival(station, other), watcher.connection_reset, station.curve)
         station.watchers.clear()
         station.connections.clear()
 
     def power_off(self, station: Station) -> None:
         """Unlike `refuse`, this sends no resets."""
-        station.state, station.receiver, station.on_datagram = State.OFF, None, None
+        station.state = State.OFF
+        station.receiver = None
+        station.on_datagram = None
         station.connections.clear()
 
     def forget(self, station: Station) -> None:
@@ -253,7 +263,9 @@ class Network:
         """Change these fields of a host's `Link`."""
         link = replace(station.link or Link(), **faults)
         station.link = link if link != Link() else None
-        self.slow |= 2 * (link.delay + 2 * link.distance) >= MIN_REPORTED_RTT
+        added_rtt = 2 * (link.delay + 2 * link.distance)
+        if added_rtt >= MIN_REPORTED_RTT:
+            self.slow = True
 
     def separate(self, pairs: Iterable[tuple[str, str]]) -> None:
         """Block these pairs permanently, because they have no address family in common."""
@@ -296,7 +308,8 @@ class Network:
         return max(self.runtime.time + self._delay(source, target), source.last_arrivals.get(target.name, 0.0))
 
     def mark_connected(self, one: Station, other: Station) -> None:
-        one.connections[other.curve], other.connections[one.curve] = other.starts, one.starts
+        one.connections[other.curve] = other.starts
+        other.connections[one.curve] = one.starts
 
     def send(self, source: Station, target: Station, mesh: str, channel: Channel, payload: bytes) -> None:
         """Send one message, subject to the current faults. Without `mark_connected`, it waits for a handshake."""
@@ -305,15 +318,20 @@ class Network:
             target.last_sender[source.curve] = source
         if self._is_lost(source, target):
             return
+
         time = self.runtime.time
         delay = self._delay(source, target)
         if not source.is_connected(target):
             if self.is_blocked(target, source):
                 return
             self.mark_connected(source, target)
-            source.opening[target.curve] = target.opening[source.curve] = time + delay * HANDSHAKE_TRIPS
+            open_at = time + delay * HANDSHAKE_TRIPS
+            source.opening[target.curve] = open_at
+            target.opening[source.curve] = open_at
+
         sent_at = max(time, source.opening.get(target.curve, 0.0))
-        at = source.last_arrivals[target.name] = max(sent_at + delay, source.last_arrivals.get(target.name, 0.0))
+        at = max(sent_at + delay, source.last_arrivals.get(target.name, 0.0))
+        source.last_arrivals[target.name] = at
         self._deliver(at, _arrive, (target, source.curve, mesh, channel, payload))
 
     def send_datagram(self, source: Station, target: Station, datagram: bytes) -> None:
@@ -336,11 +354,13 @@ class Network:
         shares = [self.loss, *(link.loss for link in (source.link, target.link) if link is not None)]
         at = self.runtime.time + delay
         for attempt in range(_MAX_RETRANSMISSIONS if by_tcp else 1):
-            if not any(share and self._tunnel_random() < share for share in shares):
+            is_lost = any(share and self._tunnel_random() < share for share in shares)
+            if not is_lost:
                 flow = sender, receiver, by_tcp
                 self._tunnel_arrivals[flow] = max(at, self._tunnel_arrivals.get(flow, 0.0))
                 return self._tunnel_arrivals[flow]
-            at += (2 * delay + TCP_RETRANSMISSION) * 2**attempt
+            retransmission_timeout = 2 * delay + TCP_RETRANSMISSION
+            at += retransmission_timeout * 2**attempt
         return None
 
     def _count(self, source: Station, target: Station, payload: bytes, size: int) -> None:
@@ -350,7 +370,9 @@ class Network:
             self.recorder(source.name, target.name, payload)
 
     def _is_lost(self, source: Station, target: Station) -> bool:
-        if target.receiver is None or self.is_blocked(source, target) or (self.loss and self._random() < self.loss):
+        if target.receiver is None or self.is_blocked(source, target):
+            return True
+        if self.loss and self._random() < self.loss:
             return True
         return any(link is not None and self._random() < link.loss for link in (source.link, target.link))
 
@@ -370,7 +392,10 @@ def _link_delay(one: Station, other: Station) -> float:
         return 0.0
     near = one.link or Link()
     far = other.link or Link()
-    return near.delay + far.delay + (near.distance + far.distance if near.region != far.region else 0.0)
+    delay = near.delay + far.delay
+    if near.region != far.region:
+        delay += near.distance + far.distance
+    return delay
 
 
 @cache

@@ -52,7 +52,9 @@ class PrefixTable:
     def find(self, address: int) -> tuple[int, bytes] | None:
         """The length of the match, and its value."""
         for length in self._lengths:
-            value = self._by_length[length].get(address >> 128 - length << 128 - length)
+            host_bits = 128 - length
+            network = (address >> host_bits) << host_bits
+            value = self._by_length[length].get(network)
             if value is not None:
                 return length, value
         return None
@@ -75,11 +77,16 @@ class Interface:
     @classmethod
     def of(cls, state: InterfaceState) -> Interface:
         peers = [(prefix, key) for key, peer in state.peers.items() for prefix in peer.allowed_ips]
-        routes = (state.routes, state.unmarked_routes, state.own_routes)
-        main, unmarked, own = (PrefixTable((prefix, b"") for prefix in table) for table in routes)
+        main = _route_table(state.routes)
+        unmarked = _route_table(state.unmarked_routes)
+        own = _route_table(state.own_routes)
         subnets = frozenset((prefix, key) for prefix, key in peers if prefix.prefixlen < 128)
         addresses = frozenset(int(address.ip) for address in state.addresses)
         return cls(state, PrefixTable(peers), main, unmarked, own, addresses, subnets)
+
+
+def _route_table(prefixes: Iterable[IPv6Network]) -> PrefixTable:
+    return PrefixTable((prefix, b"") for prefix in prefixes)
 
 
 class Packets:
@@ -130,8 +137,13 @@ class Packets:
             if any(target in device.addresses for device in devices.values()):
                 break
             mesh = _route(devices, 0, target)
-            found = devices[mesh].allowed.find(target) if mesh is not None else None
-            next_host = self.owners.get((mesh, found[1])) if mesh is not None and found is not None else None
+            if mesh is None:
+                break
+            found = devices[mesh].allowed.find(target)
+            if found is None:
+                break
+            _, peer_key = found
+            next_host = self.owners.get((mesh, peer_key))
             if next_host is None:
                 break
             hosts.append(next_host)
@@ -161,16 +173,21 @@ class Packets:
             found = devices[mesh].allowed.find(target)
             if found is None:
                 return finish(End.NO_TUNNEL)
-            peer = own.peers[found[1]]
+            _, peer_key = found
+            peer = own.peers[peer_key]
+
+            # Relays forward the encrypted packet, so the sender's key stays the same.
             next_host = self._next_host(at, mesh, peer)
-            while next_host is not None and (
-                relayed := self._relay_peer(next_host, mesh, own.public_key, peer.public_key)
-            ):
+            while next_host is not None:
+                relayed = self._relay_peer(next_host, mesh, own.public_key, peer.public_key)
+                if relayed is None:
+                    break
                 hosts.append(next_host)
                 keys.append(own.public_key)
                 next_host = self._next_host(next_host, mesh, relayed) if len(hosts) <= MAX_HOPS else None
             if next_host is None:
                 return finish(End.NOBODY_THERE)
+
             hosts.append(next_host)
             keys.append(own.public_key)
             if next_host in hosts[:-1] or len(hosts) > MAX_HOPS:
@@ -189,9 +206,13 @@ class Packets:
         """The mesh and the key of the peer to which a host sends a packet. None if it has no route or no tunnel."""
         devices = self._interfaces(host)
         mesh = _route(devices, int(source), int(to))
-        if mesh is None or (found := devices[mesh].allowed.find(int(to))) is None:
+        if mesh is None:
             return None
-        return mesh, found[1]
+        found = devices[mesh].allowed.find(int(to))
+        if found is None:
+            return None
+        _, peer_key = found
+        return mesh, peer_key
 
     def ipv4_router(self, host: str, mesh: str, to: IPv6Address) -> str | None:
         """The host whose peer has an IPv4-mapped address among its allowed IPs. IPv4 has no routes in a plan."""
@@ -224,10 +245,15 @@ def _route(devices: Mapping[str, Interface], origin: int, target: int) -> str | 
     for mesh, device in devices.items():
         if origin in device.addresses and device.own.find(target) is not None:
             return mesh
-    for tables in ("main", "unmarked"):
-        found = [
-            (match[0], mesh) for mesh, device in devices.items() if (match := getattr(device, tables).find(target))
-        ]
-        if found:
-            return max(found)[1]
+
+    for table in ("main", "unmarked"):
+        matches: list[tuple[int, str]] = []
+        for mesh, device in devices.items():
+            found = getattr(device, table).find(target)
+            if found is not None:
+                prefix_length, _ = found
+                matches.append((prefix_length, mesh))
+        if matches:
+            _, best_mesh = max(matches)
+            return best_mesh
     return None

@@ -38,11 +38,14 @@ def populate(
     client_hosts = set(clients)
     signer = MeshDocuments(name, first.identity, first.curve, len(hosts), WALL_START, first.runtime.entropy, trusted)
     founded = signer.mesh
-    rings = Rings.of(tuple(sorted(host.key for host in hosts if host not in client_hosts)))
+    peers = [host for host in hosts if host not in client_hosts]
+    rings = Rings.of(tuple(sorted(host.key for host in peers)))
+
     documents = [*signer.shared, *signer.confirm(host.key for host in others)]
     record = signer.record(first.name, first.address, signer.credential, first.identity, NodeRole.PEER)
     documents.append(record)
     stored = {first: replace(founded, documents=tuple(documents))}
+
     for host in others:
         role = NodeRole.CLIENT if host in client_hosts else NodeRole.PEER
         wireguard = new_secret(host.runtime.entropy)
@@ -50,16 +53,18 @@ def populate(
         certificate, credential = signer.admit(
             host.key, x25519_public(wireguard), x25519_public(host.curve), role, expires
         )
+
         via = rings.preferred_peers(host.key)[:1] if role is NodeRole.CLIENT else ()
         extra_fields = (extra or {}).get(host)
         record = signer.record(host.name, host.address, credential.hash, host.identity, role, via, extra_fields)
         documents += [certificate.raw, credential.raw, record]
+
         admission = (*signer.shared, certificate.raw, credential.raw)
         mesh = StoredMesh(founded.id, name, founded.root, name, WIREGUARD_PORT, wireguard, admission)
         stored[host] = replace(mesh, documents=(*admission, record))
+
     world.know(founded.id, documents)
-    peers = [host for host in hosts if host not in client_hosts][:CONTACTS]
-    contacts = tuple(Contact(host.station.curve, (Endpoint(host.address, GOSSIP_PORT),)) for host in peers)
+    contacts = tuple(Contact(host.station.curve, (Endpoint(host.address, GOSSIP_PORT),)) for host in peers[:CONTACTS])
     for host in hosts:
         host.disk.save_mesh(replace(stored[host], contacts=contacts))
     return founded.id

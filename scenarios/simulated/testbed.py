@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from hashlib import blake2b
 from ipaddress import IPv6Network
 from itertools import combinations
@@ -44,7 +44,7 @@ IDLE_TIMEOUT = 60.0
 HANDSHAKE_INTERVAL = 5.0
 """In seconds, as in the daemon."""
 RELEASE_3 = {"protocol": Since.EPHEMERAL - 1, "hide_after": 1e9}
-"""Settings with which a daemon handles ephemeral members like release 3, and announces that release's protocol."""
+"""Settings for `speaks: release-3`: a daemon never hides ephemeral members, and announces a protocol without them."""
 NEEDS_INTERFACES = (
     e.Reachable,
     e.Unreachable,
@@ -75,6 +75,9 @@ _LINKS_PER_PING = 12
 
 
 class SimulatedTestbed:
+    """The simulated hosts and network of one run. Interfaces, NATs and WireGuard's handshakes are simulated only if
+    the script needs them."""
+
     def __init__(self, script: Script, nodes: int, seed: int) -> None:
         self._script = script
         self._groups = dict(script.names(nodes))
@@ -83,20 +86,24 @@ class SimulatedTestbed:
         """By host, mesh and kind of actor."""
         self._warm_up = WARM_UP * min(2, len(script.meshes))
         self.limits = list(limits(script))
+
         describes_networks = any(group.has_special_network or group.region for group in script.hosts)
         with_nats = describes_networks or script.uses(*_NEEDS_HANDSHAKES)
         with_interfaces = with_nats or script.uses(*NEEDS_INTERFACES)
         running = {name: group for name, group in self._groups.items() if group.begins is not Begins.OFF}
         self._peers_behind_nat = [name for name, group in running.items() if group.nat and group.role == "peer"]
         self._checks_loops = script.uses(e.NoLoop)
+
         self.world = World(seed, 0, handshake_interval=HANDSHAKE_INTERVAL if with_nats else 0.0)
         runtime = self.world.runtime
         network = self.world.network
         runtime.max_events_at_once = min(runtime.max_events_at_once, _EVENTS_AT_ONCE_PER_HOST * nodes)
         runtime.tracing = False
         network.recorder = self._on_sent
+
+        make_interface = self._interface if with_interfaces else None
         self.hosts = {
-            name: SimulatedHost(self.world, number, name, self._observe, self._interface if with_interfaces else None)
+            name: SimulatedHost(self.world, number, name, self._observe, make_interface)
             for number, name in enumerate(self._groups, 1)
         }
         self._names = {host.key: name for name, host in self.hosts.items()}
@@ -108,6 +115,7 @@ class SimulatedTestbed:
             self._tracer.exchange, lambda wait, then: runtime.at(runtime.time + wait, then), lambda: self.now, timeout
         )
         self._actions = SimulatedActions(self.hosts, network, self._tracer)
+
         self.ids: dict[str, str] = {}
         """The ids of the meshes, by name."""
         self._mesh_names: dict[str, str] = {}
@@ -145,6 +153,13 @@ class SimulatedTestbed:
         self._commands = MeshCommands(self._script, self._nodes, self.request, observer)
         for mesh in self._script.meshes:
             self._create_mesh(mesh)
+        self._start_hosts()
+        self._run_until_idle()
+        if self._script.has_processors:
+            for host in self.hosts.values():
+                host.throttle(None)
+
+    def _start_hosts(self) -> None:
         accepts_defaults = any(DEFAULT_ROUTE in group.advertises for group in self._script.hosts)
         settings = {SETTINGS[key]: value for key, value in self._script.settings.items()}
         for name, group in self._groups.items():
@@ -155,12 +170,9 @@ class SimulatedTestbed:
             host.is_later_version = group.speaks == "later"
             policy = MeshPolicy(bridge=group.name in self._script.bridges, accept_defaults=accepts_defaults)
             routes = RoutePolicy(frozenset(group.advertises), probed=bool(group.advertises), general=policy)
-            host.arguments = {
-                **settings,
-                "role": group.role,
-                "routes": routes,
-                **(RELEASE_3 if group.speaks == "release-3" else {}),
-            }
+            version_settings = RELEASE_3 if group.speaks == "release-3" else {}
+            host.arguments = {**settings, "role": group.role, "routes": routes, **version_settings}
+
             if self._script.has_processors:
                 host.add_processor(group.processor or 1.0)
             self.world.network.set_link(
@@ -168,6 +180,8 @@ class SimulatedTestbed:
             )
             if group.begins is not Begins.OFF:
                 host.start_daemon()
+
+    def _run_until_idle(self) -> None:
         self.run(self._warm_up)
         end = self.world.runtime.time + IDLE_TIMEOUT
         while not self._is_idle():
@@ -176,9 +190,6 @@ class SimulatedTestbed:
                 raise LocalError("never-at-rest", what, "see whether its meshes and settings can work")
             self.run(1.0)
         self._idle_at = self.world.runtime.time
-        if self._script.has_processors:
-            for host in self.hosts.values():
-                host.throttle(None)
 
     def _create_mesh(self, mesh: str) -> None:
         groups: dict[Host, Group] = {
@@ -197,7 +208,10 @@ class SimulatedTestbed:
                 continue
             for mesh in self._script.meshes_of(self._groups[name]):
                 view = self._reports(name, mesh)
-                if view.leader is None or view.silent - self._undiallable(host) != off & view.members.keys():
+                if view.leader is None:
+                    return False
+                considered_dead = view.silent - self._undiallable(host)
+                if considered_dead != off & view.members.keys():
                     return False
         return True
 
@@ -259,7 +273,8 @@ class SimulatedTestbed:
                 if source == ActorKind.NODE:
                     # The other cases count the other problems of Node.
                     codes &= {DUPLICATE_IDENTITY.code}
-                for code in sorted(codes - self._problem_codes.get((host.name, mesh, source), set())):
+                reported = self._problem_codes.get((host.name, mesh, source), set())
+                for code in sorted(codes - reported):
                     self._observer.report_problem(host.name, code)
                 self._problem_codes[host.name, mesh, source] = codes
             case m.SupervisorReport():
@@ -268,12 +283,16 @@ class SimulatedTestbed:
                         self._observer.report_problem(host.name, f"{actor.name.split('@')[0]} {actor.state}")
 
     def _liveness_changed(self, host: str, before: MeshReports, now: m.LivenessChanged) -> None:
-        changes = now.offline - before.silent, before.silent - now.offline, now.pruned - before.pruned
-        if any(changes):
-            gone, back, pruned = (tuple(sorted(self._names[key] for key in keys)) for keys in changes)
+        gone = self._sorted_names(now.offline - before.silent)
+        back = self._sorted_names(before.silent - now.offline)
+        pruned = self._sorted_names(now.pruned - before.pruned)
+        if gone or back or pruned:
             mesh = self._mesh_names[now.mesh]
             self._add_to_trace(host, mesh, "-", *gone, "+", *back, "x", *pruned)
             self._observer.report_liveness(host, mesh, gone, back, pruned)
+
+    def _sorted_names(self, keys: Iterable[NodeKey]) -> tuple[str, ...]:
+        return tuple(sorted(self._names[key] for key in keys))
 
     def _interface_applied(self, host: str, mesh: str, plan: InterfaceState) -> None:
         self._add_to_trace(host, "applied", mesh, str(len(plan.peers)))
@@ -306,9 +325,13 @@ class SimulatedTestbed:
 
     def store(self, host: str, mesh: str) -> DocumentStore | None:
         """None unless the daemon is up and in this mesh."""
-        actors = self.hosts[host].actors(ActorKind.MEMBERSHIP) if self.hosts[host].console is not None else ()
-        core = next((getattr(actor, "core", None) for actor in actors if actor.mesh == self.ids[mesh]), None)
-        return core.store if isinstance(core, Membership) else None
+        if self.hosts[host].console is None:
+            return None
+        for actor in self.hosts[host].actors(ActorKind.MEMBERSHIP):
+            if actor.mesh == self.ids[mesh]:
+                core = getattr(actor, "core", None)
+                return core.store if isinstance(core, Membership) else None
+        return None
 
     def members(self, host: str, mesh: str) -> Mapping[str, str]:
         return {self._names[key]: str(member.address) for key, member in self._reports(host, mesh).members.items()}
@@ -321,9 +344,13 @@ class SimulatedTestbed:
         return store is not None and self.hosts[name].key in store.replica.records
 
     def succession(self, mesh: str) -> tuple[str, ...]:
-        tables = (self._reports(host, mesh).members for host in (self._script.founders(self._nodes)[mesh], *self.hosts))
-        names = (self._names[key] for key in sorted(next(filter(None, tables), ())))
-        return tuple(name for name in names if self._groups[name].role == "peer")
+        founder = self._script.founders(self._nodes)[mesh]
+        for host in (founder, *self.hosts):
+            members = self._reports(host, mesh).members
+            if members:
+                names = (self._names[key] for key in sorted(members))
+                return tuple(name for name in names if self._groups[name].role == "peer")
+        return ()
 
     def relay(self, client: str) -> str | None:
         for reports in self.hosts[client].mesh_views.values():

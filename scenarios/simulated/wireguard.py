@@ -50,7 +50,10 @@ REKEY_ATTEMPT = 90.0
 REKEY_JITTER = 0.333
 KEEPALIVE_TIMEOUT = 10.0
 """In seconds, as in the WireGuard paper."""
-INITIATION, RESPONSE, KEEPALIVE_BYTES, PING_BYTES = 148, 92, 32, 128
+INITIATION = 148
+RESPONSE = 92
+KEEPALIVE_BYTES = 32
+PING_BYTES = 128
 """Packet sizes in bytes."""
 _INITIATION = struct.Struct("<4s4s32sd")
 """The type, the sender's index, its key, and the timestamp."""
@@ -186,21 +189,29 @@ class WireGuard:
     def send_probe(self, host: str, port: int, initiation: bytes, to: Endpoint) -> None:
         """Send a handshake initiation that the daemon has built and encrypted, in the form that interfaces read."""
         devices = self.devices[host]
-        for device in [devices[port]] if port in devices else devices.values():
+        candidates = [devices[port]] if port in devices else devices.values()
+        for device in candidates:
             for key in [key for key in device.tunnels if table.is_addressed_to(initiation, table.mac_key(key))]:
                 self.transmit(host, port, device.initiation(key, initiation[4:8]), to)
 
     def transmit(self, host: str, port: int, packet: bytes, to: Endpoint, via: tuple[str, ...] = ()) -> str | None:
         """Deliver a packet, through any relays. Returns the host whose interface accepts it at once."""
-        if (arrival := self.internet.send(host, port, to)) is None:
+        arrival = self.internet.send(host, port, to)
+        if arrival is None:
             return None
+        receiver = arrival[0]
+
         if self.probe_delay is not None and packet.startswith(MAGIC):
-            if (delay := self.probe_delay(host, arrival[0])) is not None:
+            delay = self.probe_delay(host, receiver)
+            if delay is not None:
                 self.runtime.at(self.runtime.time + delay, partial(self._copy_to_daemon, *arrival, packet))
             return None
+
         if self.packet_arrival is None:
             return self._arrive(*arrival, packet, via)
-        if (at := self.packet_arrival(host, arrival[0], to.host == LOCALHOST)) is not None:
+        is_over_tcp = to.host == LOCALHOST
+        at = self.packet_arrival(host, receiver, is_over_tcp)
+        if at is not None:
             self.runtime.at(at, partial(self._arrive_later, *arrival, packet, via))
         return None
 
@@ -210,11 +221,14 @@ class WireGuard:
     def _arrive(self, host: str, port: int, source: Endpoint, packet: bytes, via: tuple[str, ...]) -> str | None:
         if packet[:4] != table.DATA:
             self._copy_to_daemon(host, port, source, packet)
-        if (device := self.devices[host].get(port)) is not None and device.up and device.receive(packet, source):
+        device = self.devices[host].get(port)
+        if device is not None and device.up and device.receive(packet, source):
             self.relays = via
             return host
+
         is_wireguard = packet[:4] in (table.INITIATION, table.RESPONSE, table.DATA)
-        if (forwarder := self.forwarders.get((host, port))) is None or not is_wireguard or host in via:
+        forwarder = self.forwarders.get((host, port))
+        if forwarder is None or not is_wireguard or host in via:
             return None
         receivers = [self.transmit(host, port, *each, (*via, host)) for each in forwarder.forward(source, packet)]
         return next(filter(None, receivers), None)
@@ -239,6 +253,8 @@ class WireGuard:
 
 
 class HandshakingInterface(SimulatedInterface):
+    """One WireGuard interface, with the handshake state and the timers of each of its peers."""
+
     def __init__(self, host: str, packets: Packets, wireguard: WireGuard) -> None:
         super().__init__(host, packets)
         self._wireguard = wireguard
@@ -356,9 +372,12 @@ class HandshakingInterface(SimulatedInterface):
 
     def _receive_initiation(self, packet: bytes, source: Endpoint) -> None:
         _, index, key, stamp = _INITIATION.unpack_from(packet)
-        if (tunnel := self.tunnels.get(key)) is None or stamp < tunnel.newest_stamp:
+        tunnel = self.tunnels.get(key)
+        if tunnel is None or stamp < tunnel.newest_stamp:
             return
-        tunnel.endpoint, tunnel.newest_stamp = source, stamp
+
+        tunnel.endpoint = source
+        tunnel.newest_stamp = stamp
         tunnel.received += INITIATION
         tunnel.sent += RESPONSE
         tunnel.initiation_index = b""
@@ -370,10 +389,13 @@ class HandshakingInterface(SimulatedInterface):
 
     def _receive_response(self, packet: bytes, source: Endpoint) -> None:
         _, remote_index, own_index, key = _RESPONSE.unpack_from(packet)
-        if (tunnel := self.tunnels.get(key)) is None or tunnel.initiation_index != own_index:
+        tunnel = self.tunnels.get(key)
+        if tunnel is None or tunnel.initiation_index != own_index:
             return
+
         tunnel.received += RESPONSE
-        tunnel.endpoint, tunnel.initiation_index = source, b""
+        tunnel.endpoint = source
+        tunnel.initiation_index = b""
         tunnel.previous_session = tunnel.next_session or tunnel.session
         tunnel.next_session = None
         tunnel.session = Session(own_index, remote_index, self._runtime.time)
@@ -388,19 +410,27 @@ class HandshakingInterface(SimulatedInterface):
         index = packet[4:8]
         key = self._keys_by_prefix.get(packet[8:][:_KEY_PREFIX_BYTES], b"")
         now = self._runtime.time
-        if (tunnel := self.tunnels.get(key)) is None:
+        tunnel = self.tunnels.get(key)
+        if tunnel is None:
             return False
+
         if tunnel.next_session is not None and tunnel.next_session.own_index == index:
             tunnel.previous_session = tunnel.session
-            tunnel.session, tunnel.next_session, tunnel.handshake_at = tunnel.next_session, None, now
+            tunnel.session = tunnel.next_session
+            tunnel.next_session = None
+            tunnel.handshake_at = now
             self._release_staged(key, tunnel)
-        if not any(each is not None and each.own_index == index for each in (tunnel.session, tunnel.previous_session)):
+        sessions = (tunnel.session, tunnel.previous_session)
+        if not any(session is not None and session.own_index == index for session in sessions):
             return False
+
         tunnel.received += len(packet)
-        tunnel.endpoint, tunnel.unanswered = source, inf
+        tunnel.endpoint = source
+        tunnel.unanswered = inf
         if len(packet) > KEEPALIVE_BYTES:
             self._runtime.call(now + KEEPALIVE_TIMEOUT, self._passive_keepalive, (key, tunnel, now))
-        if (payload := self._wireguard.take_payload(packet)) is not None:
+        payload = self._wireguard.take_payload(packet)
+        if payload is not None:
             payload(self.host)
         return True
 
@@ -413,16 +443,19 @@ class HandshakingInterface(SimulatedInterface):
 
     def _initiate(self, key: bytes, tunnel: Tunnel) -> None:
         now = self._runtime.time
-        if now - max(tunnel.initiated_at, tunnel.responded_at) < REKEY_TIMEOUT or tunnel.endpoint is None:
+        last_attempt_at = max(tunnel.initiated_at, tunnel.responded_at)
+        if now - last_attempt_at < REKEY_TIMEOUT or tunnel.endpoint is None:
             return
+
         if now > tunnel.gives_up_at + REKEY_TIMEOUT:
             tunnel.gives_up_at = now + REKEY_ATTEMPT
         tunnel.initiated_at = now
         tunnel.sent += INITIATION
         tunnel.initiation_index = self._new_index()
         self._transmit(key, self.initiation(key, tunnel.initiation_index))
-        if tunnel.handshake_at == now:
+        if tunnel.handshake_at == now:  # The response has arrived at once.
             return
+
         jitter = self._wireguard.random.uniform(0, REKEY_JITTER) if self._wireguard.packets_take_time else 0.0
         if now + REKEY_TIMEOUT < tunnel.gives_up_at:
             self._runtime.call(now + REKEY_TIMEOUT + jitter, self._retransmit, (key, tunnel, now))
@@ -431,7 +464,8 @@ class HandshakingInterface(SimulatedInterface):
 
     def _retransmit(self, initiation: tuple[bytes, Tunnel, float]) -> None:
         key, tunnel, at = initiation
-        if self.up and self.tunnels.get(key) is tunnel and tunnel.initiated_at == at and tunnel.handshake_at < at:
+        is_unanswered = tunnel.initiated_at == at and tunnel.handshake_at < at
+        if self.up and self.tunnels.get(key) is tunnel and is_unanswered:
             self._initiate(key, tunnel)
 
     def _passive_keepalive(self, received: tuple[bytes, Tunnel, float]) -> None:
