@@ -36,7 +36,7 @@ def file(tmp_path):
 
     def write(entries):
         path.write_text(f"runtimeDir: /run/test\nexitUse: any\nexitExcept: [{entries}]\n")
-        return ConfigFile(path, tmp_path / "state", environ={})
+        return ConfigFile(path, tmp_path / "state", environ={"HOME": str(tmp_path)})
 
     return write
 
