@@ -95,7 +95,7 @@ class GossipActor(Actor):
         datagrams = HeartbeatChannel(io.heartbeat_sockets(self._log_socket_error), runtime.entropy)
         self._heartbeats = UdpHeartbeats(self._address_book, datagrams)
         self._needs_act = True
-        """Whether anything but UDP heartbeats came or went since the last `act`."""
+        """Whether anything but UDP heartbeats came or went since the last `act`, or reading them is paused."""
 
     @property
     def outbox(self) -> Outbox:
