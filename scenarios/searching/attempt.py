@@ -60,7 +60,9 @@ def attempt(run: Run, stop_on: Collection[str] = ()) -> Outcome:
     finally:
         logging.disable(log_threshold)
         testbed.close()
-    failed = sorted((verdict for verdict in result.verdicts if not verdict.held), key=lambda verdict: verdict.at)
+
+    failed = [verdict for verdict in result.verdicts if not verdict.held]
+    failed.sort(key=lambda verdict: verdict.at)
     kinds: dict[str, str] = {}
     for verdict in failed:
         kinds.setdefault(_failure_kind(script, verdict), f"{verdict.about}: {verdict.what}")
@@ -73,14 +75,18 @@ def _defect_kind(error: LocalError) -> str:
     if error.problem.code != "actor-failed":
         return error.problem.code
     actor, _, how = error.problem.message.partition(":")
-    return f"{actor.split('@')[0]} failed: {how.strip().split('(')[0]}"
+    actor_kind, _, _host = actor.partition("@")
+    exception_type, _, _arguments = how.strip().partition("(")
+    return f"{actor_kind} failed: {exception_type}"
 
 
 def _failure_kind(script: Script, verdict: Verdict) -> str:
     """The kind of a failed verdict: the keyword of its check, or the event that could not be executed."""
-    checks = (one for one in script.expect if one.line == verdict.line and one.text in verdict.about)
-    found = next((e.WORDS[type(one.check)] for one in checks if verdict.about.startswith(one.when.value)), None)
-    return found or f"{verdict.about} {IMPOSSIBLE_EVENT}"
+    for expectation in script.expect:
+        is_same_check = expectation.line == verdict.line and expectation.text in verdict.about
+        if is_same_check and verdict.about.startswith(expectation.when.value):
+            return e.WORDS[type(expectation.check)]
+    return f"{verdict.about} {IMPOSSIBLE_EVENT}"
 
 
 def _count_actions(script: Script, result: RunResult) -> Counter[str]:

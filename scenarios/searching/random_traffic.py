@@ -3,6 +3,8 @@
 A fault never removes the last way between two hosts that exchange traffic for longer than a few seconds. So a script
 with one fault limits the outage. Faults may add up, so the other scripts only expect that `members` tells the truth,
 and that the traffic recovers.
+
+Events and checks are written in the YAML of scenario scripts: see `scenarios/script/actions.py` and `expectations.py`.
 """
 
 from __future__ import annotations
@@ -38,12 +40,21 @@ _CLIENT_NETWORK_WEIGHTS = (3, 5, 1, 1)
 _FAULT_COUNTS = (1, 1, 1, 2, 3)
 _GAPS = (2, 5, 15)
 """The possible seconds between the beginnings of two faults."""
+_PEER_FAILURE_WEIGHT = 4
+"""A peer failure is drawn so many times as often as each other fault."""
+_BRIDGED_MESH_PROBABILITY = 0.1
+_LOSSY_LINK_PROBABILITY = 0.08
+_LINK_LOSS_RATES = (0.01, 0.03)
+_IGNORES_PINGS_PROBABILITY = 0.05
+_LOSSY_LINK_TOLERANCE_PERCENT = 25
+"""The packet loss that still counts as a recovery if a host has a lossy link."""
 
 
 @dataclass(frozen=True, slots=True)
 class _Fault:
     begins: str
-    """The YAML of the event. PEER is no end of any traffic, but END, OTHER and CLIENT are. END sends to OTHER."""
+    """The YAML of the event, with placeholders in capitals. END and OTHER are the two hosts that exchange traffic, and
+    PEER is a peer other than these. CLIENT is END if that is a client, else any client. SECONDS is `lasts`."""
     lasts: float
     ends: str = ""
     """The event that ends it, unless it ends by itself. NAME is the name of the first event."""
@@ -88,34 +99,51 @@ class TrafficScript:
         self._ends = rng.choice((self._clients, self._clients, client_and_peer, self._peers[:2]))
         """The two hosts that exchange traffic."""
 
+        self._pairs = [rng.sample(self._ends, 2)]
+        """The sender and the receiver of each flow."""
+
+        office = None
+        if rng.random() < _BRIDGED_MESH_PROBABILITY:
+            office = self._group("office")
+            self._pairs.append([self._ends[0], office])
+        self.topology = self._topology(office)
+        self._faults = self._draw_faults()
+
+    def _topology(self, office: Group | None) -> Script:
+        """A script with only the hosts and meshes. `office` is in a second mesh, which the last two peers bridge."""
         groups = [*self._peers, *self._clients]
         meshes: dict[str, tuple[str, ...]] = {"m": tuple(group.name for group in groups)}
         bridges: dict[str, tuple[str, ...]] = {}
-        self._pairs = [rng.sample(self._ends, 2)]
-        if rng.random() < 0.1:
-            office = self._group("office")
+        if office is not None:
             groups.append(office)
             meshes["other"] = (office.name,)
             bridges = {peer.name: tuple(meshes) for peer in self._peers[-2:]}
-            self._pairs.append([self._ends[0], office])
-        self.topology = Script("drawn", "drawn at random", len(groups), tuple(groups), meshes, bridges)
+        return Script(
+            name="drawn",
+            about="drawn at random",
+            nodes=len(groups),
+            hosts=tuple(groups),
+            meshes=meshes,
+            bridges=bridges,
+        )
 
-        # The peer failure has four times the weight of another fault, but happens at most once.
-        (peer_failure,) = rng.sample(_PEER_FAILURES, 1)
-        candidates = [peer_failure] * 4 + list(_OTHER_FAULTS)
-        drawn = rng.sample(candidates, rng.choice(_FAULT_COUNTS))
-        self._faults = list(dict.fromkeys(drawn))
+    def _draw_faults(self) -> list[_Fault]:
+        (peer_failure,) = self._rng.sample(_PEER_FAILURES, 1)
+        candidates = [peer_failure] * _PEER_FAILURE_WEIGHT + list(_OTHER_FAULTS)
+        drawn = self._rng.sample(candidates, self._rng.choice(_FAULT_COUNTS))
+        return list(dict.fromkeys(drawn))  # The peer failure happens once, even if it was drawn again.
 
     def _group(self, name: str, **keys: Any) -> Group:
         region = self._rng.choice(list(self._distances))
-        is_lossy = self._rng.random() < 0.08
+        is_lossy = self._rng.random() < _LOSSY_LINK_PROBABILITY
+        loss_rate = self._rng.choice(_LINK_LOSS_RATES) if is_lossy else 0.0
         return Group(
             name,
             1,
             region=RegionName(region),
             distance=Seconds(self._distances[region]),
-            loss=Share(self._rng.choice((0.01, 0.03)) if is_lossy else 0.0),
-            pings=self._rng.random() > 0.05,
+            loss=Share(loss_rate),
+            pings=self._rng.random() > _IGNORES_PINGS_PROBABILITY,
             **keys,
         )
 
@@ -140,9 +168,13 @@ class TrafficScript:
                 events.append((at + fault.lasts, _fill_in(fault.ends, words), f"{name}-ends"))
             quiet_at = max(quiet_at, at + fault.lasts)
             at += self._rng.choice(_GAPS)
-        return [*sorted(events), (quiet_at + 1, f"start: [{self._peers[0].name}, down]", recovery_event)]
+
+        # The recovery is timed from this last event, which starts every host that is still down.
+        recovery = (quiet_at + 1, f"start: [{self._peers[0].name}, down]", recovery_event)
+        return [*sorted(events), recovery]
 
     def _choose_hosts(self) -> dict[str, str]:
+        """The hosts for the placeholders of one fault."""
         end, other = self._rng.sample(self._ends, 2)
         client = self._rng.choice(self._clients) if end in self._peers else end
         if self._ends == self._clients:
@@ -152,6 +184,7 @@ class TrafficScript:
         return {"PEER": peer, "END": end.name, "OTHER": other.name, "CLIENT": client.name}
 
     def expectation_lines(self, recovery_event: str) -> list[str]:
+        """The checks that must hold all the time (`always`), and those that must hold by a deadline (`eventually`)."""
         margin = ROUND_TRIPS_PER_OUTAGE * self._longest_round_trip()
         # A tunnel to a member that ignores pings may only be suspected after the long timeout.
         ignores_pings = not all(group.pings for group in self.topology.hosts)
@@ -161,8 +194,9 @@ class TrafficScript:
             always.append(f"outage: {limit:.1f} s")
 
         has_lossy_link = any(group.loss for group in self.topology.hosts)
+        tolerated_loss = _LOSSY_LINK_TOLERANCE_PERCENT if has_lossy_link else 0
         recovered = [
-            f"packet-loss: {{at-most: {25 if has_lossy_link else 0} %, during: {_WINDOW:g} s}}",
+            f"packet-loss: {{at-most: {tolerated_loss} %, during: {_WINDOW:g} s}}",
             "reachable: everyone",
             *(f"converged: {{mesh: {mesh}}}" for mesh in self.topology.meshes),
         ]
@@ -171,6 +205,7 @@ class TrafficScript:
 
         can_compare_relays = not ignores_pings and not has_lossy_link and all(each.udp for each in self._clients)
         if self._faults == [_LOSSY_PEER] and can_compare_relays:
+            # The traffic has to avoid the lossy peer while the fault still lasts.
             check = f"packet-loss: {{at-most: 10 %, during: {_WINDOW:g} s}}"
             eventually.append(f"{check}, after: fault-1, within: {limit + _WINDOW:.1f} s")
         return [

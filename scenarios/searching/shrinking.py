@@ -39,6 +39,8 @@ class ShrinkResult:
 
 
 class Shrinker:
+    """Keeps the smallest run so far that fails like the original, and tries at most `tries` smaller candidates."""
+
     def __init__(
         self, run: Run, outcome: Outcome, attempt: Attempt, tries: int, progress: Progress = lambda text: None
     ) -> None:
@@ -93,8 +95,11 @@ class Shrinker:
         except LocalError:
             # A script that cannot be parsed or run is no candidate.
             return False
-        new = outcome.failures.keys() - self._original_kinds
-        if not self._target_kinds & outcome.failures.keys() or any(kind.endswith(IMPOSSIBLE_EVENT) for kind in new):
+
+        fails_alike = bool(self._target_kinds & outcome.failures.keys())
+        new_kinds = outcome.failures.keys() - self._original_kinds
+        has_new_impossible_event = any(kind.endswith(IMPOSSIBLE_EVENT) for kind in new_kinds)
+        if not fails_alike or has_new_impossible_event:
             return False
         self._best = run
         self._outcome = outcome
@@ -114,9 +119,11 @@ class Shrinker:
     def _remove_events(self) -> None:
         """ddmin: try to remove chunks of the timeline, with decreasing chunk size."""
         parts = 2
-        while (count := len(self._best.script.timeline)) and self._runs < self._tries:
+        while self._best.script.timeline and self._runs < self._tries:
+            count = len(self._best.script.timeline)
             parts = min(parts, count)
-            if any(self._try_seeds(r.without_events(self._best.script, set(part))) for part in _chunks(count, parts)):
+            candidates = (r.without_events(self._best.script, set(chunk)) for chunk in _chunks(count, parts))
+            if any(self._try_seeds(candidate) for candidate in candidates):
                 parts = max(2, parts - 1)
             elif parts >= count:
                 return
@@ -162,8 +169,12 @@ def header_comment(shrunk: ShrinkResult, first: Run, path: Path) -> list[str]:
     """The comment lines for a shrunk script: how it was shrunk, how it fails, and how to reproduce that."""
     run = shrunk.run
     before = f"{first.nodes} hosts, {len(first.script.timeline)} events, seed {first.seed}"
-    limited = " (the limit)" if shrunk.exhausted else ""
-    ended = " (interrupted)" if shrunk.interrupted else limited
+    if shrunk.interrupted:
+        ended = " (interrupted)"
+    elif shrunk.exhausted:
+        ended = " (the limit)"
+    else:
+        ended = ""
     lines = [
         f"Shrunk from {before}, in {shrunk.runs} runs{ended}.",
         "It fails:",

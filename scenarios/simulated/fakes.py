@@ -89,7 +89,8 @@ class MemoryDisk:
 
     def save_mesh(self, mesh: StoredMesh) -> None:
         self._check_not_full()
-        self._ended = self._ended if mesh.id in self._meshes else ()
+        if mesh.id not in self._meshes:
+            self._ended = ()
         self._meshes[mesh.id] = mesh
         self._documents.setdefault(mesh.id, {})
         self.save_documents(mesh.id, mesh.documents)
@@ -112,7 +113,8 @@ class MemoryDisk:
         return ()
 
     def forget_mesh(self, mesh: str, ended: EndedMesh | None = None) -> None:
-        self._ended += (ended,) if ended is not None else ()
+        if ended is not None:
+            self._ended += (ended,)
         self._meshes.pop(mesh, None)
         self._documents.pop(mesh, None)
         self._manifests.pop(mesh, None)

@@ -97,7 +97,9 @@ class _UdpSockets:
 
     def _arrive(self, datagram: bytes, source: Station) -> None:
         if len(self._unread) < DATAGRAMS_IN_BUFFER * self._machine.size:
-            self._unread.append((datagram, Origin((source, source.rebinds), []), self._machine.network.runtime.time))
+            origin = Origin((source, source.rebinds), [])
+            arrived_at = self._machine.network.runtime.time
+            self._unread.append((datagram, origin, arrived_at))
         if self._is_polled and not self._has_woken:
             self._has_woken = self._machine.wake(UDP_DESCRIPTOR)
 
@@ -105,7 +107,9 @@ class _UdpSockets:
         self._is_polled = enabled
 
     def read(self) -> Iterator[tuple[bytes, Origin | None, float]]:
-        unread, self._unread, self._has_woken = self._unread, [], False
+        unread = self._unread
+        self._unread = []
+        self._has_woken = False
         for datagram, origin, arrived_at in unread:
             self._machine.charge(costs.DATAGRAM)
             yield datagram, origin, self._machine.network.runtime.time - arrived_at
@@ -117,7 +121,10 @@ class _UdpSockets:
 
     def send_back(self, datagram: bytes, origin: Origin) -> None:
         target, rebinds = origin.source
-        self._send(datagram, target if isinstance(target, Station) and target.rebinds == rebinds else None)
+        if isinstance(target, Station) and target.rebinds == rebinds:
+            self._send(datagram, target)
+        else:
+            self._send(datagram, None)  # The return path has ended, so the datagram is lost.
 
     def _send(self, datagram: bytes, target: Station | None) -> None:
         self._machine.charge(costs.DATAGRAM)
@@ -160,8 +167,13 @@ class _TunnelProxies:
         before = self._initiated.get(mesh, {})
         if not before and not members:
             return
-        holders = ((self._address_book.holder(mesh, each.curve), each.name) for each in self._network.stations)
-        self._initiated[mesh] = after = {key: name for key, name in holders if key is not None and key in members}
+
+        after: dict[NodeKey, str] = {}
+        for station in self._network.stations:
+            key = self._address_book.holder(mesh, station.curve)
+            if key is not None and key in members:
+                after[key] = station.name
+        self._initiated[mesh] = after
         for other in sorted(set(before.values()) - set(after.values())):
             self._network.tcp.close(TcpTunnel(mesh, self._host, other))
         for other in after.values():
@@ -176,8 +188,13 @@ class _TunnelProxies:
         initiated: dict[NodeKey, int] = {}
         accepted: dict[NodeKey, int] = {}
         for other, port in self._network.tcp.proxy_ports(mesh, self._host).items():
-            if (key := self._address_book.holder(mesh, self._network.key_of(other))) is not None:
-                (initiated if key in self._initiated.get(mesh, ()) else accepted)[key] = port
+            key = self._address_book.holder(mesh, self._network.key_of(other))
+            if key is None:
+                continue
+            if key in self._initiated.get(mesh, ()):
+                initiated[key] = port
+            else:
+                accepted[key] = port
         return m.TcpTunnels(mesh, initiated, accepted)
 
     def stop(self, mesh: str) -> None:

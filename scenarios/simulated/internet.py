@@ -35,7 +35,8 @@ class Firewall:
 
     def try_inbound(self, port: int, remote: Endpoint, now: float) -> bool:
         """Whether an inbound packet is allowed. If it is, the flow's timeout is refreshed."""
-        if now - self.last_packet_at.get((port, remote), -MAPPING_TIMEOUT) >= MAPPING_TIMEOUT:
+        last_packet_at = self.last_packet_at.get((port, remote), -MAPPING_TIMEOUT)  # An unknown flow counts as expired.
+        if now - last_packet_at >= MAPPING_TIMEOUT:
             return False
         self.last_packet_at[port, remote] = now
         return True
@@ -91,7 +92,12 @@ class Site:
 
     def address(self, like: str) -> str | None:
         """The host's own address of the same family as `like`."""
-        return next((one for one in self.addresses if (":" in one) == (":" in like)), None)
+        wants_ipv6 = ":" in like
+        for address in self.addresses:
+            is_ipv6 = ":" in address
+            if is_ipv6 == wants_ipv6:
+                return address
+        return None
 
     def has_common_family(self, other: Site) -> bool:
         """Whether the two have an address family in common."""
@@ -110,18 +116,23 @@ def make_sites(groups: Mapping[str, Group]) -> dict[str, Site]:
             nat = shared.get(group.name) or Nat(outside=ipv4, keeps_ports=group.ports == "kept")
             if group.lan == "shared":
                 shared[group.name] = nat
-            subnet = len(shared) + HOME_SUBNETS if group.lan == "shared" else number % HOME_SUBNETS
+                subnet = HOME_SUBNETS + len(shared)
+            else:
+                subnet = number % HOME_SUBNETS
             ipv4 = f"192.168.{subnet}.{2 + len(nat.inside)}"
+
         # A host behind a NAT has no IPv6, unless it has nothing else.
-        addresses = {"ipv4": (ipv4,), "ipv6": (ipv6,), "both": (ipv4,) if group.nat else (ipv4, ipv6)}[group.families]
-        sites[name] = Site(name, addresses, nat, Firewall() if group.firewall else None, group.udp)
+        dual_stack = (ipv4,) if group.nat else (ipv4, ipv6)
+        addresses = {"ipv4": (ipv4,), "ipv6": (ipv6,), "both": dual_stack}[group.families]
+        firewall = Firewall() if group.firewall else None
+        sites[name] = Site(name, addresses, nat, firewall, group.udp)
         if nat is not None:
             nat.inside[ipv4] = sites[name]
     return sites
 
 
 class Internet:
-    """`passes(sender, receiver)` says whether the link between two hosts is up."""
+    """Routes UDP packets between sites. `passes(sender, receiver)` says whether the link between two hosts is up."""
 
     def __init__(
         self,
@@ -151,15 +162,21 @@ class Internet:
     def send(self, name: str, port: int, to: Endpoint) -> tuple[str, int, Endpoint] | None:
         """Deliver a packet. Returns the receiving host, its port and the source after NAT, or None on a drop."""
         if to.host == LOCALHOST:
-            found = self._tcp.deliver(name, to.port)
-            return found if found is not None and self._passes(name, found[0]) else None
+            # WireGuard over TCP: the packet goes to the local proxy of a tunnel.
+            delivery = self._tcp.deliver(name, to.port)
+            if delivery is None:
+                return None
+            receiver, _port, _source = delivery
+            return delivery if self._passes(name, receiver) else None
+
         now = self._clock()
         site = self.sites[name]
         own = site.address(to.host)
         if own is None or not site.udp:
             return None
         source = Endpoint(own, port)
-        nat = site.nat if ":" not in own else None
+
+        nat = site.nat if ":" not in own else None  # Only IPv4 is translated.
         if nat is not None and to.host in nat.inside:
             return self._deliver(site, nat.inside[to.host], to.port, source)
         if nat is not None:
@@ -167,10 +184,11 @@ class Internet:
             nat.record_outbound(source.port, to, now)
         if site.firewall is not None:
             site.firewall.record_outbound(port, to, now)
+
         other = self._sites_by_address.get(to.host)
-        return (
-            self._send_into_nat(site, to, source, now) if other is None else self._deliver(site, other, to.port, source)
-        )
+        if other is None:
+            return self._send_into_nat(site, to, source, now)
+        return self._deliver(site, other, to.port, source)
 
     def _send_into_nat(
         self, site: Site, to: Endpoint, source: Endpoint, now: float

@@ -58,6 +58,8 @@ class MeshReports:
 
 
 class SimulatedHost(Host):
+    """A host that outlives its daemons. `console` is the address of the fake that stands in for the Control actor."""
+
     def __init__(
         self,
         world: World,
@@ -120,7 +122,9 @@ class SimulatedHost(Host):
         return replace(environment, underlay=underlay, open_relay_port=partial(RelayPort, self._runtime, wireguard))
 
     def attach(self, wireguard: WireGuard) -> None:
-        self.internet, site = wireguard.internet, wireguard.internet.sites[self.name]
+        """Connect the host to the simulated WireGuard, and to its internet with NATs and firewalls."""
+        self.internet = wireguard.internet
+        site = wireguard.internet.sites[self.name]
         self._wireguard = wireguard
         wireguard.wake[self.name] = partial(self._wake_devices, m.Readable(frozenset({PORT_DESCRIPTOR})))
         self.address = site.addresses[0]
@@ -156,9 +160,14 @@ class SimulatedHost(Host):
 
     def allows_ping(self, source: IPv6Address, target: IPv6Address) -> bool:
         """Whether the access rules allow a ping to reach this host at one of its addresses."""
-        meshes = (mesh for mesh, view in self.mesh_views.items() if view.address(self.key) == target)
-        tables = (self._tables.get(self._interface_names.get(mesh, "")) for mesh in meshes)
-        return all(table is None or table.allows(IPv6Network(source), ICMP) for table in tables)
+        for mesh, view in self.mesh_views.items():
+            if view.address(self.key) != target:
+                continue
+            interface_name = self._interface_names.get(mesh, "")
+            table = self._tables.get(interface_name)
+            if table is not None and not table.allows(IPv6Network(source), ICMP):
+                return False
+        return True
 
     def _open_backend(self, spec: InterfaceSpec) -> Backend:
         assert self._make_interface is not None, "only then are interfaces opened"
@@ -294,10 +303,13 @@ class SimulatedHost(Host):
                 self._pending.pop(request_id)(message)
             case m.FactsChanged(mesh, members=snapshot):
                 view = self.mesh_views.setdefault(mesh, MeshReports())
-                view.members, view.list_tag = snapshot.members, snapshot.with_hidden.ranks.tag
+                view.members = snapshot.members
+                view.list_tag = snapshot.with_hidden.ranks.tag
             case m.LivenessChanged(mesh):
                 view = self.mesh_views.setdefault(mesh, MeshReports())
-                view.silent, view.pruned, view.leader = message.offline, message.pruned, message.leader
+                view.silent = message.offline
+                view.pruned = message.pruned
+                view.leader = message.leader
             case m.RoutesChanged(mesh) if mesh in self.mesh_views:
                 self.mesh_views[mesh].routes = message
             case m.InterfaceReady(mesh, interface):

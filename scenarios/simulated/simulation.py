@@ -67,6 +67,7 @@ class Host:
         self.console: Address | None = None
         """The address of the fake control actor, which takes requests. None until the daemon has started."""
         self.dashboard: StatusCache
+        """The cache from which the daemon would answer `status` and `members`. It exists once the daemon starts."""
         self.ended: list[Problem | None] = []
         """Gets an entry when the daemon exits: its problem, or None after a clean exit."""
         self._last_request_id = 0
@@ -181,6 +182,8 @@ class Host:
 
 
 class World:
+    """The clock, the network and the hosts of one simulation. `settings` apply to every daemon: see `Host.start`."""
+
     def __init__(self, seed: int, hosts: int, **settings: Any) -> None:
         self.runtime = VirtualRuntime(seed)
         self.network = Network(self.runtime)

@@ -53,7 +53,9 @@ class Socket:
         self._network = owner.network
         self._address = address
         self._starts = self.station.starts
+        """The socket ends with its daemon, which shows in the station's count of daemon starts."""
         self._rebinds = self.station.rebinds
+        """The station's count of new addresses and NAT mappings when the socket was opened."""
         self.is_closed = False
         self._user_timeout = limits.first_user_timeout
         self._max_unsent = limits.send_queue
@@ -78,7 +80,8 @@ class Socket:
             runtime.at(runtime.time + SYN_RETRY, lambda: self.connect(target, accept))
             return
         at = network.next_arrival(self.station, target) + network.next_arrival(target, self.station) - runtime.time
-        if isinstance(result := accept(), Reason):
+        result = accept()
+        if isinstance(result, Reason):
             runtime.call(at, self.fail, result)
         else:
             self.remote = result
@@ -97,21 +100,28 @@ class Socket:
             messages.append(hello_answer(""))
 
     def send(self, parts: Sequence[bytes]) -> bool:
+        """Transmit a message, or queue it while the path is down. Returns False if the queue is full."""
         if not self._rto and not self._is_path_up():
             self._rto = MIN_RTO + self.round_trip().smoothed
             self._set_retransmission_timer(abort_at=self._network.runtime.time + self._user_timeout)
-        if not self._rto or (not self._unsent and self._loses_only_acks()):
+
+        is_retransmitting = self._rto > 0
+        if not is_retransmitting or (not self._unsent and self._loses_only_acks()):
             self._transmit(parts)
             return True
+
         has_room = len(self._unsent) < self._max_unsent
         if has_room:
             self._unsent.append(parts)
         return has_room
 
     def _addressable_remote(self) -> Socket | None:
+        """The other end, unless either end has got a new address or NAT mapping."""
         remote = self.remote
-        is_current = remote and (self._rebinds, remote._rebinds) == (self.station.rebinds, remote.station.rebinds)
-        return remote if is_current else None
+        if remote is None:
+            return None
+        has_moved = self._rebinds != self.station.rebinds or remote._rebinds != remote.station.rebinds
+        return None if has_moved else remote
 
     def _is_path_up(self) -> bool:
         remote = self._addressable_remote()
@@ -133,7 +143,8 @@ class Socket:
             network.mark_connected(self.station, remote.station)
             network.send(self.station, remote.station, mesh.decode(), _CHANNELS[channel], payload)
         else:  # The hello or its answer.
-            at = self.station.last_arrivals[remote.station.name] = network.next_arrival(self.station, remote.station)
+            at = network.next_arrival(self.station, remote.station)
+            self.station.last_arrivals[remote.station.name] = at
             network.runtime.call(at, remote._owner.socket_ready, remote)
 
     def _set_retransmission_timer(self, abort_at: float) -> None:
@@ -144,7 +155,9 @@ class Socket:
         if not self.is_open or self._network.runtime.time >= abort_at:
             self.fail(Reason.CLOSED)
         elif self._is_path_up():
-            unsent, self._unsent, self._rto = self._unsent, [], 0.0
+            unsent = self._unsent
+            self._unsent = []
+            self._rto = 0.0
             for parts in unsent:
                 self._transmit(parts)
         else:
@@ -157,7 +170,8 @@ class Socket:
             self._owner.socket_ready(self)
 
     def close(self) -> None:
-        if self.is_open and (remote := self.remote) is not None and self._is_path_up():
+        remote = self.remote
+        if self.is_open and remote is not None and self._is_path_up():
             at = self._network.next_arrival(self.station, remote.station)
             self._network.runtime.call(at, remote.fail, Reason.CLOSED)
         self.is_closed = True

@@ -22,6 +22,8 @@ NO_ADDRESS = "has no address"
 
 
 class Tracer:
+    """Follows packets from host to host. `internet` is None unless the run simulates WireGuard's own UDP packets."""
+
     def __init__(self, hosts: Mapping[str, SimulatedHost], network: Network, tunnels: Tunnels | WireGuard) -> None:
         self._hosts = hosts
         self._network = network
@@ -126,21 +128,28 @@ class Tracer:
         return walk.end is End.ARRIVED
 
     def _trace(self, sender: str, source: IPv6Address, target: IPv6Address) -> PacketPath:
+        """Send one packet, and return the hosts that it has passed and how it has ended."""
         self._relays.clear()
-        with self.tunnels.instantly() if isinstance(self.tunnels, WireGuard) else nullcontext():
+        without_delays = self.tunnels.instantly() if isinstance(self.tunnels, WireGuard) else nullcontext()
+        with without_delays:
             walk = self.packets.walk(sender, source, target)
         hosts = walk.hosts
         is_dropped = walk.end in (End.DEAD, End.NOT_ACCEPTED)
         if self.internet is not None:
-            for host in hosts[:-1] if is_dropped else hosts:
+            passed = hosts[:-1] if is_dropped else hosts
+            for host in passed:
                 self._hosts[host].packet_passed(source, target)
             # The simulated WireGuard has already sent the packet, and has recorded its relays.
-            steps = (host for pair in pairwise(hosts) for host in (*self._relays.get(pair, ()), pair[1]))
-            hosts = (sender, *steps)
+            with_relays = [sender]
+            for here, there in pairwise(hosts):
+                with_relays += self._relays.get((here, there), ())
+                with_relays.append(there)
+            hosts = tuple(with_relays)
         else:
             for number, (here, there) in enumerate(pairwise(hosts), 1):
                 if not self._network.connects(here, there):
                     return PacketPath(hosts[:number], False, f"lost between {here} and {there}")
+
         if is_dropped:
             return PacketPath(hosts[:-1], False, f"{walk.end.value} at {hosts[-1]}")
         return PacketPath(hosts, walk.end is End.ARRIVED, walk.end.value)

@@ -44,7 +44,8 @@ class UnreadMessages:
         return len(self._queues)
 
     def add(self, message: Inbound) -> None:
-        if len(queue := self._queues.setdefault(message.curve, deque())) < MESSAGES_IN_CONNECTION:
+        queue = self._queues.setdefault(message.curve, deque())
+        if len(queue) < MESSAGES_IN_CONNECTION:
             queue.append(message)
 
     def take(self, limit: int) -> list[Inbound]:
@@ -59,7 +60,10 @@ class UnreadMessages:
 
 
 class SimulatedTransport(BaseTransport):
-    """Also is the `Connector` of its dialler, the `Owner` of its sockets, and its station's `Receiver`."""
+    """One daemon's gossip connections. A station is a host's attachment to the simulated network.
+
+    This is also the `Connector` of its dialler, the `Owner` of its sockets, and its station's `Receiver`.
+    """
 
     def __init__(self, machine: Machine, limits: Limits, rng: Random, clock: Callable[[], float]) -> None:
         events: list[Event] = []
@@ -82,7 +86,8 @@ class SimulatedTransport(BaseTransport):
         self.network.listen(self.station, self)
 
     def connect(self, server: bytes, endpoint: Endpoint, limits: Limits) -> Socket:
-        socket = self._outbound[server] = Socket(self, next(self._descriptors), self._machine.addresses()[0], limits)
+        socket = Socket(self, next(self._descriptors), self._machine.addresses()[0], limits)
+        self._outbound[server] = socket
         if (target := self.network.station_at(endpoint)) is not None:
             socket.connect(target, partial(self._reach, server, target, endpoint.host))
         return socket
@@ -92,7 +97,8 @@ class SimulatedTransport(BaseTransport):
             return Reason.REFUSED
         if target.curve != curve or not isinstance(server, SimulatedTransport):
             return Reason.NO_HANDSHAKE
-        target.watchers[self.station.name], self.station.watchers[target.name] = self, server
+        target.watchers[self.station.name] = self
+        self.station.watchers[target.name] = server
         accepted = Socket(server, next(server._descriptors), address, server._limits)
         server._accepted[accepted] = self.station.curve
         return accepted
@@ -103,7 +109,10 @@ class SimulatedTransport(BaseTransport):
 
     def socket_ready(self, socket: Socket) -> None:
         self._wake()
-        (self._ready_inbound if socket in self._accepted else self._ready_outbound)[socket] = None
+        if socket in self._accepted:
+            self._ready_inbound[socket] = None
+        else:
+            self._ready_outbound[socket] = None
 
     def arrive(self, curve: bytes, mesh: str, channel: Channel, payload: bytes) -> None:
         self._wake()
@@ -126,11 +135,14 @@ class SimulatedTransport(BaseTransport):
         return bool(self._ready_outbound or self._ready_inbound or self._unread)
 
     def receive(self, now: float) -> Batch:
-        for socket in list(islice(self._ready_inbound, self._limits.batch)) if self._ready_inbound else ():
-            self._advance_inbound(socket, now)
-        for curve, _, _ in self._dialler.read(now) if self._ready_outbound else ():
-            self._machine.charge(costs.HANDSHAKE, "libzmq")
-            self._dialler.mark_established(curve, now)
+        if self._ready_inbound:
+            for socket in list(islice(self._ready_inbound, self._limits.batch)):
+                self._advance_inbound(socket, now)
+
+        if self._ready_outbound:
+            for curve, _, _ in self._dialler.read(now):
+                self._machine.charge(costs.HANDSHAKE, "libzmq")
+                self._dialler.mark_established(curve, now)
         messages = tuple(self._read(each, now) for each in self._unread.take(self._limits.batch))
         return Batch(messages, self._take_events(), self.pending(), self._limits.batch)
 
@@ -182,7 +194,8 @@ class SimulatedTransport(BaseTransport):
                 self._dialler.mark_used(curve, self._clock())
                 sent += self._send(link, parts)
             elif curve in self._inbound:
-                sent += self._send(max(self._inbound[curve], key=lambda each: each.active_at), parts)
+                last_active = max(self._inbound[curve], key=lambda each: each.active_at)
+                sent += self._send(last_active, parts)
         return sent
 
     def send_on_all_connections(self, curve: bytes, mesh: str, channel: bytes, payload: bytes) -> None:
@@ -204,7 +217,8 @@ class SimulatedTransport(BaseTransport):
     def rtts(self) -> dict[bytes, RoundTrip]:
         if not self.network.slow:
             return {}
-        return {curve: each[-1].round_trip() for curve, each in self._inbound.items()} | dict(self._dialler.rtts())
+        inbound = {curve: sockets[-1].round_trip() for curve, sockets in self._inbound.items()}
+        return inbound | dict(self._dialler.rtts())
 
     def counters(self) -> dict[str, int]:
         return {"connections-in": len(self._accepted), "connections-out": self._dialler.count_established()}

@@ -37,7 +37,8 @@ class SimulatedPort(NullPort):
         self._name = name
         self._port = port
         self._wireguard = wireguard
-        self._arrived = wireguard.arrived[name, port] = []
+        self._arrived: list[tuple[Endpoint, bytes]] = []
+        wireguard.arrived[name, port] = self._arrived
 
     def received(self) -> Iterator[tuple[Endpoint, bytes]]:
         arrived = self._arrived.copy()
@@ -75,14 +76,20 @@ class RelayPort(NullPort):
         wireguard.forwarders[host.name, port] = self
 
     def forward(self, source: Endpoint, packet: bytes) -> list[tuple[bytes, Endpoint]]:
+        """The packets that the relay sends in response to one that arrives, each with its destination."""
+        # The kernel forwards the data packets of offloaded flows, and filters out those of unknown sessions.
         if packet[:4] == DATA:
-            session = int.from_bytes(packet[4:8], "little")
-            if (flow := self._flows.get((source, session))) is not None:
-                return [] if self._host.name in self._wireguard.dropping_offloaded else [(packet, flow.to)]
+            session = int.from_bytes(packet[4:8], "little")  # WireGuard's receiver index.
+            flow = self._flows.get((source, session))
+            if flow is not None:
+                is_dropped = self._host.name in self._wireguard.dropping_offloaded
+                return [] if is_dropped else [(packet, flow.to)]
             if session not in self._sessions:
                 return []
+
         self._unread.append((source, packet))
-        sent = self._sent = []
+        sent: list[tuple[bytes, Endpoint]] = []
+        self._sent = sent
         for actor in self._actors:
             if self._host.stopped:
                 actor.address.tell(Readable())
@@ -123,6 +130,8 @@ def _offloaded_flows(wireguard: WireGuard, host: str, port: int) -> Collection[F
 
 
 class InternetUnderlay(LiteralUnderlay):
+    """A daemon's view of the network below its tunnels, with the probes and pings that it sends."""
+
     def __init__(self, site: Site, wireguard: WireGuard) -> None:
         self._site = site
         self._wireguard = wireguard
@@ -135,7 +144,13 @@ class InternetUnderlay(LiteralUnderlay):
         site = self._site
         lan_hosts = site.nat.inside if site.nat is not None else {}
         remote = [each for each in endpoints if each.host not in site.addresses]
-        return tuple(sorted(remote, key=lambda each: (each.host not in lan_hosts, site.address(each.host) is None)))
+
+        def rank(endpoint: Endpoint) -> tuple[bool, bool]:
+            is_off_lan = endpoint.host not in lan_hosts
+            lacks_route = site.address(endpoint.host) is None
+            return is_off_lan, lacks_route
+
+        return tuple(sorted(remote, key=rank))
 
     def own_endpoints(self, port: int) -> tuple[Endpoint, ...]:
         return tuple(Endpoint(address, port) for address in self._site.addresses)
@@ -176,8 +191,10 @@ class InternetUnderlay(LiteralUnderlay):
         return TRAFFIC_DESCRIPTOR
 
     def recent_addresses(self, interface: str) -> frozenset[IPv6Address]:
+        """The addresses in tunnelled packets since the last call for this interface."""
         site = self._site
         own = site.unread_addresses.setdefault(interface, set())
+        # The host has one set for all its meshes, so each interface gets a copy before the set is emptied.
         for unread in site.unread_addresses.values():
             unread |= site.recent_addresses
         site.recent_addresses = set()
