@@ -21,10 +21,13 @@ def describe_host_or_record(cache: StatusCache, text: str | None, mesh: str | No
     if text is None and len(lookup.views) > 1:
         names = ", ".join(sorted(view.name for view in lookup.views.values()))
         raise LocalError("ambiguous-mesh", f"this node is in several meshes: {names}", "choose one with --mesh")
+
     text = node_id(cache.node) if text is None else text
     match = lookup.find_record(text)
     if match is None:
         return _host_details(cache, lookup.host(text), now, wall)
+
+    # The text names a DNS record, whose target is an IPv4 address or a member.
     result = _empty_details(match.view)
     try:
         target = lookup.target(match)
@@ -48,6 +51,7 @@ def _host_details(cache: StatusCache, host: Host, now: float, wall: int) -> Deta
         devices = device_rows(view, cache.node, wall, cache.zone, dns_names)
         (device,) = (row for row in devices if row["address"] == address)
         return {**result, "ipv4": device["ipv4"], "device": device}
+
     (member,) = member_rows(view, cache.node, (view.state_of(key),), now, wall, only=key, names=dns_names)
     report = cache.names(view)
     records = view.facts.settings.dns_records.by_key.values()

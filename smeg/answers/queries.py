@@ -69,7 +69,8 @@ def _status(query: Query, arguments: InAnyMesh) -> node.Status:
 
 @handles(node.EVENTS)
 def _events(query: Query, arguments: node.EventsRequest) -> node.Events:
-    mesh, run = arguments.get("mesh"), arguments.get("run")  # The id of the daemon process that numbered the events.
+    mesh = arguments.get("mesh")
+    run = arguments.get("run")  # The id of the daemon process that numbered the events.
     return query.cache.events(mesh, run, arguments.get("since"), arguments.get("last"))
 
 
@@ -91,9 +92,11 @@ def _converge(query: Query, arguments: InMesh) -> meshes.Convergence:
 @handles(members.MEMBERS)
 def _members(query: Query, arguments: members.MembersRequest) -> members.MemberList:
     listed = query.cache.members(arguments["mesh"], arguments.get("state", ()), query.wall, query.now)
-    if (arguments.get("all") or arguments.get("owner")) and not arguments.get("state"):
+    owner = arguments.get("owner")
+    wants_absent = arguments.get("all") or owner
+    if wants_absent and not arguments.get("state"):
         listed["absent"] = absent_rows(query.cache.find(arguments["mesh"]), query.wall)
-    return only_of_owner(listed, owner) if (owner := arguments.get("owner")) else listed
+    return only_of_owner(listed, owner) if owner else listed
 
 
 @handles(SHOW)
@@ -201,10 +204,9 @@ def _refuse_taken_name(query: Query, arguments: node.RenameRequest) -> None:
 
 def must_wait_for_snapshots(cache: StatusCache, command: Command[Any, Any], mesh: str) -> bool:
     """Whether a command should wait for snapshots that are about to arrive. Raises `LocalError`."""
-    lacks_interface = "interface" in command.requires and any(
-        view.awaits_first_reports for view in cache.matching(mesh)
-    )
-    return lacks_interface or lacks_members(cache, command, mesh)
+    if "interface" in command.requires and any(view.awaits_first_reports for view in cache.matching(mesh)):
+        return True
+    return lacks_members(cache, command, mesh)
 
 
 def lacks_members(cache: StatusCache, command: Command[Any, Any], mesh: str) -> bool:

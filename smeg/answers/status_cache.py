@@ -101,8 +101,12 @@ class StatusCache:
         view = self.meshes.get(getattr(message, "mesh", ""))
         if not isinstance(message, m.FactsChanged):
             return self._update(message, view, wall, now)
-        parts = message.with_new_parts(view.snapshot if view is not None else None)
-        return [event for part in parts for event in self._update(part, view, wall, now)]
+
+        previous = view.snapshot if view is not None else None
+        events: list[Event] = []
+        for part in message.with_new_parts(previous):
+            events += self._update(part, view, wall, now)
+        return events
 
     def _update(self, message: Message, view: MeshView | None, wall: int, now: float) -> Sequence[Event]:
         events = self._journal.update(message, view, wall)
@@ -282,7 +286,11 @@ class StatusCache:
         """The problems that the actors have reported. The hint of a mesh's problem names the admins of that mesh."""
         reports = self._journal.problems
         daemon_wide = reports.of(meshes=[])
-        view_of = {each: view for view in views for each in reports.of([view.id]) if each not in daemon_wide}
+        view_of: dict[Problem, MeshView] = {}
+        for view in views:
+            for problem in reports.of([view.id]):
+                if problem not in daemon_wide:
+                    view_of[problem] = view
         problems = reports.of([view.id for view in views])
         return [view_of[each].with_admin_hint(each) if each in view_of else each for each in problems]
 
@@ -291,25 +299,40 @@ class StatusCache:
         reported = self._reported_problems(views)
         found = [with_withheld_reasons(each, views, self.node, self.policy) for each in reported]
         for view in views:
-            found += map(view.with_admin_hint, name_conflicts(view, self.node))
-            found += self.names(view).notes()
-            found += map(view.with_admin_hint, path_problems(view, self.node, now, self.policy))
-            found += filter(None, [forbidden_exit_problem(view, self.node, needs_dns=not self.policy.local_names)])
-            found += unreachable_member_notes(view, self.node, now)
-            found += tcp_fallback_notes(view, self.node, now)
-            found += packet_loss_notes(view, self.node, now)
-            if not isolation_problems(view, self.node):
-                offline = offline_member_notes(view, self.node, now, is_own_fault=is_explained(ISOLATED_PEER, reported))
-                found += map(view.with_admin_hint, offline)
+            found += self._mesh_findings(view, reported, now)
+
         found += general_notes(views, self.node, self._keys_without_backup, self.policy)
         found += withheld_notes(views, self.node, self.policy)  # Routes that are configured, but not advertised.
         found += service_notes(views, self.node)
+
         # Without a clash, a mesh that lacks its IPv4 routes is about to get them.
-        with_ipv4 = self._with_ipv4 if any(each.code == IPV4_CLASH.code for each in reported) else None
+        has_ipv4_clash = any(each.code == IPV4_CLASH.code for each in reported)
+        with_ipv4 = self._with_ipv4 if has_ipv4_clash else None
         found += duplicate_subnet_notes(self.meshes.values(), self.node, self.policy, with_ipv4)
+
         found += short_name_notes(self._dns.short_names, self._name)
         found += unserved_short_names(self._dns.short_names, self._dns.services)
         return problems_and_notes(with_dialled_endpoints(found))
+
+    def _mesh_findings(self, view: MeshView, reported: list[Problem], now: float) -> list[Problem]:
+        """The problems and notes that follow from the cached state of one mesh."""
+        found: list[Problem] = []
+        found += map(view.with_admin_hint, name_conflicts(view, self.node))
+        found += self.names(view).notes()
+        found += map(view.with_admin_hint, path_problems(view, self.node, now, self.policy))
+
+        forbidden_exit = forbidden_exit_problem(view, self.node, needs_dns=not self.policy.local_names)
+        if forbidden_exit is not None:
+            found.append(forbidden_exit)
+
+        found += unreachable_member_notes(view, self.node, now)
+        found += tcp_fallback_notes(view, self.node, now)
+        found += packet_loss_notes(view, self.node, now)
+        if not isolation_problems(view, self.node):
+            is_own_fault = is_explained(ISOLATED_PEER, reported)
+            offline = offline_member_notes(view, self.node, now, is_own_fault=is_own_fault)
+            found += map(view.with_admin_hint, offline)
+        return found
 
     def metrics(self, now: float, queues: Mapping[str, QueueStats], process: ProcessUsage) -> str:
         status = self.status(None, now)
@@ -318,5 +341,8 @@ class StatusCache:
 
 
 def _gossip_status(port: int, counters: Mapping[str, int]) -> GossipStatus:
-    dropped = {name.removeprefix("dropped-"): n for name, n in counters.items() if n and name.startswith("dropped-")}
+    dropped = {}
+    for name, count in counters.items():
+        if count and name.startswith("dropped-"):
+            dropped[name.removeprefix("dropped-")] = count
     return {"port": port, "connections": counters.get("connections", 0), "dropped": dropped}

@@ -95,15 +95,18 @@ async def _event_stream(
             for event in batch.get("events") or []:
                 yield _sse_event(str(event.get("kind")), event, f"{batch.get('run')}:{event.get('number')}")
                 idle_seconds = 0.0
+
             next_poll = EVENTS({"mesh": mesh, "run": batch["run"], "since": batch["next"]})
             await anyio.sleep(POLL_INTERVAL_SECONDS)
             idle_seconds += POLL_INTERVAL_SECONDS
             if idle_seconds >= KEEPALIVE_INTERVAL:
                 yield b": still there\n\n"
                 idle_seconds = 0.0
+
             try:
                 batch = await anyio.to_thread.run_sync(daemon.ask, next_poll)
             except SmegError as error:
+                # Keep the position for the next poll, but do not send the events again.
                 batch = {**batch, "events": []}
                 if not daemon_gone:
                     yield _sse_event("away", problem_fields(error.problem))

@@ -1,4 +1,9 @@
-"""Implements the REST operations that create and list join tokens, and create short one-time join codes."""
+"""Implements the REST operations that create and list join tokens, and create short one-time join codes.
+
+With `reach`, a list of destinations, the invited person is a guest: the access rules (ACL) let her reach only those.
+`as_guest` tags her invitation. `reach_in_force` signs her rule and waits until the members enforce it, before the
+invitation is created. Without `reach`, it does nothing.
+"""
 
 from __future__ import annotations
 
@@ -24,6 +29,7 @@ class InviteWithQrRequest(InviteRequest, QrOption, ReachOptions):
     """The options of a new token."""
 
 
+# The field that tokens and codes share for warnings about the end of a temporary membership.
 class EndWarnings(TypedDict):
     warnings: list[ProblemRow]
     """With `lasts`: the members that do not enforce the expiry."""
@@ -39,6 +45,7 @@ def invite(daemon: Daemon, arguments: InviteWithQrRequest) -> Invite:
     """Create a token with which others can join. Needs the mesh's admin key on this node."""
     options = take_reach_options(arguments)
     if "reach" in options:
+        # `as_guest` is typed for the options that tokens and codes share. The merge keeps those of a token.
         arguments = {**arguments, **as_guest(arguments)}
     with reach_in_force(daemon, arguments, options) as warnings:
         created = create_token(daemon.ask, arguments)

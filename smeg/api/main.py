@@ -60,6 +60,7 @@ def main(
         _report("error", f"the package {error.name} is not installed")
         _report("hint", f"run `{sys.executable} -m pip install fastapi uvicorn`")
         sys.exit(1)
+
     try:
         host = _listen_address(address)
         file = token_file or _default_token_file()
@@ -70,6 +71,7 @@ def main(
             sign_ins.load()
         except LocalError as error:
             _warn(error.problem)
+
         with listen(host, port) as listening:
             _report("warning", _listen_warning(host))
             bound_port = int(listening.getsockname()[1])
@@ -78,6 +80,7 @@ def main(
             access = MeshAccess(daemon, sign_ins, MeshListeners(bound_port), _warn)
             server = make_server(Guard(make_app(daemon, access), policy, access))
             access.attach(server)
+
             url_host = f"[{host}]" if ":" in host else host
             _report("serving", f"http://{url_host}:{bound_port}/ with the token in {file}")
             server.run([listening])
@@ -105,7 +108,7 @@ def allowed_hosts(address: str, port: int, names: tuple[str, ...]) -> frozenset[
     """The allowed values of the `Host` header, in addition to `loopback_names` with any port."""
     own = f"[{address}]" if ":" in address else address
     hosts = {f"{host}:{port}" for host in (*loopback_names(address), own)}
-    if port == 80:
+    if port == 80:  # Clients leave out HTTP's default port.
         hosts |= {host.rpartition(":")[0] for host in hosts}
     return frozenset({*hosts, *(name.lower() for name in names)})
 
@@ -133,7 +136,8 @@ def _listen_warning(address: str) -> str:
 def _listen_address(text: str) -> str:
     """Parse `--listen`. Public addresses are refused, because the token would travel unencrypted."""
     with suppress(ValueError):
-        if _is_in_mesh(ipv4 := str(IPv4Address(text.strip()))):
+        ipv4 = str(IPv4Address(text.strip()))
+        if _is_in_mesh(ipv4):
             return ipv4
     try:
         return str(private_address(text))

@@ -55,6 +55,8 @@ class Machine:
 
 
 class MeshAccess:
+    """Keeps the web UI's sockets and sessions in step with the meshes, and authenticates requests from members."""
+
     def __init__(
         self, daemon: Daemon, sign_ins: SignIns, listeners: MeshListeners, warn: Callable[[Problem], None]
     ) -> None:
@@ -147,8 +149,11 @@ class MeshAccess:
         """
         text = text.lower()
         machines = {each: self.machine_of(each) for each in sign_ins}
-        ids = {machine.id for each, machine in machines.items() if text in (each.name.lower(), machine.name.lower())}
-        return [each for each, machine in machines.items() if each.id == text or machine.id in ids]
+        named_ids = set()
+        for sign_in, machine in machines.items():
+            if text in (sign_in.name.lower(), machine.name.lower()):
+                named_ids.add(machine.id)
+        return [each for each, machine in machines.items() if each.id == text or machine.id in named_ids]
 
     def sender(self, scope: Scope) -> Sender | None:
         """The sender of a request from a mesh, else None. Proxied requests get None, because they share an address."""
@@ -174,14 +179,17 @@ class MeshAccess:
 
     async def _revalidate(self, sign_in: SignIn) -> bool:
         """Whether a sign-in is still valid according to a recent member list. Raises `SmegError`."""
-        return sign_in.address in await self._sync_machines(sign_in.mesh) and sign_in in self.sign_ins.current()
+        machines = await self._sync_machines(sign_in.mesh)
+        return sign_in.address in machines and sign_in in self.sign_ins.current()
 
     async def redeem(self, secret: str, scope: Scope) -> tuple[str, SignIn]:
         """Consume a login link. Returns the new session token and its sign-in. Raises `SmegError`."""
         if (sender := self.sender(scope)) is not None:
             self.sign_ins.check_link(secret, sender.mesh)
             # Bypass the cache, because the machine may have joined just now.
-            if (machine := (await self._sync_machines(sender.mesh, max_age=0)).get(sender.address)) is not None:
+            machines = await self._sync_machines(sender.mesh, max_age=0)
+            machine = machines.get(sender.address)
+            if machine is not None:
                 return self.sign_ins.redeem(secret, sender.mesh, sender.address, machine.name)
         message = "a link works only on a member or device of its mesh, and without a proxy"
         raise LocalError("not-from-mesh", message, "open the link there, exactly as `smeg-cli web` has printed it")
@@ -190,13 +198,27 @@ class MeshAccess:
         """The machines that may sign in, by address. If the cache is older than `max_age`, this refetches them, and
         revokes the sign-ins of all others, such as disabled devices and members quarantined for an overused token."""
         async with self._fetch_lock:
-            if mesh not in self._machine_cache or time.monotonic() - self._machine_cache[mesh][0] >= max_age:
-                response = await anyio.to_thread.run_sync(self._daemon.ask, MEMBERS({"mesh": mesh}))
-                members, devices = response["members"], response["statics"]  # The released name for devices.
-                machines = {r["address"]: Machine(r["node"], r["name"]) for r in members if r["state"] != "quarantined"}
-                machines |= {r["address"]: Machine(r["address"], r["name"]) for r in devices if not r["disabled"]}
-                self._machine_cache[mesh] = time.monotonic(), machines
-                in_mesh = (each for each in self.sign_ins.current() if each.mesh == mesh)
-                if removed := [each for each in in_mesh if each.address not in machines]:
-                    self.sign_ins.end(removed)
-            return self._machine_cache[mesh][1]
+            if mesh in self._machine_cache:
+                fetched_at, machines = self._machine_cache[mesh]
+                if time.monotonic() - fetched_at < max_age:
+                    return machines
+
+            machines = await self._fetch_machines(mesh)
+            self._machine_cache[mesh] = time.monotonic(), machines
+
+            in_mesh = (each for each in self.sign_ins.current() if each.mesh == mesh)
+            removed = [each for each in in_mesh if each.address not in machines]
+            if removed:
+                self.sign_ins.end(removed)
+            return machines
+
+    async def _fetch_machines(self, mesh: str) -> Mapping[str, Machine]:
+        response = await anyio.to_thread.run_sync(self._daemon.ask, MEMBERS({"mesh": mesh}))
+        machines: dict[str, Machine] = {}
+        for member in response["members"]:
+            if member["state"] != "quarantined":
+                machines[member["address"]] = Machine(member["node"], member["name"])
+        for device in response["statics"]:  # The released name for devices.
+            if not device["disabled"]:
+                machines[device["address"]] = Machine(device["address"], device["name"])
+        return machines

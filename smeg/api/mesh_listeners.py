@@ -67,9 +67,11 @@ class MeshListeners:
             mesh_by_address = {address: mesh for address, mesh in candidates.items() if is_wanted(mesh)}
             available = _host_bindings() if mesh_by_address else []
             wanted = {binding for binding in available if binding.address in mesh_by_address}
+
             for binding in self._sockets.keys() - wanted:
                 self._sockets.pop(binding).close()
             self._mesh_by_address = mesh_by_address
+
             errors = []
             for binding in wanted - self._sockets.keys():
                 try:

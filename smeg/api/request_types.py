@@ -56,8 +56,10 @@ class FromText:
                 # JSON does not distinguish 443.0 from 443.
                 value = int(value)
             parsed = self.read(value) if isinstance(value, str) else value
-            if self.limits is not None and type(parsed) is int and (reason := range_error(self.limits, parsed)):
-                raise ValueError(f"{notation.short_repr(value)} {reason}")
+            if self.limits is not None and type(parsed) is int:  # `isinstance` would also accept a bool.
+                reason = range_error(self.limits, parsed)
+                if reason:
+                    raise ValueError(f"{notation.short_repr(value)} {reason}")
             return parsed
 
         return core_schema.no_info_before_validator_function(convert, handler(source))
@@ -156,7 +158,11 @@ def request_type(hint: Any) -> Any:
     if get_origin(hint) in (Union, UnionType):
         assert get_args(hint)[1:] == (NoneType,), "the only supported union is `X | None`"
         return request_type(get_args(hint)[0]) | None
-    hint, constraints = get_args(hint) if get_origin(hint) is Annotated else (hint, Constraints())
+
+    if get_origin(hint) is Annotated:
+        hint, constraints = get_args(hint)
+    else:
+        constraints = Constraints()
     if constraints.format in _TYPE_BY_FORMAT:
         return _TYPE_BY_FORMAT[constraints.format]
     if constraints.format == "unparsed":

@@ -78,7 +78,8 @@ def _validation_message(error: Any) -> str:
     """Format a pydantic validation error: the field, the value that was sent, and what is wrong with it."""
     location, *field_path = error["loc"]
     field = field_path[0] if field_path else location
-    reason = str((error.get("ctx") or {}).get("error", "")) or error["msg"]
+    context = error.get("ctx") or {}  # Its `error` is the exception of a validator or of the JSON parser.
+    reason = str(context.get("error", "")) or error["msg"]
     match error["type"]:
         case "json_invalid":
             return f"{location}: is not valid JSON at character {field_path[-1]}: {reason}"

@@ -59,14 +59,19 @@ class Body(BaseModel):
 
 def body_model(cls: type, names: Collection[str]) -> type[BaseModel]:
     """The model of a request body that has the fields `names` of the `TypedDict` `cls`."""
-    fields: dict[str, Any] = {name: (request_type(fields_of(cls)[name].type), _field(cls, name)) for name in names}
+    fields: dict[str, Any] = {}
+    for name in names:
+        hint = fields_of(cls)[name].type
+        fields[name] = request_type(hint), _field(cls, name)
     return create_model(_SCHEMA_NAMES.get(cls.__name__, cls.__name__) + "Body", __base__=Body, **fields)
 
 
 @cache
 def response_model(cls: type) -> type[BaseModel]:
     """The model of a response. It is only for OpenAPI: the daemon's response is forwarded without validation."""
-    fields: dict[str, Any] = {name: (response_type(f.type), _field(cls, name)) for name, f in fields_of(cls).items()}
+    fields: dict[str, Any] = {}
+    for name, declared in fields_of(cls).items():
+        fields[name] = response_type(declared.type), _field(cls, name)
     return create_model(_SCHEMA_NAMES.get(cls.__name__, cls.__name__), **fields)
 
 
@@ -106,8 +111,11 @@ def _field_docstrings(cls: type) -> dict[str, str]:
         return {}
     docstrings: dict[str, str] = {}
     for base in definition.bases:
-        if is_typeddict(inherited := getattr(sys.modules[cls.__module__], ast.unparse(base))):
+        inherited = getattr(sys.modules[cls.__module__], ast.unparse(base))
+        if is_typeddict(inherited):
             docstrings |= _field_docstrings(inherited)
+
+    # The docstring of a field is a string that directly follows its annotation.
     for pair in pairwise(definition.body):
         match pair:
             case ast.AnnAssign(target=ast.Name(name)), ast.Expr(ast.Constant(str(text))):

@@ -69,16 +69,24 @@ class Connection(H11Protocol):
         if len(self.connections) <= CLOSE_IDLE_ABOVE:
             return
         others = (each for each in self.connections if isinstance(each, Connection) and each is not self)
-        if evictable := [each for each in others if each._is_evictable]:
-            counts = Counter(each._client_address for each in evictable)
-            crowding = {address: max(count, FAIR_SHARE_PER_ADDRESS) for address, count in counts.items()}
-            victim = min(evictable, key=lambda c: (-crowding[c._client_address], c._is_authenticated, c._opened_at))
-            # `close` would wait for a client that does not read.
-            victim.transport.abort()
-            self.connections.discard(victim)
+        evictable = [each for each in others if each._is_evictable]
+        if not evictable:
+            return
+        counts = Counter(each._client_address for each in evictable)
+
+        def eviction_order(connection: Connection) -> tuple[int, bool, float]:
+            # All addresses within their fair share rank the same.
+            crowding = max(counts[connection._client_address], FAIR_SHARE_PER_ADDRESS)
+            return -crowding, connection._is_authenticated, connection._opened_at
+
+        victim = min(evictable, key=eviction_order)
+        # `close` would wait for a client that does not read.
+        victim.transport.abort()
+        self.connections.discard(victim)
 
     def _check_idle(self) -> None:
-        if self._is_idle and self._idle_at_last_check and self.cycle is self._request_at_last_check:
+        had_new_request = self.cycle is not self._request_at_last_check
+        if self._is_idle and self._idle_at_last_check and not had_new_request:
             self.transport.close()
             return
         self._idle_at_last_check = self._is_idle
@@ -121,7 +129,8 @@ class Server(uvicorn.Server):
     async def add_socket(self, listening: socket.socket) -> ExtraSocket:
         state = ServerState()
         loop = asyncio.get_running_loop()
-        return ExtraSocket(await loop.create_server(lambda: Connection(self.config, state, {}), sock=listening), state)
+        acceptor = await loop.create_server(lambda: Connection(self.config, state, {}), sock=listening)
+        return ExtraSocket(acceptor, state)
 
     async def startup(self, sockets: list[socket.socket] | None = None) -> None:
         await super().startup(sockets)

@@ -78,18 +78,24 @@ def _extract_positional(command: str, words: Sequence[str]) -> tuple[dict[str, s
         if name in removed:
             context = click.Context(click.Command(command), info_name=f"smeg-cli {command}")
             raise click.UsageError(f"{command} no longer has {name}: {removed[name]}", context)
-        if name in arguments and (equals or remaining) and arguments[name] not in values:
+        has_value = bool(equals or remaining)  # `--mesh=MESH` or `--mesh MESH`.
+        if name in arguments and has_value and arguments[name] not in values:
             values[arguments[name]] = value if equals else remaining.pop(0)
         else:
             others.append(name + equals + value)
-    return {name: values[name] for name in arguments.values() if name in values}, others
+
+    in_new_order = {name: values[name] for name in arguments.values() if name in values}
+    return in_new_order, others
 
 
 def _command_index(words: Sequence[str]) -> int | None:
     """The index of the command: the first word that is neither an option nor the value of one."""
     is_value = False
     for index, word in enumerate(words):
-        if not is_value and not word.startswith("-"):
+        if is_value:
+            is_value = False
+        elif word.startswith("-"):
+            is_value = word in _OPTIONS_WITH_VALUE
+        else:
             return index
-        is_value = not is_value and word in _OPTIONS_WITH_VALUE
     return None

@@ -112,6 +112,7 @@ def member_rows(
     only: NodeKey | None = None,
     names: DnsNames = NO_NAMES,
 ) -> list[MemberRow]:
+    """The rows of the members that are in one of `states`. With `only`, all other members are left out."""
     paths = PathReport(view, own, now=now, wall=wall)
     facts = view.facts
     admins = view.admin_nodes
@@ -158,7 +159,12 @@ def member_rows(
             "userspace": None if ports is None else {"published": ports},
         }
 
-    return [row(each, state) for each, state in view.member_states() if state in states and only in (None, each.key)]
+    rows = []
+    for member, state in view.member_states():
+        is_selected = only is None or member.key == only
+        if is_selected and state in states:
+            rows.append(row(member, state))
+    return rows
 
 
 def expired_rows(view: MeshView) -> list[ExpiredMember]:
@@ -286,7 +292,8 @@ def _device_last_seen(view: MeshView, peer: NodeKey, device: Device, last_connec
 def _last_connected(view: MeshView, peer: NodeKey, device: Device, wall: int) -> int | None:
     peers = {device.primary_peer or peer, backup_peer_of(device, view.table) or peer}
     times = [published_report(view.facts.annexes, each, device.wireguard).at for each in peers]
-    if (tunnel := view.peer_stats.get(device.wireguard)) is not None and tunnel.age is not None:
+    tunnel = view.peer_stats.get(device.wireguard)
+    if tunnel is not None and tunnel.age is not None:
         times.append(round(wall - tunnel.age))
     newest = min(max(times), wall)  # A peer's clock may be ahead of ours.
     return newest or None  # A report without a handshake has the time 0.
@@ -326,14 +333,16 @@ def _relays(view: MeshView, member: Member) -> tuple[list[NodeName], NodeName | 
     if relays is None:
         return [], None
     via = [view.node_reference(key) for key in (relays.relay, *sorted(relays.direct))]
-    return via, view.node_reference(relays.standby) if relays.standby is not None else None
+    standby = view.node_reference(relays.standby) if relays.standby is not None else None
+    return via, standby
 
 
 def _other_addresses(view: MeshView, member: Member, ipv4: IPv4Address | None, wall: int) -> OtherAddresses:
     found: OtherAddresses = {} if ipv4 is None else {"ipv4": str(ipv4)}
     if member.certified.curve in view.found_at:  # By CURVE key: where a member answered when this node joined.
         found["found_at"] = str(view.found_at[member.certified.curve])
-    if (former := member.certified.former) is not None and former.until > wall:  # Its key before a rotation.
+    former = member.certified.former  # Its key before a rotation.
+    if former is not None and former.until > wall:
         found["former_address"] = str(overlay_address(view.id, former.wireguard))
         found["former_until"] = former.until
     return found

@@ -46,8 +46,13 @@ def refresh_dns_names(views: Collection[MeshView], suffix: str, services: NameSe
 
 def _resolves_on_this_host(zone: str, services: NameServices) -> bool:
     """Whether a test lookup has succeeded by DNS or in the hosts file. The closest enclosing domain decides."""
-    results = (report.checks for report in services.values() if report is not None and report.checks)
-    return any(by_domain.get(closest(zone, by_domain) or "") is CheckResult.FOUND for by_domain in results)
+    for report in services.values():
+        if report is None or not report.checks:
+            continue
+        domain = closest(zone, report.checks) or ""
+        if report.checks.get(domain) is CheckResult.FOUND:
+            return True
+    return False
 
 
 def _unique_label(view: MeshView, address: IPv6Address) -> str | None:

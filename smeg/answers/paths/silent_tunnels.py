@@ -80,15 +80,22 @@ def cause_clause(view: MeshView, member: NodeKey) -> str:
 
 def diagnosed_problem(kind: ProblemKind, message: str, view: MeshView, member: NodeKey) -> Problem:
     diagnosis = _diagnosis(view, member)
-    remedy = DEFAULT_REMEDY if diagnosis is None else _CAUSES[diagnosis.cause][1]
+    remedy = DEFAULT_REMEDY
+    if diagnosis is not None:
+        _template, remedy = _CAUSES[diagnosis.cause]
     message += cause_clause(view, member)
     return kind.problem(message, remedy, name=view.display_name(member), port=_port(view, member))
 
 
 def best_diagnosed(view: MeshView, members: list[NodeKey]) -> NodeKey:
     """The member whose tunnel has the most specific diagnosis. `Cause` numbers the most specific causes first."""
-    ranks = {key: found.cause.value for key in members if (found := _diagnosis(view, key)) is not None}
-    return min(members, key=lambda key: (ranks.get(key, inf), view.display_name(key)))
+
+    def rank(member: NodeKey) -> tuple[float, str]:
+        diagnosis = _diagnosis(view, member)
+        cause_number = inf if diagnosis is None else diagnosis.cause.value
+        return cause_number, view.display_name(member)
+
+    return min(members, key=rank)
 
 
 def _diagnosis(view: MeshView, member: NodeKey) -> Diagnosis | None:

@@ -31,17 +31,25 @@ Chains = Mapping[NodeKey, ExitChain]
 
 
 def exit_list(views: Collection[MeshView], own: NodeKey, policy: RoutePolicy) -> ExitList:
-    chains = {view.id: _exit_chains(view) for view in views}
+    upstreams: set[str] = set()
+    exits: list[ExitRow] = []
+    withheld: list[WithheldExit] = []
+    for view in views:
+        chains = _exit_chains(view)
+        upstreams.update(_own_upstreams(view, chains, own, policy))
+        exits += _exit_rows(view, chains, own)
+        withheld += _withheld_rows(view, chains, own)
+
     return {
         "uses": policy.uses_exit,
-        "uses_exits": sorted({each for view in views for each in _own_upstreams(view, chains[view.id], own, policy)}),
+        "uses_exits": sorted(upstreams),
         "paused_until": policy.paused_until or None,
         "or_direct": policy.or_direct,
         "local_names": policy.local_names,
         "exceptions": policy.exit_exceptions.texts(),
         "offers": policy.is_exit,
-        "exits": [row for view in views for row in _exit_rows(view, chains[view.id], own)],
-        "withheld": [row for view in views for row in _withheld_rows(view, chains[view.id], own)],
+        "exits": exits,
+        "withheld": withheld,
         "meshes": [{**view.reference, "may_offer": own in view.table and _may_be_exit(view, own)} for view in views],
     }
 
@@ -62,10 +70,12 @@ def forbidden_exit_problem(view: MeshView, own: NodeKey, needs_dns: bool) -> Pro
     """The problem if this node uses an exit node in a mesh whose rules deny it the internet, or DNS there."""
     facts = view.facts
     rules = rules_of(view.facts.settings.rules.setting)
-    if rules.text is None or facts.settings.are_rules_lost or own not in facts.members or not _exits_in_use(view):
+    has_known_rules = rules.text is not None and not facts.settings.are_rules_lost
+    if not has_known_rules or own not in facts.members or not _exits_in_use(view):
         return None
+
     access = rules.access([member_entity(facts, own), INTERNET_ENTITY])
-    own_bit = 1 << access.member_indexes[own]
+    own_bit = 1 << access.member_indexes[own]  # The sources of a grant are a bitmap with a bit for each entity.
     allowed = [services for sources, services in access.grants_to(access.internet_index) if sources & own_bit]
     if not allowed:
         denied = "internet access"
@@ -75,6 +85,7 @@ def forbidden_exit_problem(view: MeshView, own: NodeKey, needs_dns: bool) -> Pro
         ports = ", ports: dns"
     else:
         return None
+
     message = f"the access rules of {view.name} deny this node {denied}"
     rule = f"{{from: {view.display_name(own)}, to: internet{ports}}}"
     return view.with_admin_hint(EXIT_FORBIDDEN.problem(message, mesh=view.name, rule=rule))
@@ -135,8 +146,13 @@ def _own_upstreams(view: MeshView, chains: Chains, own: NodeKey, policy: RoutePo
         matching = [node_id(key) for key in chains if settings.accepts_member_as_exit(key, view.table)]
         return matching or [settings.exit]
     user = node_id(own)
-    loop_free = (key for key in chains if not policy.is_exit or chains[key].may_be_used_by(user, uses_any=True))
-    return [node_id(key) for key in loop_free if key != own]
+    upstreams = []
+    for key, chain in chains.items():
+        # Only an exit node can be part of a loop.
+        is_loop_free = not policy.is_exit or chain.may_be_used_by(user, uses_any=True)
+        if is_loop_free and key != own:
+            upstreams.append(node_id(key))
+    return upstreams
 
 
 def advertises_exit(view: MeshView, key: NodeKey) -> bool:

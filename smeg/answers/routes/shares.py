@@ -65,8 +65,9 @@ def _rows(view: MeshView, own: NodeKey, policy: RoutePolicy) -> Iterator[ShareRo
     """A row for each shared subnet of a mesh. Other members do not publish `both_ways` for their IPv6 subnets."""
     imports = policy.of(view.id, view.name).imports
     facts = view.facts
-    routes = view.routes
-    used = {(ipv4.unmapped(route.prefix), route.via) for route in routes.ipv4} if routes is not None else set()
+    # The subnet and the next hop of each route that this node uses.
+    ipv4_routes = view.routes.ipv4 if view.routes is not None else ()
+    used = {(ipv4.unmapped(route.prefix), route.via) for route in ipv4_routes}
     used |= {(route.prefix, route.via) for route in view.chosen_routes}
     impairments = last_resort_reasons(view)
 
@@ -85,8 +86,11 @@ def _rows(view: MeshView, own: NodeKey, policy: RoutePolicy) -> Iterator[ShareRo
         }
 
     for key in sorted(facts.annexes.keys() & view.table.keys()):
-        yield from (row(key, share.network, share.both_ways, share) for share in view.subnets_of(key))
-        yield from (row(key, prefix, key == own and prefix in policy.both_ways) for prefix in ipv6_shares(view, key))
+        for share in view.subnets_of(key):
+            yield row(key, share.network, share.both_ways, share)
+        for prefix in ipv6_shares(view, key):
+            both_ways = key == own and prefix in policy.both_ways
+            yield row(key, prefix, both_ways)
 
 
 def ipv6_shares(view: MeshView, key: NodeKey) -> list[IPv6Network]:

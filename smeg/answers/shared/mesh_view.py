@@ -37,6 +37,8 @@ from smeg.replacing import replace
 
 
 class MeshView(Struct):
+    """One mesh as the actors last reported it. A pruned member is one that the failure detector has declared dead."""
+
     id: str
     name: str
     phase: str = "starting"
@@ -276,11 +278,15 @@ class MeshView(Struct):
 
     def last_seen(self, key: NodeKey) -> int | None:
         """When a pruned member was last seen alive, in Unix time. None if the time of its failure was not observed."""
-        return self.dead_since.get(key) if key in self.pruned and key[:PREFIX_BYTES] in self.observed_failures else None
+        is_observed_failure = key in self.pruned and key[:PREFIX_BYTES] in self.observed_failures
+        return self.dead_since.get(key) if is_observed_failure else None
 
     @property
     def alive_count(self) -> int:
-        return len(self.table) - len(self.visible_pruned) - len(self.down) if self.has_contact else int(self.is_member)
+        if not self.has_contact:
+            # Only this node is known to be alive.
+            return 1 if self.is_member else 0
+        return len(self.table) - len(self.visible_pruned) - len(self.down)
 
     def member_states(self) -> Iterator[tuple[Member, MemberState]]:
         """Each member with its state, including those that are quarantined because their token was overused."""
@@ -322,7 +328,8 @@ class MeshView(Struct):
     def advertiser(self, key: NodeKey, own: NodeKey) -> Advertiser:
         """The row for an exit node or subnet router. With only its daemon down, it still forwards packets."""
         state = "self" if key == own else self.state_of(key)
-        return {**self.node_reference(key), "mesh": self.name, "state": "alive" if state == "daemon-down" else state}
+        shown_state = "alive" if state == "daemon-down" else state
+        return {**self.node_reference(key), "mesh": self.name, "state": shown_state}
 
     def record_name(self, key: NodeKey) -> str:
         """The name in a member's own record. Empty if the node is not a member."""
@@ -330,12 +337,18 @@ class MeshView(Struct):
 
     @property
     def admin_nodes(self) -> set[NodeKey]:
+        if self.snapshot is None:
+            return set()
+
         keys: set[NodeKey] = set()
-        for admin in self.snapshot.authority.admins if self.snapshot is not None else ():
+        for admin in self.snapshot.authority.admins:
             if admin.key in self.table:
                 keys.add(NodeKey(admin.key))
-            elif len(founders := [key for key, each in self.table.items() if is_founder(each.certified, admin)]) == 1:
-                keys.update(founders)  # The admin key of the mesh's creator is not its node key.
+                continue
+            # The admin key of the mesh's creator is not its node key.
+            founders = [key for key, member in self.table.items() if is_founder(member.certified, admin)]
+            if len(founders) == 1:
+                keys.update(founders)
         return keys
 
     @property

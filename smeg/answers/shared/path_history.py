@@ -1,6 +1,7 @@
 """Tracks the path to each member, when it last changed, and which endpoints were tried without success.
 
-`wall` is Unix time and `now` is monotonic seconds. A member is absent if it is pruned or its daemon is down.
+`wall` is Unix time and `now` is monotonic seconds. A caller that never asks for durations may leave `now` out.
+A member is absent if it is pruned (declared failed) or its daemon is down.
 """
 
 from __future__ import annotations
@@ -48,6 +49,8 @@ _Endpoints = Mapping[bytes, Endpoint | None]
 
 
 class PathHistory:
+    """The recent past of one mesh's paths, as this host has seen it."""
+
     def __init__(self) -> None:
         self.changed_at: dict[NodeKey, int] = {}
         """When the path to each member last changed, in Unix time."""
@@ -67,7 +70,8 @@ class PathHistory:
         """The endpoints that were tried for each tunnel that gets no response now."""
         self.paths: Mapping[NodeKey, Path] = {}
         self.inputs: tuple[View, _Endpoints] | None = None
-        """The mesh state and the handshake endpoints from which `paths` was computed, for incremental updates."""
+        """The mesh state and the `reached_endpoints` from which `paths` was computed. None before the first time.
+        `events/journal.py` sets this, and passes it to `changed_clients` to recompute only the affected paths."""
 
     def update(self, message: Message, wall: int, now: float = 0.0) -> None:
         match message:
@@ -105,7 +109,11 @@ class PathHistory:
         return now - self._online_since
 
     def stays_absent(self, member: NodeKey, now: float) -> bool:
-        return member in self._absent and now >= self._absent_since.get(member, -inf) + ABSENT_SECONDS
+        """Whether a member has been absent for at least `ABSENT_SECONDS`."""
+        if member not in self._absent:
+            return False
+        absent_since = self._absent_since.get(member, -inf)  # Only recent absences have an entry.
+        return now >= absent_since + ABSENT_SECONDS
 
     def seconds_unchanged(self, member: NodeKey, now: float) -> float:
         """For how long the path to a member has been of its present kind, while both ends were awake and online."""
@@ -114,23 +122,45 @@ class PathHistory:
     def record_paths(self, paths: Mapping[NodeKey, Path], wall: int, now: float = 0.0) -> list[NodeKey]:
         """Store the current paths, and return the members whose paths have changed. Members that have failed or
         returned are left out, because other events report them."""
-        before, self.paths = self.paths, paths
-        changed = [key for key, path in paths.items() if before.get(key, path) != path]
-        for key in changed:
+        before = self.paths
+        self.paths = paths
+
+        rerouted = []
+        for key, path in paths.items():
+            old_path = before.get(key)
+            if old_path is None or old_path == path:  # A member's first path is not a change.
+                continue
             _set_newest(self.changed_at, key, wall)
-            if paths[key].kind != before[key].kind:
+            if path.kind != old_path.kind:
                 _set_newest(self._unchanged_since, key, now)
-        return [key for key in changed if before[key].next_hop is not None and paths[key].next_hop is not None]
+            has_failed_or_returned = old_path.next_hop is None or path.next_hop is None
+            if not has_failed_or_returned:
+                rerouted.append(key)
+        return rerouted
 
 
 def changed_clients(old: View, old_endpoints: _Endpoints, new: View, endpoints: _Endpoints) -> list[NodeKey] | None:
-    """The clients whose path state or endpoint has changed. A client relays for nobody, so only their paths need to be
-    recomputed. None if all paths do, because a peer, the member list or a member's liveness has changed."""
-    if old.members is not new.members or (old.pruned, old.down) != (new.pruned, new.down):
+    """The clients whose path state or endpoint has changed, or None if every path has to be recomputed.
+
+    A client relays for nobody, so its change affects only its own path. A change of a peer, of the member list or of
+    a member's liveness may affect any path.
+    """
+    # A changed member list is a new object, so the entries need not be compared.
+    has_new_members = old.members is not new.members
+    if has_new_members or old.pruned != new.pruned or old.down != new.down:
         return None
-    roamed = (new.members.with_wireguard(key) for key, _ in old_endpoints.items() ^ endpoints.items())
-    changed = changed_keys(old.states, new.states) | {member.key for member in roamed if member is not None}
-    return None if any(map(new.members.is_peer, changed)) else list(changed)
+
+    # The symmetric difference has the tunnels whose endpoint has appeared, vanished or changed.
+    roamed = set()
+    for wireguard_key, _endpoint in old_endpoints.items() ^ endpoints.items():
+        member = new.members.with_wireguard(wireguard_key)
+        if member is not None:
+            roamed.add(member.key)
+
+    changed = changed_keys(old.states, new.states) | roamed
+    if any(new.members.is_peer(key) for key in changed):
+        return None
+    return list(changed)
 
 
 def reached_endpoints(peer_stats: Mapping[bytes, PeerStats]) -> dict[bytes, Endpoint | None]:

@@ -27,4 +27,6 @@ def with_admin_names(hint: str, admins: Sequence[str]) -> str:
 
 def with_and(names: Sequence[str]) -> str:
     """`a, b and c`."""
-    return " and ".join([", ".join(names[:-1]), names[-1]] if len(names) > 1 else names)
+    if len(names) <= 1:
+        return "".join(names)
+    return f"{', '.join(names[:-1])} and {names[-1]}"

@@ -15,15 +15,22 @@ from smeg.documents.keys import NodeKey
 def check_convergence(view: MeshView, own: NodeKey) -> Convergence:
     offline = view.liveness.offline if view.liveness is not None else frozenset()
     alive = {key for key in view.table if key != own and key not in offline}
+
+    monitored: frozenset[NodeKey] = frozenset()
+    agreeing: frozenset[NodeKey] = frozenset()
     comparison = view.comparison  # It splits the monitored members into those with an equal digest and the `others`.
-    monitored = (comparison.agreeing | comparison.others) & alive if comparison is not None else frozenset()
-    # Digests that were compared with an earlier state of this node prove nothing about the present one.
-    agreeing = comparison.agreeing & alive if comparison is not None and comparison.root == view.digest else frozenset()
+    if comparison is not None:
+        monitored = (comparison.agreeing | comparison.others) & alive
+        # Digests that were compared with an earlier state of this node prove nothing about the present one.
+        if comparison.root == view.digest:
+            agreeing = comparison.agreeing & alive
+
     differing = sorted(monitored - agreeing)
+    lacks_digests = bool(alive) and not monitored
     return {
         "mesh": view.reference,
         "digest": view.digest.hex(),
-        "converged": not differing and (bool(monitored) or not alive),
+        "converged": not differing and not lacks_digests,
         "agreeing": len(agreeing),
         "heard": len(monitored),  # The members whose digests are known.
         "alive": len(alive),

@@ -55,7 +55,9 @@ def mapped_subnet_notes(routers: Iterable[SubnetRouter], address: Address) -> li
         if each.mapped is not None and address not in each.mapped:
             alias = _translate(address, each.mapped)
             note = f"{alias} in the mapped subnet {each.mapped} translates to {address} behind {each.name}"
-            notes.setdefault(each.mapped, f"{note}, but {each.name} does not answer" if each.is_dead else note)
+            if each.is_dead:
+                note += f", but {each.name} does not answer"
+            notes.setdefault(each.mapped, note)
     return list(notes.values())
 
 
@@ -70,12 +72,14 @@ def last_resort_notes(routers: Iterable[SubnetRouter]) -> list[str]:
 
 def _subnet_routers(view: MeshView, family: int) -> Iterator[SubnetRouter]:
     if family == 6:
-        nodes = sorted(view.facts.annexes.keys() & view.table.keys())
-        yield from (SubnetRouter(view, node, network) for node in nodes for network in ipv6_shares(view, node))
+        for node in sorted(view.facts.annexes.keys() & view.table.keys()):
+            for network in ipv6_shares(view, node):
+                yield SubnetRouter(view, node, network)
         return
-    for node in view.facts.shares:  # The IPv4 subnets. `ranges` has the mapped subnet of each.
-        shares = view.subnets_of(node)
-        yield from (SubnetRouter(view, node, each.network, each.site, view.facts.ranges.get(each)) for each in shares)
+
+    for node in view.facts.shares:  # The IPv4 subnets.
+        for share in view.subnets_of(node):
+            yield SubnetRouter(view, node, share.network, site=share.site, mapped=view.facts.ranges.get(share))
 
 
 def _translate(address: Address, network: Network) -> Address:

@@ -84,9 +84,11 @@ def remove(settings: CliSettings, mesh: str, node: str, undo: int | None, yes: b
         node = confirm_id_prefix(settings, mesh, node, "Remove {} as an admin")
     if undo:
         warn_of_lost_devices(removal_warnings(settings.ask, mesh, node, undo=undo), yes)
+
     result = settings.ask(ADMIN_REMOVE({"mesh": mesh, "node": node, "undo": undo}))
     removed = name_and_id(result.get("removed"), result.get("node") or result.get("key"))
     show_done(settings, result, f"{removed} is no longer an admin of {mesh}")
+
     # A removal lists the admin's signed changes that stay valid, and that list has a size limit.
     if invalidated := result.get("left_out"):
         reason = "it had signed more documents than a removal can keep valid"

@@ -35,18 +35,23 @@ def check_rules(settings: CliSettings, mesh: str, text: str, bindings: dict[str,
 def show_changes(result: CheckedRules) -> None:
     """Print the changes as sentences on a terminal. In a pipe, each line starts with `lose` or `gain`."""
     changes = result["changes"]
-    for gained, verb, kind, colour in ((False, "lose", "losses", "red"), (True, "gain", "gains", "green")):
-        rows = [row for row in changes if row["gained"] == gained]
-        for row in rows[:_MAX_CHANGES]:
-            if sys.stdout.isatty():
-                line = wrapped(sanitise(_sentence(row, verb)), sys.stdout, "+ " if gained else "- ")
-            else:
-                line = sanitise(f"{verb}  {row['from']}: {row['services']} on {row['to']}")
-            click.echo(coloured(line, colour))
-        if len(rows) > _MAX_CHANGES:
-            click.echo(coloured(f"that is {_MAX_CHANGES} of {len(rows)} {kind}; `rules diff --json` lists all", colour))
+    losses = [row for row in changes if not row["gained"]]
+    gains = [row for row in changes if row["gained"]]
+    _show_rows(losses, verb="lose", noun="losses", bullet="- ", colour="red")
+    _show_rows(gains, verb="gain", noun="gains", bullet="+ ", colour="green")
     if not changes:
         click.echo("nothing changes for anybody")
+
+
+def _show_rows(rows: list[RulesChange], verb: str, noun: str, bullet: str, colour: str) -> None:
+    for row in rows[:_MAX_CHANGES]:
+        if sys.stdout.isatty():
+            line = wrapped(sanitise(_sentence(row, verb)), sys.stdout, bullet)
+        else:
+            line = sanitise(f"{verb}  {row['from']}: {row['services']} on {row['to']}")
+        click.echo(coloured(line, colour))
+    if len(rows) > _MAX_CHANGES:
+        click.echo(coloured(f"that is {_MAX_CHANGES} of {len(rows)} {noun}; `rules diff --json` lists all", colour))
 
 
 def _sentence(row: RulesChange, verb: str) -> str:
@@ -55,17 +60,20 @@ def _sentence(row: RulesChange, verb: str) -> str:
     everything, _, exceptions = row["services"].partition(" but ")  # The daemon writes "everything but PORTS".
     if everything != "everything":
         what = f"{row['services']} on {where}"
+    elif exceptions:
+        what = f"access to {where}, except for {exceptions}"
     else:
-        what = f"access to {where}, except for {exceptions}" if exceptions else f"all access to {where}"
+        what = f"all access to {where}"
     is_plural = " and " in who or who == "non-guests"
     return f"{who} {verb if is_plural else verb + 's'} {what}"
 
 
 def confirm_risks(result: CheckedRules, is_interactive: bool) -> None:
-    risks = [
-        f"{name} now means a different {'person' if name.startswith('user:') else 'machine'} than in the current rules"
-        for name in result["moved"]
-    ]
+    """Ask whether each likely mistake is intended. Raises `LocalError` if there is one and nobody can be asked."""
+    risks = []
+    for name in result["moved"]:
+        kind = "person" if name.startswith("user:") else "machine"
+        risks.append(f"{name} now means a different {kind} than in the current rules")
     if result["blocks_everything"]:
         risks.append("these rules allow nothing")
     for risk in risks:

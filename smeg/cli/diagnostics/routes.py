@@ -55,7 +55,8 @@ def _chain(names: list[str] | None) -> str:
 @with_settings
 def plan(settings: CliSettings, mesh: str, without: tuple[str, ...]) -> None:
     """Show the WireGuard interface of MESH, and pending changes."""
-    settings.show(settings.ask(PLAN({"mesh": mesh, "without": list(without)})), show_changes if without else show_plan)
+    result = settings.ask(PLAN({"mesh": mesh, "without": list(without)}))
+    settings.show(result, show_changes if without else show_plan)
 
 
 def show_plan(result: InterfacePlan) -> None:

@@ -76,8 +76,10 @@ def join_mesh(settings: CliSettings, file: str | None) -> None:
 
 def read_invitation(source: str | None) -> str | Code:
     """Parse `source` if it is a short code. Otherwise read a token from it, as `_read_token` describes."""
-    if source is not None and is_code(source) and ("@" in source or not os.path.exists(source)):
-        return parse_code(source)
+    if source is not None and is_code(source):
+        is_file_name = "@" not in source and os.path.exists(source)
+        if not is_file_name:
+            return parse_code(source)
     return _read_token(source)
 
 
@@ -85,11 +87,13 @@ def report_other_tags(mesh: str, tags: OtherTags | None, ask: Ask) -> None:
     """Warn if this node was a member already, and its tags differ from those in the token."""
     if tags is None:
         return
-    token_tags, member_tags = (
-        f"the tags {', '.join(each)}" if each else "no tags" for each in (tags["token"], tags["member"])
-    )
+    token_tags = _tags_text(tags["token"])
+    member_tags = _tags_text(tags["member"])
     report("warning", f"the token has {token_tags}, but this machine is a member already and still has {member_tags}")
-    changes = {"grant": set(tags["token"]) - set(tags["member"]), "revoke": set(tags["member"]) - set(tags["token"])}
+
+    missing = set(tags["token"]) - set(tags["member"])
+    surplus = set(tags["member"]) - set(tags["token"])
+    changes = {"grant": missing, "revoke": surplus}
     name = name_for_command(ask, mesh, tags["node"])
     commands = [
         f"`smeg-cli {command} {mesh} {name} --tag {' --tag '.join(sorted(differing))}`"
@@ -97,6 +101,10 @@ def report_other_tags(mesh: str, tags: OtherTags | None, ask: Ask) -> None:
         if differing
     ]
     report("hint", hint_with_admins(ask, mesh, f"an admin can change them: {' and '.join(commands)}"))
+
+
+def _tags_text(tags: list[str]) -> str:
+    return f"the tags {', '.join(tags)}" if tags else "no tags"
 
 
 def report_other_expiry(mesh: str, expiry: OtherExpiry | None, ask: Ask) -> None:
@@ -153,7 +161,9 @@ def _read_token(source: str | None) -> str:
 
 def _reject_other_formats(subject: str, text: str) -> None:
     """Raise `LocalError` if `text` is a known file or key of other software."""
-    if not _CONTAINS_TOKEN.search(text) and (found := detect_foreign_file(text)):
+    if _CONTAINS_TOKEN.search(text):
+        return
+    if found := detect_foreign_file(text):
         _, kind = found
         raise LocalError("token-unreadable", f"{subject} is {kind.what}, not a token of smegmesh", kind.advice)
 
@@ -184,7 +194,8 @@ def _read_pasted(terminal: int) -> bytes:
     data = b""
     while len(data) <= MAX_INPUT_BYTES:
         between_lines = data.endswith((b"\n", b"\r"))
-        if not select.select([terminal], [], [], NEXT_LINE_TIMEOUT if between_lines else None)[0]:
+        timeout = NEXT_LINE_TIMEOUT if between_lines else None
+        if not _wait_for_input(terminal, timeout):
             break
         chunk = os.read(terminal, 4096)
         _discarded, _, data = (data + chunk).rpartition(_CONTROL_U)
@@ -196,8 +207,13 @@ def _read_pasted(terminal: int) -> bytes:
 
 def _discard_leftover_input(terminal: int) -> None:
     for _ in range(MAX_INPUT_BYTES // 4096):
-        if not select.select([terminal], [], [], LEFTOVER_TIMEOUT)[0] or not os.read(terminal, 4096):
+        if not _wait_for_input(terminal, LEFTOVER_TIMEOUT) or not os.read(terminal, 4096):
             break
+
+
+def _wait_for_input(terminal: int, timeout: float | None) -> bool:
+    readable, _, _ = select.select([terminal], [], [], timeout)
+    return bool(readable)
 
 
 def _is_complete(data: bytes) -> bool:

@@ -27,7 +27,9 @@ def handle_mesh_name_conflict(settings: CliSettings, token: str) -> None:
         # The daemon will report what is wrong with the token.
         return
     for mesh in settings.ask(LIST_MESHES({})).get("meshes", []):
-        if mesh.get("name") == invitation.name and mesh["id"] != invitation.mesh and mesh.get("members", 0) > 1:
+        is_namesake = mesh.get("name") == invitation.name and mesh["id"] != invitation.mesh
+        has_other_members = mesh.get("members", 0) > 1
+        if is_namesake and has_other_members:
             _warn_and_offer_to_leave(settings, mesh, invitation)
 
 
@@ -47,6 +49,7 @@ def _warn_and_offer_to_leave(settings: CliSettings, mesh: MeshRow, invitation: T
         warn_of_losses(settings, mesh["id"], node=None, yes=True)  # Warns if this node is the mesh's last admin.
         if confirm(f"Leave the old mesh {name} ({short_id}) first?"):
             keys = settings.ask(LEAVE_MESH({"mesh": mesh["id"]})).get("keys")
-            report("done", sanitise(f"left the old mesh {name}" + (f"; its keys are kept in {keys}" if keys else "")))
+            keys_note = f"; its keys are kept in {keys}" if keys else ""
+            report("done", sanitise(f"left the old mesh {name}{keys_note}"))
             return
     report("hint", f"if the old mesh is no longer needed, leave it with `smeg-cli leave-mesh {short_id}`")

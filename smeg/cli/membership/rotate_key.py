@@ -39,11 +39,14 @@ def rotate_key(settings: CliSettings, mesh: str, overlap: int, end_old: bool) ->
     if end_old:
         _end_overlap(settings, mesh, deadline)
         return 0
+
     # Choose the members to ping now, because the rotation resets the failure detector.
-    members = dict(list(_members_not_offline(settings, mesh).items())[:MAX_PINGED])
+    candidates = list(_members_not_offline(settings, mesh).items())
+    members = dict(candidates[:MAX_PINGED])
     rotation = settings.ask(ROTATE_KEY({"mesh": mesh, "overlap": overlap}))
     _await_new_address(settings, rotation, deadline)
     reached, unreachable = _ping_members(settings, mesh, members, str(rotation.get("address")), deadline)
+
     # Fetch the row again, because it may still have had the old port. This asks once even after the deadline.
     row = _await_new_address(settings, rotation, deadline)
     details = {name: row.get(name) for name in ("interface", "port", "role")}
@@ -93,7 +96,8 @@ def _ping_members(
         unreachable = {address: name for address, name in unreachable.items() if address not in replied}
         if not unreachable or unreachable.keys().isdisjoint(_members_not_offline(settings, mesh)):
             break
-    return [name for address, name in members.items() if address not in unreachable], list(unreachable.values())
+    reached = [name for address, name in members.items() if address not in unreachable]
+    return reached, list(unreachable.values())
 
 
 def _show_rotation(result: Rotated, row: MeshRow, unreachable: list[str]) -> None:

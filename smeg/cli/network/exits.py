@@ -43,9 +43,14 @@ def _show_exits(result: ExitList) -> None:
     chosen = set(result["uses_exits"])
 
     def line(row: Advertiser, remark: str, is_used: bool = False) -> list[str]:
-        selection = "chosen" if row["node"] in chosen else ""
+        if is_used:
+            usage = "in use"
+        elif row["node"] in chosen:
+            usage = "chosen"
+        else:
+            usage = ""
         state = "this machine" if row["state"] == "self" else TERMINAL_STATE_NAMES.get(row["state"], row["state"])
-        return [row["name"], row["mesh"], state, "in use" if is_used else selection, remark]
+        return [row["name"], row["mesh"], state, usage, remark]
 
     lines = [line(row, "" if row["ipv4"] else "carries only IPv6", is_used=row["used"]) for row in result["exits"]]
     lines += [line(row, f"not available: {row['reason']}") for row in result["withheld"]]
@@ -53,6 +58,7 @@ def _show_exits(result: ExitList) -> None:
         show_table(("EXIT", "MESH", "STATE", "USE", "REMARK"), sorted(lines), optional=("MESH",))
     else:
         report("note", "no other member is an exit node; to set one up, run `smeg-cli exit offer` on that machine")
+
     _show_exceptions(result.get("exceptions", []))
     if result["offers"]:
         report("note", "this machine is set to be an exit node")
