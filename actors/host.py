@@ -10,7 +10,8 @@ routing, forwarding, and accept rules in foreign firewalls.
    go, `CounterCheck` reads nftables drop counters, and `DirectAccessCheck` finds Docker's rules that block containers.
    On a subnet router, `LanMonitor` probes the LAN.
 
-An owned table is a copy of the access rules with nftables' `flags owner`, which no other process can flush.
+An owned table is a copy of the access rules with nftables' `flags owner`, which no other process can flush. The kill
+switch blocks the internet traffic that does not go through an exit node.
 """
 
 from __future__ import annotations
@@ -62,12 +63,16 @@ class HostActor(Actor):
         super().__init__(runtime)
         self._reconciled_kill_switch = is_kill_switch_saved(state_dir) or has_kill_switch()
         self._meshes = HostMeshes(settings, self._reconciled_kill_switch)
+
+        # Notifications of changes in the kernel.
         self._host_watch = HostWatch()
         self._route_changes = RouteChanges()
         self._route_check = RouteCheck()
         self._tunnel_packets: TunnelPackets = {}
         """Sample WireGuard packets to peers. The routes to their endpoints are watched, to detect routing loops."""
         self._descriptors: tuple[int, ...] = ()
+
+        # What applies the setup, and checks that it works.
         self._reconciler = HostReconciler(state_dir, self._log_sysctl)
         self._acls = AclTables(self._reconciler.tables)
         self._counters = CounterCheck()
@@ -76,6 +81,8 @@ class HostActor(Actor):
         self._direct_access = DirectAccessCheck()
         self._preemption = {4: RulePreemption(), 6: RulePreemption()}
         """By IP version. Keeps smegmesh's policy routing rules ahead of the catch-all rule of another VPN."""
+
+        # When to reconcile, and the last result.
         self._leftover_interfaces = mesh_interfaces()
         """The interfaces that an earlier daemon has left, until the first reconciliation."""
         self._startup_ends = runtime.now() + STARTUP_SECONDS
@@ -112,6 +119,7 @@ class HostActor(Actor):
                 self._lans.inherited_marks[message.mesh] = message.inherited_marks
             case m.SleptOrMoved():
                 self._counters.reset()
+
         had_kill_switch = self._meshes.has_kill_switch
         self._meshes.handle(message)
         if self._meshes.has_kill_switch and not had_kill_switch:
@@ -121,6 +129,7 @@ class HostActor(Actor):
         return []
 
     def act(self, schedule: Schedule) -> list[Message]:
+        """Reconcile if an input has changed or a check is due. Then run the monitors, and report the state."""
         if self._is_released:
             return []
         is_due = schedule.is_due(self._times.next_at)
@@ -131,6 +140,7 @@ class HostActor(Actor):
             outcome = self._reconcile()
             interval = interval_after(outcome, self._acls.has_owned_table())
             self._times.record_check(schedule.now, self.runtime.now(), interval)
+
         if self._outcome is not None:
             self._route_check.act(self._outcome.layout, self._tunnel_packets, schedule)
             if (reconcile_at := self._route_check.needs_layout_at) is not None:
@@ -139,6 +149,7 @@ class HostActor(Actor):
             self._counters.act(schedule)
             self._lans.act(schedule)
         self._update_watched_descriptors(schedule)
+
         out += self._state_messages()
         self._update_problems(schedule)
         if self._outcome is not None:
@@ -234,11 +245,13 @@ class HostActor(Actor):
         networks = [*monitored_networks(self._meshes.on_host()), *endpoints]
         facts = self._reconciler.refresh_facts(networks)
         self._route_changes.set_networks([*networks, *map(ip_network, facts.resolvers)])
+
         preempted_priority = {}
         for family, rules in facts.foreign_rules.items():
             priority = self._preemption[family].update(rules.diversion, self.runtime.now())
             if priority is not None:
                 preempted_priority[family] = priority
+
         # The test for stateless address rewriting (1:1 NAT) runs `nft`, so hosts that do not need it skip it.
         is_provider = any(mesh.service_addresses for mesh in self._meshes.on_host())
         needs_rewriting = is_provider or bool(self._meshes.settings.shared.ipv4)
@@ -247,7 +260,8 @@ class HostActor(Actor):
 
     def _log_sysctl(self, name: str, before: str, value: str, is_repair: bool) -> None:
         setting = f"net.{name.replace('/', '.')}"
-        level, event = ("warning", "repaired an overridden sysctl") if is_repair else ("info", "changed a sysctl")
+        level = "warning" if is_repair else "info"
+        event = "repaired an overridden sysctl" if is_repair else "changed a sysctl"
         self.runtime.log(level, event, setting=setting, found=before, value=value)
 
     def _log_probe_error(self, error: str) -> None:
@@ -270,6 +284,7 @@ class HostActor(Actor):
         """Keep the first problem of each code. Blocked traffic is not reported while an exit node may still appear."""
         problems = self._outcome.problems if self._outcome is not None else ()
         self._problems_by_code = {problem.code: problem for problem in reversed(problems)}
+
         devices_blocked = self._outcome.blocked_devices_problem if self._outcome is not None else None
         awaits_first_exit = self._meshes.has_kill_switch and not self._meshes.last_exit
         for blocked in filter(None, (self._meshes.blocked_problem(), devices_blocked)):

@@ -79,7 +79,9 @@ class PortMappingActor(Actor):
         return []
 
     def act(self, schedule: Schedule) -> Iterable[Message]:
-        if self._gossip is not None and self._port_by_mesh and not self._is_busy and schedule.is_due(self._request_at):
+        if self._gossip is None or not self._port_by_mesh:
+            return []
+        if not self._is_busy and schedule.is_due(self._request_at):
             self._ask_router(self._gossip)
         return []
 

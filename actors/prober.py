@@ -33,15 +33,21 @@ class ProberActor(Actor):
 
     def __init__(self, runtime: Runtime, targets: tuple[HostPort, ...], networks: Iterable[IPv6Network] = ()) -> None:
         super().__init__(runtime)
+
+        # The check of the uplink.
         self._targets = targets
         self._uplink_health = HealthCheck()
         self._probe: TcpProbe | None = None
         self._probe_at = 0.0 if targets else None
         self._timeout_at = 0.0
+
+        # The check of the routes to the advertised networks.
         self._networks = frozenset(networks)
         self._network_health = OfferedNetworks(self._networks)
         self._check_at = 0.0 if self._networks else None
         self._last_dump_seconds = 0.0
+
+        # The checks of service addresses.
         self._services = ServiceMonitor(ServiceProbe)
         self._logged_faults: dict[str, Mapping[m.ServiceCheck, str]] = {}
 
@@ -50,7 +56,7 @@ class ProberActor(Actor):
         return []
 
     def problems(self) -> Iterator[Problem]:
-        if self._uplink_health.reached is False:
+        if self._uplink_health.reached is False:  # None means that it is not known yet.
             yield NO_TARGET_ANSWERS
         if lost := self._network_health.lost:
             yield networks_lost(lost)
@@ -63,6 +69,7 @@ class ProberActor(Actor):
     def act(self, schedule: Schedule) -> list[Message]:
         now = schedule.now
         out = self._check_routes(now) if schedule.is_due(self._check_at) else []
+
         if self._probe is not None and (self._probe.poll() or schedule.is_due(self._timeout_at)):
             out += self._end_probe(self._probe, now)
         if self._probe is not None:
@@ -71,6 +78,7 @@ class ProberActor(Actor):
             self._probe = TcpProbe.start(self._targets)
             self._probe_at = now + PROBE_INTERVAL
             self._timeout_at = now + TIMEOUT
+
         for report in self._services.act(schedule):
             self._log_changes(report)
             out.append(report)
@@ -92,7 +100,8 @@ class ProberActor(Actor):
         changed = self._network_health.record(read_route_coverage(self._networks), now)
         # Use the faster of the last two dumps, because the host may have been suspended during one.
         seconds = self.runtime.now() - now
-        self._check_at = now + max(PROBE_INTERVAL, PAUSE_FACTOR * min(seconds, self._last_dump_seconds))
+        pause = PAUSE_FACTOR * min(seconds, self._last_dump_seconds)
+        self._check_at = now + max(PROBE_INTERVAL, pause)
         self._last_dump_seconds = seconds
         if not changed:
             return []

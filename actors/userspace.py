@@ -1,4 +1,8 @@
-"""Serves the local proxy, the port forwards and the published ports of a node with userspace networking."""
+"""Serves the local proxy, the port forwards and the published ports of a node with userspace networking.
+
+Such a node has no kernel interface. Instead, each mesh has a helper: a `smeg-netstack` process that runs WireGuard and
+a TCP/IP stack. `STACKS` is the daemon's registry of these helpers, by interface name.
+"""
 
 from __future__ import annotations
 
@@ -33,6 +37,7 @@ RETRY_INTERVAL = 1.0
 _SHOWN_SECONDS = 3600.0
 """How long a refused connection is shown as a problem."""
 _MAX_SHOWN = 16
+_FIRST_UNPRIVILEGED_PORT = 1024
 
 
 class UserspaceActor(Actor):
@@ -48,18 +53,25 @@ class UserspaceActor(Actor):
             config.dns_zone, published, proxy_for_programs(config), partial(runtime.log, "warning"), self._report
         )
         self._listeners = Listeners(self._gateway, {os.geteuid(), *config.socks_users})
+
         self._socket = config.runtime_dir / "proxy.sock"
         self._unopened: dict[int | Path, Endpoint | None] = {self._socket: None, config.socks_port: None}
         """By TCP port or Unix socket that is not open yet: the target of its port forward, or None for the proxy."""
         self._unopened |= {each.local_port: each.to for each in config.local_forward}
         self._open_at: float | None = 0.0
+        """When to try to listen next. None once everything is open."""
         self._proxy = ""
-        self._problems: list[Problem] = []
-        self._reported: deque[Problem] = deque(maxlen=_MAX_SHOWN)
+        """The TCP endpoint of the proxy. Empty until it is open."""
+        self._listen_problems: list[Problem] = []
+
+        self._new_refusals: deque[Problem] = deque(maxlen=_MAX_SHOWN)
+        """Refused connections that any thread has reported, and that `act` has yet to move to `_shown_until`."""
         self._shown_until: dict[Problem, float] = {}
 
     def begin(self, now: float) -> Iterable[Message]:
         STACKS.inbound = self._gateway
+
+        # A logout removes a user's default runtime directory. So the proxy's socket goes to one that lasts.
         if folder := second_runtime_dir(self._config.runtime_dir):
             with suppress(OSError):  # The Control actor listens there too, and logs a failure.
                 folder.mkdir(PRIVATE_FOLDER, exist_ok=True)
@@ -70,12 +82,12 @@ class UserspaceActor(Actor):
 
     def _report(self, refusal: Problem) -> None:
         """Any thread may call this."""
-        self._reported.append(refusal)
+        self._new_refusals.append(refusal)
         self.address.tell(m.Tick())
 
     def _update_refusals(self, schedule: Schedule) -> None:
-        while self._reported:
-            refusal = self._reported.popleft()
+        while self._new_refusals:
+            refusal = self._new_refusals.popleft()
             self._shown_until[refusal] = schedule.now + _SHOWN_SECONDS
         newest = list(self._shown_until.items())[-_MAX_SHOWN:]
         self._shown_until = {refusal: until for refusal, until in newest if not schedule.is_due(until)}
@@ -85,31 +97,40 @@ class UserspaceActor(Actor):
             for uid in set(self._listeners.accept()):
                 self._report(_user_refused(uid))
             return []
+
         self._gateway.update(message)
-        if isinstance(message, m.FactsChanged | m.MeshStopped):
-            self._gateway.end_forbidden()
-        elif not isinstance(message, m.LivenessChanged | m.Tick):
-            self._apply_ipv4()
+        match message:
+            case m.FactsChanged() | m.MeshStopped():
+                # The mesh or the member at the other end of an open connection may be gone.
+                self._gateway.end_forbidden()
+            case m.LivenessChanged() | m.Tick():
+                # These change no address and no MTU.
+                pass
+            case _:
+                # The message may bring a new helper, another IPv4 address or other path MTUs.
+                self._apply_ipv4()
         return []
 
     def _apply_ipv4(self) -> None:
+        """Give each helper this node's IPv4 address in its mesh, and the destinations with a low path MTU."""
         for interface, addresses, mtus in self._gateway.routes.ipv4():
             helper = STACKS.helpers.get(interface)
             if helper is not None:
                 with suppress_codes("device-gone"):  # Its successor is announced by `InterfaceReady`.
-                    helper.set_addressing(4, ([*addresses], [*mtus]))
+                    helper.set_addressing(version=4, addressing=([*addresses], [*mtus]))
 
     def act(self, schedule: Schedule) -> Iterable[Message]:
+        """Try to open the sockets that are still missing, and report what is served."""
         self._update_refusals(schedule)
         if not schedule.is_due(self._open_at):
             return []
 
-        self._problems = []
+        self._listen_problems = []
         for at, forward_to in list(self._unopened.items()):
             try:
                 self._listeners.listen(at, forward_to)
             except OSError as error:
-                self._problems.append(_listen_failed(at, error))
+                self._listen_problems.append(_listen_failed(at, error))
                 continue
             del self._unopened[at]
             if at == self._config.socks_port:
@@ -122,7 +143,7 @@ class UserspaceActor(Actor):
         return [m.UserspaceServed(self._proxy, str(self._socket), published, forwards)]
 
     def problems(self) -> Iterable[Problem]:
-        return [*self._problems, *self._shown_until, *_outdated_helpers()]
+        return [*self._listen_problems, *self._shown_until, *_outdated_helpers()]
 
     def close(self) -> None:
         self._listeners.close()
@@ -132,7 +153,8 @@ class UserspaceActor(Actor):
 def _listen_failed(at: int | Path, error: OSError) -> Problem:
     where = at if isinstance(at, Path) else f"TCP port {at}"
     message = f"cannot listen on {where}: {os.strerror(error.errno or 0)}"
-    is_privileged = isinstance(error, PermissionError) and isinstance(at, int) and at < 1024
+    is_low_port = isinstance(at, int) and at < _FIRST_UNPRIVILEGED_PORT
+    is_privileged = is_low_port and isinstance(error, PermissionError)
     return LISTEN_FAILED.problem(message, "privileged" if is_privileged else DEFAULT_REMEDY)
 
 

@@ -122,6 +122,7 @@ class WireGuardDeviceActor(Actor):
         # `poll_reopen_due` is true only once, so it is not asked while the lost interface's `postUp` still runs.
         if not self._hooks.is_running and self._controller.poll_reopen_due(schedule):
             out += self._bring_up(now)
+
         was_open = self._interface.is_open
         out += self._controller.act(schedule)
         if was_open and not self._interface.is_open:
@@ -130,7 +131,10 @@ class WireGuardDeviceActor(Actor):
         if any(isinstance(message, m.InterfaceApplied) for message in out):
             self._hooks.addresses = tuple(map(str, self._interface.addresses))
             self._hooks.try_start(Hook.POST_UP, now)
-        return [*out, m.MeshSetUp(self.mesh, self.kind.value)] if self._controller.is_set_up else out
+
+        if self._controller.is_set_up:
+            return [*out, m.MeshSetUp(self.mesh, self.kind.value)]
+        return out
 
     def _bring_up(self, now: float) -> list[Message]:
         self._hooks.try_start(Hook.PRE_UP, now)
@@ -197,6 +201,8 @@ class WireGuardDeviceActor(Actor):
 
 
 class InterfaceHooks:
+    """Runs the hooks of one interface, one at a time, and keeps the last failure of each."""
+
     def __init__(self, hooks: Hooks, interface: str) -> None:
         self._hooks = hooks
         self._interface = interface

@@ -2,6 +2,9 @@
 
 The exit status is 0 if all expectations held, and 1 if one failed. It is 2 if a script is invalid; then none is run. It
 is 3 if the testbed or the machine does not support a script, and everything else passed. It is 130 after Ctrl-C.
+
+A testbed (to users, a world) runs the hosts, either simulated or as real daemons. A verdict says whether one
+expectation held. `DEFECT_CODES` are the errors that indicate a bug in the daemon, so they fail the run.
 """
 
 from __future__ import annotations
@@ -79,6 +82,7 @@ def play(run: Run, quiet: bool = False) -> tuple[RunResult, list[Limitation]]:
         if any(limit.fatal for limit in limits):
             hint = "play it in another world or on another machine, or leave out what is named above"
             raise LocalError(UNSUPPORTED_CODE, f"{run.script.name} needs what this world cannot do", hint)
+
         progress: Progress = (lambda now, text: None) if quiet else _progress
         runner = ScenarioRunner(run.script, testbed, run.nodes, run.seed, progress, run.patience)
         try:
@@ -98,14 +102,18 @@ def show(run: Run, done: RunResult, limits: Sequence[Limitation], took: float) -
         about = f"line {verdict.line}: {verdict.about}"
         caveat = unchecked.get((verdict.line, verdict.about), "")
         click.echo(f"  {_pass_or_fail(verdict.held)} {about} — {verdict.what}{caveat}")
+
     notes = ", ".join(f"{what} ({count} times)" for what, count in sorted(done.observations.note_counts.items()))
     if notes:
         click.echo(f"  noticed: {notes}")
-    sent = sum(volume for _, volume in done.sent.values()) / max(1, len(done.hosts)) / max(1.0, done.seconds)
+
+    total_bytes = sum(volume for _, volume in done.sent.values())
+    rate_per_host = total_bytes / max(1, len(done.hosts)) / max(1.0, done.seconds)
+    trace = f", trace {done.trace}" if done.trace else ""
     mark = _pass_or_fail(done.held) if done.verdicts else "played"
     click.echo(
         f"{mark} {run.script.name}: {len(done.hosts)} hosts, seed {run.seed}, {done.seconds:.0f} s in "
-        f"{took:.1f} s, {sent:.0f} bytes/s a host{f', trace {done.trace}' if done.trace else ''}"
+        f"{took:.1f} s, {rate_per_host:.0f} bytes/s a host{trace}"
     )
 
 
@@ -162,6 +170,7 @@ def run_command(
 
 
 def _run_all(scripts: Sequence[Sequence[Run]], quiet: bool) -> int:
+    """Execute the runs of each script, one for each seed. Returns the worst exit status."""
     statuses: Counter[int] = Counter()
     for runs in scripts:
         for run in runs:
@@ -249,6 +258,7 @@ def replay_command(record: Path, report: Path | None, quiet: bool) -> None:
 
 
 def _replay(path: Path, report: Path | None, quiet: bool) -> int:
+    """Repeat the run that is recorded at `path`, and compare the two. Returns the exit status."""
     recorded = run_record.read(path)
     run = recorded.origin
     check_size(run)
@@ -259,8 +269,10 @@ def _replay(path: Path, report: Path | None, quiet: bool) -> int:
     result, status = _run_and_report(run, quiet)
     same, text = _compare_with_record(recorded, result)
     click.echo(f"{_pass_or_fail(same)} {text}")
+    if not same:
+        return FAILED
     # A run that failed in the same way as the recorded one is a successful replay.
-    return worst({status} - {FAILED}) if same else FAILED
+    return worst({status} - {FAILED})
 
 
 def _compare_with_record(recorded: run_record.RecordedRun, result: RunResult | None) -> tuple[bool, str]:
@@ -271,13 +283,19 @@ def _compare_with_record(recorded: run_record.RecordedRun, result: RunResult | N
     verdicts = "the same verdicts" if same else "other verdicts"
     if recorded.origin.world == "real":
         return same, f"it has {verdicts}; two real runs are never identical"
+
+    # `marks` has a digest of the simulator's events after each second.
     if result.marks == recorded.marks:
         return same, "it is the same run, byte for byte" + ("" if same else ", but its verdicts differ now")
     if recorded.version != __version__:
         origin = f"the record is from version {recorded.version}, and its messages differ"
         return same, f"it has {verdicts}; {origin}: to compare every byte, use that version or record the run again"
-    pairs = zip(result.marks, recorded.marks, strict=False)
-    diverges_at = next((second for second, (one, other) in enumerate(pairs, 1) if one != other), len(recorded.marks))
+
+    diverges_at = len(recorded.marks)
+    for second, (replayed, original) in enumerate(zip(result.marks, recorded.marks, strict=False), start=1):
+        if replayed != original:
+            diverges_at = second
+            break
     return False, f"the run differs from second {diverges_at} on: the code has changed"
 
 

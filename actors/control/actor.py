@@ -184,6 +184,7 @@ class ControlActor(Actor):
         now = schedule.now
         arguments = validate_arguments(declared, pending.command.arguments)
         query = Query(self._cache, now, self.runtime.wall())
+
         mesh = arguments.get("mesh", "")
         may_wait = len(self._awaiting_mesh) < MAX_WAITING and must_wait_for_snapshots(self._cache, declared, mesh)
         if may_wait and not schedule.is_due(pending.since + LOADING_TIMEOUT):
@@ -191,6 +192,7 @@ class ControlActor(Actor):
             return []
         if lacks_members(self._cache, declared, mesh):
             raise LocalError("mesh-not-ready", "the members are still being loaded", "try again in a moment")
+
         if declared is METRICS:
             self._reply(pending.client, MetricsText(text=self._metrics(now)))
         elif declared is WHY and self._config.has_interfaces:
@@ -208,7 +210,8 @@ class ControlActor(Actor):
         schedule.wake_at(schedule.now + REPLY_TIMEOUT_SECONDS)
         if len(self._forwarded_by_id) >= MAX_WAITING:
             raise LocalError("busy", f"too many requests are waiting ({MAX_WAITING})", "try again in a moment")
-        self._last_request_id = request_id = self._last_request_id + 1
+        self._last_request_id += 1
+        request_id = self._last_request_id
         self._forwarded_by_id[request_id] = _Pending(client, command, since=schedule.now)
         if command.name == EXIT_CHECK.name:
             self._exit_checker.check(self.runtime.wall(), lambda answer: self.address.tell(m.Reply(request_id, answer)))

@@ -44,7 +44,8 @@ class ExitChecker:
         """Call `done` with the result, at once or from another thread. `works` is None if no test is possible."""
         in_use = [(view, key) for view in self._cache.meshes.values() for key in self._exits_in_use(view)]
         ipv4_exits = [node_id(key) for view, key in in_use if ipv4.LABEL in view.facts.annexes.get(key, {})]
-        if (result := self._result_without_probe(in_use, ipv4_exits)) is not None:
+        result = self._result_without_probe(in_use, ipv4_exits)
+        if result is not None:
             done(result)
         elif self._probe_slots.acquire(blocking=False):
             # An IPv6-only exit node answers no DNS queries. If one is in use, an IPv6 probe might go to it.
@@ -54,13 +55,14 @@ class ExitChecker:
             done(_failure(Problem("busy", "too many tests of the exit node are running", "try again in a moment")))
 
     def _result_without_probe(self, in_use: _Exits, ipv4_exits: list[str]) -> ExitTest | None:
+        """The result that follows from the cached state alone. None if a probe has to be sent."""
         if not self._has_interfaces:
             return {"works": None, "problem": None, "notes": []}
         if not in_use:
             return _failure(_NO_EXIT)
-        denials = [
-            each for view, _ in in_use if (each := forbidden_exit_problem(view, self._cache.node, needs_dns=True))
-        ]
+
+        problems = [forbidden_exit_problem(view, self._cache.node, needs_dns=True) for view, _ in in_use]
+        denials = [problem for problem in problems if problem is not None]
         if len(denials) == len(in_use):
             # `lasting` tells the caller that retrying is useless.
             return {**_failure(denials[0]), "lasting": True}

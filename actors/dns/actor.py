@@ -83,10 +83,21 @@ class _ShortNames:
         return self.manager.report(self.assignment.clashes)
 
 
+class _RecordInputs(Struct, frozen=True):
+    """What `_ServedRecords` is computed from. It is computed again only when one of these changes."""
+
+    zone_version: int
+    is_serving: bool
+    assignment: Assignment
+    is_registered: bool
+    avoids_resolved: bool
+
+
 class _ServedRecords(Struct, frozen=True):
-    inputs: tuple[object, ...] = ()
-    """What the other fields were computed from."""
+    inputs: _RecordInputs | None = None
+    """None before the first computation."""
     served: frozenset[tuple[str, DnsRecord]] = frozenset()
+    """The admins' DNS records that this server answers for, each with its mesh id."""
     undecided: frozenset[str] = frozenset()
     """The labels of DNS records whose conflict check as short names is still pending."""
 
@@ -110,28 +121,41 @@ class DnsActor(Actor):
         with systemd-resolved. `upstream` is the key `dnsUpstream`. `checks_resolver`: whether to run `NameCheck`.
         `is_metered`: whether traffic is expensive, so that the lookups for short names are repeated less often."""
         super().__init__(runtime)
+
+        # The listening sockets.
         self._addresses = addresses
         self._port = port
-        fallback = FallbackMonitor(self._bound_endpoints, self._log_resolved_error) if resolved else None
-        drift = DriftMonitor(self._log_lost_registration, self._log_resolved_error) if resolved else None
-        self._resolved = ResolvedLinks(fallback=fallback, drift=drift) if resolved else None
-        """Holds the state of the registration. None if that is turned off, which a reload can do at any time."""
-        self._registered_zone_version = 0
-        self._zone = Zone(addresses, tuple(zone.split(".")))
-        self._responder = Responder(self._zone)
-        self._forwarded = ForwardedQueries(upstream, self._bound_endpoints)
-        self._non_zone_query_count = 0
-        manager = ShortNameManager(self, self._zone, short_names_path, overrules_resolver=False, is_metered=is_metered)
-        self._short_names = _ShortNames(manager, self._zone)
-        self._name_check = NameCheck(self, self._is_resolver_ready)
-        self._checks_resolver = checks_resolver
-        self._records = _ServedRecords()
         self._servers: dict[IPv4Address | IPv6Address, DnsServer] = {}
         self._bind_problems: dict[IPv4Address | IPv6Address, Problem] = {}
         self._bind_retry_at: float | None = None
+
+        # The registration with systemd-resolved.
+        self._resolved = self._make_resolved_links() if resolved else None
+        """Holds the state of the registration. None if that is turned off, which a reload can do at any time."""
+        self._registered_zone_version = 0
+
+        # The answers.
+        self._zone = Zone(addresses, tuple(zone.split(".")))
+        self._responder = Responder(self._zone)
+        self._forwarded = ForwardedQueries(upstream, self._bound_endpoints)
+        # Unlike the hosts file, this server has no precedence over the resolver's other sources. A short name with
+        # two owners would resolve to either by chance, so the member gives it up.
+        manager = ShortNameManager(self, self._zone, short_names_path, overrules_resolver=False, is_metered=is_metered)
+        self._short_names = _ShortNames(manager, self._zone)
+
+        # What is reported to other actors.
+        self._name_check = NameCheck(self, self._is_resolver_ready)
+        self._checks_resolver = checks_resolver
+        self._records = _ServedRecords()
+        self._non_zone_query_count = 0
         self._reported_counts = 0, 0
         """The received and dropped queries, as last reported."""
         self._report_at = 0.0
+
+    def _make_resolved_links(self) -> ResolvedLinks:
+        fallback = FallbackMonitor(self._bound_endpoints, self._log_resolved_error)
+        drift = DriftMonitor(self._log_lost_registration, self._log_resolved_error)
+        return ResolvedLinks(fallback=fallback, drift=drift)
 
     def begin(self, now: float) -> Iterable[Message]:
         self._listen(now)
@@ -160,6 +184,7 @@ class DnsActor(Actor):
         return []
 
     def act(self, schedule: Schedule) -> Iterable[Message]:
+        """Run the timers of the servers, keep the registration current, and report what is in effect."""
         if schedule.is_due(self._bind_retry_at):
             self._listen(schedule.now)
         for server in self._servers.values():
@@ -176,16 +201,28 @@ class DnsActor(Actor):
 
         # `smeg-cli name accept` prints its warnings once it sees `DomainsApplied`, so the reports come first.
         out.append(self._take_report(schedule))
+        out.append(self._report_records(schedule))
+        out += self._confirmations()
+        return out
+
+    def _report_records(self, schedule: Schedule) -> m.DnsRecordsApplied:
+        """Report which of the admins' DNS records are served, and whether the host's resolver finds the names."""
         self._update_served_records(schedule.now)
         self._name_check.act(schedule)
         results = dict(self._name_check.results) if self._checks_resolver else None
-        out.append(m.DnsRecordsApplied(self.kind.value, self._records.served, self._records.undecided, results))
+        return m.DnsRecordsApplied(self.kind.value, self._records.served, self._records.undecided, results)
 
+    def _confirmations(self) -> list[Message]:
+        """Confirm that the accepted domains (`DomainsApplied`) and the names of each mesh (`MeshSetUp`) are served."""
         is_registration_current = self._resolved is None or self._resolved.is_up_to_date
-        if self._servers and is_registration_current:
-            out.append(m.DomainsApplied(self.kind.value, self._zone.external.accepted))
-            if not self._is_registered or self._short_names.is_up_to_date:
-                out += (m.MeshSetUp(mesh, self.kind.value) for mesh in self._zone.complete_meshes())
+        if not self._servers or not is_registration_current:
+            return []
+        out: list[Message] = [m.DomainsApplied(self.kind.value, self._zone.external.accepted)]
+
+        # After `MeshSetUp`, systemd starts the services that need the names of members, which include the short ones.
+        awaits_short_names = self._is_registered and not self._short_names.is_up_to_date
+        if not awaits_short_names:
+            out += (m.MeshSetUp(mesh, self.kind.value) for mesh in self._zone.complete_meshes())
         return out
 
     def problems(self) -> Iterable[Problem]:
@@ -221,7 +258,8 @@ class DnsActor(Actor):
         for server in self._servers.values():
             for query in server.receive(self._zone.allows_queries_from, now):
                 is_own = query.client.is_loopback or query.client == server.address
-                self._answer(query, ThisHost(self._zone) if is_own else OtherMember(self._zone), now)
+                client = ThisHost(self._zone) if is_own else OtherMember(self._zone)
+                self._answer(query, client, now)
 
     def _answer(self, query: ReceivedQuery, client: ThisHost | OtherMember, now: float) -> None:
         self._name_check.note_query(query.raw)
@@ -259,10 +297,15 @@ class DnsActor(Actor):
             for mesh in self._zone.started.values():
                 external = tuple(self._zone.external.domains(mesh.id))
                 resolved.add(mesh.id, mesh.interface, (*self._zones_of(mesh.id), search_domain), external)
+
         problem = resolved.register(self._first_server.endpoint, schedule)
         if problem is not None:
             self.runtime.log("warning", "could not register with systemd-resolved", problem=str(problem))
-        return [] if resolved.is_avoided is None else [m.ResolvedAvoided(resolved.is_avoided)]
+
+        if resolved.is_avoided is None:
+            # It is not known yet whether resolved depends on its fallback servers.
+            return []
+        return [m.ResolvedAvoided(resolved.is_avoided)]
 
     def _zones_of(self, mesh: str) -> tuple[str, ...]:
         return (*self._zone.mesh_zones(mesh), *self._zone.reverse_zones(mesh))
@@ -272,7 +315,7 @@ class DnsActor(Actor):
         is_serving = bool(self._servers)
         assignment = self._short_names.assignment
         is_registered = self._is_registered
-        inputs = self._zone.version, is_serving, assignment, is_registered, self._avoids_resolved
+        inputs = _RecordInputs(self._zone.version, is_serving, assignment, is_registered, self._avoids_resolved)
         if inputs == self._records.inputs:
             return
 
@@ -302,6 +345,7 @@ class DnsActor(Actor):
 
     @property
     def _avoids_resolved(self) -> bool:
+        """Whether the registration is withheld to protect resolved's fallback servers. False while that is unknown."""
         return self._resolved is not None and bool(self._resolved.is_avoided)
 
     def _is_resolver_ready(self) -> bool:
@@ -319,4 +363,5 @@ class DnsActor(Actor):
         if counts != self._reported_counts and schedule.is_due(self._report_at):
             self._reported_counts = counts
             self._report_at = schedule.now + COUNTER_REPORT_SECONDS
-        return m.DnsServed(endpoints, *self._reported_counts, zones, self._forwarded.lacks_upstream)
+        asked, dropped = self._reported_counts
+        return m.DnsServed(endpoints, asked, dropped, zones, self._forwarded.lacks_upstream)

@@ -60,16 +60,19 @@ class ContainerDnsActor(Actor):
         self._port = port
         self._zone = ContainerZone(tuple(zone.split(".")))
         self._responder = Responder(self._zone)
+
         self._resolvers = resolvers
         own_host = str(CONTAINER_DNS)
         self._forwarder = DnsForwarder(lambda: [(host, port) for host, port in resolvers() if host != own_host])
         self._resolver_health = UpstreamHealth()
+
         self._bridges = m.ContainerBridges({})
         self._listeners: dict[int, ExitDnsListener] = {}
         """By interface index, which changes when an interface is recreated."""
         self._listen_at: float | None = None
         """None at first: after a restart, the Host actor reports the bridges only once the meshes are known."""
         self._bind_problem: Problem | None = None
+
         total = TokenBucket(TOTAL_QUERIES_PER_SECOND, TOTAL_BURST)
         self._rate_limit = TokenBuckets(RATE_PER_CONTAINER, BURST_PER_CONTAINER, total, _MAX_BUCKETS)
         self._pending = PendingQueries()
@@ -136,6 +139,7 @@ class ContainerDnsActor(Actor):
         self.address.watch((self._forwarder.descriptor, *(each.descriptor for each in self._listeners.values())))
 
     def _answer(self, received: ReceivedQuery, now: float) -> None:
+        """Answer a query, forward it, or drop it by replying with None."""
         raw = received.raw
         tcp = received.tcp
         client = received.client
@@ -143,7 +147,10 @@ class ContainerDnsActor(Actor):
         if not self._rate_limit.take(client.packed, now):
             received.reply(None)
             return
-        match choice := route_query(raw, Container(self._zone, has_upstream=bool(self._upstream))):
+
+        container = Container(self._zone, has_upstream=bool(self._upstream))
+        choice = route_query(raw, container)
+        match choice:
             case Reply(answer):
                 received.reply(answer)
             case FromZone():

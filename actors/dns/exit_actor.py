@@ -4,6 +4,9 @@
    port 53 of this node. So this actor does not conflict with a DNS server on the host.
 2. An `ExitDnsListener` is bound to each mesh interface.
 3. `route_query` picks who answers: the mesh zone (for devices), or another server, which `DnsForwarder` asks.
+
+A device runs plain WireGuard, and reaches the mesh through its primary peer or a backup peer (its spare). A remote
+device was added by an admin on another machine, and gets no more from this host than a member does.
 """
 
 from __future__ import annotations
@@ -104,11 +107,15 @@ class ExitDnsActor(Actor):
         self._hidden: dict[tuple[str, ...], HiddenMeshes] = {}
         """The meshes whose names a client must not resolve, cached by the ids of the meshes that it may see."""
         self._is_exit = is_exit
+
+        # The devices, by mesh id.
         self._device_names = NamesForDevices(self._zone.apex)
         self._devices: dict[str, dict[Address, device_list.Device]] = {}
         self._members: dict[str, Members] = {}
         self._trusts_other_peers = trusts_other_peers
         self._device_services: dict[str, m.DeviceServices] = {}  # What this host offers devices: DNS, internet.
+
+        # The servers that queries are forwarded to.
         self._resolvers = resolvers
         self._forwarder = DnsForwarder(resolvers)
         self._denied_networks: tuple[Network, ...] | None = None  # Until these are known, all networks are denied.
@@ -117,6 +124,8 @@ class ExitDnsActor(Actor):
         self._device_dns = _Upstream(device_server, UpstreamHealth()) if device_server else None
         self._public_dns = _Upstream(public_server or (PUBLIC_DNS_SERVER, PORT), UpstreamHealth())
         self._upstreams = [each for each in (self._device_dns, self._public_dns) if each is not None]
+
+        # The listeners, and the limits on what they accept.
         self._ready_interfaces: dict[str, m.InterfaceReady] = {}
         self._bound: dict[int, _BoundInterface] = {}
         """By interface index, which changes when an interface is recreated."""
@@ -166,20 +175,26 @@ class ExitDnsActor(Actor):
 
     def act(self, schedule: Schedule) -> Iterable[Message]:
         self._forwarder.act(schedule)
+        self._send_health_probes(schedule)
+        for bound in self._bound.values():
+            bound.listener.act(schedule)
+
+        is_degraded = self._is_exit and self._resolver_health.is_down
+        reason = "its DNS servers resolve no names" if is_degraded else ""
+        out: list[Message] = [m.ExitDegraded(self.kind.value, reason)]
+        if schedule.is_due(self._check_at):
+            self._check_at = schedule.now + LISTENER_CHECK_SECONDS
+            out.append(self._listen())
+        return out
+
+    def _send_health_probes(self, schedule: Schedule) -> None:
+        """Send the test queries that are due. Their answers only update the health of the servers."""
         for query in self._resolver_health.take_due_probes(schedule):
             record = partial(self._record_health, self._resolver_health, query, schedule.now)
             self._forwarder.ask(query, fresh_query(query), tcp=False, done=record, now=schedule.now)
         for upstream in self._upstreams:
             for query in upstream.health.take_due_probes(schedule):
                 self._ask(upstream, query, fresh_query(query), tcp=False, done=lambda answer: None, now=schedule.now)
-        for bound in self._bound.values():
-            bound.listener.act(schedule)
-        reason = "its DNS servers resolve no names" if self._is_exit and self._resolver_health.is_down else ""
-        out: list[Message] = [m.ExitDegraded(self.kind.value, reason)]
-        if schedule.is_due(self._check_at):
-            self._check_at = schedule.now + LISTENER_CHECK_SECONDS
-            out.append(self._listen())
-        return out
 
     def problems(self) -> Iterable[Problem]:
         yield from self._forwarder.split_dns_health.problems()
@@ -201,6 +216,7 @@ class ExitDnsActor(Actor):
             bound.listener.close()
 
     def _listen(self) -> m.ExitDnsServed:
+        """Have one listener on each mesh interface, and report the interfaces that have one."""
         wanted = self._interfaces()
         problem = None
         self.address.watch(())
@@ -212,9 +228,11 @@ class ExitDnsActor(Actor):
                 self._bound[index] = _BoundInterface(mesh, ExitDnsListener(name, self._port))
             except OSError as error:
                 problem = _cannot_listen(name, self._port, error, self._is_exit)
+
         listeners = (bound.listener.descriptor for bound in self._bound.values())
         self.address.watch((self._forwarder.descriptor, *listeners))
-        return m.ExitDnsServed(frozenset(name for index, (_, name) in wanted.items() if index in self._bound), problem)
+        served = frozenset(name for index, (_, name) in wanted.items() if index in self._bound)
+        return m.ExitDnsServed(served, problem)
 
     def _interfaces(self) -> dict[int, tuple[str, str]]:
         """The mesh id and the name of each mesh interface, by index. After a key rotation, a mesh briefly has two."""
@@ -226,6 +244,7 @@ class ExitDnsActor(Actor):
         return found
 
     def _answer(self, received: RedirectedQuery, bound: _BoundInterface, now: float) -> None:
+        """Answer a query, forward it, or drop it by replying with None."""
         client = self._admit_client(received, bound.mesh, now)
         if client is None:
             received.reply(None)
@@ -249,13 +268,23 @@ class ExitDnsActor(Actor):
             return None
         if device is None or device.details is None:
             return ExitUser(self._hidden_meshes(mesh), self._node, partial(self._public_server, received))
-        if (names := self._device_names.refresh_names(mesh)) is None:
+
+        names = self._device_names.refresh_names(mesh)
+        if names is None:
             return None
         hidden = self._hidden_meshes(*(each.mesh for each in names.meshes))
         services = self._device_services.get(mesh) or m.DeviceServices(mesh)
         is_remote = device.details.remote or self._has_untrusted_peer(mesh, device)
-        is_mesh_only = is_remote and not (self._is_exit and services.may_be_exit)
-        return Device(names, hidden, self._node, services, device.details.exit, bool(self._device_dns), is_mesh_only)
+        offers_exit = self._is_exit and services.may_be_exit
+        return Device(
+            names=names,
+            hidden=hidden,
+            peer_id=self._node,
+            host=services,
+            has_exit=device.details.exit,
+            has_device_dns=self._device_dns is not None,
+            is_mesh_only=is_remote and not offers_exit,
+        )
 
     def _has_untrusted_peer(self, mesh: str, device: device_list.Device) -> bool:
         """Any peer can name this node as the spare of its devices. This node's own devices have no `primary_peer`."""

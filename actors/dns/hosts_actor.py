@@ -58,6 +58,7 @@ class HostsActor(Actor):
             self, self._zone, short_names_path, overrules_resolver=True, is_metered=is_metered,
             serves_dns=lambda: is_system_file and serves_dns_to_network(),
         )  # fmt: skip
+
         self._name_check = NameCheck(self) if is_system_file else None
         """None for any file but /etc/hosts, because the C library reads only that file."""
         self._written_records: frozenset[tuple[str, DnsRecord]] = frozenset()
@@ -65,6 +66,8 @@ class HostsActor(Actor):
         self._undecided: frozenset[str] = frozenset()
         """The labels of DNS records whose conflict check as short names is still pending."""
         self._routed = RoutedIpv4()
+
+        # What decides when the file is written next.
         self._has_waited_for_resolver = False
         self._written_version = 0
         self._written_inputs: tuple[object, ...] | None = None
@@ -80,7 +83,8 @@ class HostsActor(Actor):
         if self._zone.complete_meshes() - complete_before:  # At a boot, other services wait for these names.
             self._write_at = min(self._write_at, now + WRITE_DEBOUNCE_SECONDS)
         elif changed and self._zone.started:
-            self._write_at = min(self._write_at, max(now + WRITE_DEBOUNCE_SECONDS, self._earliest_write))
+            rate_limited_at = max(now + WRITE_DEBOUNCE_SECONDS, self._earliest_write)
+            self._write_at = min(self._write_at, rate_limited_at)
         return []
 
     def act(self, schedule: Schedule) -> Iterable[Message]:
@@ -95,6 +99,7 @@ class HostsActor(Actor):
         return [*filter(None, [self._first_failure]), *self._short_names.problems()]
 
     def release(self) -> None:
+        """Announce that no short names are served any more, and remove all entries from the file."""
         self.emit([m.ShortNamesDecided(self.kind.value, (), None, {})])
         try:
             if not self._file.write((), self._zone.zones_by_network(), force=True):
@@ -112,16 +117,19 @@ class HostsActor(Actor):
         self._routed.close()
 
     def _update_file(self, now: float) -> Iterable[Message]:
+        """Write the file if it is outdated, and schedule the next check. Nothing is reported unless it is current."""
         assignment = self._short_names.decide(now)  # Which member gets each short name.
         if self._short_names.awaits_resolver and not self._has_waited_for_resolver:
             # Most resolvers answer at once. Wait once, to write a new member's FQDN and short name together.
             self._has_waited_for_resolver = True
             self._write_at = now + WRITE_DEBOUNCE_SECONDS
             return []
+
         self._has_waited_for_resolver = False
         self._written_version = self._zone.version
         self._write_at = now + CHECK_INTERVAL
         self._earliest_write = now + MIN_WRITE_INTERVAL_SECONDS
+
         try:
             is_file_busy = not self._write_if_changed(assignment, now)
         except LocalError as error:
@@ -150,15 +158,19 @@ class HostsActor(Actor):
         return is_written
 
     def _after_write(self, assignment: Assignment, overlapping: list[Network], now: float) -> None:
+        """Note which of the admins' DNS records are in the file now, and which names to test."""
         fqdns = {name for name, _ in self._zone.fqdn_entries()}
-        records = self._zone.all_dns_records()
-        addressable = [
-            (mesh, each) for mesh, each in records if writable_addresses(mesh.addresses_of(each.target), overlapping)
-        ]
-        # A record outside the mesh zone is in the file only if its name without `*.` (`base`) has an entry.
-        in_file = [(mesh.id, each) for mesh, each in addressable if not each.is_external or each.base in fqdns]
+        in_file: list[tuple[str, DnsRecord]] = []
+        for mesh, record in self._zone.all_dns_records():
+            if not writable_addresses(mesh.addresses_of(record.target), overlapping):
+                continue
+            # A record outside the mesh zone is in the file only if its name without `*.` (`base`) has an entry.
+            if not record.is_external or record.base in fqdns:
+                in_file.append((mesh.id, record))
         self._written_records = frozenset(in_file)
-        self._undecided = assignment.undecided(each.key for _, each in self._written_records if "." not in each.key)
+
+        single_labels = (record.key for _, record in self._written_records if "." not in record.key)
+        self._undecided = assignment.undecided(single_labels)
         if self._name_check is not None:
             self._name_check.set_probes(self._probes(overlapping), now)
 
@@ -180,20 +192,25 @@ class HostsActor(Actor):
         left_out = [name for label, name in assignment.assigned.items() if label not in self._file.short_names]
         found = {name.long: m.ShortNameClash(name.label, name.long, m.ShortNameOwner.HOSTS_FILE) for name in left_out}
         clashes = [*found.values(), *(clash for clash in assignment.clashes if clash.fqdn not in found)]
+
+        # The accepted domains and the members' names are in effect now. The daemon's readiness waits for `MeshSetUp`.
         applied = m.DomainsApplied(self.kind.value, self._zone.external.accepted)
         set_up = (m.MeshSetUp(mesh, self.kind.value) for mesh in self._zone.complete_meshes())
         return [*self._short_names.report(clashes), applied, *set_up]
 
     def _write_names(self, assignment: Assignment, overlapping: list[Network], now: float) -> bool:
+        """Write all entries. Returns False if another program has the file open. Raises `LocalError`."""
         zones = self._zone.zones_by_network()
         ids = self._zone.mesh_ids_by_label()
         fqdns = [(name, writable_addresses(addresses, overlapping)) for name, addresses in self._zone.fqdn_entries()]
         entries = writable_entries(overlapping, self._zone.host_entries())
+
         owners = {(name.label, name.mesh) for name in assignment.assigned.values()}
         # The first entry with a host label gets it as its short name, so the owners come first.
         names = [(label, mesh, ips) for label, mesh, ips in entries if (label, ids[mesh]) in owners]
         names += [(label, mesh, ips) for label, mesh, ips in entries if (label, ids[mesh]) not in owners]
         without_short_name = {label for label, _, _ in names} - assignment.assigned.keys()
+
         try:
             return self._file.write(names, zones, without_short_name, now, long_names=fqdns)
         except LocalError as error:

@@ -39,6 +39,7 @@ class _Lookup(Struct):
     probe: Probe
     name: str
     answer: SimpleQueue[tuple[IPv4Address | IPv6Address, ...] | None] = field(default_factory=SimpleQueue)
+    """Gets the addresses from the lookup's thread, or None if the resolver has failed."""
     has_arrived: bool = False
     """Whether the query has reached the daemon's DNS server."""
     is_outdated: bool = False  # The network or the resolver's configuration has changed since the lookup began.
@@ -82,16 +83,24 @@ class NameCheck:
     def act(self, schedule: Schedule) -> None:
         if self._probes and schedule.is_due(self._poll_at, POLL_SLACK):
             self._poll_settings(schedule.now)
+
         if self._running is not None and not self._running.answer.empty():
             finished, self._running = self._running, None
             if not finished.is_outdated:
                 self._checks.record(finished.domain, _take_result(finished), schedule.now)
-        if self._running is None and (next_lookup := self._checks.next_lookup()) is not None:
-            due_at, domain = next_lookup
-            if due_at > schedule.now:
-                schedule.wake_at(due_at)
-            elif self._is_ready():
-                self._start(domain, self._probes[domain])
+
+        if self._running is None:
+            self._start_next_if_due(schedule)
+
+    def _start_next_if_due(self, schedule: Schedule) -> None:
+        next_lookup = self._checks.next_lookup()
+        if next_lookup is None:
+            return
+        due_at, domain = next_lookup
+        if due_at > schedule.now:
+            schedule.wake_at(due_at)
+        elif self._is_ready():
+            self._start(domain, self._probes[domain])
 
     def _poll_settings(self, now: float) -> None:
         self._poll_at = now + POLL_INTERVAL
@@ -116,8 +125,9 @@ class NameCheck:
 
 def _take_result(lookup: _Lookup) -> m.CheckResult:
     found = lookup.answer.get()
-    if any(address in network for address in found or () for network in lookup.probe.networks):
-        return m.CheckResult.FOUND
+    for address in found or ():
+        if any(address in network for network in lookup.probe.networks):
+            return m.CheckResult.FOUND
     if lookup.probe.name_in_file is not None:
         return hosts_file_failure(name_sources())
     return dns_failure(name_sources(), is_answered=found is not None, has_arrived=lookup.has_arrived)

@@ -142,7 +142,8 @@ class Outbox:
     def _hold(self, target: ConnectionTarget, message: Outgoing, now: float) -> None:
         self.dial(target.curve, target.endpoints, now)
         if len(self._held) < MAX_HELD_RECEIVERS or target.curve in self._held:
-            self._held.setdefault(target.curve, HeldMessages(target.endpoints, now + HOLD_SECONDS)).add(message)
+            held = self._held.setdefault(target.curve, HeldMessages(target.endpoints, now + HOLD_SECONDS))
+            held.add(message)
         else:
             self.unanswered += 1
 

@@ -28,8 +28,10 @@ MAX_PEERS = 8
 _RESULT_BY_REASON = {
     Reason.UNREACHABLE: DialResult.NO_ANSWER,
     Reason.REFUSED: DialResult.REFUSED,
-    Reason.CLOSED: DialResult.NO_HANDSHAKE,
+    # Something answered without proving the peer's key, so it is another node or program.
     Reason.NO_HANDSHAKE: DialResult.OTHER_NODE,
+    # In these cases the TCP connection was accepted, but did not become a working gossip connection.
+    Reason.CLOSED: DialResult.NO_HANDSHAKE,
     Reason.HANDSHAKE_TIMEOUT: DialResult.NO_HANDSHAKE,
     Reason.NO_ANSWER: DialResult.NO_HANDSHAKE,
     Reason.DENIED: DialResult.NO_HANDSHAKE,
@@ -42,8 +44,11 @@ _RESULT_BY_REASON = {
 
 
 class _Peer(Struct):
+    """What is known about one peer in the current round."""
+
     key: NodeKey
     published_by_resolved: dict[Endpoint, Endpoint] = field(default_factory=dict)
+    """For each address that is dialled, the endpoint in the peer's record, which may have a host name."""
     results: dict[Endpoint, DialResult] = field(default_factory=dict)
     previous: tuple[m.DialledEndpoint, ...] = ()
     """The results of the last round. They are reported until a host name's new address has a result."""
@@ -55,14 +60,18 @@ class _Peer(Struct):
         is_silent = self.connected_rounds > 1
         without_result = set(self.published_by_resolved.values())
         for endpoint, published in self.published_by_resolved.items():
-            if result := DialResult.SILENT if is_silent else self.results.get(endpoint):
-                address = endpoint.host if endpoint != published else ""
-                without_result.discard(published)
-                yield m.DialledEndpoint(self.key, published, result, address)
+            result = DialResult.SILENT if is_silent else self.results.get(endpoint)
+            if result is None:
+                continue
+            address = endpoint.host if endpoint != published else ""
+            without_result.discard(published)
+            yield m.DialledEndpoint(self.key, published, result, address)
         yield from (each for each in self.previous if each.endpoint in without_result)
 
 
 class _Search(Struct):
+    """The search in one mesh. It exists only while this node is isolated there."""
+
     round_at: float
     peer_by_curve: dict[bytes, _Peer] = field(default_factory=dict)
 
@@ -85,7 +94,10 @@ class PeerSearch:
         if message.is_isolated:
             self._search_by_mesh.setdefault(message.mesh, _Search(now))
             return []
-        return [m.PeersDialled(message.mesh, ())] if self._search_by_mesh.pop(message.mesh, None) else []
+        ended_search = self._search_by_mesh.pop(message.mesh, None)
+        if ended_search is None:
+            return []
+        return [m.PeersDialled(message.mesh, endpoints=())]
 
     def mesh_stopped(self, mesh: str) -> None:
         self._search_by_mesh.pop(mesh, None)
@@ -94,10 +106,13 @@ class PeerSearch:
         self._search_by_mesh = {mesh: _Search(now) for mesh in self._search_by_mesh}
 
     def connect_failed(self, event: ConnectFailed, transport: object = None) -> None:
-        """Only 1.6.0 needed `transport`."""
+        """Record a failed attempt. `transport` is unused, and stays so that callers written for 1.6.0 keep working."""
         for search in self._search_by_mesh.values():
             peer = search.peer_by_curve.get(event.curve)
-            if peer and event.endpoint in peer.published_by_resolved and (result := self._classify(event)):
+            if peer is None or event.endpoint not in peer.published_by_resolved:
+                continue
+            result = self._classify(event)
+            if result is not None:
                 peer.connected_rounds = 0
                 peer.results[event.endpoint] = result
 
@@ -109,9 +124,12 @@ class PeerSearch:
             return result
         if not self._has_route(event.endpoint):
             return DialResult.NO_ROUTE
-        return DialResult.OTHER_NETWORK if is_private(host) and not self._address_book.is_on_link(host) else result
+        if is_private(host) and not self._address_book.is_on_link(host):
+            return DialResult.OTHER_NETWORK
+        return DialResult.NO_ANSWER
 
     def act(self, outbox: Outbox, schedule: Schedule) -> list[m.PeersDialled]:
+        """Start the rounds that are due, and report the latest results in each mesh where this node is isolated."""
         out = []
         for mesh, search in self._search_by_mesh.items():
             if schedule.is_due(search.round_at):
@@ -129,16 +147,24 @@ class PeerSearch:
         target = self._address_book.target_of_member(mesh, member.key)
         transport = outbox.transport
         before = search.peer_by_curve.get(target.curve) or _Peer(member.key)
+
+        # Take the addresses that the host names have now, and have the names looked up again.
         peer = _Peer(member.key, _published_by_resolved(target.endpoints, outbox, now))
         unresolved = dict.fromkeys(self._resolver.unresolved(target.endpoints), DialResult.NAME_NOT_FOUND)
         self._resolver.resolve_again(target.endpoints, now)
+
+        # A peer that still has a connection is not dialled again.
         transport.close_stalled((target.curve,), now)
         if transport.reaches(target.curve):
             peer.connected_rounds = before.connected_rounds + 1
             return peer
+
+        # The earlier results are reported until the new attempt replaces them.
         peer.results = {each: result for each, result in before.results.items() if each in peer.published_by_resolved}
         peer.results |= unresolved
         peer.previous = tuple(each for each in before.report() if each.result is not DialResult.SILENT)
+
+        # With no endpoint to try `first`, the transport goes on to the peer's next one.
         transport.redial(target.curve, outbox.resolve(target.endpoints, now), first=None, now=now)
         return peer
 
@@ -147,6 +173,7 @@ def _published_by_resolved(endpoints: tuple[Endpoint, ...], outbox: Outbox, now:
     """Map resolved endpoints to those in the peer's record. An endpoint that does not resolve maps to itself."""
     found: dict[Endpoint, Endpoint] = {}
     for published in endpoints:
-        resolved = list(filter(None, map(canonical_endpoint, outbox.resolve((published,), now))))
+        canonical = [canonical_endpoint(each) for each in outbox.resolve((published,), now)]
+        resolved = [each for each in canonical if each is not None]
         found |= dict.fromkeys(resolved or [published], published)
     return found

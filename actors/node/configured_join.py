@@ -39,6 +39,7 @@ class ConfiguredJoin:
         self._factory = factory
         self._meshes = meshes
         self._no_rejoin: set[str] = set()
+        """The ids of the meshes that have a marker against rejoining."""
         self._read_at = 0.0
         self._read_from: Config | None = None
         """The configuration at the last read. After a reload, the token is read again at once."""
@@ -88,6 +89,7 @@ class ConfiguredJoin:
             self._runtime.log("error", "not saved whether to join again", mesh=mesh, problem=str(error.problem))
 
     def act(self, schedule: Schedule) -> None:
+        """Follow the running attempt, read the token again, and start an attempt if one is due."""
         if not self._source:
             self._token = self._failure = self._read_from = None
             return
@@ -109,6 +111,7 @@ class ConfiguredJoin:
             self._runtime.log("info", "joined", mesh=attempt.stored.name, by=self._source)
             self._attempt = self._failure = self._backoff = None
         elif self._meshes.get(attempt.stored.id) is not attempt:
+            # The attempt has failed, and its mesh is gone. A token that has changed meanwhile is tried at once.
             self._attempt = None
             if attempt.token == self._token:
                 self._schedule_retry(attempt.problem or attempt.interrupted, now)
@@ -117,7 +120,9 @@ class ConfiguredJoin:
         if self._backoff is None:
             # The machines of a fleet start at the same moment, and the jitter keeps them from retrying in step.
             random = self._runtime.random("configured-join")
-            self._backoff = Backoff(random, 1.0, LONGEST_WAIT_SECONDS, reset_after=10 * LONGEST_WAIT_SECONDS)
+            self._backoff = Backoff(
+                random, first=1.0, longest=LONGEST_WAIT_SECONDS, reset_after=10 * LONGEST_WAIT_SECONDS
+            )
         wait = self._backoff.failed(now)
         if problem.code == "no-answer":
             # Scale the wait, because a cap would remove its jitter. Waits of up to a second stay as they are.
@@ -130,7 +135,9 @@ class ConfiguredJoin:
         config = self._factory.config
         interval = READ_INTERVAL_SECONDS if self._needs_join() else MEMBER_READ_INTERVAL_SECONDS
         is_from_file = config.token is None
-        if self._read_from is config and not (is_from_file and schedule.is_due(self._read_at + interval)):
+        was_reloaded = self._read_from is not config
+        must_read = was_reloaded or (is_from_file and schedule.is_due(self._read_at + interval))
+        if not must_read:
             return
         self._read_from = config
         self._read_at = schedule.now
@@ -163,7 +170,8 @@ class ConfiguredJoin:
         if token is not None and token.mesh in self._no_rejoin:
             message = f"this node has left {token.name} or was evicted, so it does not join again with {source}"
             return [AUTO_JOIN_DISABLED.problem(message)]
-        message = f"this node has not joined {'a mesh' if token is None else token.name} with {source} yet"
+        mesh_name = "a mesh" if token is None else token.name
+        message = f"this node has not joined {mesh_name} with {source} yet"
         if failure is None:
             return [NOT_JOINED.problem(message)]
         return [NOT_JOINED.problem(f"{message}: {failure.message}", "failed", advice=failure.hint)]

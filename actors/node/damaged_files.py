@@ -64,9 +64,16 @@ class DamagedFiles:
         self._removal_failure = None
         if not meshes:
             return
-        running = (each for mesh, each in self._meshes.items() if not (mesh in stopped and each.is_waiting_or_loading))
-        # After a key rotation, a mesh has a second interface with its `former` key.
-        in_use = {each.interface for entry in running for each in (entry.stored, entry.stored.former) if each}
+
+        in_use: set[str] = set()
+        for mesh, entry in self._meshes.items():
+            has_no_actors = mesh in stopped and entry.is_waiting_or_loading
+            if has_no_actors:
+                continue
+            in_use.add(entry.stored.interface)
+            # After a key rotation, a mesh has a second interface with its `former` key.
+            if entry.stored.former is not None:
+                in_use.add(entry.stored.former.interface)
         try:
             removed = self._factory.environment.remove_interfaces(meshes, in_use)
         except LocalError as error:

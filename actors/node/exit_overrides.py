@@ -22,6 +22,7 @@ from smeg.replacing import replace
 
 
 def use_exit(config: Config, arguments: UseExitRequest, wall: int) -> Config:
+    """Handle `exit use` and `exit off`. Raises `LocalError` if the request contradicts `exitUse`."""
     node = arguments.get("node", "")
     name = arguments.get("name", "")
     or_direct = arguments.get("or_direct", False)
@@ -30,9 +31,12 @@ def use_exit(config: Config, arguments: UseExitRequest, wall: int) -> Config:
     if not override.use:
         # `turned_off` holds the value of `exitUse` that is overridden, so that a new value applies again.
         return replace(config, exit=replace(override, turned_off=config.exit_use))
+
     exceptions = read_exceptions(arguments.get("exceptions", ()), daemon_uid=os.geteuid())
     if not config.exit_use:
         return replace(config, exit=replace(override, exceptions=exceptions))
+
+    # The configuration chooses the exit node. Asking for the same only ends an `exit off` or a pause.
     is_same_exit = matches_exit(config.exit_use, node, name) if node else config.exit_use == ANY_EXIT
     has_same_flags = or_direct == config.exit_or_direct and local_names == config.exit_local_names
     if is_same_exit and has_same_flags and exceptions == config.configured_exceptions:

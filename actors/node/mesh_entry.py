@@ -91,6 +91,7 @@ class MeshEntry(Struct):
     deadline: float = 0.0
     """When to give up on stopping the actors, in the phases PAUSING and STOPPING."""
     is_ephemeral: bool = False
+    """Whether this node leaves the mesh when its daemon is shut down."""
     started_cleanup_actor: bool = False
     """Whether a WireGuard device actor was started only to remove the interface."""
     port: int = 0
@@ -163,7 +164,9 @@ class MeshEntry(Struct):
         """The request to the Store actor whose reply ends this phase, if there is one."""
         if self.phase in _LOADING:
             return [m.LoadMesh(self.stored.id)]
-        return [m.ForgetMesh(self.stored.id, self.ended)] if self.phase is MeshPhase.DELETING else []
+        if self.phase is MeshPhase.DELETING:
+            return [m.ForgetMesh(self.stored.id, self.ended)]
+        return []
 
     def add_request(self, request_id: int) -> None:
         """Keep only the newest ids. Older ones have timed out, because the control socket limits pending requests."""

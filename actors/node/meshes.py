@@ -38,6 +38,7 @@ from smeg.schedule import Schedule
 
 _NO_INTERFACE = ""
 _NO_PORT = 0
+_MAX_PORT = 65535
 _NO_RECEIVERS = ActorRegistry(0, {})  # Lets an actor begin without any other actor getting its messages.
 MAX_MESHES = 64
 PORTS_TRIED = 16
@@ -146,8 +147,10 @@ class Meshes(dict[str, MeshEntry]):
         for other in self.values():
             if other.stored.id != stored.id:
                 taken |= {other.port, other.stored.listen_port, _port_of_old_key(other.stored)}
+
         first = self._factory.config.wireguard_port
-        free = [port for port in range(first, min(first + MAX_MESHES + PORTS_TRIED, 65536)) if port not in taken]
+        end = min(first + MAX_MESHES + PORTS_TRIED, _MAX_PORT + 1)
+        free = [port for port in range(first, end) if port not in taken]
         # If no port is left, 0 lets the kernel choose one.
         return (*saved, *free[:PORTS_TRIED]) or (0,)
 
@@ -174,7 +177,8 @@ class Meshes(dict[str, MeshEntry]):
         if not entry.is_on_disk:
             self.end_membership(mesh, problem, now)
             return []
-        return self._restart(entry, self._supervisor.restart_time(slot) or now, now)
+        backoff_ends = self._supervisor.restart_time(slot) or now
+        return self._restart(entry, not_before=backoff_ends, now=now)
 
     def rekeyed(self, mesh: str, now: float) -> list[Message]:
         """Restart the mesh with the new WireGuard key that is on disk."""
@@ -196,21 +200,26 @@ class Meshes(dict[str, MeshEntry]):
             entry.retry_at = now + LOAD_RETRY_SECONDS
 
     def loaded(self, stored: StoredMesh) -> None:
+        """The Store actor has read this mesh from disk. Start it, unless the meshes are paused."""
         if stored.id in self.damage.unloaded and stored.id not in self:  # It was damaged when the daemon started.
             phase = MeshPhase.LOADING if self.pause_reason is None else MeshPhase.PAUSED_LOADING
             self[stored.id] = MeshEntry(stored, MeshProgress.SAVED, phase=phase)
+
         entry = self.get(stored.id)
         if entry is None or not self._supervisor.have_ended(entry.slots):
             return
         if not entry.advance(MeshEvent.LOADED):
             return
+
         taken = {other.stored.interface for other in self.values() if other is not entry}
         if stored.interface in taken:
             # A key rotation has named the interface without knowing the other meshes, or one of them was added while
             # this mesh was damaged.
-            taken |= {stored.former.interface} if stored.former is not None else set()
+            if stored.former is not None:
+                taken.add(stored.former.interface)
             name = interface_name(stored.name, stored.id, taken)
             stored = replace(stored, interface=name)
+
         entry.stored = stored
         if entry.progress is not MeshProgress.STARTED:
             entry.progress = MeshProgress.SAVED
@@ -242,8 +251,10 @@ class Meshes(dict[str, MeshEntry]):
     def end_membership(self, mesh: str, problem: Problem | None, now: float) -> None:
         """Stop the mesh for good, and delete it from disk. `problem` is None if the node has left it."""
         entry = self.get(mesh)
-        # A pause also emits `MeshStopped` without a problem, which must not be taken for leaving.
-        if entry is None or (problem is None and entry.is_paused) or entry.is_ending:
+        if entry is None or entry.is_ending:
+            return
+        if problem is None and entry.is_paused:
+            # A pause also emits `MeshStopped` without a problem, which must not be taken for leaving.
             return
         entry.advance(MeshEvent.END)
         entry.deadline = now + STOP_TIMEOUT
@@ -251,13 +262,16 @@ class Meshes(dict[str, MeshEntry]):
         if problem is not None and entry.is_on_disk:
             entry.ended = EndedMesh(mesh, problem, self._runtime.wall())
             self.show_ended(entry.ended, now)
-        elif problem is not None and (earlier := self._problems.why_ended(mesh)) is not None:
-            # A rejoin has failed. Also say why the earlier membership ended, which the refusal does not explain.
-            entry.problem = replace(problem, message=f"{earlier.message}; {problem.message}")
+        elif problem is not None:
+            earlier = self._problems.why_ended(mesh)
+            if earlier is not None:
+                # A rejoin has failed. Also say why the earlier membership ended, which the refusal does not explain.
+                entry.problem = replace(problem, message=f"{earlier.message}; {problem.message}")
         self._remove_interface(entry, entry.deadline)
         self._supervisor.stop(entry.slots, entry.deadline)
 
     def leave_ephemeral(self) -> None:
+        """Leave the meshes in which this node is an ephemeral member, which leaves when its daemon is shut down."""
         for entry in self.ephemeral():
             self._supervisor.tell((ActorKind.MESH, entry.stored.id), m.StoppedForGood())
 
@@ -265,6 +279,7 @@ class Meshes(dict[str, MeshEntry]):
         return [entry for entry in self.values() if entry.is_ephemeral and entry.phase is MeshPhase.RUNNING]
 
     def show_ended(self, ended: EndedMesh, now: float) -> None:
+        """Have `status` show why a membership has ended. See `END_SHOWN_FOR`."""
         remaining = ended.at + END_SHOWN_FOR - self._runtime.wall()
         if all(entry.is_ending for entry in self.values()):
             self._problems.add(ended.problem, inf, ended.mesh)
@@ -282,7 +297,8 @@ class Meshes(dict[str, MeshEntry]):
         start one more. Call this repeatedly until the actor has stopped, because it may still fail."""
         supervisor = self._supervisor
         slot = (ActorKind.WIREGUARD_DEVICE, entry.stored.id)
-        if supervisor.have_ended([slot]) and not supervisor.was_released(slot) and not entry.started_cleanup_actor:
+        died_before_release = supervisor.have_ended([slot]) and not supervisor.was_released(slot)
+        if died_before_release and not entry.started_cleanup_actor:
             entry.started_cleanup_actor = True
             self._start_interface_actor(entry)
             supervisor.tell(slot, _NO_RECEIVERS)
@@ -300,7 +316,9 @@ class Meshes(dict[str, MeshEntry]):
         if entry.problem is not None:
             return entry.answer_requests(None, entry.problem)
         result: LeftMesh = {"mesh": {"name": name, "id": mesh}, "changed": True}
-        return entry.answer_requests(result | {"keys": keys_folder} if keys_folder else result)
+        if keys_folder:
+            return entry.answer_requests(result | {"keys": keys_folder})
+        return entry.answer_requests(result)
 
     def act(self, schedule: Schedule) -> list[Message]:
         """Take the steps that wait until the actors of a mesh have ended."""
@@ -317,7 +335,9 @@ class Meshes(dict[str, MeshEntry]):
             if is_taken_down:
                 self._supervisor.forget(entry.slots)
                 # The actors may have sent other messages after their own `MeshStopped`, or failed before they sent it.
-                out += [m.MeshStopped(mesh, entry.problem), *([entry.announcement()] if entry.is_paused else [])]
+                out.append(m.MeshStopped(mesh, entry.problem))
+                if entry.is_paused:
+                    out.append(entry.announcement())
             if has_new_phase:
                 out += entry.store_requests()
         return out

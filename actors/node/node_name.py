@@ -50,7 +50,8 @@ def effective_name(config: Config) -> str:
 
 def delete_superseded_name(config: Config) -> None:
     """Delete an override that `config`, as read from its file, has superseded, so that it cannot come back."""
-    if (saved := _read_override(config.state_dir)) is not None and not _still_applies(saved, config.name):
+    saved = _read_override(config.state_dir)
+    if saved is not None and not _still_applies(saved, config.name):
         with suppress(OSError):
             (config.state_dir / RENAMED.name).unlink()
 
@@ -58,7 +59,9 @@ def delete_superseded_name(config: Config) -> None:
 def _still_applies(saved: _Override, configured_name: str) -> bool:
     """The later change wins: `rename`, or a new `name` in the configuration. A new host name does not count."""
     name_of_host = defaults(socket.gethostname(), root=True, environ={}).name
-    return saved.name != saved.configured_name and configured_name in (saved.configured_name, name_of_host)
+    overrides_anything = saved.name != saved.configured_name
+    has_no_new_name = configured_name in (saved.configured_name, name_of_host)
+    return overrides_anything and has_no_new_name
 
 
 def _configured_name(in_force: Config) -> str:

@@ -126,14 +126,19 @@ class ReloadHandler:
         config = change.effective
         before = self.factory.environment
         self.factory.environment = environment
-        changed, restart = (" ".join(keys) or "nothing" for keys in (change.at_once, change.restart))
+        changed = " ".join(change.at_once) or "nothing"
+        restart = " ".join(change.restart) or "nothing"
         self.runtime.log("info", "reloaded", changed=changed, restart=restart)
         self.warn_of_unknown_meshes()
+
         outdated = outdated_actors(before, environment)
-        if ActorKind.DNS in outdated and not (config.dns_address and config.dns_resolved):
+        uses_resolved = config.dns_address and config.dns_resolved
+        if ActorKind.DNS in outdated and not uses_resolved:
+            # Before it stops, the DNS actor has to withdraw its external domains from systemd-resolved.
             self._supervisor.tell((ActorKind.DNS, ""), m.ResolvedTurnedOff())
         for kind in outdated:
             self._supervisor.retire((kind, ""), now)
+
         self._supervisor.tell(_HOST_ACTOR, m.HostConfigured(host_settings(config)))
         out: list[Message] = [
             m.Reconfigured(config.name, config.keep_alive_wg, config.routes, config.dns_zone, config.remote_devices)

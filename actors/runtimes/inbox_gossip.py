@@ -83,14 +83,16 @@ class WaitingGossip:
                 self.release(message)
                 dropped.add(index)
             elif isinstance(message, m.HeartbeatsReceived):
-                messages[index] = replace(message, senders=tuple(filter(newest.__contains__, message.senders)))
+                senders = tuple(sender for sender in message.senders if sender in newest)
+                messages[index] = replace(message, senders=senders)
                 self._bytes += _size(messages[index]) - _size(message)
         return dropped
 
 
 def _newest_first(messages: Sequence[Message]) -> Iterator[tuple[int, Gossip]]:
     for index in reversed(range(len(messages))):
-        if isinstance(message := messages[index], Gossip) and not _is_join(message):
+        message = messages[index]
+        if isinstance(message, Gossip) and not _is_join(message):
             yield index, message
 
 

@@ -116,7 +116,8 @@ class ThreadInbox:
             if self.alive and not self._inbox:
                 self._is_asleep = True
                 timeout = min(self._deadline - time.monotonic(), MAX_WAIT)
-        ready = self._epoll.poll(max(0.0, timeout)) if timeout > 0 or self._descriptors else []
+        must_poll = timeout > 0 or self._descriptors
+        ready = self._epoll.poll(max(0.0, timeout)) if must_poll else []
         with self._lock:
             self._is_asleep = False
         return ready

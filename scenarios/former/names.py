@@ -24,7 +24,8 @@ def in_sections(self: SectionedGroup, names: Iterable[str]) -> list[tuple[str, l
     wanted = list(names)
     known = [name for row in self.sections.values() for name in row]
     rest = [name for name in wanted if name not in known]
-    headings = {**self.sections, "Other commands" if known else "Commands": rest}
+    last_heading = "Other commands" if known else "Commands"
+    headings = {**self.sections, last_heading: rest}
     found = [(heading, [name for name in row if name in wanted]) for heading, row in headings.items()]
     return [(heading, row) for heading, row in found if row]
 

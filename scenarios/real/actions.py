@@ -31,7 +31,8 @@ class RealActions:
                     link.mute = link.deaf = False
             case a.Block(only_udp=only_udp):
                 pairs = {(self._link_name(one), self._link_name(other)) for one, other in act.pairs}
-                (links.without_udp if only_udp else links.blocked).update(pairs)
+                blocked_pairs = links.without_udp if only_udp else links.blocked
+                blocked_pairs.update(pairs)
             case a.Duplicate(share):
                 links.duplicate = 0.0 if act.undo else share
             case a.Reorder(share):

@@ -32,6 +32,11 @@ DISK_SIZE = "8m"
 PROBE_TARGETS = IPv6Network("fd78::/64")
 """The subnet for the targets of exit probes, by which a daemon tests its uplink before it advertises routes."""
 PROBE_PORT = 443
+_ADDRESS_STEP = 256
+"""How far each change of address moves a host within its subnet."""
+_SENT_BYTES_COLUMN = 8
+_SENT_PACKETS_COLUMN = 9
+"""Positions among the counters of an interface in `/proc/net/dev`."""
 
 
 class RealHost:
@@ -43,11 +48,14 @@ class RealHost:
         self._reactor = reactor
         self.host = world.host(name)
         self.nat: Nat | None = None
+
         self.daemon: Process | None = None
         self.paused = False
         self._off = False
         self._stopping = False
         self._restart_pending = False
+        """Whether to start a daemon as soon as the one that is stopping has exited."""
+
         self._address_changes = 0
         self._roams = False
         self._clock_ahead = 0.0
@@ -56,6 +64,7 @@ class RealHost:
         self._configured_name = name
         self.peak_memory = 0.0
         """The peak RSS in MiB, over all daemons that this host has run."""
+
         socket = self.host.folder.parent / "smegmesh" / "control.sock"
         self.poll_client = ControlClient(reactor, socket, 5.0 * patience)
         self.commands = ControlClient(reactor, socket, 60.0 * patience)
@@ -77,6 +86,7 @@ class RealHost:
             self.host.run(["nft", "-f", "-"], input=FIREWALL)
         if self.group.advertises:
             self.set_probe_target(exists=True)
+
         self._settings = settings
         self._configure(self.group)
         if may_fill:
@@ -87,6 +97,7 @@ class RealHost:
             (self.host.folder / "fake_clock").mkdir()
             (self.host.folder / "fake_clock" / "sitecustomize.py").write_text(SITECUSTOMIZE.format(path=CLOCK))
             self._environment = {"PYTHONPATH": FAKE_CLOCK}
+
         self.pinger = Pinger(self._reactor, self.host, PROBE_PORT if self.group.advertises else None)
 
     def _configure(self, group: Group) -> None:
@@ -176,7 +187,9 @@ class RealHost:
     def update_peak_memory(self) -> None:
         if self.daemon is not None:
             found = re.search(r"VmHWM:\s*(\d+)", read_proc(f"/proc/{self.daemon.pid}/status"))
-            self.peak_memory = max(self.peak_memory, int(found[1]) / 1024 if found else 0.0)
+            if found:
+                peak_kib = int(found[1])
+                self.peak_memory = max(self.peak_memory, peak_kib / 1024)
 
     def log(self) -> str:
         with suppress(OSError):
@@ -196,9 +209,12 @@ class RealHost:
         if self.nat is not None:
             self.nat.move()
             return
-        before, self._address_changes = self._address_changes, self._address_changes + 1
+
+        old_offset = _ADDRESS_STEP * self._address_changes
+        self._address_changes += 1
         for family in (4, 6):
-            old, new = (self.host.address(family) + 256 * moves for moves in (before, self._address_changes))
+            old = self.host.address(family) + old_offset
+            new = old + _ADDRESS_STEP
             if str(old) in self.host.run(["ip", f"-{family}", "address", "show", "dev", "eth0"]).stdout:
                 length = 16 if family == 4 else 64
                 self.host.run(["ip", "address", "del", f"{old}/{length}", "dev", "eth0"])
@@ -212,7 +228,7 @@ class RealHost:
         """The packets and bytes that it has sent over its link to the underlay."""
         line = next(line for line in self.host.counters("dev").splitlines() if line.strip().startswith("eth0:"))
         fields = line.partition(":")[2].split()
-        return int(fields[9]), int(fields[8])
+        return int(fields[_SENT_PACKETS_COLUMN]), int(fields[_SENT_BYTES_COLUMN])
 
     def hop_limit_drops(self) -> int:
         """The number of packets dropped here for an expired hop limit, or for another header error."""
@@ -246,6 +262,7 @@ class RealHost:
         state = self.host.folder / "state"
         # The folder itself stays, because it may be a mount point.
         self.host.run(["find", STATE, "-mindepth", "1", "-delete"], check=False)
+
         # Pause the other daemon to get a consistent snapshot.
         needs_pause = other.up and not other.paused
         if needs_pause:
@@ -253,6 +270,7 @@ class RealHost:
         shutil.copytree(other.host.folder / "state", state, dirs_exist_ok=True)
         if needs_pause:
             other.resume()
+
         self._configured_name = other._configured_name
         self._settings = other._settings
         self._configure(other.group)

@@ -99,7 +99,8 @@ class ViewPoller:
     def _on_events(self, reply: Reply) -> None:
         if isinstance(reply, Problem):
             return
-        if reply["run"] != self._cursor[0]:
+        known_run, _ = self._cursor
+        if reply["run"] != known_run:
             # The daemon has restarted, and has lost its previous view.
             self._silent.clear()
         self._cursor = (reply["run"], reply["next"])
@@ -114,11 +115,13 @@ class ViewPoller:
         match kind:
             case "pruned" | "daemon-down":
                 gone = () if name in silent else (name,)
+                pruned = (name,) if kind == "pruned" else ()
                 silent.add(name)
-                self._observer.report_liveness(self._host.name, mesh, gone, (), (name,) if kind == "pruned" else ())
+                self._observer.report_liveness(self._host.name, mesh, gone, (), pruned)
             case "back":
+                back = (name,)
                 silent.discard(name)
-                self._observer.report_liveness(self._host.name, mesh, (), (name,), ())
+                self._observer.report_liveness(self._host.name, mesh, (), back, ())
             case "problem":
                 self._observer.report_problem(self._host.name, code)
 
@@ -146,8 +149,12 @@ class ViewPoller:
                 view.digest = ""
             return
         now = time.monotonic()
-        if reply["digest"] != view.digest or view.changed or now > view.fetched_at + REFRESH_AFTER:
-            view.digest, view.changed, view.fetched_at = reply["digest"], False, now
+        has_changed = reply["digest"] != view.digest or view.changed
+        is_old = now > view.fetched_at + REFRESH_AFTER
+        if has_changed or is_old:
+            view.digest = reply["digest"]
+            view.changed = False
+            view.fetched_at = now
             self._host.poll_client.ask(partial(self._on_members, mesh), "members", mesh=mesh)
         else:
             self.updated_at = self._round_began_at

@@ -17,6 +17,7 @@ LEADER_ROW_HEIGHT = 24
 PLOT_HEIGHT = 96
 MAX_MESHES = 6
 MAX_EVENTS = 6
+_LEADER_COLOURS = 6
 Point = tuple[float, float]
 
 
@@ -34,12 +35,16 @@ def _leader_row(run: RunData, mesh: str, row: int) -> str:
         left = x_of(run, begin)
         right = x_of(run, end)
         name = leader or "nobody"
-        kind = f"reign r{colours.setdefault(name, len(colours)) % 6}" if leader else "reign none"
+        kind = "reign none"
+        if leader:
+            colour = colours.setdefault(name, len(colours)) % _LEADER_COLOURS
+            kind = f"reign r{colour}"
         content = tag("title", escape(f"{mesh}: {name} from {seconds(begin)} to {seconds(end)}"))
         top = LEADER_ROW_HEIGHT * row + 3
         width = max(1.0, right - left)
         content += tag("rect", x=left, y=top, width=width, height=LEADER_ROW_HEIGHT - 5, rx=4, class_=kind)
-        if right - left > 7 * len(name) + 8:
+        name_fits = right - left > 7 * len(name) + 8
+        if name_fits:
             content += tag("text", escape(name), x=left + 8, y=LEADER_ROW_HEIGHT * row + 17.5, class_="reigns")
         found += tag("g", content)
     return found
@@ -72,7 +77,10 @@ def alive(run: RunData) -> str:
     # If most members are alive, the axis does not start at 0, so that one failure among a thousand is visible.
     bottom = max(0.0, low - max(1.0, (high - low) * 0.25)) if low > high / 2 else 0.0
     scale = _Scale(run, bottom, high + max(0.5, (high - bottom) * 0.06))
-    band = scale.path(most) + "L" + scale.path(list(reversed(least)))[1:] + "Z"
+
+    # The outline of the range goes forward along the maximum, and back along the minimum.
+    way_back = scale.path(reversed(least)).removeprefix("M")
+    band = f"{scale.path(most)}L{way_back}Z"
     content = scale.grid_lines(number)
     content += tag("path", d=band, class_="band")
     content += tag("path", d=scale.path(total(lambda mesh: mesh.median_alive)), class_="thought")
@@ -108,7 +116,11 @@ def _rate_chart(
 ) -> str:
     most = max(value for _, value in (*line, *other))
     scale = _Scale(run, 0.0, max(1.0, most * 1.08))
-    area = f"M{x_of(run, line[0][0]):.1f} {PLOT_HEIGHT}L{scale.path(line)[1:]}V{PLOT_HEIGHT}Z"
+
+    # The outline of the area rises from the time axis, follows the line, and drops back to the axis.
+    first_at, _ = line[0]
+    along_line = scale.path(line).removeprefix("M")
+    area = f"M{x_of(run, first_at):.1f} {PLOT_HEIGHT}L{along_line}V{PLOT_HEIGHT}Z"
     content = scale.grid_lines(label) + tag("path", d=area, class_="area")
     content += tag("path", d=scale.path(line), class_="sent")
     if other:
@@ -151,7 +163,14 @@ def detection_summaries(run: RunData) -> list[str]:
     lines = []
     for name, pairs, times in detection_delays(run)[:MAX_EVENTS]:
         known = len(times) / pairs
-        text = f"half of the members knew it after {number(times[pairs // 2])} s, " if known > 0.5 else ""
-        text += f"the last after {number(times[-1])} s" if known >= 1 else f"{known:.0%} in the end"
-        lines.append(f"{name}: {text}" + (f" ({pairs:,} had to learn of it)" if pairs > 1 else ""))
+        text = f"{name}: "
+        if known > 0.5:
+            text += f"half of the members knew it after {number(times[pairs // 2])} s, "
+        if known >= 1:
+            text += f"the last after {number(times[-1])} s"
+        else:
+            text += f"{known:.0%} in the end"
+        if pairs > 1:
+            text += f" ({pairs:,} had to learn of it)"
+        lines.append(text)
     return lines

@@ -14,10 +14,11 @@ Colour = tuple[int, int, int, int]
 
 def tag(name: str, content: str = "", **attributes: object) -> str:
     """Build an element around the markup `content`. `class_` is written `class`, and `a_b` is written `a-b`."""
-    attribute_text = "".join(
-        f' {key.rstrip("_").replace("_", "-")}="{escape(number(value) if isinstance(value, float) else str(value))}"'
-        for key, value in attributes.items()
-    )
+    attribute_text = ""
+    for key, value in attributes.items():
+        attribute = key.rstrip("_").replace("_", "-")
+        text = number(value) if isinstance(value, float) else str(value)
+        attribute_text += f' {attribute}="{escape(text)}"'
     return f"<{name}{attribute_text}>{content}</{name}>"
 
 
@@ -48,12 +49,14 @@ def format_bytes(value: float) -> str:
 def png_data_url(rows: Sequence[bytes], palette: Sequence[Colour]) -> str:
     """A PNG image as a `data:` URL. Each byte of a row is an index into the palette. There must be at least one row,
     and all rows must have the same length, which must not be 0."""
+    # Width, height, 8 bits for a pixel, colour type 3 (palette), standard compression and filters, no interlacing.
     head = pack(">IIBBBBB", len(rows[0]), len(rows), 8, 3, 0, 0, 0)
     colours = b"".join(bytes(colour[:3]) for colour in palette)
     alphas = bytes(colour[3] for colour in palette)
-    body = zlib.compress(b"".join(b"\0" + row for row in rows), 9)
+    # Each row begins with its filter type, where 0 means none.
+    body = zlib.compress(b"".join(b"\0" + row for row in rows), level=9)
     chunks = ((b"IHDR", head), (b"PLTE", colours), (b"tRNS", alphas), (b"IDAT", body), (b"IEND", b""))
-    image = b"\x89PNG\r\n\x1a\n" + b"".join(
-        pack(">I", len(data)) + kind + data + pack(">I", zlib.crc32(kind + data)) for kind, data in chunks
-    )
+    image = b"\x89PNG\r\n\x1a\n"
+    for kind, data in chunks:
+        image += pack(">I", len(data)) + kind + data + pack(">I", zlib.crc32(kind + data))
     return "data:image/png;base64," + b64encode(image).decode()

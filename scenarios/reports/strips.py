@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from html import escape
 from math import floor, log10
 
-from scenarios.reports.liveness_raster import MAX_NAMED, Raster
+from scenarios.reports.liveness_raster import MAX_NAMED, SHADES, Raster
 from scenarios.reports.markup import Colour, png_data_url, seconds, tag
 from scenarios.reports.run import EventSpan, RunData
 from scenarios.script.actions import WORDS, Heal
@@ -19,18 +19,40 @@ LEFT = 122
 AXIS_LENGTH = 960
 LANE_HEIGHT = 22
 MAX_LANES = 24
+_MAX_EVENT_LINES = 200
+_MAX_HOSTS_IN_TOOLTIP = 12
+_CHARACTER_WIDTH = 6.7
+_MIN_NAMED_HEIGHT = 9
+"""The height from which a row or a group of rows has room for its name."""
+_LONG_TICK_STEPS = (60, 120, 300, 600, 1800, 3600, 7200, 21600, 86400, 604800)
+"""Seconds between the ticks of a long run, from a minute to a week."""
+_MAX_TICK_STEPS = 10
+
+
+def _gradient(first: tuple[int, int, int], last: tuple[int, int, int]) -> list[Colour]:
+    """`SHADES` opaque colours, evenly spaced between two RGB colours."""
+    colours: list[Colour] = []
+    for shade in range(SHADES):
+        channels = zip(first, last, strict=True)
+        red, green, blue = (round(begin + (end - begin) * shade / (SHADES - 1)) for begin, end in channels)
+        colours.append((red, green, blue, 255))
+    return colours
+
+
 LIGHT: tuple[Colour, ...] = (
-    (0, 0, 0, 0), (226, 236, 233, 255),
-    *((round(158 - 150 * k / 7), round(202 - 154 * k / 7), round(235 - 120 * k / 7), 255) for k in range(8)),
-    (204, 121, 167, 255),
-    *((round(250 - 55 * k / 7), round(205 - 143 * k / 7), round(120 - 115 * k / 7), 255) for k in range(8)),
-)  # fmt: skip
+    (0, 0, 0, 0),  # Not a member.
+    (226, 236, 233, 255),  # Up, and considered alive.
+    *_gradient((158, 202, 235), (8, 48, 115)),  # Down, and detected by ever more members.
+    (204, 121, 167, 255),  # Down, and detected by nobody.
+    *_gradient((250, 205, 120), (195, 62, 5)),  # Up, but considered dead by ever more members.
+)
 DARK: tuple[Colour, ...] = (
-    (0, 0, 0, 0), (29, 49, 50, 255),
-    *((round(38 + 103 * k / 7), round(78 + 126 * k / 7), round(118 + 132 * k / 7), 255) for k in range(8)),
+    (0, 0, 0, 0),
+    (29, 49, 50, 255),
+    *_gradient((38, 78, 118), (141, 204, 250)),
     (226, 121, 178, 255),
-    *((round(110 + 145 * k / 7), round(62 + 100 * k / 7), round(24 + 30 * k / 7), 255) for k in range(8)),
-)  # fmt: skip
+    *_gradient((110, 62, 24), (255, 162, 54)),
+)
 """The RGBA palettes of the heat map for the two colour schemes, indexed by the cell values of `liveness_raster`."""
 
 
@@ -42,7 +64,7 @@ def strip(run: RunData, name: str, height: float, inside: str, title: str) -> st
     """Wrap SVG content in a chart with the time axis below it, and a vertical line at each event."""
     lines = "".join(
         tag("line", x1=x_of(run, at), x2=x_of(run, at), y1=0, y2=height, class_="moment")
-        for at in sorted({event.at for event in run.events})[:200]
+        for at in sorted({event.at for event in run.events})[:_MAX_EVENT_LINES]
     )
     return tag(
         "svg",
@@ -53,6 +75,7 @@ def strip(run: RunData, name: str, height: float, inside: str, title: str) -> st
 
 def tick_values(largest: float, wanted: int) -> list[float]:
     """Round numbers from 0 to `largest`, about `wanted` of them."""
+    # The small constants guard against a logarithm of 0 and against rounding errors.
     rough = max(largest, 1e-9) / wanted
     power = 10 ** floor(log10(rough))
     step = next(power * k for k in (1, 2, 5, 10) if power * k >= rough * 0.99)
@@ -60,38 +83,45 @@ def tick_values(largest: float, wanted: int) -> list[float]:
 
 
 def _axis(run: RunData, height: float) -> str:
-    return tag("line", x1=LEFT, x2=LEFT + AXIS_LENGTH, y1=height, y2=height, class_="axis") + "".join(
-        tag("line", x1=x_of(run, at), x2=x_of(run, at), y1=height, y2=height + 4, class_="axis")
-        + tag("text", escape(seconds(at)), x=x_of(run, at), y=height + 16, class_="tick middle")
-        for at in _time_ticks(run.span)
-    )
+    svg = tag("line", x1=LEFT, x2=LEFT + AXIS_LENGTH, y1=height, y2=height, class_="axis")
+    for at in _time_ticks(run.span):
+        x = x_of(run, at)
+        svg += tag("line", x1=x, x2=x, y1=height, y2=height + 4, class_="axis")
+        svg += tag("text", escape(seconds(at)), x=x, y=height + 16, class_="tick middle")
+    return svg
 
 
 def _time_ticks(span: float) -> list[float]:
     if span <= 300:
-        return tick_values(span, 9)
-    step = next(k for k in (60, 120, 300, 600, 1800, 3600, 7200, 21600, 86400, 604800) if span / k <= 10 or k == 604800)
+        return tick_values(span, wanted=9)
+    long_enough = [step for step in _LONG_TICK_STEPS if span / step <= _MAX_TICK_STEPS]
+    step = min(long_enough, default=_LONG_TICK_STEPS[-1])
     return [step * k for k in range(int(span / step) + 1)]
 
 
 def event_strip(run: RunData) -> str:
     """Draw each event with its label in the first lane (row) that has room for it."""
-    lanes: list[float] = []
+    lanes: list[float] = []  # The x coordinate up to which each lane is used.
     elements = []
     left_out = 0
     for event in run.events:
         text = _event_label(event, len(run.result.hosts))
         begin = x_of(run, event.at)
         end = x_of(run, event.until)
-        width = 14 + 6.7 * len(text)
+        width = 14 + _CHARACTER_WIDTH * len(text)
         right_edge = end + width if end + width < WIDTH else max(end, begin + 8)
         left_edge = _left_edge(begin, end, width)
+
         lane = next((number for number, used_to in enumerate(lanes) if used_to + 14 < left_edge), len(lanes))
         if lane >= MAX_LANES:
             left_out += 1
             continue
-        lanes[lane : lane + 1] = [right_edge]
+        if lane == len(lanes):
+            lanes.append(right_edge)
+        else:
+            lanes[lane] = right_edge
         elements.append(_event(event, begin, end, width, lane, text))
+
     bottom = LANE_HEIGHT * len(lanes)
     more = tag("text", f"and {left_out} more", x=LEFT, y=bottom + 14, class_="tick") if left_out else ""
     height = max(LANE_HEIGHT, bottom) + (LANE_HEIGHT if left_out else 4)
@@ -110,12 +140,17 @@ def _event_label(event: EventSpan, all_hosts: int) -> str:
         subjects = f"{count} hosts" if count < all_hosts else "everyone"
     if event.action.only_ends:
         subjects = f"ends for {subjects}" if subjects else "ends"
+
     verb = WORDS[type(event.action)]
-    names_text = f"{event.name}: " if event.name != verb and not event.name.startswith(f"{verb}-") else ""
-    return f"{names_text}{verb}" if isinstance(event.action, Heal) else f"{names_text}{verb} {subjects}".strip()
+    is_named_after_verb = event.name == verb or event.name.startswith(f"{verb}-")
+    prefix = "" if is_named_after_verb else f"{event.name}: "
+    if isinstance(event.action, Heal):
+        return f"{prefix}{verb}"
+    return f"{prefix}{verb} {subjects}".strip()
 
 
 def _event(event: EventSpan, begin: float, end: float, width: float, lane: int, text: str) -> str:
+    """A mark at the event's start (a circle for a repair, else a diamond), a bar for its duration, and its label."""
     middle = lane * LANE_HEIGHT + LANE_HEIGHT / 2 + 2
     category = Category.REPAIR if event.action.only_ends else event.action.category
     kind = category.value
@@ -124,22 +159,28 @@ def _event(event: EventSpan, begin: float, end: float, width: float, lane: int, 
         shape = tag("circle", cx=begin, cy=middle, r=5.5, class_=f"mark {kind}")
     else:
         shape = tag("path", d=f"M{begin:.1f} {middle - 7:g}l7 7l-7 7l-7-7z", class_=f"mark {kind}")
+
     label_fits_right = end + width < WIDTH
-    label = tag(
-        "text", escape(text), x=(max(end, begin + 4) + 8) if label_fits_right else begin - 11, y=middle + 4.2,
-        class_="label" if label_fits_right else "label end",
-    )  # fmt: skip
-    names_text = ", ".join(event.hosts[:12]) + (f" and {len(event.hosts) - 12} more" if len(event.hosts) > 12 else "")
+    if label_fits_right:
+        label = tag("text", escape(text), x=max(end, begin + 4) + 8, y=middle + 4.2, class_="label")
+    else:
+        label = tag("text", escape(text), x=begin - 11, y=middle + 4.2, class_="label end")
+
+    names_text = ", ".join(event.hosts[:_MAX_HOSTS_IN_TOOLTIP])
+    if len(event.hosts) > _MAX_HOSTS_IN_TOOLTIP:
+        names_text += f" and {len(event.hosts) - _MAX_HOSTS_IN_TOOLTIP} more"
     title = tag("title", escape(f"{seconds(event.at)}: {text}; {names_text}"))
     return tag("g", title + (bar if end > begin + 1 else "") + shape + label)
 
 
 def liveness_strip(run: RunData, raster: Raster) -> str:
+    """Draw the heat map, as one image for each colour scheme, with the names of hosts or groups beside it."""
     if not raster.rows:
         return ""
     min_height = 14.0 if len(raster.rows) <= MAX_NAMED else 1.0
     row_height = max(min_height, min(18.0, 420 / len(raster.rows)))
     height = row_height * len(raster.rows)
+
     images = "".join(
         tag("image", href=png_data_url(raster.rows, palette), x=LEFT, y=0, width=AXIS_LENGTH, height=height,
             preserveAspectRatio="none", class_=f"raster {scheme}")
@@ -150,7 +191,8 @@ def liveness_strip(run: RunData, raster: Raster) -> str:
         for row in range(1, len(raster.rows))
         if row_height >= 6
     )
-    if row_height >= 9:
+
+    if row_height >= _MIN_NAMED_HEIGHT:
         names = "".join(
             tag("text", escape(row[0]), x=LEFT - 8, y=row_height * (number + 0.5) + 4, class_="tick end")
             for number, row in enumerate(raster.hosts)
@@ -171,7 +213,7 @@ def _group_brackets(rows: Sequence[Sequence[str]], row_height: float) -> str:
             top = row_height * begin + 1
             bottom = row_height * number - 1
             svg += tag("path", d=f"M{LEFT - 4} {top:.1f}h-5V{bottom:.1f}h5", class_="bracket")
-            if bottom - top >= 9:
+            if bottom - top >= _MIN_NAMED_HEIGHT:
                 svg += tag("text", escape(groups[begin]), x=LEFT - 15, y=(top + bottom) / 2 + 4, class_="tick end")
             begin = number
     return svg

@@ -139,7 +139,10 @@ def check_writable(path: Path) -> None:
     finally:
         for entry in created:
             with suppress(OSError):
-                (entry.unlink if entry in files else entry.rmdir)()
+                if entry in files:
+                    entry.unlink()
+                else:
+                    entry.rmdir()
 
 
 def read(path: Path) -> RecordedRun:
@@ -152,6 +155,7 @@ def read(path: Path) -> RecordedRun:
         raise LocalError("record-unreadable", f"cannot read {path}: {error}", "name a file that exists") from error
     except orjson.JSONDecodeError as error:
         raise LocalError("bad-record", f"{path} is not JSON: {error}", "see `run --report`") from error
+
     try:
         if fields["form"] != FORMAT_VERSION:
             hint = f"this version reads {FORMAT_VERSION}"

@@ -64,6 +64,7 @@ class TimeSeries:
         self._seconds_per_sample = 1
         self._skipped = 0
         self._sent: dict[str, tuple[int, int]] = {}
+        """The messages and bytes that each host had sent at the last sample."""
         self._sampled_at = 0.0
 
     def begin(self) -> None:
@@ -80,8 +81,10 @@ class TimeSeries:
         """Record an applied action. `event` is its index in the timeline."""
         if len(self.acts) < MAX_CHANGES:
             self.acts.append((round(now, 6), event, act.undo))
+
         # A certificate expires once all clocks agree, so one clock's jump can remove other members.
-        for host in self._truth.hosts if isinstance(act.action, a.Clock) else act.hosts:
+        affected = self._truth.hosts if isinstance(act.action, a.Clock) else act.hosts
+        for host in affected:
             state = self._state(host)
             if state != self._states[host] and len(self.transitions) < MAX_CHANGES:
                 self.transitions.append((round(now, 6), host, state))
@@ -107,8 +110,12 @@ class TimeSeries:
     def _take_sample(self, now: float) -> None:
         sent = self._testbed.sent()
         seconds = now - self._sampled_at
-        messages = sum(max(0, count - self._sent[host][0]) for host, (count, _) in sent.items())
-        volumes = [max(0, volume - self._sent[host][1]) for host, (_, volume) in sent.items()]
+        messages = 0
+        volumes: list[int] = []
+        for host, (count, volume) in sent.items():
+            count_before, volume_before = self._sent[host]
+            messages += max(0, count - count_before)
+            volumes.append(max(0, volume - volume_before))
         busiest = round(max(volumes) / seconds) if seconds else 0
         meshes = [self._mesh_sample(mesh) for mesh in self.meshes]
         self.samples.append(Sample(round(now, 3), messages, sum(volumes), busiest, meshes))
@@ -123,18 +130,34 @@ class TimeSeries:
         first, *later = self.samples
         self.samples = [first]
         for one, other in zip(later[::2], later[1::2], strict=True):
-            sums = one.messages + other.messages, one.volume + other.volume
-            self.samples.append(Sample(other.at, *sums, max(one.busiest, other.busiest), other.meshes))
+            messages = one.messages + other.messages
+            volume = one.volume + other.volume
+            busiest = max(one.busiest, other.busiest)
+            self.samples.append(Sample(other.at, messages, volume, busiest, other.meshes))
         self._seconds_per_sample *= 2
 
     def _mesh_sample(self, mesh: str) -> MeshSample:
         running = self._truth.running_members(mesh)
         members = self._truth.members[mesh]
         views = [view for view in (self._testbed.daemon_view(host, mesh) for host in running) if view is not None]
+        leader, followers = most_followed_leader(views)
+
+        # `silent` has the members that a daemon considers dead. Equal sets are intersected only once.
         dead_sets = Counter(view.silent for view in views)
-        alive = [len(members) - len(members & silent) for silent, count in dead_sets.items() for _ in range(count)]
-        spread = (min(alive), median_low(alive), max(alive)) if alive else (0, 0, 0)
-        return MeshSample(*most_followed_leader(views), len(members), len(running), *spread)
+        alive: list[int] = []
+        for silent, daemon_count in dead_sets.items():
+            considered_alive = len(members) - len(members & silent)
+            alive += [considered_alive] * daemon_count
+
+        return MeshSample(
+            leader=leader,
+            followers=followers,
+            members=len(members),
+            running=len(running),
+            least_alive=min(alive, default=0),
+            median_alive=median_low(alive) if alive else 0,
+            most_alive=max(alive, default=0),
+        )
 
     def _state(self, host: str) -> str:
         state = self._truth.host_states[host]

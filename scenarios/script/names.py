@@ -31,8 +31,10 @@ def references(item: Action | Check, *kinds: NameKind) -> set[str]:
 
 def _references(item: Action | Check) -> Iterator[tuple[NameKind, str]]:
     for spec, value in fields_of(item):
-        if spec.type in (MeshName, EventName):
-            yield "mesh" if spec.type is MeshName else "event", value
+        if spec.type is MeshName:
+            yield "mesh", value
+        elif spec.type is EventName:
+            yield "event", value
     for selector in selectors(item):
         match selector:
             case Named(name):
@@ -54,6 +56,7 @@ def check_hosts(script: Script, nodes: int) -> None:
     counts = script.counts(nodes)
     errors = set()
     for line, item in script.actions_and_checks():
+        # A name that is not that of a group is a host's: `GROUP-NUMBER`.
         for name in references(item, "group or host", "client") - counts.keys():
             group, _, number = name.rpartition("-")
             if int(number) > counts[group]:
