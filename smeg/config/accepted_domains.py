@@ -55,7 +55,8 @@ def after_accepting(config: Config, meshes: Mapping[str, str], domain: str, mesh
         return config, False
     saved = read_saved()
     wanted = with_domain(saved, domain, mesh)
-    return replace(config, accepted=wanted), wanted != saved
+    needs_saving = wanted != saved
+    return replace(config, accepted=wanted), needs_saving
 
 
 def after_declining(config: Config, meshes: Mapping[str, str], domain: str, read_saved: Reader) -> Outcome:
@@ -64,7 +65,10 @@ def after_declining(config: Config, meshes: Mapping[str, str], domain: str, read
     if domain in configured:
         raise set_in_configuration_error("acceptNames", f"the mesh that may use {domain}")
     saved = read_saved()
-    if domain not in {*saved, *config.accepted} and (parent := closest(domain, configured | saved)):
+    is_accepted_itself = domain in saved or domain in config.accepted
+    parent = None if is_accepted_itself else closest(domain, configured | saved)
+    if parent:
         hint = f"run `smeg-cli name decline {parent}`, and accept narrower domains"
         raise LocalError("bad-argument", f"{domain} is accepted as a part of {parent}", hint)
-    return replace(config, accepted=without_domain(saved, domain)), domain in saved
+    needs_saving = domain in saved
+    return replace(config, accepted=without_domain(saved, domain)), needs_saving

@@ -1,4 +1,8 @@
-"""Defines a node's configuration (`Config`), which combines the defaults, the file and the runtime overrides."""
+"""Defines a node's configuration (`Config`), which combines the defaults, the file and the runtime overrides.
+
+A *key* is a setting in the file (`keys.py`). A *runtime override* is one that a command such as `smeg-cli exit` has
+stored. Where both set the same thing, a member named `…_in_force` gives the combined result.
+"""
 
 from __future__ import annotations
 
@@ -84,7 +88,8 @@ class Config(FileConfig):
     @property
     def is_exit_turned_off(self) -> bool:
         """Whether `smeg-cli exit off` overrides `exitUse`. It has recorded the value to override, or a wildcard."""
-        return self.exit_use not in ("", NO_EXIT) and self.exit.turned_off in (self.exit_use, ANY_EXIT_USE)
+        key_selects_exit = self.exit_use not in ("", NO_EXIT)
+        return key_selects_exit and self.exit.turned_off in (self.exit_use, ANY_EXIT_USE)
 
     @property
     def exit_in_force(self) -> ExitOverride:
@@ -112,7 +117,8 @@ class Config(FileConfig):
         that applies to several meshes is dropped, so that a mesh that is joined later cannot take it over."""
         claimants: dict[str, set[str]] = {}
         for mesh, name in meshes.items():
-            for domain in (entry_for_mesh(self.meshes, mesh, name) or {}).get("accept_names", self.accept_names):
+            overrides = entry_for_mesh(self.meshes, mesh, name) or {}
+            for domain in overrides.get("accept_names", self.accept_names):
                 claimants.setdefault(domain, set()).add(mesh)
         return {domain: ids.pop() for domain, ids in claimants.items() if len(ids) == 1}
 
@@ -124,7 +130,8 @@ class Config(FileConfig):
 
     def for_mesh(self, mesh: str, name: str) -> Config:
         """The configuration with the overrides for the mesh that has this id and name."""
-        return replace(self, **entry_for_mesh(self.meshes, mesh, name) or {})
+        overrides = entry_for_mesh(self.meshes, mesh, name) or {}
+        return replace(self, **overrides)
 
     @property
     def hooks(self) -> HookPolicy:
@@ -138,7 +145,10 @@ class Config(FileConfig):
         exit_settings = self.exit_in_force
         shared = self.shared_in_force
         is_exit = self.advertise_defaults if exit_settings.offer is None else exit_settings.offer
-        advertised = {*self.advertise, *shared.ipv6, *([DEFAULT_ROUTE] if is_exit else [])}
+        advertised = {*self.advertise, *shared.ipv6}
+        if is_exit:
+            advertised.add(DEFAULT_ROUTE)
+
         both_ways = shared.both_ways  # The subnets whose hosts may open connections into the mesh.
         return RoutePolicy(
             behind=frozenset(advertised),  # The IPv6 prefixes that this node originates.
@@ -186,7 +196,9 @@ def _mesh_policy(config: Config) -> MeshPolicy:
 
 def defaults(hostname: str, root: bool, environ: Mapping[str, str]) -> Config:
     """The configuration if there is no file. `hostname` becomes a DNS label. Raises `LocalError` (`no-home`)."""
-    label = re.sub(r"[^a-z0-9-]+", "-", hostname.split(".")[0].lower())[:63].strip("-") or "node"
+    short_name = hostname.split(".")[0].lower()
+    hyphenated = re.sub(r"[^a-z0-9-]+", "-", short_name)
+    label = hyphenated[:63].strip("-") or "node"  # A DNS label has at most 63 characters.
     state_dir, runtime_dir = default_folders(root, environ)
     return Config(state_dir, runtime_dir, label)
 

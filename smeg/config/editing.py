@@ -15,15 +15,18 @@ from smeg.config.yaml_nodes import compose
 
 def with_keys(text: str, values: Mapping[str, Any]) -> str:
     """Set top-level keys, each of which must take one line. Raises `ValueError` for YAML's flow style (`{a: b}`)."""
-    if (root := _mapping(text)) and root.flow_style:
+    root = _mapping(text)
+    if root is not None and root.flow_style:
         raise ValueError("the file is in flow style")
     lines = text.splitlines()
     line_numbers = ParsedFile(text).lines
     for name, value in values.items():
         if name in line_numbers:
-            lines[line_numbers[name] - 1] = _with_value(lines[line_numbers[name] - 1], name, value)
+            index = line_numbers[name] - 1
+            lines[index] = _with_value(lines[index], name, value)
         else:
-            lines.append(f"{_indent(lines, line_numbers, '')}{name}: {value_text(value)}")
+            indent = _indent(lines, line_numbers, default="")
+            lines.append(f"{indent}{name}: {value_text(value)}")
     return "\n".join([*lines, ""])
 
 
@@ -37,15 +40,18 @@ def with_mesh_key(text: str, mesh: str, name: str, value: Any) -> str:
     inner = _indent(lines, keys, outer + "  ")
     mesh_entry = [f"{outer}{value_text(mesh)}:", inner + line]
     meshes_line = parsed.lines.get(MESHES)
+
+    # Line numbers start at 1. So, used as an index, a line's number is the position right after it.
     if name in keys:
-        lines[keys[name] - 1] = _with_value(lines[keys[name] - 1], name, value)
-    elif mesh in parsed.mesh_lines:
+        index = keys[name] - 1
+        lines[index] = _with_value(lines[index], name, value)
+    elif mesh in parsed.mesh_lines:  # The mesh has an entry, without this key.
         lines.insert(parsed.mesh_lines[mesh], inner + line)
     elif meshes_line is None:
         lines += [f"{MESHES}:", *mesh_entry]
-    elif lines[meshes_line - 1].replace(" ", "") == f"{MESHES}:{{}}":
+    elif lines[meshes_line - 1].replace(" ", "") == f"{MESHES}:{{}}":  # Replace `meshes: {}`.
         lines[meshes_line - 1 : meshes_line] = [f"{MESHES}:", *mesh_entry]
-    else:
+    else:  # Add the mesh before the others.
         lines[meshes_line:meshes_line] = mesh_entry
     return "\n".join([*lines, ""])
 
@@ -56,7 +62,9 @@ def _with_value(line: str, name: str, value: Any) -> str:
     if mapping is None or mapping.flow_style or [key.value for key, _ in mapping.value] != [name]:
         raise ValueError(f"{name} is not on a line of its own")
     key, old_value = mapping.value[0]
-    return f"{line[: key.start_mark.index]}{name}: {value_text(value)}{line[old_value.end_mark.index :]}"
+    indent = line[: key.start_mark.index]
+    comment = line[old_value.end_mark.index :]
+    return f"{indent}{name}: {value_text(value)}{comment}"
 
 
 def _mapping(text: str) -> MappingNode | None:
@@ -67,5 +75,8 @@ def _mapping(text: str) -> MappingNode | None:
 
 def _indent(lines: list[str], siblings: Mapping[str, int], default: str) -> str:
     """The indentation of the first of the keys with these line numbers (from 1), or `default` without any."""
-    widths = (len(lines[at - 1]) - len(lines[at - 1].lstrip()) for at in siblings.values())
-    return " " * next(widths, len(default))
+    if not siblings:
+        return " " * len(default)
+    first_number = next(iter(siblings.values()))
+    line = lines[first_number - 1]
+    return " " * (len(line) - len(line.lstrip()))

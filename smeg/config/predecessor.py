@@ -93,8 +93,10 @@ def translate(text: str) -> Translation:
             new = _NewKey(why=f"{new.name} is already set")
         if new.name:
             new_lines[new.name] = f"{new.name}: {new.value}"
-        rows.append(TranslatedKey(line, name, _display_value(node), new_lines.get(new.name, ""), new.why))
-    return Translation(tuple(rows), "".join(f"{new_lines[key.name]}\n" for key in KEYS if key.name in new_lines))
+        rows.append(TranslatedKey(line, name, _display_value(node), now=new_lines.get(new.name, ""), why=new.why))
+
+    new_text = "".join(f"{new_lines[key.name]}\n" for key in KEYS if key.name in new_lines)
+    return Translation(tuple(rows), new_text)
 
 
 def _translate_key(name: str, node: Node) -> _NewKey:
@@ -139,7 +141,8 @@ def _parse_mapping(text: str) -> MappingNode:
     mistakes: list[str] = []
 
     def report(line: int, what: str, expected: str) -> None:
-        mistakes.append(f"line {line}: {what}" + (f"; expected {expected}" if expected else ""))
+        advice = f"; expected {expected}" if expected else ""
+        mistakes.append(f"line {line}: {what}{advice}")
 
     node = compose(normalise_whitespace(text), MAX_FILE_LENGTH, report)
     if mistakes or (node is not None and not isinstance(node, MappingNode)):

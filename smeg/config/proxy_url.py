@@ -9,6 +9,12 @@ from urllib.parse import quote, unquote, urlsplit
 
 from smeg.documents.endpoints import Endpoint
 
+_PROXY_KEY = r"(?i)(^|[ _])proxy:"
+_PROXY_PASSWORD = r"(?i)(proxy: \W*(?:\w+://)?[^\s:]+:)(?:.*@|\S+)"
+"""The group ends with `USER:`. The rest is the password, up to the last `@`, or up to a space if that was cut off."""
+_URL = r"(?i)(https?://)(?![;,] )\S+"
+"""The group is the scheme. A bare scheme in a sentence (`https://, `) does not match."""
+
 
 @dataclass(frozen=True, slots=True)
 class ProxyUrl:
@@ -21,16 +27,21 @@ class ProxyUrl:
 
 
 def proxy_url(value: str | None) -> ProxyUrl | None:
-    """None for `none`. Raises `ValueError`."""
+    """Parse the value of the key `proxy`. Returns None for `none` or blank text. Raises `ValueError`."""
     if value is None:
         raise ValueError("is empty")
-    if (text := value.strip()) in ("", "none"):
+    text = value.strip()
+    if text in ("", "none"):
         return None
+
+    # The messages of `urlsplit` may quote the password, so all errors get the one message below.
     with suppress(ValueError):
         url = urlsplit(text if "://" in text else f"http://{text}")
-        is_plain = url.path in ("", "/") and not url.query and not url.fragment and text.isprintable()
-        if url.scheme == "http" and url.hostname and " " not in url.hostname and is_plain:
-            endpoint = Endpoint(url.hostname.encode("idna").decode(), url.port or 80)
+        host = url.hostname or ""
+        has_host = host != "" and " " not in host
+        ends_after_port = url.path in ("", "/") and not url.query and not url.fragment
+        if url.scheme == "http" and has_host and ends_after_port and text.isprintable():
+            endpoint = Endpoint(host.encode("idna").decode(), url.port or 80)
             return ProxyUrl(endpoint, unquote(url.username or ""), unquote(url.password or ""))
     raise ValueError("is not like http://USER:PASSWORD@HOST:PORT (write / ? # in a password as %2F %3F %23)")
 
@@ -41,7 +52,7 @@ def without_passwords(mistakes: str) -> str:
 
 
 def _line_without_passwords(line: str) -> str:
-    if re.search(r"(?i)(^|[ _])proxy:", line):
-        return re.sub(r"(?i)(proxy: \W*(?:\w+://)?[^\s:]+:)(?:.*@|\S+)", r"\1...", line)
+    if re.search(_PROXY_KEY, line):
+        return re.sub(_PROXY_PASSWORD, r"\1...", line)
     # The path of a webhook's URL is a password too.
-    return re.sub(r"(?i)(https?://)(?![;,] )\S+", r"\1...", line)
+    return re.sub(_URL, r"\1...", line)

@@ -99,9 +99,13 @@ class ParsedFile(YamlReader):
 
     def _read_list(self, key: Key, path: str, node: Node) -> tuple[object, ...]:
         nodes = node.value if isinstance(node, SequenceNode) else [node]
-        if isinstance(node, ScalarNode) and node.value.strip().lower() == "none" and key.may_be_none:
+        says_none = isinstance(node, ScalarNode) and node.value.strip().lower() == "none"
+        if says_none and key.may_be_none:
             nodes = []
-        found = [value for item in nodes for value in self._item(key, path, item)]
+        found: list[object] = []
+        for item in nodes:
+            found += self._item(key, path, item)
+
         distinct = len(set(found))
         if len(found) > key.max_values or distinct < len(found):
             mistake = f"has {len(found)} values, {distinct} of them different"
@@ -119,7 +123,8 @@ class ParsedFile(YamlReader):
             return self._value(node, path, key.type.expected, key.type.check)
         entries = self._entries(node, path, key.type.expected)
         try:
-            return [key.type.check_mapping({name: _option_value(name, item) for name, (_, item) in entries.items()})]
+            options = {name: _option_value(name, item) for name, (_, item) in entries.items()}
+            return [key.type.check_mapping(options)]
         except ValueError as error:
             self.add_mistake(line_of(node), path, str(error), key.type.expected)
             return []
@@ -130,7 +135,8 @@ class ParsedFile(YamlReader):
             return
         expected = f"one of {', '.join(allowed.keys)}" if prefix else "a key that `smeg-cli manual configuration` lists"
         self._suggestions_left -= 1
-        if self._suggestions_left >= 0 and (suggestion := _suggestion(name, value, allowed)):
+        suggestion = _suggestion(name, value, allowed) if self._suggestions_left >= 0 else ""
+        if suggestion:
             expected = f"a key of the configuration (did you mean {suggestion}?)"
         self.add_mistake(line, prefix + shown_key(name), "is not a key", expected)
 

@@ -25,6 +25,7 @@ class Change(Struct, frozen=True):
 
 
 def compare(running: Config, wanted: Config) -> Change:
+    """Sort the keys that differ into those that apply at once, those that need a restart, and those without effect."""
     need_restart = {key.field for key in KEYS if key.restart}
     compared = (each.name for each in fields(Config) if each.compare)
     differing = {name for name in compared if getattr(running, name) != getattr(wanted, name)}
@@ -35,7 +36,7 @@ def compare(running: Config, wanted: Config) -> Change:
     # A key that only the new backend uses waits for the restart that changes the backend.
     later = with_effect & (need_restart | _fields(unused_keys(running)))
     warnings = (*ineffective_keys(wanted), *overruled.values())
-    return Change(effective, _key_names(with_effect - later), _key_names(later), warnings)
+    return Change(effective, at_once=_key_names(with_effect - later), restart=_key_names(later), warnings=warnings)
 
 
 def overruled_keys(values: Mapping[str, object]) -> dict[str, str]:

@@ -37,20 +37,24 @@ def value_text(value: Any) -> str:
         case Service():
             return value_text(value.fields())
         case dict():
-            return f"{{{', '.join(f'{name}: {value_text(item)}' for name, item in value.items())}}}"
+            entries = [f"{name}: {value_text(item)}" for name, item in value.items()]
+            return "{" + ", ".join(entries) + "}"
         case bool():
             return "true" if value else "false"
         case int() | float():
             return str(value).removesuffix(".0")
         case tuple() | list() if len(value) == 1:
-            return value_text(value[0])
+            return value_text(value[0])  # The reader takes a single value for a list of one.
         case tuple() | list():
             return f"[{', '.join(value_text(item) for item in value)}]"
         case _:
             text = str(value)
-            plain = isinstance(value, str | PurePath) and _PLAIN.fullmatch(text) and text not in _YAML_KEYWORDS
+            is_plain = _PLAIN.fullmatch(text) and text not in _YAML_KEYWORDS
+            if is_plain and isinstance(value, str | PurePath):
+                return text
             # In YAML's double quotes, printable text stays as it is, except for quotes and backslashes.
-            return text if plain else '"' + text.replace("\\", "\\\\").replace('"', '\\"') + '"'
+            escaped = text.replace("\\", "\\\\").replace('"', '\\"')
+            return f'"{escaped}"'
 
 
 def _webhook_options(webhook: Subscription) -> dict[str, object]:
@@ -95,7 +99,8 @@ def markdown_table() -> str:
     lines = ["| Key | Value | Default | Meaning |", "|---|---|---|---|"]
     first_of_type: dict[str, str] = {}
     for key in KEYS:
-        name = f"`{key.name}`{' *' if key.per_mesh else ''}"
+        per_mesh_mark = " *" if key.per_mesh else ""
+        name = f"`{key.name}`{per_mesh_mark}"
         first = first_of_type.setdefault(key.type.expected, key.name)
         is_repeated = first != key.name and len(key.type.expected) > _SHORT_TYPE_CHARACTERS
         value = f"as for `{first}`" if is_repeated else key.type.expected

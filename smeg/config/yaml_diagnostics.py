@@ -46,7 +46,9 @@ def normalise_whitespace(text: str) -> str:
     def replacement(found: re.Match[str]) -> str:
         if found["indent"]:
             return found["indent"].replace("\t", " ") if is_json else found["indent"]
-        return found["quoted"] or (" " if found["blank"] else "")
+        if found["quoted"]:
+            return found["quoted"]
+        return " " if found["blank"] else ""
 
     return re.sub(_UNUSUAL_WHITESPACE, replacement, text)
 
@@ -54,7 +56,8 @@ def normalise_whitespace(text: str) -> str:
 def diagnose(text: str, first: int, last: int) -> tuple[int, Diagnosis] | None:
     """The index and diagnosis of the last suspicious line from `first` to `last` (0-based, inclusive), if any."""
     lines = LINE_BREAK.split(text)
-    for index in range(min(last, len(lines) - 1), first - 1, -1):
+    last_existing = min(last, len(lines) - 1)
+    for index in reversed(range(first, last_existing + 1)):
         if found := _diagnose_line(lines[index]):
             return index, found
     return None

@@ -35,14 +35,17 @@ def compose(text: str, max_length: int, report: ReportMistake) -> Node | None:
         report(1, f"the file has {len(text)} characters", f"at most {max_length}")
         return None
     if (index := _index_of_excess_nesting(text)) is not None:
-        report(1 + len(LINE_BREAK.findall(text[:index])), "the file is nested too deeply", ONE_KEY_PER_LINE)
+        report(_line_at(text, index), "the file is nested too deeply", ONE_KEY_PER_LINE)
         return None
+
+    # PyYAML checks for control characters in the constructor, before it parses anything.
     try:
         loader = _Loader(text)
     except yaml.reader.ReaderError as error:
-        line = 1 + len(LINE_BREAK.findall(text[: error.position]))
-        report(line, f"the line contains the control character U+{ord(text[error.position]):04X}", "text")
+        code_point = ord(text[error.position])
+        report(_line_at(text, error.position), f"the line contains the control character U+{code_point:04X}", "text")
         return None
+
     try:
         node: Node | None = loader.get_single_node()
         return node
@@ -58,11 +61,19 @@ def compose(text: str, max_length: int, report: ReportMistake) -> Node | None:
     return None
 
 
+def _line_at(text: str, index: int) -> int:
+    """The number, from 1, of the line that has the character at `index`."""
+    return 1 + len(LINE_BREAK.findall(text[:index]))
+
+
 def _index_of_excess_nesting(text: str) -> int | None:
     """The first index at which more than `_MAX_DEPTH` brackets are open, if there is one."""
     depth = 0
     for bracket in re.finditer(r"[\[\]{}]", text):
-        depth = max(0, depth + (1 if bracket[0] in "[{" else -1))
+        if bracket[0] in "[{":
+            depth += 1
+        elif depth > 0:
+            depth -= 1
         if depth > _MAX_DEPTH:
             return bracket.start()
     return None
@@ -77,7 +88,8 @@ def _report_syntax_error(text: str, error: yaml.MarkedYAMLError, line: int, repo
         index, (what, instead) = found
         report(index + 1, what, instead)
     else:
-        report(last + 1, " ".join(f"{error.context or ''} {error.problem or ''}".split()), "")
+        message = f"{error.context or ''} {error.problem or ''}"
+        report(last + 1, " ".join(message.split()), "")
 
 
 def explain_non_mapping(text: str, node: Node, expected: str, subject: str = "") -> tuple[int, str, str]:
@@ -99,10 +111,12 @@ def scalar(node: Node) -> str | None:
     if node.tag not in _SCALARS:
         tagged = f"{node.tag.removeprefix('tag:yaml.org,2002:')} {node.value}".strip()
         raise ValueError(f"is {short_repr(tagged)}, whose ! has a special meaning in YAML (put quotes around it)")
+
     text = str(node.value)
     straight = with_straight_quotes(text)
     looks_quoted = len(text) > 1 and straight[0] == straight[-1] and straight[0] in "'\""
-    if looks_quoted and node.style is None and straight != text:
+    is_unquoted_for_yaml = node.style is None
+    if looks_quoted and is_unquoted_for_yaml and straight != text:
         # The text is in typographic quotes, which mean nothing to YAML.
         text = text[1:-1]
     if mistake := encoding_problem(text):
@@ -117,7 +131,9 @@ def is_empty(node: Node) -> bool:
 
 def last_line(text: str) -> int:
     """The number of the last line. PyYAML counts one more if the text ends with a line break."""
-    return max(1, len(LINE_BREAK.split(text)) - (1 if LINE_BREAK.search(text[-1:]) else 0))
+    count = len(LINE_BREAK.split(text))
+    ends_with_break = LINE_BREAK.search(text[-1:]) is not None
+    return count - 1 if ends_with_break else count
 
 
 def shown_key(name: str) -> str:

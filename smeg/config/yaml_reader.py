@@ -39,7 +39,9 @@ class YamlReader:
         """Record an error. `expected` may also be a question that begins with `DID_YOU_MEAN`. `path` is the dotted path
         of the key, or empty if `mistake` already names the location."""
         instead = expected if expected.startswith(DID_YOU_MEAN) else f"expected {expected}"
-        self.mistakes.append((min(line, self._last_line), f"{path}{': ' if path else ''}{mistake}; {instead}"))
+        location = f"{path}: " if path else ""
+        existing_line = min(line, self._last_line)  # PyYAML may point behind the final line break.
+        self.mistakes.append((existing_line, f"{location}{mistake}; {instead}"))
 
     def _root(self, max_length: int, syntax: str) -> MappingNode | None:
         """The top-level mapping, or None if the file is empty or invalid. A syntax error says "expected `syntax`"."""
@@ -91,9 +93,13 @@ def read_with_diagnostics(text: str, read: Callable[[str], Reader]) -> Reader:
     """Read the text. If it has errors, read it again with normalised whitespace, because users cannot see a no-break
     space. If it still has errors and is a file of another VPN, replace them by one error that says so."""
     reader = read(text)
-    if reader.mistakes and (normalised := normalise_whitespace(text)) != text:
-        reader = read(normalised)
-    if reader.mistakes and (foreign := detect_foreign_file(text)):
+    if reader.mistakes:
+        normalised = normalise_whitespace(text)
+        if normalised != text:
+            reader = read(normalised)
+
+    foreign = detect_foreign_file(text) if reader.mistakes else None
+    if foreign:
         line, kind = foreign
         reader.mistakes[:] = [(line, f"this looks like {kind.what}; {kind.advice}")]
     return reader

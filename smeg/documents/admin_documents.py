@@ -24,7 +24,8 @@ from smeg.documents.token_summary import TokenSummary, token_fields
 
 def seal_leave(mesh: str, node: NodeKey, serial: int, counter: int, seed: Secret, at: int = 0) -> Document:
     fields = {"node": encode(node), "serial": serial, "action": Action.LEAVE.value, "counter": counter}
-    fields |= {"at": at} if at else {}
+    if at:
+        fields["at"] = at
     return seal(Kind.REMOVE, mesh, fields, seed)
 
 
@@ -43,7 +44,9 @@ def seal_evict(
     """Evict `node`, which joined with `invite`. The nodes that it admitted lose their membership, and with `closed` so
     do the other users of `invite`. `staying` has the key prefixes of the exceptions, at most `MAX_LIST_ENTRIES`."""
     fields = admin_fields(node, serial, admin, listed=staying, reason=reason) | invite_fields(invite, closed)
-    return seal(Kind.REMOVE, mesh, {"at": at, **fields} if at else fields, seed)
+    if at:
+        fields = {"at": at, **fields}
+    return seal(Kind.REMOVE, mesh, fields, seed)
 
 
 def root_certificate(root: Secret) -> Document:
@@ -68,9 +71,12 @@ def seal_admin_change(
     """
     signer = node_key(seed)
     fields = {"admin": encode(about.document.raw), "appoints": appoints, "at": serial}
-    fields |= {"part": part, "parts": parts} if parts > 1 else {}
-    key = remove_keys.admin_change_key(about.key, signer, appoints, part if parts > 1 else None)
-    return seal(Kind.REMOVE, mesh, fields | admin_fields(key, max(serial, about.serial), by, set(still_valid)), seed)
+    is_split = parts > 1
+    if is_split:
+        fields |= {"part": part, "parts": parts}
+    key = remove_keys.admin_change_key(about.key, signer, appoints, part if is_split else None)
+    common = admin_fields(key, max(serial, about.serial), by, listed=set(still_valid))
+    return seal(Kind.REMOVE, mesh, fields | common, seed)
 
 
 def seal_admin_removal(
@@ -78,7 +84,9 @@ def seal_admin_removal(
 ) -> list[Document]:
     """Remove an admin, in as many documents as `still_valid` needs. The caller keeps that within `MAX_PARTS`."""
     hashes = sorted(still_valid)
-    chunks = [hashes[start : start + MAX_LIST_ENTRIES] for start in range(0, max(1, len(hashes)), MAX_LIST_ENTRIES)]
+    chunks = [hashes[start : start + MAX_LIST_ENTRIES] for start in range(0, len(hashes), MAX_LIST_ENTRIES)]
+    if not chunks:
+        chunks = [[]]  # The removal needs a document even if nothing stays valid.
     return [
         seal_admin_change(mesh, about, by, seed, serial, still_valid=chunk, part=part, parts=len(chunks))
         for part, chunk in enumerate(chunks)

@@ -1,6 +1,7 @@
 """Signs and parses certificates: the chain root → admin → invite → node, and the countersignature that admits a node.
 
 Each names its issuer by hash, and can only narrow what the issuer allows. `smeg/membership/chain.py` verifies them.
+An *invite* is the certificate behind a join token, and a *seed* is a secret Ed25519 key.
 A new field goes into the certificate's class, the function that signs it, and `read_certificate`.
 """
 
@@ -66,13 +67,15 @@ class Grant:
 
 
 def _grant_fields(grant: Grant) -> dict[str, object]:
-    return {
+    fields: dict[str, object] = {
         "role": grant.role.value,
         "prefixes": [str(prefix) for prefix in grant.prefixes],
         "exit": grant.exit,
         "expires": grant.expires,
-        **({"ephemeral": True} if grant.ephemeral else {}),
     }
+    if grant.ephemeral:
+        fields["ephemeral"] = True
+    return fields
 
 
 def _read_grant(fields: Fields) -> Grant:
@@ -198,10 +201,14 @@ def new_invite(
     ends: int | None = None,
     is_for_guests: bool = False,
 ) -> Document:
+    """Sign an invite under the certificate `admin`. `InviteCertificate` explains the other arguments."""
     fields = {"issuer": encode(admin.hash), "key": encode(key), "serial": serial, "uses": uses, "deadline": deadline}
-    fields |= {"term": term} if term else {}
-    fields |= {"ends": ends} if ends is not None else {}
-    fields |= {"guest": True} if is_for_guests else {}
+    if term:
+        fields["term"] = term
+    if ends is not None:
+        fields["ends"] = ends
+    if is_for_guests:
+        fields["guest"] = True
     return seal(Kind.INVITE, admin.mesh, {**fields, **_grant_fields(grant)}, admin_seed)
 
 
@@ -224,8 +231,10 @@ def certify_node(
         fields["proof"] = [encode(proof[at : at + KEY_BYTES]) for at in range(0, PROOF_BYTES, KEY_BYTES)]
     if renewal is not None:
         fields["renewed"] = renewal.at
-        fields |= {"invite": encode(renewal.invite), "host": encode(renewal.host)} if renewal.host else {}
-        fields |= {"guest": True} if renewal.joined_as_guest else {}
+        if renewal.host:
+            fields |= {"invite": encode(renewal.invite), "host": encode(renewal.host)}
+        if renewal.joined_as_guest:
+            fields["guest"] = True
         if (former := renewal.former) is not None:
             fields |= {"former": encode(former.wireguard), "formerPort": former.port, "formerUntil": former.until}
     return seal(Kind.NODE, issuer.mesh, fields, seed)
@@ -240,7 +249,8 @@ def new_countersignature(certificate: Document, by: bytes, at: int, seed: Secret
 def _read_proof(fields: Fields) -> bytes:
     """Empty if the proof is malformed: release 0.1 accepts such a certificate, and members must agree."""
     try:
-        return b"".join(map(from_base64, fields.texts("proof", PROOF_BYTES // KEY_BYTES, 2 * KEY_BYTES)))
+        pieces = fields.texts("proof", max_items=PROOF_BYTES // KEY_BYTES, max_bytes=2 * KEY_BYTES)
+        return b"".join(map(from_base64, pieces))
     except (RemoteError, ValueError):
         return b""
 

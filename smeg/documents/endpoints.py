@@ -45,7 +45,9 @@ def parse_endpoint(text: str) -> Endpoint:
         if parts["v6"] or not _HOST_NAME.match(host) or re.fullmatch(r"[0-9.]+", host):
             raise RemoteError("bad-endpoint", f"{text!r} is neither an address nor a host name")
         return Endpoint(host.lower(), port)
-    if bool(parts["v6"]) != (address.version == 6):
+    has_brackets = bool(parts["v6"])
+    needs_brackets = address.version == 6
+    if has_brackets != needs_brackets:
         raise RemoteError("bad-endpoint", f"{text!r}: only an IPv6 address has brackets, and it needs them")
     return Endpoint(str(address), port)
 
@@ -91,4 +93,6 @@ def _network_prefix(host: str) -> str:
     """The /24 or /48 of an address, as text. This is only a heuristic for being in the same LAN."""
     if is_host_name(host):
         return host
-    return IPv6Address(host).packed[:6].hex(":") if ":" in host else ".".join(host.split(".")[:3])
+    if ":" in host:
+        return IPv6Address(host).packed[:6].hex(":")
+    return ".".join(host.split(".")[:3])

@@ -131,7 +131,7 @@ def check_ed25519(key: bytes) -> NodeKey:
     """
     if len(key) != KEY_BYTES:
         raise RemoteError("bad-key", f"an Ed25519 key has 32 bytes, not {len(key)}")
-    y = int.from_bytes(key, "little") & ((1 << 255) - 1)
+    y = int.from_bytes(key, "little") & ((1 << 255) - 1)  # The top bit is the sign of x (RFC 8032, 5.1.2).
     if y >= _P:
         raise RemoteError("bad-key", "the Ed25519 key is not in canonical form")
     y2 = y * y % _P

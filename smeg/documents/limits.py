@@ -41,20 +41,26 @@ class Limit(Struct, frozen=True):
 
     def __and__(self, other: Limit) -> Limit:
         """The stricter value of each field."""
+        # The limit that ends first gives both times. A permanent one sorts last, and `since` breaks a tie.
         earlier = min(self, other, key=lambda limit: (limit.ends is None, limit.ends, limit.since))
         prefixes = tuple(sorted(_overlap(self.prefixes, other.prefixes)))
         return Limit(prefixes, self.exit and other.exit, earlier.ends, earlier.since)
 
 
 UNLIMITED = Limit()
-NO_ACCESS = Limit(prefixes=(), exit=False, ends=1)
+NO_ACCESS = Limit(prefixes=(), exit=False, ends=1)  # It ended in 1970.
 
 
 def _overlap(first: Collection[IPv6Network], second: Collection[IPv6Network]) -> tuple[IPv6Network, ...]:
     """The prefixes that lie within both lists. The result is `first` if `second` covers all of that list."""
-    covered = [each for each in first if any(map(each.subnet_of, second))]
-    parts = (each for each in second if any(map(each.subnet_of, first)) and not any(map(each.subnet_of, covered)))
-    return (*covered, *parts)[:MAX_PREFIXES]
+    covered = [each for each in first if _is_within_any(each, second)]
+    # Where `second` is narrower than `first`, its own prefixes are the overlap.
+    narrower = [each for each in second if _is_within_any(each, first) and not _is_within_any(each, covered)]
+    return (*covered, *narrower)[:MAX_PREFIXES]
+
+
+def _is_within_any(prefix: IPv6Network, others: Collection[IPv6Network]) -> bool:
+    return any(map(prefix.subnet_of, others))
 
 
 class _Fields(Struct):

@@ -41,7 +41,8 @@ class PresenceReport(Struct, frozen=True):
 
 def read_presence_report(packed: bytes) -> PresenceReport | None:
     """Unpack a report. None if it is empty or malformed."""
-    if not _HEADER.size <= len(packed) <= MAX_PACKED or (len(packed) - _HEADER.size) % _ENTRY.size:
+    has_partial_entry = (len(packed) - _HEADER.size) % _ENTRY.size != 0
+    if has_partial_entry or not _HEADER.size <= len(packed) <= MAX_PACKED:
         return None
     day, since = _HEADER.unpack_from(packed)
     return PresenceReport(day, since, dict(_ENTRY.iter_unpack(packed[_HEADER.size :])))

@@ -27,6 +27,7 @@ MAX_ATTRIBUTES = 16
 MAX_ATTRIBUTE_BYTES = 255
 """The longest string of a TXT record (RFC 1035, 3.3.14)."""
 MAX_PROFILE_JSON_BYTES = 1536
+_UNASSIGNED = "Cn"  # The Unicode category of code points that have no character yet.
 PROTOCOLS = ("tcp", "udp")
 FIELDS = ("alias", "description", "services", "text")
 """The fields of a record that make up the profile. If some releases would refuse the description, `text` has all of it,
@@ -60,7 +61,8 @@ class Service:
         if len(self.text) > MAX_ATTRIBUTES:
             raise ValueError(f"{self.name} has {len(self.text)} attributes; the limit is {MAX_ATTRIBUTES}")
         for entry in self.text:
-            if len(entry.encode()) > MAX_ATTRIBUTE_BYTES or not entry.isprintable() or not _ATTRIBUTE.fullmatch(entry):
+            is_too_long = len(entry.encode()) > MAX_ATTRIBUTE_BYTES
+            if is_too_long or not entry.isprintable() or not _ATTRIBUTE.fullmatch(entry):
                 expected = f"printable `key=value` of at most {MAX_ATTRIBUTE_BYTES} bytes, the key in ASCII"
                 raise ValueError(f"text {entry[:40]!r} of {self.name} is not {expected}")
 
@@ -110,7 +112,8 @@ class NodeProfile(Struct, frozen=True):
     def with_service(self, service: Service) -> NodeProfile:
         """Return a copy with this service. It replaces the one with the same name and protocol."""
         others = (other for other in self.services if other.name_and_protocol != service.name_and_protocol)
-        return replace(self, services=tuple(sorted((*others, service), key=lambda each: each.name_and_protocol)))
+        services = sorted((*others, service), key=lambda each: each.name_and_protocol)
+        return replace(self, services=tuple(services))
 
     def fields(self) -> dict[str, Any]:
         """The fields for a record. Empty fields are left out."""
@@ -136,7 +139,7 @@ def _printable_in_all_releases(description: str) -> str:
 
 
 def _is_old_character(character: str) -> bool:
-    is_assigned_in_unicode_3_2 = ucd_3_2_0.category(character) != "Cn"
+    is_assigned_in_unicode_3_2 = ucd_3_2_0.category(character) != _UNASSIGNED
     return is_assigned_in_unicode_3_2 or _OLD_EMOJI.match(character) is not None
 
 
@@ -156,10 +159,12 @@ def read_profile(fields: Mapping[str, object]) -> NodeProfile:
         raise ValueError("the description is not text")
     if without_shaping(description) != description:
         raise ValueError("the description holds characters that other releases refuse")
-    full_text = fields.get("text")
     services = fields.get("services", [])
     if not isinstance(services, list) or len(services) > MAX_SERVICES:
         raise ValueError(f"the services are not a list of at most {MAX_SERVICES}")
+
+    # `text` counts only if `description` is its reduced form: see `FIELDS`.
+    full_text = fields.get("text")
     if isinstance(full_text, str) and _printable_in_all_releases(full_text) == description:
         description = full_text  # If it is invalid, `NodeProfile` refuses it, as the released readers of `text` do.
     return NodeProfile(alias, description, tuple(read_service(each, skip_unassigned=True) for each in services))
@@ -174,6 +179,6 @@ def read_service(value: object, *, skip_unassigned: bool = False) -> Service:
             text = rest.get("text", [])
             if isinstance(protocol, str) and isinstance(text, list) and all(isinstance(each, str) for each in text):
                 if skip_unassigned:
-                    text = [each for each in text if "Cn" not in map(category, each)]
+                    text = [each for each in text if _UNASSIGNED not in map(category, each)]
                 return Service(name, port, protocol, tuple(text))
     raise ValueError("a service is not a name, a port, a protocol and a list of texts")

@@ -49,6 +49,8 @@ EPHEMERAL_LEASE_SECONDS = DAY
 """The lease of an ephemeral member: from its admission, or a renewal of its record, until `Record.lease_end`."""
 NO_SPONSOR = NodeKey(b"")  # The `CertifiedNode.sponsor` of a node without a permanent countersigner.
 _RELEASE_VERSION = re.compile(r"[0-9][0-9a-z.+-]{0,31}")
+_MAX_NAME_BYTES = 63  # The longest DNS label.
+_MAX_ENDPOINT_BYTES = 260  # Enough for the longest host name, a colon and a port.
 
 
 class Record(Struct, frozen=True):
@@ -63,7 +65,7 @@ class Record(Struct, frozen=True):
     gossip: tuple[Endpoint, ...]
     wireguard: tuple[Endpoint, ...]
     keepalive: int
-    """In seconds. Other nodes only show this value."""
+    """WireGuard's persistent keepalive, in seconds. Other nodes only show this value."""
     via: tuple[NodeKey, ...] = ()
     """For clients: first the relay, which is the peer through which the client is reached, then the peers with which
     the client keeps direct tunnels."""
@@ -266,6 +268,7 @@ class OwnRecord(Struct, frozen=True):
 
 
 def seal_record(mesh: str, own: OwnRecord, counter: int, credential: bytes, seed: Secret, node: NodeKey) -> Document:
+    """Serialise and sign this node's record. `seed` is the secret key that belongs to `node`."""
     fields: dict[str, object] = {
         "node": encode(node),
         "counter": counter,
@@ -277,6 +280,7 @@ def seal_record(mesh: str, own: OwnRecord, counter: int, credential: bytes, seed
         "keepalive": own.keepalive,
         "protocol": own.protocol,
     }
+
     # On the wire, `earlier_holders` is "namesakes", `lease_end` is "ends", and `presence_report` is "attendance".
     via = [encode(key) for key in own.via]
     earlier_holders = [encode(key) for key in own.earlier_holders]
@@ -289,6 +293,7 @@ def seal_record(mesh: str, own: OwnRecord, counter: int, credential: bytes, seed
     fields.update(own.profile.fields())
     if own.lease_end:
         fields["ends"] = own.lease_end
+
     # Optional fields are dropped, the last one first, until the record fits into its size limit.
     optional = {"tally": encode(own.tally), "attendance": encode(own.presence_report), "version": own.version}
     optional = {name: text for name, text in optional.items() if text}
@@ -305,12 +310,14 @@ def read_record(document: Document, fields: Fields | None = None) -> Record:
         raise RemoteError("malformed", f"the record has {len(document.raw)} bytes, and the limit is {MAX_RECORD_BYTES}")
     fields = fields or document.fields()
     protocol = fields.integer("protocol", 1, MAX_VERSION, default=1)
+    # Older peers cannot repair a tunnel on request, so they count as diallable whatever their record says.
+    is_diallable = protocol < Since.UNDIALLABLE_PEERS or fields.unchecked("diallable") != 0
     return Record(
         document,
         node=fields.signer("node"),
         counter=fields.integer("counter", 1, MAX_COUNTER),
         credential=fields.digest("credential"),
-        name=fields.text("name", 63),
+        name=fields.text("name", _MAX_NAME_BYTES),
         collision=fields.integer("collision", 0, MAX_COLLISION, default=0),
         gossip=_read_endpoints(fields, "gossip"),
         wireguard=_read_endpoints(fields, "wireguard"),
@@ -326,7 +333,7 @@ def read_record(document: Document, fields: Fields | None = None) -> Record:
         lease_end=_read_lease_end(fields.unchecked("ends")),
         tally=from_base64_or_empty(fields.unchecked("tally")),
         version=_read_version(fields.unchecked("version")),
-        diallable=protocol < Since.UNDIALLABLE_PEERS or fields.unchecked("diallable") != 0,
+        diallable=is_diallable,
     )
 
 
@@ -349,7 +356,7 @@ def _read_profile(fields: Fields) -> NodeProfile:
 
 def _read_endpoints(fields: Fields, name: str) -> tuple[Endpoint, ...]:
     """Parse a list of endpoints. Unspecified and multicast addresses are refused: this node would dial itself."""
-    endpoints = tuple(parse_endpoint(text) for text in fields.texts(name, MAX_ENDPOINTS, 260))
+    endpoints = tuple(parse_endpoint(text) for text in fields.texts(name, MAX_ENDPOINTS, _MAX_ENDPOINT_BYTES))
     for endpoint in endpoints:
         if not is_dialable(endpoint.host):
             raise RemoteError("malformed", f"the record has the endpoint {endpoint}, which nobody can connect to")

@@ -61,7 +61,10 @@ def history_list_keys(by: bytes) -> frozenset[NodeKey]:
 
 def admin_change_key(admin: bytes, by: bytes, appoints: bool, part: int | None = None) -> NodeKey:
     """The storage key for appointing or removing `admin`. `part` is None unless that takes several documents."""
-    return _derive_key("smeg-ruling", admin + by + bytes([appoints] if part is None else [appoints, part]))
+    inputs = admin + by + bytes([appoints])
+    if part is not None:
+        inputs += bytes([part])
+    return _derive_key("smeg-ruling", inputs)
 
 
 def _derive_key(purpose: str, inputs: bytes) -> NodeKey:

@@ -247,6 +247,7 @@ def read_as_eviction(document: Document, fields: Fields | None = None) -> NodeEv
     fields = fields or document.fields()
     common = _remove_attributes(document, fields)
     listed = fields.blob("admitted", MAX_LIST_ENTRIES * PREFIX_BYTES)
+    # Only a document under a `per_admin_key` names its subject. Any other is about its own storage key.
     subject = fields.signer("evicted") if "evicted" in fields else common["node"]
     eviction_type = NodeEviction if subject == common["node"] else PermanentEviction
     return eviction_type(
@@ -288,14 +289,17 @@ def _with_real_type(eviction: NodeEviction, fields: Fields) -> AdminDocument:
     appoints = fields.flag("appoints")
     part = fields.integer("part", 0, MAX_PARTS - 1, default=0)
     parts = fields.integer("parts", 1, MAX_PARTS, default=1)
-    confirms = fields.integer("confirms", 0, MAX_PARTS, default=0)
+    confirms = fields.integer("confirms", 0, MAX_PARTS, default=0)  # The number of a `Confirmation`, or 0.
+
     if admin:
         # Removed admins can sign admin changes, too. So these evict nobody, whatever their other fields say.
         common["subject"] = eviction.node
         return AdminChange(**common, admin=admin, appoints=appoints, still_valid=listed, part=part, parts=parts)
     if confirms:
         return Confirmation(**common, members=listed, part=confirms)
-    return _typed_by_subject(eviction, fields, part, parts) if isinstance(eviction, PermanentEviction) else eviction
+    if isinstance(eviction, PermanentEviction):
+        return _typed_by_subject(eviction, fields, part, parts)
+    return eviction
 
 
 def _typed_by_subject(eviction: PermanentEviction, fields: Fields, part: int, parts: int) -> AdminDocument:
@@ -305,11 +309,13 @@ def _typed_by_subject(eviction: PermanentEviction, fields: Fields, part: int, pa
     listed = eviction.staying
     with_token = _admin_attributes(eviction)
     with_token["token"] = read_token_summary(fields.unchecked("token"))
+
     if invite:
         revocation = InviteRevocation(**with_token, invite=invite, staying=listed, closed=eviction.closed)
         return revocation if subject == remove_keys.invite_revocation_subject(invite) else eviction
     if "forgets" in fields and subject == remove_keys.forgotten_records_subject(listed):
         return ForgottenRecords(**with_token, records=listed)
+
     try:
         setting = fields.text("setting", MAX_SETTING_NAME_LENGTH, default="")
         value = fields.blob("value", MAX_DOCUMENT)

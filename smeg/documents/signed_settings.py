@@ -60,12 +60,16 @@ def seal_setting(
     """Sign a version of a setting. The value has at most `MAX_VALUE_BYTES` bytes. Without a `causal_context`, the
     documents are those of release 1.2. A setting that describes a join `token`, such as the ACL tags that the token
     assigns, is garbage-collected along with that token."""
-    chunks = [value[start : start + PART_BYTES] for start in range(0, max(1, len(value)), PART_BYTES)]
+    chunks = [value[start : start + PART_BYTES] for start in range(0, len(value), PART_BYTES)]
+    if not chunks:
+        chunks = [b""]  # Unsetting a value takes a document too.
+
     documents = []
     for part, chunk in enumerate(chunks):
         fields = {"setting": name, "value": encode(chunk), "part": part, "parts": len(chunks), "at": at}
         fields |= per_admin_fields(setting_subject(name, version, part), by, seed, serial=version, at=at, listed=())
-        fields |= {"lineage": causal_context_as_json(causal_context)} if causal_context is not None else {}
+        if causal_context is not None:
+            fields["lineage"] = causal_context_as_json(causal_context)
         documents.append(seal(Kind.REMOVE, mesh, fields | token_fields(token), seed))
     return documents
 
@@ -79,8 +83,10 @@ def complete_versions(documents: Iterable[AdminDocument]) -> dict[str, list[Sett
             grouped[part.setting, part.serial, part.by, part.at, part.parts].append(part)
     by_name: defaultdict[str, list[Setting]] = defaultdict(list)
     for parts in grouped.values():
-        if len(parts) == parts[0].parts:
-            by_name[parts[0].setting].append(_assemble(sorted(parts, key=lambda part: part.part)))
+        is_complete = len(parts) == parts[0].parts
+        if is_complete:
+            in_order = sorted(parts, key=lambda part: part.part)
+            by_name[parts[0].setting].append(_assemble(in_order))
     for settings in by_name.values():
         settings.sort(key=lambda setting: (setting.version, setting.tie_break), reverse=True)
     return dict(by_name)

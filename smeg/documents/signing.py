@@ -105,6 +105,7 @@ def parse(raw: bytes) -> tuple[Document, Fields]:
         raise RemoteError("malformed", f"the document is not JSON: {error}") from error
     if not isinstance(body, dict):
         raise RemoteError("malformed", "the document is not a JSON object")
+
     name = body.get("kind")
     if not isinstance(name, str):
         raise RemoteError("unknown-kind", "the document names no kind")
@@ -114,9 +115,10 @@ def parse(raw: bytes) -> tuple[Document, Fields]:
         raise RemoteError("unknown-kind", f"the document has the unknown kind {name[:40]!r}") from error
     if len(raw) > MAX_DOCUMENT and kind is not Kind.REMOVE:
         raise RemoteError("malformed", f"the {kind.value} has {len(raw)} bytes, and the limit is {MAX_DOCUMENT}")
+
     fields = Fields(kind, body)
-    # All documents of a mesh share one string.
-    return Document(kind, intern(fields.text("mesh", 64)), raw, document_hash(raw)), fields
+    mesh = intern(fields.text("mesh", max_bytes=64))  # All documents of a mesh share one string.
+    return Document(kind, mesh, raw, document_hash(raw)), fields
 
 
 class Fields:
@@ -155,7 +157,10 @@ class Fields:
 
     def octets(self, name: str, length: int) -> bytes:
         value = self.body.get(name)
-        data = from_base64_or_empty(value) if isinstance(value, str) and len(value) <= 2 * length + 4 else b""
+        max_characters = 2 * length + 4  # More than base64 needs. Longer text is not even decoded.
+        data = b""
+        if isinstance(value, str) and len(value) <= max_characters:
+            data = from_base64_or_empty(value)
         if len(data) != length:
             raise self._malformed(name, f"{length} bytes in base64")
         return data
@@ -211,7 +216,7 @@ class Fields:
         return tuple(value)
 
     def prefixes(self, name: str) -> tuple[IPv6Network, ...]:
-        texts = self.texts(name, MAX_PREFIXES, 50)
+        texts = self.texts(name, MAX_PREFIXES, max_bytes=50)
         try:
             # A scope ("fe80::%1") means nothing on other hosts, and would make equal prefixes compare as different.
             values = tuple(IPv6Network(text) for text in texts if "%" not in text)

@@ -27,8 +27,8 @@ SPONSOR_GROUPS = 32
 INVITE_PREFIX_BYTES = 6
 LAST_DAY = 0xFFFF  # The latest day that fits into a packed count. It also stands for an unknown expiry.
 _MAX_USES = 0xFFFFFFFF
-_HEADER = struct.Struct(">Q")
-_ENTRY = struct.Struct(f">{INVITE_PREFIX_BYTES + 1}sIH")
+_HEADER = struct.Struct(">Q")  # `Tally.before`
+_ENTRY = struct.Struct(f">{INVITE_PREFIX_BYTES + 1}sIH")  # `count_key`, `Count.uses`, `Count.last_day`
 
 
 class Count(NamedTuple):
@@ -65,7 +65,8 @@ def last_day(deadline: int) -> int:
 def count_key(certified: CertifiedNode) -> bytes:
     """The key of a node's count: the prefix of its invitation's hash, and the group of its sponsor."""
     invite = (certified.joined_with or b"")[:INVITE_PREFIX_BYTES]
-    return invite + bytes([int.from_bytes(certified.sponsor[:1]) % SPONSOR_GROUPS])
+    sponsor_group = int.from_bytes(certified.sponsor[:1]) % SPONSOR_GROUPS
+    return invite + bytes([sponsor_group])
 
 
 def uses_by_count_key(
@@ -107,8 +108,10 @@ def build_tally(
         for key, count in tally.counts.items():
             earlier_days[key] = min(count.last_day, earlier_days.get(key, LAST_DAY))
     last_days = earlier_days | {key: last_day(deadline) for key, deadline in deadlines.items()}
+
     uses = uses_by_count_key(credentials, earlier, before)
     counts = {key: Count(number, last_days.get(key, LAST_DAY)) for key, number in uses.items()}
+
     # If not all counts fit, prefer those of valid invitations whose credentials may have been dropped already.
     irreplaceable = {key for key in counts if key in earlier_days and counts[key].last_day >= before // DAY}
     ranked = sorted(counts, key=lambda key: (key in irreplaceable, counts[key].last_day, key))

@@ -110,6 +110,7 @@ def read_token(text: str, given_at: str = "") -> Token:
         invite = read_certificate(read(from_base64(fields["invite"])))
         seed = Secret(from_base64(fields["seed"]))
         name = fields["name"]
+
         if not isinstance(name, str) or not MESH_NAME.match(name):
             raise ValueError("the mesh's name is not a DNS label")
         if not isinstance(admin, AdminCertificate) or not isinstance(invite, InviteCertificate):
@@ -122,6 +123,7 @@ def read_token(text: str, given_at: str = "") -> Token:
             raise ValueError("its key is not the one that was invited")
     except (RemoteError, ValueError, TypeError, KeyError, AttributeError) as error:
         raise LocalError("token-damaged", f"this token cannot be read: {error}", "ask for a new one") from error
+
     if given_at and contacts:
         inviter, *others = contacts
         contacts = (replace(inviter, found=_parse_code_endpoint(given_at)), *others)
@@ -161,6 +163,7 @@ def _decode_content(text: str) -> bytes:
     if len(text) > MAX_TOKEN_CHARACTERS:
         message = f"this is too long to be a token ({len(text)} characters)"
         raise LocalError("token-damaged", message, "copy only that one line")
+
     encoded = text[len(TOKEN_PREFIX) :]
     if invalid := re.search(r"[^A-Za-z0-9_-]", encoded):
         message = f"this token contains {invalid[0]!r}, which cannot be in a token"
@@ -171,9 +174,11 @@ def _decode_content(text: str) -> bytes:
     if expected is None or len(text) < expected:
         lengths = f": {len(text)} of {expected} characters" if expected is not None else ""
         raise LocalError("token-cut", f"this token is cut short{lengths}", "copy all of it")
+
     checksum = decoded[HEADER_BYTES - CHECKSUM_BYTES : HEADER_BYTES]
     content = decoded[HEADER_BYTES:]
-    if len(text) > expected or base64(decoded) != encoded or _checksum(content) != checksum:
+    is_canonical = base64(decoded) == encoded  # Decoding ignores the surplus bits of the last character.
+    if len(text) > expected or not is_canonical or _checksum(content) != checksum:
         raise LocalError("token-altered", "this token is damaged: its checksum is wrong", "copy it again, exactly")
     return content
 

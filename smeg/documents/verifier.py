@@ -16,6 +16,7 @@ from smeg.documents.signing import Document, Fields, Kind, document_hash, parse
 from smeg.errors import RemoteError
 
 Statement = Certificate | Record | Leave | AdminDocument | Annex
+"""A parsed document of any kind."""
 
 
 class Verifier:
@@ -34,7 +35,8 @@ class Verifier:
         digest = document_hash(raw)
         statement = self._parsed.get(digest)
         if statement is None:
-            statement = self._parsed[digest] = _parse_statement(*parse(raw))
+            statement = _parse_statement(*parse(raw))
+            self._parsed[digest] = statement
             self._cached_bytes += _size_of(statement)
             # Bound the bytes too, because these documents are unverified and may come from anybody.
             while self._cached_bytes > self._max_bytes or len(self._parsed) > self._max_entries:
@@ -47,7 +49,8 @@ class Verifier:
         is_valid = self._signatures.get((document.hash, key))
         if is_valid is None:
             self.uncached_signature_checks += 1
-            is_valid = self._signatures[document.hash, key] = document.signed_by(key)
+            is_valid = document.signed_by(key)
+            self._signatures[document.hash, key] = is_valid
             if len(self._signatures) > self._max_entries:
                 self._signatures.popitem(last=False)
         return is_valid

@@ -78,12 +78,15 @@ def causal_context_as_json(causal_context: CausalContext) -> dict[str, Any]:
             "seen": _vector_as_json(original.seen),
             "hash": encode(original.hash),
             "old": original.is_legacy,
-        } | ({"admin": encode(original.admin)} if original.admin else {})
+        }
+        if original.admin:
+            content["original"]["admin"] = encode(original.admin)
     return content
 
 
 def _vector_as_json(seen: VersionVector) -> list[dict[str, Any]]:
-    newest = sorted(((number, by) for by, number in seen.items()), reverse=True)[:MAX_ENTRIES_PER_LIST]
+    entries = [(number, by) for by, number in seen.items()]
+    newest = sorted(entries, reverse=True)[:MAX_ENTRIES_PER_LIST]
     return [{"by": encode(by), "version": number} for number, by in newest]
 
 
@@ -92,10 +95,13 @@ def read_causal_context(content: object, version: int) -> CausalContext | None:
     document anyway, and members must agree. A vector may hold only lower numbers, so causality has no cycles."""
     try:
         fields = _fields(content)
+        original = None
+        if "original" in fields:
+            original = _read_original(_fields(fields.unchecked("original")), version)
         return CausalContext(
             seen=_read_vector(fields, version),
             is_copy=fields.flag("copy"),
-            original=_read_original(_fields(fields.unchecked("original")), version) if "original" in fields else None,
+            original=original,
             last_conflicting_number=fields.integer("disputed", 0, version - 1, default=0),
             in_future={_read_id(each, MAX_SERIAL): each.flag("future") for each in _object_list(fields, "checked")},
         )
